@@ -50,7 +50,8 @@ pub struct Config {
     /// How many nodes found the cluster together in [`Raft::start`](crate::Raft::start). Default:
     /// as many as the addresses that it is given; then all of them are founding members. Set, the
     /// addresses are seeds, some of which may be down: any so many nodes found, with most of the
-    /// seeds among them. Must be alike on every node.
+    /// seeds among them. If the only seed is a name that leads to all nodes, the nodes with the ids from 1 to
+    /// this number found. Must be alike on every node.
     pub bootstrap_expect: Option<usize>,
     /// No first election in a cluster of fewer members than this: so no program that the cluster
     /// elects a leader for gets one too early. Default 0: no minimum.
@@ -128,6 +129,10 @@ pub struct Config {
     /// come back, has to join with an empty directory. Set it alike on every node. Default: none is.
     #[serde(with = "maybe_duration")]
     pub remove_dead_after: Option<Duration>,
+    /// Whether a node that was removed from its cluster joins it again at its next start, as a new member. It
+    /// deletes its old log once the cluster has let it in. To remove such a node for good, stop it first. Not
+    /// with [`Raft::with_log`](crate::Raft::with_log). Default false: the start ends with `Error::Removed`.
+    pub rejoin: bool,
     /// TLS on every connection between nodes. Default: none; then only the handshake of the cluster
     /// protects it. Needs the feature `tls`, which is on by default.
     pub tls: Option<Tls>,
@@ -196,6 +201,7 @@ impl Default for Config {
             slow_apply: Duration::from_secs(1),
             auto_promote: true,
             remove_dead_after: None,
+            rejoin: false,
             tls: None,
             reuseaddr: true,
             reuseport: false,

@@ -125,10 +125,11 @@ pub enum Error {
         reason: String,
     },
     /// The command was applied, once, but the Store's reply is not known here: this node has restored a
-    /// snapshot that holds the command. Do not repeat the command. Read the state to see its effect.
+    /// snapshot that holds the command, or the answer under its key was dropped. Do not repeat the command.
+    /// Read the state to see its effect.
     #[error(
-        "the command was applied, and its reply is lost, because this node took the state from a snapshot. Do \
-         not repeat the command; read the state to see its effect"
+        "the command was applied, and its reply is lost: this node took the state from a snapshot, or newer \
+         answers have replaced the one under its key. Do not repeat the command; read the state to see its effect"
     )]
     ReplyLost,
     /// A membership change or leadership transfer was refused. Nothing was changed.
@@ -137,7 +138,8 @@ pub enum Error {
     /// This node is no member of the cluster any more.
     #[error(
         "node {node} was removed from the cluster, by a call or because another data directory took \
-         its place (its leader's log tells); to enter again, start it with an empty data directory"
+         its place (its leader's log tells); to enter again, start it with an empty data directory, or \
+         with Config::rejoin"
     )]
     Removed {
         /// This node's id.

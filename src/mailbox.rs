@@ -108,7 +108,7 @@ impl Mailbox {
 
     /// As [`Mailbox::propose`], for callers that may ask again themselves: after a timeout, after their own
     /// restart, or on another node. The command is applied once for each key. Every later call with this key gets
-    /// the same answer, and changes nothing.
+    /// the same [`Answer::data`], with the index of its own entry, and changes nothing.
     ///
     /// Draw a new random key for each command. Keep it, with the bytes of the command, until you have the answer. A key
     /// has up to 1024 bytes. The cluster remembers it for 24 hours, unless 500,000 newer keys push it out.
@@ -126,16 +126,10 @@ impl Mailbox {
         let message = message.into();
         self.check(&message)?;
         let data = envelope::with_key(key.as_ref(), &message).map_err(Error::Invalid)?;
-        let program = match self.shared.keeper {
-            Keeper::Library => 0,
-            Keeper::Store if self.shared.status.borrow().uses_keys => 0,
-            Keeper::Store => self.shared.config.program_version,
-            Keeper::Nobody => {
-                let reason = "this Store remembers no answers, so it takes no commands with a key: see \
-                    Store::remembers_answers";
-                return Err(Error::Invalid(reason.to_owned()));
-            }
-        };
+        self.shared.keeper.check()?;
+        let is_first =
+            matches!(self.shared.keeper, Keeper::Store) && !self.shared.status.borrow().uses_keys;
+        let program = if is_first { self.shared.config.program_version } else { 0 };
         let left = self.await_versions(NOTED, program).await?;
         let waiter = self.post(data, true, Again::Allowed)?;
         match self.explain(waiter.wait(left).await) {

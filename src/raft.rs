@@ -7,6 +7,7 @@
 mod kept_state;
 mod late_log;
 mod opening;
+mod rejoin;
 
 use std::fmt;
 use std::future::Future;
@@ -173,12 +174,12 @@ impl<S: Store> Raft<S> {
         config: Config,
     ) -> Result<Self> {
         let mut shared = Shared::new(config, logger::harmless(logger), S::check);
+        let store = Remembering::new(store, shared.feed.clone());
         shared.keeper = match (store.applied(), store.remembers_answers()) {
-            (None, _) => Keeper::Library,
+            (None, _) => Keeper::Library(store.in_memory.clone()),
             (Some(_), true) => Keeper::Store,
             (Some(_), false) => Keeper::Nobody,
         };
-        let store = Remembering::new(store, shared.feed.clone());
         let shared = Arc::new(shared);
         let core = Core {
             transport,
@@ -380,19 +381,24 @@ impl<S: Store> Raft<S> {
         shared.update_view(|view| {
             view.addr.clone_from(&addr);
             view.is_known = is_known;
+            view.may_rejoin = shared.config.rejoin;
             view.seeds = [entry.given(), &peers].concat();
         });
         shared.know(opened.identity, opened.membership()?);
         let caller = core.serve(format!("raftline-{id}"))?;
         let entering = async {
-            let opened = enter(&shared, &caller, opened, &addr, entry, known).await?;
+            let opened = match shared.config.rejoin {
+                true => rejoin::enter_again(&shared, &caller, opened, entry, known, given).await?,
+                false => enter(&shared, &caller, opened, &addr, entry, known).await?,
+            };
+            let directory = opened.known_as();
             let ready = move || {
                 let (boot, storage) = opened.into_boot(store_applied)?;
                 storage.snapshots.prepare()?;
                 Ok((boot, storage))
             };
             let (boot, storage) = blocking(ready).await?;
-            let start = Start::new(&boot, &storage, &shared.logger);
+            let start = Start::new(&boot, &storage, directory, &shared.logger);
             let prepared =
                 lend(store, core.lifetime.clone(), |store| prepare(store, start).boxed());
             let (store, prepared) = prepared.await?;
@@ -412,15 +418,8 @@ impl<S: Store> Raft<S> {
         info!(shared.logger, "starts"; "node" => id, "addr" => &addr,
             "cluster" => boot.identity.cluster.map(|(c, _)| c.to_string()),
             "boot" => boot.identity.boot);
-        let start = driver::Start {
-            shared: shared.clone(),
-            transport: core.transport.clone(),
-            handler: core.handler.clone(),
-            store,
-            boot,
-            storage,
-            addr,
-        };
+        let handler = core.handler.clone();
+        let start = driver::Start { shared, transport, handler, store, boot, storage, addr };
         driver::run(start, host).await
     }
 }

@@ -197,8 +197,8 @@ pub trait Store: Send + Sync + 'static {
 
     /// For a Store that is durable by itself: the index up to which its own disk already holds
     /// the effects; nothing at or below it is applied again. Such a Store must implement
-    /// [`Store::apply_batch`] and commit a batch and its last index in one atomic write. Default:
-    /// None, the state lives in memory and is rebuilt from snapshot and log.
+    /// [`Store::apply_batch`] and commit a batch and its last index in one atomic write. While it is
+    /// empty, it returns `Some(0)`. Default: None, the state lives in memory and is rebuilt from snapshot and log.
     ///
     /// **A Store that keeps its state on disk must implement this.** Without it every start applies
     /// the log again, on top of what the disk holds. The node puts such a Store back to its beginning
@@ -221,6 +221,13 @@ pub trait Store: Send + Sync + 'static {
     /// keys are then held back until every member has the new program.
     fn remembers_answers(&self) -> bool {
         self.applied().is_none()
+    }
+
+    /// Whether a command has the same bytes each time that a caller repeats it under its key. Default: true, so the
+    /// library refuses a used key that comes with other bytes. Return false if one command has several encodings, as
+    /// it has with a `HashMap` in it.
+    fn repeats_are_equal(&self) -> bool {
+        true
     }
 
     /// Called once at each start, before anything else that changes the Store: this is the data directory

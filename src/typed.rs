@@ -5,6 +5,8 @@
 //! - If a replica cannot decode a committed command, it stops. It never skips the command, because its state
 //!   would then differ from that of the others.
 
+mod nil;
+
 use std::fmt;
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
@@ -21,6 +23,10 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
 use crate::store::{self, Context, Store};
+use crate::types::Index;
+
+/// No MessagePack value begins with this byte. Later versions of the format will, followed by their number.
+const LATER_FORMAT: u8 = 0xc1;
 
 /// Your state, and what a command does to it.
 ///
@@ -61,9 +67,10 @@ use crate::store::{self, Context, Store};
 /// While a snapshot is encoded, nothing is applied. For a state of many hundred megabytes, implement [`Store`].
 ///
 /// # New versions of your types
-/// Fields and variants are stored by their names. A field that you add needs `#[serde(default)]`. A new variant of
-/// a command may be proposed only when every node runs the program that knows it. [`StateMachine::needs`] holds it
-/// back until then. A node that cannot decode a command stops, and says so.
+/// Fields and variants are stored by their names. A field that you add needs `#[serde(default)]`. A command with
+/// a new variant or a new field may be proposed only when every node runs the program that knows it: older programs
+/// ignore the field. [`StateMachine::needs`] holds it back until then.
+/// A node that cannot decode a command stops, and says so.
 pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// What callers propose.
     type Command: Serialize + DeserializeOwned;
@@ -98,22 +105,35 @@ pub trait Codec: Send + Sync + 'static {
 }
 
 /// The default codec: [MessagePack](https://msgpack.org), with the names of fields and variants.
+///
+/// It refuses to encode `Some(None)` and `Some(())`, because it would read them as `None`.
 #[derive(Clone, Copy, Debug)]
 pub struct MessagePack;
 
 impl Codec for MessagePack {
     fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
-        rmp_serde::to_vec_named(value).map_err(|e| e.to_string())
+        nil::check(value).and_then(|()| rmp_serde::to_vec_named(value)).map_err(|e| e.to_string())
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+        if let [LATER_FORMAT, version, ..] = bytes {
+            return Err(format!(
+                "it has format {version}, and this release of raftline reads format 1"
+            ));
+        }
         rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
     }
 }
 
+/// A state, and the index of the last entry whose commands it was given.
+struct Applied<M> {
+    machine: M,
+    index: Index,
+}
+
 /// The [`Store`] of a [`StateMachine`].
 pub struct Machine<M, C = MessagePack> {
-    state: Arc<RwLock<M>>,
+    state: Arc<RwLock<Applied<M>>>,
     codec: PhantomData<C>,
 }
 
@@ -127,7 +147,10 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// Wraps a state machine. [`Raft::typed`] does it for you; for the other constructors of [`Raft`], give them
     /// a clone, and keep the original for [`Machine::handle`].
     pub fn new(state: M) -> Self {
-        Self { state: Arc::new(RwLock::new(state)), codec: PhantomData }
+        Self {
+            state: Arc::new(RwLock::new(Applied { machine: state, index: 0 })),
+            codec: PhantomData,
+        }
     }
 
     /// The handle that calls this state machine through the mailbox of its node.
@@ -154,25 +177,35 @@ fn apply<M: StateMachine, C: Codec>(
         ))
     })?;
     let reply = state.apply(decoded, &command.context);
-    C::encode(&reply).map_err(|reason| Error::fatal(format!("a reply cannot be encoded: {reason}")))
+    // Only the caller misses the reply, so the node goes on.
+    C::encode(&reply).map_err(|reason| {
+        Error::rejected(format!(
+            "the command was applied, and its reply cannot be encoded: {reason}"
+        ))
+    })
 }
 
 #[async_trait]
 impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     async fn apply_commands(&mut self, batch: &[store::Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());
-        for command in batch {
+        // Readers see whole entries, so that an index says what they have seen.
+        for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
+            let index = entry.first().map_or(0, |first| first.context.index);
             // A panic poisons the lock, so that nobody reads half a command.
-            let applied = AssertUnwindSafe(|| {
+            let applied = catch_unwind(AssertUnwindSafe(|| {
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-                apply::<M, C>(&mut state, command)
-            });
-            let reply = catch_unwind(applied);
-            let reply = reply
-                .unwrap_or_else(|panic| Err(store::panicked_at(command.context.index, &*panic)));
-            let failed = reply.is_err();
-            replies.push(reply);
-            if failed {
+                for command in entry {
+                    match apply::<M, C>(&mut state.machine, command) {
+                        reply @ (Ok(_) | Err(Error::Rejected(_))) => replies.push(reply),
+                        Err(failure) => return Err(failure),
+                    }
+                }
+                state.index = index;
+                Ok(())
+            }));
+            if let Err(failure) = applied.unwrap_or_else(|p| Err(store::panicked_at(index, &*p))) {
+                replies.push(Err(failure));
                 break;
             }
         }
@@ -187,7 +220,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
         let state = self.state.read().map_err(|_| Error::fatal("apply has panicked"))?;
-        C::encode(&*state)
+        C::encode(&state.machine)
             .map_err(|reason| Error::fatal(format!("the state cannot be encoded: {reason}")))
     }
 
@@ -198,9 +231,13 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
                  snapshot. Start that version, or give new fields a default"
             ))
         })?;
-        *self.state.write().unwrap_or_else(PoisonError::into_inner) = state;
+        self.state.write().unwrap_or_else(PoisonError::into_inner).machine = state;
         self.state.clear_poison();
         Ok(())
+    }
+
+    fn repeats_are_equal(&self) -> bool {
+        false
     }
 
     fn check(message: &[u8]) -> Result<()> {
@@ -212,7 +249,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 /// Calls a replicated [`StateMachine`]. Cheap to clone.
 pub struct Handle<M, C = MessagePack> {
     mailbox: Mailbox,
-    state: Arc<RwLock<M>>,
+    state: Arc<RwLock<Applied<M>>>,
     codec: PhantomData<C>,
 }
 
@@ -241,6 +278,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     }
 
     /// As [`Handle::propose`], for callers that may ask again themselves. See [`Mailbox::propose_once`].
+    /// The key alone counts: another command under a used key gets the reply to the first one.
     ///
     /// # Errors
     /// As [`Mailbox::propose_once`].
@@ -273,8 +311,18 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// # Errors
     /// As [`Mailbox::read_index`].
     pub async fn read<R>(&self, look: impl FnOnce(&M) -> R) -> Result<R> {
-        self.mailbox.read_index().await?;
-        self.peek(look)
+        Ok(self.read_indexed(look).await?.0)
+    }
+
+    /// As [`Handle::read`], and returns the index after which [`Mailbox::changes`] goes on from what `look` has
+    /// seen. [`Codec::decode`] reads the commands of that stream.
+    ///
+    /// # Errors
+    /// As [`Handle::read`].
+    pub async fn read_indexed<R>(&self, look: impl FnOnce(&M) -> R) -> Result<(R, Index)> {
+        let least = self.mailbox.read_index().await?;
+        let state = self.state.read().map_err(|_| Error::ShuttingDown)?;
+        Ok((look(&state.machine), state.index.max(least)))
     }
 
     /// Reads whatever the state of this node holds, and asks nobody.
@@ -282,7 +330,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// # Errors
     /// `ShuttingDown` if [`StateMachine::apply`] has panicked: the state may hold half a command, and the node ends.
     pub fn peek<R>(&self, look: impl FnOnce(&M) -> R) -> Result<R> {
-        Ok(look(&*self.state.read().map_err(|_| Error::ShuttingDown)?))
+        Ok(look(&self.state.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 
     /// Everything else that the node offers: status, members, leadership, shutdown.

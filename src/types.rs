@@ -17,7 +17,7 @@ pub(crate) use raft_rs::eraftpb;
 pub(crate) use raft_rs::eraftpb::MessageType;
 
 use crate::{pb, protocol};
-pub(crate) use addr::{MAX_ADDR, check_addr};
+pub(crate) use addr::{MAX_ADDR, check_addr, srv_name};
 pub use membership::{ConfState, Member, MemberRole, Membership, Progress};
 
 /// The user's name for a machine. Not 0.
@@ -200,8 +200,6 @@ pub struct SnapshotMeta {
     pub size: u64,
     /// The CRC-32 of the Store's data.
     pub crc32: u32,
-    /// Which commands had been applied there. Only if the snapshot is on its way to a peer.
-    pub(crate) sessions: sessions::Sessions,
 }
 
 impl SnapshotMeta {
@@ -217,7 +215,7 @@ impl SnapshotMeta {
                 protocol::OLDEST => 0,
                 newer => protocol::Release::of(newer).0,
             },
-            sessions: (!self.sessions.is_blank()).then(|| self.sessions.to_pb(self.position.index)),
+            sessions: None,
         }
     }
 
@@ -235,7 +233,6 @@ impl SnapshotMeta {
             membership,
             size: p.size,
             crc32: p.crc32,
-            sessions: sessions::Sessions::from_pb(p.sessions.unwrap_or_default())?,
         })
     }
 }
@@ -247,6 +244,8 @@ impl SnapshotMeta {
 pub struct Message {
     pub(crate) inner: eraftpb::Message,
     pub(crate) snapshot: Option<Box<SnapshotMeta>>,
+    /// Which commands the snapshot holds. None: nothing was ever noted.
+    pub(crate) sessions: Option<Box<sessions::Sessions>>,
     pub(crate) aside: Aside,
 }
 
@@ -267,13 +266,12 @@ pub(crate) struct Aside {
 
 impl Message {
     pub(crate) fn new(inner: eraftpb::Message) -> Self {
-        Self { inner, snapshot: None, aside: Aside::default() }
+        Self { inner, snapshot: None, sessions: None, aside: Aside::default() }
     }
 
-    /// Announces the snapshot with the metadata of its file, which do not say what was applied before.
+    /// Announces the snapshot with the metadata of its file.
     pub(crate) fn announce(&mut self, file: &SnapshotMeta) {
-        let sessions = self.snapshot.take().map(|meta| meta.sessions).unwrap_or_default();
-        self.snapshot = Some(Box::new(SnapshotMeta { sessions, ..file.clone() }));
+        self.snapshot = Some(Box::new(file.clone()));
     }
 
     /// The raft id of the receiver.

@@ -317,6 +317,8 @@ fn understand(op: &Op, response: &Response) -> Result<Outcome, Failure> {
             Ok(Outcome::Written { index: response.index, existed, changed })
         }
         ("not-applied", 429 | 503 | 504) => Ok(Outcome::NotApplied),
+        // Without its reply, the history cannot say where the write took effect.
+        ("applied", 500) if response.text().contains("reply is lost") => Ok(Outcome::Unknown),
         ("unknown", 504) => Ok(Outcome::Unknown),
         _ => Err(nonsense()),
     }

@@ -1,6 +1,10 @@
-//! Exactly once: clients append numbers, each under a key, while the leader is killed every few seconds. They repeat
-//! what got no answer, on another node. In the end every number must be there once, in order.
+//! Exactly once: clients append numbers while the leader is killed or paused every few seconds.
+//!
+//! Half of the clients use keys, and repeat what got no answer, on another node. The others repeat only what was not
+//! applied, so that no key can hide a command that their node has sent twice. In the end every acknowledged number
+//! must be there once, in order, and no number twice.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,6 +17,7 @@ use tokio::time::sleep;
 use crate::Failure;
 use crate::client::Client;
 use crate::cluster::{Cluster, PATIENCE};
+use crate::patience::Patience;
 use crate::places;
 
 const NODES: u64 = 3;
@@ -29,6 +34,40 @@ struct Counts {
     applied: AtomicU64,
     repeated: AtomicU64,
     stop: AtomicBool,
+}
+
+/// What one client has appended: the numbers below `count`.
+#[derive(Debug, Default)]
+struct Appended {
+    client: u64,
+    count: u64,
+    /// The numbers without a key that got no answer. They may be missing, or late.
+    unanswered: BTreeSet<u64>,
+}
+
+impl Appended {
+    fn check(&self, value: &str) -> Result<(), Failure> {
+        let found = value.split_whitespace().map(str::parse).collect::<Result<Vec<u64>, _>>()?;
+        let answered = |number: &u64| !self.unanswered.contains(number);
+        let in_order = found.iter().copied().filter(answered).eq((0..self.count).filter(answered));
+        if in_order && found.iter().collect::<BTreeSet<_>>().len() == found.len() {
+            return Ok(());
+        }
+        Err(format!("{self:?}, but its value is {value}").into())
+    }
+}
+
+/// The value of a client. A node that has just started may not be ready yet.
+async fn read(node: &mut Client, client: u64) -> Result<String, Failure> {
+    let mut patience = Patience::new(PATIENCE);
+    loop {
+        let answer = node.request("GET", &format!("/kv/{client}"), b"").await?;
+        match answer.status {
+            200 => return Ok(String::from_utf8(answer.body)?),
+            503 | 504 if !patience.is_over() => sleep(PAUSE).await,
+            _ => return Err(answer.text().into()),
+        }
+    }
 }
 
 /// Runs it; says what it took.
@@ -64,13 +103,8 @@ pub(crate) async fn run(
     cluster.wait_for_voters().await?;
     for http in &faces {
         let mut client = Client::new(http);
-        for (number, count) in &appended {
-            let answer = client.request("GET", &format!("/kv/{number}"), b"").await?;
-            let expected: String = (0..*count).map(|n| format!("{n} ")).collect();
-            if answer.status != 200 || answer.body != expected.as_bytes() {
-                let found = answer.text();
-                return Err(format!("client {number} has appended {count} numbers: {found}").into());
-            }
+        for appended in &appended {
+            appended.check(&read(&mut client, appended.client).await?)?;
         }
     }
     Ok(format!(
@@ -86,38 +120,53 @@ async fn kill_leaders(cluster: &mut Cluster, seconds: u64, mut rng: Rng) -> Resu
     while began.elapsed() < Duration::from_secs(seconds) {
         sleep(Duration::from_millis(1000 + rng.below(3000))).await;
         let leader = cluster.wait_for_leader(PATIENCE).await?;
-        cluster.kill(leader)?;
-        killed += 1;
+        if rng.one_in(4) {
+            cluster.pause(leader)?;
+        } else {
+            cluster.kill(leader)?;
+            killed += 1;
+        }
         sleep(Duration::from_millis(rng.below(1500))).await;
-        cluster.start(leader)?;
+        cluster.heal()?;
     }
     Ok(killed)
 }
 
-/// Appends 0, 1, 2 and so on to a value of its own. Returns its number, and how many it has appended.
+/// Appends 0, 1, 2 and so on to a value of its own.
 async fn append(
     number: u64,
     nodes: Vec<String>,
     counts: Arc<Counts>,
     mut rng: Rng,
-) -> Result<(u64, u64), Failure> {
+) -> Result<Appended, Failure> {
     let mut clients: Vec<Client> = nodes.into_iter().map(Client::new).collect();
     let path = format!("/kv/{number}");
+    let (has_keys, mut unanswered) = (number.is_multiple_of(2), BTreeSet::new());
     for next in 0.. {
         if counts.stop.load(Ordering::Relaxed) {
-            return Ok((number, next));
+            return Ok(Appended { client: number, count: next, unanswered });
         }
         let (key, value) = (format!("{number}-{next}"), format!("{next} "));
         loop {
             let at = usize::try_from(rng.below(NODES))?;
             let client = clients.get_mut(at).ok_or("no such node")?;
             let asked = Instant::now();
-            client.key = Some(key.clone());
+            client.key = has_keys.then(|| key.clone());
             match client.request("POST", &path, value.as_bytes()).await {
-                Ok(answer) if answer.status == 200 => break,
+                Ok(answer) if answer.status == 200 || !has_keys && answer.outcome == "applied" => {
+                    counts.applied.fetch_add(1, Ordering::Relaxed);
+                    break;
+                }
                 Ok(answer) if answer.outcome == "unknown" && asked.elapsed() < DEADLINE => {
                     let after = asked.elapsed();
                     return Err(format!("unknown after {after:?}: {}", answer.text()).into());
+                }
+                answer
+                    if !has_keys && !answer.as_ref().is_ok_and(|a| a.outcome == "not-applied") =>
+                {
+                    unanswered.insert(next);
+                    sleep(PAUSE).await;
+                    break;
                 }
                 // The node is down, or could not answer.
                 Ok(_) | Err(_) => {
@@ -126,7 +175,6 @@ async fn append(
                 }
             }
         }
-        counts.applied.fetch_add(1, Ordering::Relaxed);
     }
     Err("there is no end of numbers".into())
 }

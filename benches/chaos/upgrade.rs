@@ -233,5 +233,5 @@ async fn start_in_vain(old: &Path, id: u64, data: &Path, dir: &Path) -> Result<S
         }
     }
     let said = std::fs::read_to_string(log)?;
-    Ok(said.lines().last().unwrap_or_default().to_owned())
+    Ok(said.lines().rfind(|line| line.contains("error: ")).unwrap_or_default().to_owned())
 }

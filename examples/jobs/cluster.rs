@@ -99,7 +99,7 @@ async fn wait_for(
     jobs: usize,
     tasks: &mut JoinSet<Result<(), Failure>>,
 ) -> Result<(), Failure> {
-    while read(book, |book| book.done.len()) < jobs {
+    while read(book, |book| book.done.len()) < jobs && !tasks.is_empty() {
         if let Some(ended) = tasks.try_join_next() {
             ended??;
         }
@@ -119,7 +119,7 @@ async fn put_in(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Resu
     Ok(())
 }
 
-/// Works until all jobs are done, and none is left that was put in twice.
+/// Works until all jobs are put in, and none is left.
 async fn work_off(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Result<(), Failure> {
     let mut caller = Caller::new(&places, n + 1);
     loop {
@@ -129,7 +129,7 @@ async fn work_off(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Re
             // Refused if it took too long, or if an answer was lost: it is done then, too.
             caller.insist("POST", &done, "").await?;
             read(&book, |book| book.done.insert(text));
-        } else if read(&book, |book| book.done.len()) == jobs
+        } else if read(&book, |book| book.taken_in) == jobs
             && caller.insist("GET", "/jobs", "").await?.body == b"[]"
         {
             return Ok(());

@@ -137,6 +137,8 @@ impl Writer {
                     progress.index.fetch_max(r.index, Ordering::Relaxed);
                     return Ok(());
                 }
+                // Only the reply is lost.
+                Ok(r) if r.status == 500 && r.outcome == "applied" => return Ok(()),
                 Ok(r) if r.outcome == "applied" => return Err(r.text().into()),
                 Ok(r) if r.outcome == "not-applied" => {
                     progress.not_applied.fetch_add(1, Ordering::Relaxed);

@@ -51,6 +51,13 @@ pub(crate) struct Flags {
     /// Without any, this node is alone.
     #[arg(long)]
     peer: Vec<String>,
+    /// How many nodes create the cluster. With it, one --peer is enough if that name leads to all nodes, or if
+    /// it is srv:NAME and the SRV records of NAME list them: the nodes from 1 to this number create it then.
+    #[arg(long)]
+    bootstrap_expect: Option<usize>,
+    /// If this node was removed from the cluster, it joins again as a new member.
+    #[arg(long)]
+    rejoin: bool,
     /// Where this node keeps its data; default: raftline-<id> in the working directory.
     #[arg(long)]
     data_dir: Option<String>,
@@ -111,7 +118,17 @@ impl Flags {
             _ => config.tls,
         };
         let max_protocol = self.max_protocol.or(config.max_protocol);
-        Ok(Config { data_dir, advertise_addr, tls, max_protocol, ..config })
+        let bootstrap_expect = self.bootstrap_expect.or(config.bootstrap_expect);
+        let rejoin = self.rejoin || config.rejoin;
+        Ok(Config {
+            data_dir,
+            advertise_addr,
+            tls,
+            max_protocol,
+            bootstrap_expect,
+            rejoin,
+            ..config
+        })
     }
 }
 

@@ -41,6 +41,7 @@ CLIENTS=8
 declare -A addr=()     # node id -> the address of its pod, now or last
 free=("$NET".{10..30}) # addresses; the first one is the next to be used
 tls=false              # whether the flags for TLS are used, too
+more=()                # further flags; a --peer among them replaces those of the manifest
 
 # -- the network and its DNS server -----------------------------------------------------------------
 
@@ -60,16 +61,27 @@ set_up_network() {
   : >"$dir/names"
   dnsmasq --keep-in-foreground --conf-file=/dev/null --user=root --pid-file="$dir/dnsmasq.pid" \
     --listen-address="$NET.1" --bind-interfaces --no-resolv --no-hosts --addn-hosts="$dir/names" \
+    --srv-host=_raft._tcp.kv.$domain,kv-{0,1,2,3}.kv.$domain,5000 \
     --local=/cluster.local/ --local-ttl=1 2>"$dir/dnsmasq.log" &
   pid[dns]=$!
   soon 'the DNS server runs' test -s "$dir/dnsmasq.pid"
+}
+
+make_certificate() {
+  local names
+  names=$(printf '%s,' kv-{0..4}.kv{,.default.svc.cluster.local} kv)
+  examples/kv/certificates.sh "$dir/made" "${names%,}" >/dev/null
+  cp "$dir/made/kv-0.kv.pem" "$dir/tls/tls.crt"
+  cp "$dir/made/kv-0.kv.key" "$dir/tls/tls.key"
+  cp "$dir/made/ca.pem" "$dir/tls/ca.crt"
 }
 
 # name_pods ID..: these names point to where the pods are now; the others are as they were.
 name_pods() {
   for id in "$@"; do
     sed -i "/ kv-$((id - 1))\./d" "$dir/names"
-    printf '%s kv-%d.kv.default.svc.cluster.local\n' "${addr[$id]}" $((id - 1)) >>"$dir/names"
+    printf '%s kv-%d.kv.default.svc.cluster.local kv.default.svc.cluster.local\n' \
+      "${addr[$id]}" $((id - 1)) >>"$dir/names"
   done
   kill -HUP "${pid[dns]}"
 }
@@ -86,9 +98,10 @@ take_address() {
 
 # flags ID: those of the manifest, with the volumes of this pod.
 flags() {
-  local hidden='' volume=$dir/data-kv-$(($1 - 1))
+  local hidden='' replaced='' volume=$dir/data-kv-$(($1 - 1))
   if $tls; then hidden='# '; fi
-  sed -nE "s/^ *($hidden)?- (--.*)/\2/p" "$MANIFEST" | sed "s|=/data|=$volume|; s|=/tls|=$dir/tls|"
+  if [[ ${more[*]} == *--peer* ]]; then replaced='/^--peer/d'; fi
+  sed -nE "s/^ *($hidden)?- (--.*)/\2/p" "$MANIFEST" | sed "s|=/data|=$volume|; s|=/tls|=$dir/tls|; $replaced"
 }
 
 # run_pods ID..: new pods, with the volumes that are there; all start at the same time.
@@ -108,7 +121,7 @@ run_pods() {
     mapfile -t args < <(flags "$id")
     # shellcheck disable=SC2016 # the inner shell has these
     ip netns exec "$pod" unshare --uts sh -c 'echo "$0" >/proc/sys/kernel/hostname; exec "$@"' \
-      "$pod" "$kv" "${args[@]}" >>"$dir/node-$id.log" 2>&1 </dev/null &
+      "$pod" "$kv" "${args[@]}" "${more[@]}" >>"$dir/node-$id.log" 2>&1 </dev/null &
     pid[$id]=$!
   done
 }
@@ -122,11 +135,10 @@ start_pods() {
   done
 }
 
-# is_misled ID: its health says so.
-is_misled() {
-  curl -sS --max-time 1 "http://${addr[$1]}:8000/health" 2>"$dir/answer" |
-    grep -qF 'another node is at this address'
-}
+# health_says ID TEXT
+health_says() { curl -sS --max-time 1 "http://${addr[$1]}:8000/health" 2>"$dir/answer" | grep -qF "$2"; }
+
+is_misled() { health_says "$1" 'another node is at this address'; }
 
 answers_at() { curl -sS --fail --max-time 1 -o /dev/null "http://$1:8000/status" 2>"$dir/answer"; }
 
@@ -177,6 +189,25 @@ stop_load() {
 
 # -- the life of a StatefulSet ----------------------------------------------------------------------
 
+# found_through SEED: a cluster of its own, which is gone afterwards.
+found_through() {
+  step "four pods know nothing but $1"
+  local id
+  more=(--peer="$1" --bootstrap-expect=3) tls=true
+  start_pods 1 2 4
+  soon 'three of them do not create a cluster without node 3' health_says 1 'waiting for node 3'
+  start_pods 3
+  soon 'the first three create one, and the fourth joins' all_see '1 2 3 4' 1 2 3 4
+  for id in 1 2 3 4; do
+    crash "$id"
+    clear_away "$id"
+    lose_volume "$id"
+  done
+  more=() tls=false
+  : >"$dir/names"
+  kill -HUP "${pid[dns]}"
+}
+
 first_start() {
   step 'three pods start in parallel'
   start_pods 1 2 3
@@ -213,12 +244,7 @@ rolling_restart() {
 
 turn_on_tls() {
   step 'all pods end at once; they come back with TLS, each at the address of another'
-  local names id
-  names=$(printf 'kv-%d.kv,' 0 1 2 3 4)
-  examples/kv/certificates.sh "$dir/made" "${names%,}" >/dev/null
-  cp "$dir/made/kv-0.kv.pem" "$dir/tls/tls.crt"
-  cp "$dir/made/kv-0.kv.key" "$dir/tls/tls.key"
-  cp "$dir/made/ca.pem" "$dir/tls/ca.crt"
+  local id
   tls=true
   for id in 1 2 3; do crash "$id"; done
   for id in 1 2 3; do clear_away "$id"; done
@@ -231,7 +257,7 @@ turn_on_tls() {
 }
 
 scale_up() {
-  step 'from 3 to 5'
+  step "from 3 to 5 ${more[*]}"
   start_pods 4 5
   soon 'kv-3 and kv-4 come by themselves, and vote' all_see '1 2 3 4 5' 1 2 3 4 5
   writes_through 1 2 3 4 5
@@ -258,7 +284,6 @@ refuse_old_volumes() {
     ends "$id"
     check "kv-$((id - 1)) ends with the same code" test "$ended" -eq 3
     clear_away "$id"
-    lose_volume "$id"
   done
 }
 
@@ -279,6 +304,9 @@ replace_volume() {
 
 step 'a network for the pods'
 set_up_network
+make_certificate
+found_through kv:5000
+found_through srv:_raft._tcp.kv
 first_start
 turn_on_tls
 rolling_restart
@@ -286,6 +314,7 @@ if [[ -z $short ]]; then
   scale_up five
   scale_down
   refuse_old_volumes
+  more=(--rejoin)
   scale_up again
   replace_volume
 fi

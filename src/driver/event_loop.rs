@@ -318,10 +318,11 @@ impl EventLoop {
                 ports.forwarder.forward(leader, work);
             }
             Effect::SetPeers(membership) => self.set_peers(membership),
-            Effect::Publish(mut status) => {
-                self.shared.complete(&mut status);
-                self.shared.status.send_replace(*status);
-            }
+            // Completed under the lock, so that nothing is lost that another task says meanwhile.
+            Effect::Publish(status) => self.shared.status.send_modify(|s| {
+                *s = *status;
+                self.shared.complete(s);
+            }),
             Effect::Fatal(error) => return Err(error),
         }
         Ok(())

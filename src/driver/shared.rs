@@ -40,12 +40,27 @@ const NOT_STARTED: &str = "this node was not started yet: call start, lead or jo
 const JUST_STARTED: &str = "this node has just started, and opens its data directory";
 
 /// Who keeps the answers to commands with a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) enum Keeper {
-    Library,
+    /// The library, as long as the Store says that its state lives in memory.
+    Library(Arc<AtomicBool>),
     /// `Store::remembers_answers` of a Store that is durable by itself.
     Store,
     Nobody,
+}
+
+impl Keeper {
+    /// # Errors
+    /// `Invalid` if a command with a key would stop this node.
+    pub(crate) fn check(&self) -> Result<()> {
+        let reason = "this Store remembers no answers, so it takes no commands with a key: see \
+                      Store::remembers_answers";
+        match self {
+            Self::Library(in_memory) if in_memory.load(Ordering::Relaxed) => Ok(()),
+            Self::Store => Ok(()),
+            Self::Library(_) | Self::Nobody => Err(Error::Invalid(reason.to_owned())),
+        }
+    }
 }
 
 /// How far a node has come.
@@ -72,6 +87,9 @@ pub(crate) struct View {
     pub(crate) addresses: KnownAddresses,
     /// Whether others may know this node's address from an earlier run.
     pub(crate) is_known: bool,
+    /// Whether the node may still give its identity up (R24). It names its cluster to all who ask, but takes no
+    /// messages: if it connected to peers under that identity, they would end it.
+    pub(crate) may_rejoin: bool,
     /// Addresses that a person gave, to be asked for members.
     pub(crate) seeds: Vec<String>,
     /// How often a peer has said something new, or the membership has changed.
@@ -146,7 +164,7 @@ impl Shared {
             fatal: FatalSink::default(),
             check,
             feed: Arc::default(),
-            keeper: Keeper::Library,
+            keeper: Keeper::Library(Arc::new(true.into())),
             status: watch::Sender::new(before(NOT_STARTED)),
             desk: Desk::default(),
             phase: watch::Sender::new(Phase::Idle),

@@ -321,7 +321,6 @@ mod tests {
             },
             size: 0,
             crc32: 0,
-            sessions: Default::default(),
         };
         c.set_snapshot(meta.clone());
         assert!(c.snapshot(0, 2).is_ok() && !c.take_wanted());

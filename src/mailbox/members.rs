@@ -152,8 +152,8 @@ impl Mailbox {
     }
 
     /// Removes this node from the cluster and ends it: `start`, `lead` or `join` returns `Ok` then. Its data
-    /// directory belongs to no cluster any more: a later start on it ends with [`Error::Removed`]. To
-    /// end a node that comes back, use `shutdown`.
+    /// directory belongs to no cluster any more: a later start on it ends with [`Error::Removed`], unless
+    /// [`Config::rejoin`](crate::Config::rejoin) is set. To end a node that comes back, use `shutdown`.
     /// Hands leadership over first, and lingers until the others know: once it is removed, for up
     /// to four election timeouts beyond the deadline.
     ///

@@ -108,7 +108,7 @@ impl Node {
                 {
                     return self.refuse(from, &message, reject);
                 }
-                snapshot = Some(meta);
+                snapshot = Some((*meta, *message.sessions.take().unwrap_or_default()));
             }
             // All other messages need no further check.
             _ => {}
@@ -132,8 +132,8 @@ impl Node {
         // snapshot that the engine took before. The position alone does not identify a snapshot, so
         // the membership is compared, too.
         let taken = |m: &SnapshotMeta| self.raw.snap().is_some_and(|s| *s == cache::header(m));
-        if let Some(meta) = snapshot.filter(|m| taken(m)) {
-            self.incoming = Some(*meta);
+        if snapshot.as_ref().is_some_and(|(meta, _)| taken(meta)) {
+            self.incoming = snapshot;
         }
     }
 

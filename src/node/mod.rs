@@ -40,6 +40,7 @@ use crate::error::Error;
 use crate::log::cache::LogCache;
 use crate::log::{LogBatch, MUCH_TO_WRITE, Room};
 use crate::status::{Role, Status};
+use crate::types::sessions::Sessions;
 use crate::types::{HardState, Identity, Index, Membership, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
 use effect::{Effect, Forward};
@@ -136,7 +137,7 @@ pub(crate) struct Node {
     /// The snapshot that the Store is restoring.
     installing: Option<Index>,
     /// The metadata of a `MsgSnapshot` that the engine was given; the next Ready contains the snapshot.
-    incoming: Option<SnapshotMeta>,
+    incoming: Option<(SnapshotMeta, Sessions)>,
     /// The number of a batch. Effects for the Store wait in `held` until that batch is durable (R7).
     gate: u64,
     held: Vec<Effect>,

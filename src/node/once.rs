@@ -140,17 +140,16 @@ impl Node {
         self.once.remember(index);
     }
 
-    /// Adds to a snapshot for a peer which commands it holds.
-    pub(super) fn add_sessions(&self, meta: &mut SnapshotMeta) {
-        if !zoo::has(Bug::SessionsLeftOut) {
-            meta.sessions = self.once.at(meta.position.index);
-        }
+    /// Which commands the snapshot at this index holds, for a peer. None: nothing was ever noted.
+    pub(super) fn sessions_for_peer(&self, index: Index) -> Option<Box<Sessions>> {
+        let sessions = self.once.at(index);
+        (!sessions.is_blank() && !zoo::has(Bug::SessionsLeftOut)).then(|| Box::new(sessions))
     }
 
     /// A snapshot of the leader takes the place of the log.
-    pub(super) fn adopt_sessions(&mut self, meta: &SnapshotMeta) {
+    pub(super) fn adopt_sessions(&mut self, meta: &SnapshotMeta, sessions: Sessions) {
         self.once.snapshot = meta.position.index;
-        self.once.reset(meta.position.index, meta.sessions.clone());
+        self.once.reset(meta.position.index, sessions);
         self.proposals.own.adopt(&self.once.sessions);
     }
 
@@ -159,8 +158,8 @@ impl Node {
         let agreed = self.once.sessions.pass(0);
         let slow = self.is_leader() && self.clock + SLOW_CLOCK < agreed;
         if slow && !self.once.slow_clock {
-            slog::warn!(self.logger, "the clock of this machine is slow: the time that commands see stands \
-                still until it has caught up. Synchronise the clocks of all machines";
+            slog::warn!(self.logger, "the clock of this machine is slow, or that of an earlier leader was fast: the time \
+                that commands see stands still until this clock has caught up. Synchronise the clocks of all machines";
                 "milliseconds" => agreed - self.clock);
         }
         self.once.slow_clock = slow;

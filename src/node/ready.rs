@@ -11,7 +11,7 @@ use crate::error::{Error, StorageError};
 use crate::log::cache::ENTRY_OVERHEAD;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::pb;
-use crate::types::sessions;
+use crate::types::sessions::{self, Sessions};
 use crate::types::{
     Entry, EntryKind, HardState, Index, Message, NodeId, Position, RaftId, SnapshotMeta,
 };
@@ -31,16 +31,15 @@ impl Node {
             self.persist_own(LogBatch { hard_state, ..LogBatch::default() }, None);
         }
         let mut rd = self.raw.ready();
-        let number = self.pipeline.next_number();
-        let ready = rd.number();
+        let (number, ready) = (self.pipeline.next_number(), rd.number());
         let mut batch = LogBatch::default();
         let mut install = None;
         if !rd.snapshot().is_empty() {
             install = self.take_incoming(rd.snapshot());
-            let Some(meta) = &install else {
+            let Some((meta, sessions)) = &install else {
                 return self.fail(internal("a snapshot appeared that nobody sent"));
             };
-            fold_snapshot(&mut batch, meta);
+            fold_snapshot(&mut batch, meta, sessions);
             self.raw.mut_store().reset(meta.position);
             self.raw.mut_store().set_snapshot(meta.clone());
         }
@@ -60,9 +59,10 @@ impl Node {
             self.raw.on_persist_ready(ready);
         }
 
-        if let Some(meta) = &install {
-            self.adopt_snapshot(meta, number);
-        }
+        let install = install.map(|(meta, sessions)| {
+            self.adopt_snapshot(&meta, sessions, number);
+            meta
+        });
         self.emit(committed, number, &mut batch);
         for answer in answers {
             if let Some(context) = super::context::ReadContext::decode(&answer.request_ctx) {
@@ -315,15 +315,15 @@ impl Node {
         }
     }
 
-    fn take_incoming(&mut self, snapshot: &eraftpb::Snapshot) -> Option<SnapshotMeta> {
+    fn take_incoming(&mut self, snapshot: &eraftpb::Snapshot) -> Option<(SnapshotMeta, Sessions)> {
         let index = snapshot.get_metadata().index;
-        self.incoming.take().filter(|m| m.position.index == index)
+        self.incoming.take().filter(|(m, _)| m.position.index == index)
     }
 
     /// Replaces everything up to the snapshot's index by the snapshot. The Store restores it once
     /// its record is durable, before any later entry or read.
-    fn adopt_snapshot(&mut self, meta: &SnapshotMeta, number: u64) {
-        if let Err(error) = self.check_program(meta.sessions.program()) {
+    fn adopt_snapshot(&mut self, meta: &SnapshotMeta, sessions: Sessions, number: u64) {
+        if let Err(error) = self.check_program(sessions.program()) {
             return self.fail(error);
         }
         let index = meta.position.index;
@@ -336,7 +336,7 @@ impl Node {
         }
         self.store_floor = index;
         self.snapshots.resume(meta);
-        self.adopt_sessions(meta);
+        self.adopt_sessions(meta, sessions);
         self.proposals.covered(meta.position, self.once.sessions());
         self.changes.covered(meta.position, &meta.membership);
         self.membership = Some(meta.membership.clone());
@@ -364,9 +364,9 @@ impl Node {
     }
 }
 
-fn fold_snapshot(batch: &mut LogBatch, meta: &SnapshotMeta) {
+fn fold_snapshot(batch: &mut LogBatch, meta: &SnapshotMeta, sessions: &Sessions) {
     batch.reset = Some(meta.position);
-    let known = [(meta.position.index, &meta.sessions)];
+    let known = [(meta.position.index, sessions)];
     batch.membership = Some(sessions::record(&meta.membership, known));
     batch.snapshot = Some(SnapshotRecord { position: meta.position, installing: true });
 }

@@ -270,11 +270,11 @@ impl Node {
         let to = message.to();
         let index = message.inner.get_snapshot().get_metadata().index;
         let meta = self.cache().snapshot_meta().filter(|m| m.position.index == index).cloned();
-        let Some(mut meta) = meta else {
+        let Some(meta) = meta else {
             self.raw.report_snapshot(to, SnapshotStatus::Failure);
             return;
         };
-        self.add_sessions(&mut meta);
+        message.sessions = self.sessions_for_peer(index);
         if self.snapshots.transfers.contains_key(&to) {
             // The running transfer will report the outcome for both.
             return;

@@ -25,7 +25,7 @@ use super::report::Report;
 use super::survey::{Survey, nodes};
 use super::{inspect, refuse};
 use crate::error::{Error, Result};
-use crate::log::wal::{Wal, WalOptions};
+use crate::log::wal::{Wal, WalOptions, succession};
 use crate::log::{LogBatch, LogStorage, Recovered as Log};
 use crate::types::sessions;
 use crate::types::{
@@ -252,6 +252,8 @@ pub(super) fn recover(
         return Err(refuse(dir, "it was changed meanwhile; try again"));
     };
     let found = unfinished(&identity, Some(&membership)).map_err(|reason| refuse(dir, reason))?;
+    // Otherwise the next start would delete the log, which is now the last copy (R24).
+    succession::cancel(&**vfs, dir)?;
     let (cluster, raft_id) = match found {
         Some(place) => place,
         None => found_anew(&mut wal, dir, &log, &identity, &membership, options.addr.clone())?,

@@ -47,10 +47,15 @@ pub(super) struct Start {
 }
 
 impl Start {
-    pub(super) fn new(boot: &Boot, storage: &Storage, logger: &Logger) -> Self {
+    pub(super) fn new(
+        boot: &Boot,
+        storage: &Storage,
+        directory: Incarnation,
+        logger: &Logger,
+    ) -> Self {
         Self {
             dir: storage.dir.clone(),
-            directory: boot.identity.incarnation,
+            directory,
             is_first: boot.snapshot.is_none() && boot.compacted == FOUNDING,
             is_new: boot.membership.clone().filter(|_| boot.entries.is_empty()),
             snapshots: storage.snapshots.clone(),

@@ -19,7 +19,7 @@ use crate::driver::shared::Shared;
 use crate::error::{Error, Result};
 use crate::log::LogStorage;
 use crate::log::memory::MemoryLog;
-use crate::log::wal::WalOptions;
+use crate::log::wal::{WalOptions, succession};
 use crate::offline;
 use crate::snapshot::dir::SnapshotDir;
 use crate::transport::Transport;
@@ -112,14 +112,23 @@ pub(super) fn open(
 ) -> Result<Opened> {
     let (config, id) = (&shared.config, given.id);
     let dir = config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("raftline-{id}")));
+    if config.rejoin && log.is_some() {
+        let reason = "only the default log can be handed to a new member: turn it off, or do not call \
+                      Raft::with_log";
+        return Err(Error::Config { field: "rejoin", reason: reason.to_owned() });
+    }
     let (log, vfs): (Box<dyn LogStorage>, Arc<dyn Vfs>) = match (log, config.durability) {
         (Some((log, vfs)), _) => (log, vfs),
         (None, Durability::Volatile) => (Box::new(MemoryLog::new()), Arc::new(MemVfs::default())),
-        (None, Durability::Fsync) => durable(&dir, config, id),
+        (None, Durability::Fsync) => {
+            succession::finish(&RealVfs, &dir, &dir.join(SNAPSHOTS), id)?;
+            durable(&dir, config, id)
+        }
     };
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SNAPSHOTS));
     let snapshots = snapshots.with_reserve(config.disk_reserve);
     let mut opened = Opened::read(Storage { log, snapshots, dir: dir.clone() }, id)?;
+    opened.first = succession::first(&*vfs, &dir)?;
     if let Some(lost) = opened.check(given.store_applied)? {
         warn!(shared.logger, "a snapshot is damaged or missing: the node starts from what is intact, \
             loses nothing, and takes a new snapshot now. If this comes again, check the disk";

@@ -117,8 +117,7 @@ impl SnapshotDir {
         position: Position,
         membership: Membership,
     ) -> Result<SnapshotWriter, StorageError> {
-        let meta =
-            SnapshotMeta { position, membership, size: 0, crc32: 0, sessions: Default::default() };
+        let meta = SnapshotMeta { position, membership, size: 0, crc32: 0 };
         self.writer(meta, None)
     }
 

@@ -63,13 +63,7 @@ fn head_len(position: Position, membership: &Membership) -> Result<usize, Storag
         )));
     }
     let membership = membership.clone();
-    let longest = SnapshotMeta {
-        position,
-        membership,
-        size: u64::MAX,
-        crc32: u32::MAX,
-        sessions: Default::default(),
-    };
+    let longest = SnapshotMeta { position, membership, size: u64::MAX, crc32: u32::MAX };
     let len = PREFIX + longest.to_pb().encoded_len() + CRC;
     if len > MAX_HEAD {
         return Err(StorageError::Contract(format!(
@@ -81,8 +75,7 @@ fn head_len(position: Position, membership: &Membership) -> Result<usize, Storag
 
 /// The head of a snapshot, padded with zeros to `head_len`.
 fn encode_head(meta: &SnapshotMeta, head_len: usize) -> Vec<u8> {
-    // The log knows the sessions.
-    let header = pb::SnapshotHeader { sessions: None, ..meta.to_pb() }.encode_to_vec();
+    let header = meta.to_pb().encode_to_vec();
     let mut head = Vec::with_capacity(head_len);
     head.extend_from_slice(&MAGIC);
     head.extend_from_slice(&meta.membership.protocol.to_le_bytes());

@@ -211,7 +211,6 @@ fn a_received_snapshot_must_be_what_was_announced() {
         membership: membership(5),
         size: 5,
         crc32: crc32fast::hash(b"hello"),
-        sessions: Default::default(),
     };
     let mut long = dir.receive(meta.clone()).unwrap();
     long.write(b"hell").unwrap();

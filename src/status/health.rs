@@ -119,7 +119,8 @@ fn starting(s: &Status) -> Health {
 fn removed(s: &Status) -> Health {
     let mut health = said(Level::Unavailable, "this node was removed from its cluster");
     let what = "it ends once a majority of the others knows that, too".to_owned();
-    let remedy = "to enter again, start it with an empty data directory".to_owned();
+    let remedy =
+        "to enter again, start it with an empty data directory, or with Config::rejoin".to_owned();
     health.problems.push(Problem { node: s.id, what, remedy });
     health
 }

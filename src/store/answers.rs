@@ -7,7 +7,9 @@
 mod section;
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::Hasher;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
@@ -44,6 +46,8 @@ struct Answers {
     bytes: u64,
     /// The answers below this number were dropped.
     dropped: u64,
+    /// Whether a command may have other bytes when it comes again.
+    any_bytes: bool,
 }
 
 impl Answers {
@@ -112,14 +116,17 @@ impl Answers {
     /// What is to be done with a command, at its place in the log. `begun`: the numbers and places of the keys that are
     /// new in its batch.
     fn judge(&mut self, command: &Command<'_>, key: &[u8], begun: &HashMap<u64, usize>) -> Source {
-        let (time, check) = (millis(command), crc32fast::hash(command.data));
+        let (time, check) = (millis(command), fingerprint(command.data));
+        let any_bytes = self.any_bytes;
         self.pass(time);
         match self.by_key.get(key).copied() {
             None => {
                 let key = Bytes::copy_from_slice(key);
                 Source::Store(Some(self.push(pb::Kept { key, time, check, answer: None })))
             }
-            Some(number) if self.at(number).is_some_and(|kept| kept.check == check) => {
+            Some(number)
+                if self.at(number).is_some_and(|kept| any_bytes || kept.check == check) =>
+            {
                 // NB: a later command of the batch may make it too old.
                 let same = begun.get(&number).copied().map(Source::Same);
                 same.unwrap_or_else(|| Source::Known(self.answer(number)))
@@ -145,6 +152,13 @@ fn size_of(kept: &pb::Kept) -> u64 {
     }
 }
 
+/// NB: no CRC-32, which is the same for all commands that end with their own.
+fn fingerprint(command: &[u8]) -> u64 {
+    let mut hasher = fnv::FnvHasher::default();
+    hasher.write(command);
+    hasher.finish()
+}
+
 fn millis(command: &Command<'_>) -> u64 {
     let time = command.context.time.duration_since(SystemTime::UNIX_EPOCH);
     time.unwrap_or_default().as_millis() as u64
@@ -166,6 +180,8 @@ pub(crate) struct Remembering<S> {
     store: S,
     answers: Answers,
     feed: Open,
+    /// Whether the Store says that its state lives in memory. Some durable ones do so while they are empty.
+    pub(crate) in_memory: Arc<AtomicBool>,
 }
 
 /// Closes the feed when the Store is dropped.
@@ -180,8 +196,17 @@ impl Drop for Open {
 
 impl<S: Store> Remembering<S> {
     pub(crate) fn new(store: S, feed: Arc<Feed>) -> Self {
-        feed.restored(store.applied().unwrap_or(0));
-        Self { store, answers: Answers::default(), feed: Open(feed) }
+        let applied = store.applied();
+        feed.restored(applied.unwrap_or(0));
+        let answers = Answers { any_bytes: !store.repeats_are_equal(), ..Answers::default() };
+        Self { store, answers, feed: Open(feed), in_memory: Arc::new(applied.is_none().into()) }
+    }
+
+    /// Notes it if the Store has turned out to be durable by itself.
+    fn watch_kind(&self) {
+        if self.in_memory.load(Ordering::Relaxed) && self.store.applied().is_some() {
+            self.in_memory.store(false, Ordering::Relaxed);
+        }
     }
 
     /// Applies commands of which some have a key. Notes the places of those that the Store has not seen.
@@ -240,7 +265,7 @@ impl<S: Store> Store for Remembering<S> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut repeated = Vec::new();
         let keyed = batch.iter().find(|c| c.key.is_some());
-        let replies = match (keyed, self.store.applied()) {
+        let replies = match (keyed, keyed.and_then(|_| self.store.applied())) {
             (None, _) => self.store.apply_commands(batch).await,
             (Some(_), None) => self.apply_keyed(batch, &mut repeated).await,
             (Some(_), Some(_)) if self.store.remembers_answers() => {
@@ -256,6 +281,7 @@ impl<S: Store> Store for Remembering<S> {
         if let Some(last) = batch.last() {
             self.answers.pass(millis(last));
         }
+        self.watch_kind();
         self.feed.0.push(batch, &replies, &repeated);
         replies
     }
@@ -290,11 +316,12 @@ impl<S: Store> Store for Remembering<S> {
             ));
         }
         snapshot.leave_out(bytes);
-        self.answers = Answers::default();
+        self.answers = Answers { any_bytes: self.answers.any_bytes, ..Answers::default() };
         for kept in kept {
             self.answers.push(kept);
         }
         self.store.restore_from(snapshot).await?;
+        self.watch_kind();
         self.feed.0.restored(snapshot.index());
         Ok(())
     }

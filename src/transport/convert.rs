@@ -10,12 +10,13 @@
 
 use crate::pb;
 use crate::transport::Refusal;
+use crate::types::sessions::Sessions;
 use crate::types::{Aside, Message, SnapshotMeta, eraftpb};
 use eraftpb::{EntryType, MessageType};
 
 /// The wire form of a message.
 pub(crate) fn to_wire(message: Message) -> pb::Message {
-    let Message { inner, snapshot, aside } = message;
+    let Message { inner, snapshot, sessions, aside } = message;
     pb::Message {
         msg_type: inner.get_msg_type() as u32,
         to: inner.to,
@@ -26,7 +27,10 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
         entries: inner.entries.into_iter().map(entry_to_wire).collect(),
         commit: inner.commit,
         commit_term: inner.commit_term,
-        snapshot: snapshot.map(|meta| meta.to_pb()),
+        snapshot: snapshot.map(|meta| pb::SnapshotHeader {
+            sessions: sessions.map(|s| s.to_pb(meta.position.index)),
+            ..meta.to_pb()
+        }),
         request_snapshot: inner.request_snapshot,
         reject: inner.reject,
         reject_hint: inner.reject_hint,
@@ -43,7 +47,7 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
 ///
 /// # Errors
 /// `Malformed` when a type is unknown, or a snapshot and its header do not go together.
-pub(crate) fn from_wire(wire: pb::Message) -> Result<Message, Refusal> {
+pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     let msg_type = message_type(wire.msg_type)?;
     let entries =
         wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, Refusal>>()?;
@@ -62,6 +66,9 @@ pub(crate) fn from_wire(wire: pb::Message) -> Result<Message, Refusal> {
     inner.reject_hint = wire.reject_hint;
     inner.context = wire.context;
     inner.priority = wire.priority;
+    let sessions = wire.snapshot.as_mut().and_then(|header| header.sessions.take());
+    let sessions = sessions.map(Sessions::from_pb).transpose().map_err(Refusal::Malformed)?;
+    let sessions = sessions.map(Box::new);
     let snapshot = match (msg_type == MessageType::MsgSnapshot, wire.snapshot) {
         (true, Some(header)) => {
             let meta = SnapshotMeta::from_pb(header).map_err(Refusal::Malformed)?;
@@ -78,7 +85,7 @@ pub(crate) fn from_wire(wire: pb::Message) -> Result<Message, Refusal> {
         protocol: wire.protocol,
         program: wire.program,
     };
-    Ok(Message { inner, snapshot, aside })
+    Ok(Message { inner, snapshot, sessions, aside })
 }
 
 /// What the engine wants to know about a snapshot; the data stays in its file.
@@ -185,7 +192,6 @@ mod tests {
             },
             size: 1234,
             crc32: 99,
-            sessions: Default::default(),
         }
     }
 

@@ -226,6 +226,12 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         vec![addr.to_owned()]
     }
 
+    /// Whether [`Transport::places`] knows names that lead to several machines. If not, the default, a single seed is
+    /// refused where `Config::bootstrap_expect` needs more.
+    fn has_common_names(&self) -> bool {
+        false
+    }
+
     /// Asks any node by address.
     ///
     /// # Errors

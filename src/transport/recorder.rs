@@ -129,7 +129,6 @@ pub(crate) fn snapshot(from: RaftId, to: RaftId, size: u64) -> Message {
         },
         size,
         crc32: 1,
-        sessions: Default::default(),
     };
     let mut inner = eraftpb::Message::default();
     inner.set_msg_type(eraftpb::MessageType::MsgSnapshot);

@@ -26,6 +26,13 @@ pub(crate) fn check_addr(addr: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// The name in an entry of a list that stands for the targets of SRV records: `srv:_raft._tcp.kv`. With a port
+/// in its place, `srv` is a host.
+pub(crate) fn srv_name(seed: &str) -> Option<&str> {
+    seed.strip_prefix("srv:")
+        .filter(|name| name.contains(char::is_alphabetic) && !name.contains(':'))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -25,10 +25,10 @@ struct Contents {
 
 /// The disk of a database. It stays when the Store is gone.
 #[derive(Clone, Debug, Default)]
-struct Disk(Arc<Mutex<Contents>>);
+pub(crate) struct Disk(Arc<Mutex<Contents>>);
 
 impl Disk {
-    fn open(&self) -> Durable<Self> {
+    pub(crate) fn open(&self) -> Durable<Self> {
         Durable::new(self.clone()).unwrap()
     }
 
@@ -36,7 +36,7 @@ impl Disk {
         self.0.lock().unwrap()
     }
 
-    fn restores(&self) -> usize {
+    pub(crate) fn restores(&self) -> usize {
         self.contents().restores
     }
 }
@@ -96,6 +96,16 @@ fn cluster(config: Config) -> (Cluster<Durable<Disk>>, BTreeMap<u64, Disk>) {
     (Cluster::new(3, config, move |id| opened[&id].open()).with_logger(logger()), disks)
 }
 
+/// Waits until every node has caught up, and its log says that no restore is under way. A node that crashes
+/// before that is right to restore again.
+async fn settle<S: Store>(cluster: &mut Cluster<S>) {
+    for id in 1..=4 {
+        cluster.mailbox(id).unwrap().read_index().await.unwrap();
+        cluster.stop(id).await.unwrap();
+        cluster.restart(id).unwrap().read_index().await.unwrap();
+    }
+}
+
 /// Node 4 joins an idle cluster: the leader takes a snapshot of an index that holds no command.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_cluster_restarts_without_a_restore() {
@@ -106,6 +116,7 @@ async fn an_idle_cluster_restarts_without_a_restore() {
     let fourth = cluster.add(4).unwrap();
     fourth.wait_for(|s| s.members.iter().filter(|m| m.voter).count() == 4).await.unwrap();
     assert_eq!(number(&fourth.query(Vec::new()).await.unwrap()), 3);
+    settle(&mut cluster).await;
     let before: Vec<usize> = disks.values().map(Disk::restores).collect();
     assert!(before[3] > 0, "a new member is sent a snapshot: {before:?}");
     for _ in 0..2 {
@@ -165,6 +176,7 @@ async fn a_store_that_lacks_no_command_is_not_restored() {
     fourth.wait_for(|s| s.members.iter().filter(|m| m.voter).count() == 4).await.unwrap();
     fourth.query(Vec::new()).await.unwrap();
     let restores = || stores.values().map(|s| s.0.lock().unwrap().1).collect::<Vec<_>>();
+    settle(&mut cluster).await;
     let before = restores();
     assert!(before[3] > 0, "a new member is sent a snapshot: {before:?}");
     for id in 1..=4 {
@@ -281,4 +293,39 @@ async fn a_store_without_snapshots_is_refused_at_the_first_start() {
     let root = tempfile::tempdir().unwrap();
     let error = start(root.path(), Speechless).task.await.unwrap().unwrap_err().to_string();
     assert!(error.contains("neither Store::capture nor Store::snapshot"), "{error}");
+}
+
+/// Says that it is durable only once it holds something.
+#[derive(Default)]
+struct Late(Option<Index>);
+
+#[async_trait]
+impl Store for Late {
+    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
+        self.0 = batch.last().map(|last| last.index);
+        batch.iter().map(|_| Ok(Vec::new())).collect()
+    }
+
+    async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    fn applied(&self) -> Option<Index> {
+        self.0
+    }
+}
+
+/// In the log, the key would stop every replica.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(dir.path(), Late::default());
+    node.mailbox.put("x").await;
+    let error = node.mailbox.propose_once("key", "x").await.unwrap_err();
+    assert!(matches!(error, Error::Invalid(_)), "{error}");
+    node.stop().await;
 }

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use raftline::{Config, Consistency, Mailbox, Raft, Result};
+use raftline::{Config, Consistency, Durability, Mailbox, Raft, Result};
 use tokio::task::JoinHandle;
 
-use crate::support::{Journal, config, logger, number};
+use crate::support::{Journal, Lines, config, logger, number};
 
 /// A running node.
 pub(crate) struct Node {
@@ -110,4 +110,25 @@ async fn a_member_that_lost_its_directory_founds_no_second_cluster() {
     mailbox.wait_for(|s| s.cluster_id == theirs).await.unwrap();
     mailbox.shutdown().await.unwrap();
     node.await.unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_healthy_first_start_logs_no_warning() {
+    let lines = Lines::default();
+    // No disk and a long election timeout, so that a busy machine gives no reason to warn.
+    let config = Config { durability: Durability::Volatile, election_tick: 300, ..config() };
+    let config = Config { slow_apply: config.request_timeout, ..config };
+    let rafts = [(); 3].map(|()| {
+        let logger = slog::Logger::root(lines.clone(), slog::o!());
+        Raft::new("127.0.0.1:0", Journal::default(), logger, config.clone()).unwrap()
+    });
+    let addrs = rafts.each_ref().map(|raft| raft.listen_addr().unwrap().to_owned());
+    let mailboxes = rafts.each_ref().map(Raft::mailbox);
+    for (id, raft) in (1..).zip(rafts) {
+        tokio::spawn(raft.start(id, addrs.clone()));
+    }
+    for mailbox in mailboxes {
+        mailbox.propose("x").await.unwrap();
+    }
+    assert!(!lines.has(slog::Level::Warning, ""), "{lines:?}");
 }

@@ -4,6 +4,7 @@
 mod backup;
 mod basics;
 mod certificates;
+mod common_name;
 mod durable;
 mod election;
 mod ends;
@@ -17,6 +18,7 @@ mod membership;
 mod offline;
 mod parts;
 mod reach;
+mod rejoin;
 mod released;
 mod restart;
 mod slow_store;

@@ -110,10 +110,11 @@ async fn a_node_whose_certificate_is_for_another_host_says_so_itself() {
     let root = root.path();
     let tls = certificates(&root.join("tls"), "kv-9");
     let node = Node::start(root, 1, "127.0.0.1:0", Some(tls), Vec::new());
-    let told = node.mailbox.wait_for(|s| !s.certificate.is_empty()).await.unwrap();
+    let told =
+        node.mailbox.wait_for(|s| !s.certificate.is_empty() && s.health().level == Level::Degraded);
+    let told = told.await.unwrap();
     let words = "node 1 must show a certificate for 127.0.0.1, and shows one for kv-9";
     assert!(told.health.contains(words), "{}", told.health);
-    assert_eq!(told.health().level, Level::Degraded);
 }
 
 #[test]

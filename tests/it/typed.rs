@@ -1,11 +1,11 @@
 //! A state machine in the types of a program.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::time::Duration;
 
-use futures::FutureExt;
-use raftline::typed::{Handle, Machine, MessagePack};
+use futures::{FutureExt, StreamExt};
+use raftline::typed::{Codec, Handle, Machine, MessagePack};
 use raftline::{Config, Context, Error, Outcome, Raft, Result, StateMachine, Status};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
@@ -212,6 +212,8 @@ async fn a_command_that_a_member_does_not_know_is_refused_at_the_deadline() {
     let config = Config { data_dir: Some(dir.path().to_owned()), request_timeout, ..config() };
     let (raft, stock) = Raft::typed("127.0.0.1:0", NextStock::default(), logger(), config).unwrap();
     let task = tokio::spawn(raft.lead(1));
+    let patient = stock.mailbox().with_timeout(Duration::from_secs(20));
+    patient.wait_for(|s| s.leader_id == 1).await.unwrap();
     let error = stock.propose(NextCommand::Clear).await.unwrap_err();
     assert!(matches!(error, Error::NotReady { .. }), "{error:?}");
     assert!(error.to_string().contains("needs version 2 of the program"), "{error}");
@@ -230,5 +232,58 @@ async fn a_machine_is_a_store_like_any_other() {
     let task = tokio::spawn(raft.lead(1));
     assert_eq!(stock.propose(put("tea", 1)).await.unwrap(), Ok(1));
     assert_eq!(stock.peek(|s| s.0["tea"]).unwrap(), 1);
+    stop(&stock, task).await;
+}
+
+/// Counts its commands, and answers with what each has under the key 0.
+#[derive(Default, Serialize, Deserialize)]
+struct Patches(u64);
+
+impl StateMachine for Patches {
+    type Command = HashMap<u8, Option<Option<u8>>>;
+    type Reply = Option<Option<Option<u8>>>;
+
+    fn apply(&mut self, command: Self::Command, _: &Context) -> Self::Reply {
+        self.0 += 1;
+        command.get(&0).copied()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_that_would_arrive_changed_is_an_error_and_the_node_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let (patches, task) = start::<Patches>(dir.path());
+    for (value, outcome) in [(Some(None), Outcome::NotApplied), (None, Outcome::Applied)] {
+        let error = patches.propose([(0, value)].into()).await.unwrap_err();
+        assert!(error.outcome() == outcome && error.to_string().contains("Some(None)"), "{error}");
+    }
+    assert_eq!(patches.read(|p| p.0).await.unwrap(), 1);
+    assert!(MessagePack::decode::<u8>(&[0xc1, 2, 7]).unwrap_err().contains("format 2"));
+    stop(&patches, task).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_command_counts_once_in_whatever_order_its_map_is_encoded() {
+    let dir = tempfile::tempdir().unwrap();
+    for _ in 0..3 {
+        let (patches, task) = start::<Patches>(dir.path());
+        let command = (1..100).map(|n| (n, None)).collect();
+        assert_eq!(patches.propose_once("key", command).await.unwrap(), None);
+        assert_eq!(patches.read(|p| p.0).await.unwrap(), 1);
+        patches.mailbox().snapshot_now().await.unwrap();
+        stop(&patches, task).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_go_on_where_a_read_has_ended() {
+    let dir = tempfile::tempdir().unwrap();
+    let (stock, task) = start::<Stock>(dir.path());
+    stock.propose(put("tea", 1)).await.unwrap().unwrap();
+    let (tea, index) = stock.read_indexed(|s| s.0["tea"]).await.unwrap();
+    let mut changes = stock.mailbox().changes(index);
+    stock.propose(put("tea", 2)).await.unwrap().unwrap();
+    let next = MessagePack::decode(&changes.next().await.unwrap().unwrap().command).unwrap();
+    assert!(tea == 1 && matches!(next, Command::Put { count: 2, .. }));
     stop(&stock, task).await;
 }

@@ -19,7 +19,7 @@ sources() {
   if [ ! -e "$dir" ]; then
     rm -rf "$dir.part"
     mkdir -p "$dir.part"
-    "${git[@]}" archive "$commit" | tar -xm -C "$dir.part"
+    "${git[@]}" archive "$commit" | tar -xm -C "$dir.part" || return 1
     mv "$dir.part" "$dir"
   fi
   manifest "$commit" "$dir"

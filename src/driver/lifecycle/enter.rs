@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slog::warn;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::driver::lifecycle::founding::decide::record;
 use crate::driver::lifecycle::founding::{self, End};
 use crate::driver::lifecycle::join;
-use crate::driver::lifecycle::join::Look;
+use crate::driver::lifecycle::join::{Look, REDIALLED};
 use crate::driver::lifecycle::open::{Opened, blocking};
 use crate::driver::peer_reports::Foreign;
 use crate::driver::requests::caller::Caller;
@@ -25,8 +25,6 @@ use crate::types::{self, ClusterId, Membership};
 
 /// How long another cluster at a given address is left alone before it is looked for again.
 const ASK_AGAIN: Duration = Duration::from_secs(5);
-/// A member tries again at least this often to reach one that it has lost.
-const REDIALLED: Duration = Duration::from_millis(1500);
 
 /// How a node starts when its directory is empty.
 pub(crate) enum Entry {
@@ -68,13 +66,16 @@ pub(crate) async fn enter(
     known: Vec<String>,
 ) -> Result<Opened> {
     let all = unique(entry.given().iter().cloned().chain(known), addr);
+    if all.is_empty() && caller.has_common_names() {
+        drop(tokio::spawn(watch_own_name(shared.clone(), caller.clone())));
+    }
     if let Some((cluster, _)) = opened.identity.cluster {
         return resume(shared, caller, opened, &entry, all, cluster).await;
     }
-    let given = entry.given().iter().map(|given| ("peers", given.as_str()));
-    for (field, addr) in given.chain([("advertise_addr", addr)]) {
-        check_addr(caller, addr).map_err(|reason| Error::Config { field, reason })?;
+    for given in entry.given() {
+        check_seed(caller, given).map_err(|reason| Error::Config { field: "peers", reason })?;
     }
+    check_addr(caller, addr).map_err(|reason| Error::Config { field: "advertise_addr", reason })?;
     let interrupted = opened.interrupted_founding()?;
     let opened = match (entry, interrupted) {
         // It was agreed upon, and takes effect whatever this node does.
@@ -106,6 +107,14 @@ fn check_addr(caller: &Caller, addr: &str) -> std::result::Result<(), String> {
     types::check_addr(addr).and_then(|()| caller.check_addr(addr).map(drop))
 }
 
+/// Checks an entry of a list. Unlike the address of a member, it may name SRV records.
+fn check_seed(caller: &Caller, seed: &str) -> std::result::Result<(), String> {
+    match types::srv_name(seed) {
+        Some(_) => types::check_addr(seed),
+        None => check_addr(caller, seed),
+    }
+}
+
 /// Refuses to found alone under a name that leads to other machines, too: each of them would do the same.
 async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()> {
     let is_alone = given.iter().all(|given| given == addr);
@@ -115,7 +124,8 @@ async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()
     }
     let reason = format!(
         "{addr} also leads to other machines ({}), and each of them would found a cluster of its own. \
-         Advertise an address of this node alone, and list the nodes by theirs",
+         Advertise an address of this node alone. Then list the nodes by theirs, or keep the common name in \
+         the list and set Config::bootstrap_expect",
         places.join(", ")
     );
     Err(Error::Config { field: "advertise_addr", reason })
@@ -153,7 +163,7 @@ async fn resume(
     cluster: ClusterId,
 ) -> Result<Opened> {
     for addr in &known {
-        if let Err(reason) = check_addr(caller, addr) {
+        if let Err(reason) = check_seed(caller, addr) {
             warn!(shared.logger, "an address that was given can never be reached, and would be missed if this \
                 node lost its disk"; "reason" => reason);
         }
@@ -261,6 +271,8 @@ async fn start(
             lost its data directory: it asks to join"; "called_by" => &foreign.addr, "cluster" => %foreign.cluster);
         return join(shared, caller, opened, addr, &[foreign.addr]).await;
     }
+    // DNS may know more by now.
+    check_alone(caller, addr, given).await?;
     let mut seat = shared.desk.open();
     match founding::run(shared, caller, opened, addr, given, &mut seat).await? {
         // NB: while `seat` lives, `founding::run` answers the other founding members; afterwards the node
@@ -295,9 +307,23 @@ fn refuse(opened: Opened, reason: &str) -> Error {
 }
 
 /// Makes the others known, so that the transport can answer them before the first snapshot.
-fn meet(shared: &Arc<Shared>, caller: &Caller, opened: &Opened, membership: Membership) {
+pub(crate) fn meet(shared: &Arc<Shared>, caller: &Caller, opened: &Opened, membership: Membership) {
     shared.know(opened.identity, Some(membership));
     caller.set_peers(shared.clone());
+}
+
+/// While this node is the only member, looks whether its own address also leads to another cluster. If DNS was
+/// late at the first start, several nodes may have founded under one name.
+async fn watch_own_name(shared: Arc<Shared>, caller: Caller) {
+    while timeout(ASK_AGAIN, shared.reached(Phase::Stopping)).await.is_err() {
+        let view = shared.view();
+        let Some(membership) = &view.membership else { continue };
+        if membership.members.len() > 1 {
+            return;
+        }
+        let others = unique(caller.places([view.addr.clone()]).await.into_iter(), &view.addr);
+        warn_of_another(shared.clone(), caller.clone(), others, membership.cluster_id).await;
+    }
 }
 
 /// Says so when a node with data was told to join another cluster than its own: it resumes its

@@ -38,6 +38,7 @@
 mod candidate;
 pub(crate) mod decide;
 pub(crate) mod desk;
+mod round;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -48,26 +49,23 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::FutureExt;
 use slog::{debug, info, warn};
 use tokio::time::{Instant, sleep};
 
-use super::join::{INFO_TIMEOUT, Pauses};
+use super::join::{INFO_TIMEOUT, Pauses, REDIALLED};
 use super::open::{Opened, blocking};
 use crate::driver::requests::caller::Caller;
 use crate::driver::requests::changes::check_addr;
 use crate::driver::shared::Shared;
 use crate::error::{Error, Result};
-use crate::pb::{self, request::Kind, response::Kind as Reply};
-use crate::protocol;
+use crate::pb;
 use crate::types::{ClusterId, Incarnation, Membership};
-use candidate::{Answer, Answers, Candidate, proposer};
-use decide::{Step, check, decide, may_agree, says_enough};
+use candidate::{Answer, Answers, Candidate};
+use decide::{Step, check, decide, may_agree};
 use desk::{Ask, Seat};
+use round::{Round, candidate, to_pb};
 use terms::Terms;
-use words::Failures;
 
 /// Addresses beyond those that this node was given, at most.
 const MAX_HEARD: usize = 64;
@@ -98,6 +96,9 @@ struct Founding<'a> {
     present: BTreeSet<Incarnation>,
     /// What a question has shown that no waiting would mend.
     clash: Option<Error>,
+    /// Whether the common name has ever led to a node that founds.
+    name_leads: bool,
+    began: Instant,
     said: Option<(String, Instant)>,
 }
 
@@ -113,7 +114,11 @@ pub(crate) async fn run(
     given: &[String],
     seat: &mut Seat,
 ) -> Result<End> {
-    let terms = Terms::new(addr, given, shared.config.bootstrap_expect)?;
+    let expect = shared.config.bootstrap_expect;
+    let terms = match Terms::behind_name(addr, given, expect) {
+        Some(terms) if caller.has_common_names() => terms,
+        Some(_) | None => Terms::new(addr, given, expect)?,
+    };
     let me = Candidate {
         node_id: opened.identity.node_id,
         incarnation: opened.identity.incarnation,
@@ -132,6 +137,8 @@ pub(crate) async fn run(
         agreed_since: false,
         present: BTreeSet::new(),
         clash: None,
+        name_leads: false,
+        began: Instant::now(),
         said: None,
     };
     founding.run(seat).await
@@ -140,15 +147,18 @@ pub(crate) async fn run(
 impl Founding<'_> {
     async fn run(mut self, seat: &mut Seat) -> Result<End> {
         let mut pauses = Pauses::default();
+        let timeout = self.shared.config.request_timeout.min(INFO_TIMEOUT);
         loop {
             self.agreed_since = false;
-            let mut round = self.round();
-            let (answers, failures) = loop {
+            let mut round =
+                round::ask(self.caller.clone(), self.me.clone(), self.asked(), timeout).boxed();
+            let Round { answers, failures, name_leads } = loop {
                 tokio::select! {
                     round = &mut round => break round,
                     Some(ask) = seat.next() => self = self.answer(ask).await?,
                 }
             };
+            self.name_leads |= name_leads;
             if let Some(clash) = self.clash.take() {
                 return Err(clash);
             }
@@ -159,7 +169,7 @@ impl Founding<'_> {
             self.hear(&answers);
             let fresh = ClusterId::random()
                 .map_err(|e| Error::Internal { part: "random generator", reason: e.to_string() })?;
-            match self.enough(decide(&self.me, &answers, fresh)) {
+            match self.cautious(self.enough(decide(&self.me, &answers, fresh))) {
                 Step::Adopt(record) => return self.found(record, "enters").await,
                 Step::Found(record) => return self.found(record, "founds").await,
                 Step::Join(through) => return Ok(self.join(through, &answers)),
@@ -212,56 +222,32 @@ impl Founding<'_> {
         }
     }
 
-    /// Asks everybody at once.
-    fn round(&self) -> BoxFuture<'static, (Answers, Failures)> {
-        let own =
-            |r: &&Membership| proposer(r).is_some_and(|p| p.incarnation == self.me.incarnation);
-        let propose = self.me.agreed.as_ref().filter(own).map(Membership::to_pb);
-        let found = Box::new(pb::Found { from: Some(to_pb(&self.me)), propose });
-        let timeout = self.shared.config.request_timeout.min(INFO_TIMEOUT);
-        let asker = self.caller.clone();
-        let ask = move |addr: String| {
-            let (caller, kind) = (asker.clone(), Kind::Found(found.clone()));
-            async move {
-                let answer = match caller.call(&addr, None, kind, timeout).await {
-                    Ok(Some(Reply::Info(info))) => Ok(from_pb(info)),
-                    Ok(_) => Err(None),
-                    Err(error) => Err(words::cause(error)),
-                };
-                (addr, answer)
+    /// Why this node does not found behind a common name yet. A list would name the members that may still have the
+    /// cluster; DNS can leave them out.
+    fn doubt(&self) -> Option<String> {
+        let (name, view) = (self.me.terms.common_name(&self.me.addr)?, self.shared.view());
+        if let Some(foreign) = self.shared.reports().callers(&view) {
+            return Some(format!(
+                "{foreign}. This node joins when {name} leads to a member; to create another cluster, stop that one"
+            ));
+        }
+        if !self.name_leads {
+            return Some(format!("{name} has led to none of the founding members yet"));
+        }
+        let is_early = view.is_known && self.began.elapsed() < REDIALLED;
+        is_early.then(|| "this node listens whether members of a cluster still call it".to_owned())
+    }
+
+    /// Waits instead of founding while there is a doubt.
+    fn cautious(&self, step: Step) -> Step {
+        let Some(doubt) = self.doubt() else { return step };
+        match step {
+            Step::Propose(_) | Step::Found(_) => {
+                Step::Wait(format!("all founding members are here; {doubt}"))
             }
-        };
-        let (given, caller, own) = (self.asked(), self.caller.clone(), self.me.incarnation);
-        // One that has agreed to something has to hear what became of it.
-        let free = self.me.agreed.is_none();
-        let round = async move {
-            let (mut answers, mut failures) = (Answers::new(), Failures::new());
-            let mut silent: BTreeSet<String> =
-                caller.places(given.iter().cloned()).await.into_iter().collect();
-            for common in given.difference(&silent) {
-                failures.insert(common.clone(), words::COMMON.to_owned());
-            }
-            let mut asked: FuturesUnordered<_> = silent.iter().cloned().map(ask).collect();
-            while let Some((addr, answer)) = asked.next().await {
-                silent.remove(&addr);
-                match answer {
-                    // One of the machines behind a common name is this one.
-                    Ok(Answer::Empty(c)) if c.incarnation == own && !given.contains(&addr) => {}
-                    // One of several IPs of a machine: it goes by its name.
-                    Ok(Answer::Empty(c)) if given.contains(&c.addr) => {
-                        failures.remove(&c.addr);
-                        answers.insert(c.addr.clone(), Answer::Empty(c));
-                    }
-                    Ok(answer) => drop(answers.insert(addr, answer)),
-                    Err(cause) => failures.extend(cause.map(|cause| (addr, cause))),
-                }
-                if free && says_enough(&answers, &silent) {
-                    break;
-                }
-            }
-            (answers, failures)
-        };
-        round.boxed()
+            Step::Wait(words) => Step::Wait(format!("{words}; {doubt}")),
+            step @ (Step::Adopt(_) | Step::Join(_) | Step::Withdraw | Step::Refuse(_)) => step,
+        }
     }
 
     fn asked(&self) -> BTreeSet<String> {
@@ -309,7 +295,7 @@ impl Founding<'_> {
                 let min = self.shared.config.min_members;
                 let enough = match proposed.members.len() {
                     count if count < min => Err(too_few(count, min).to_string()),
-                    _ => Ok(()),
+                    _ => self.doubt().map_or(Ok(()), Err),
                 };
                 match enough.and_then(|()| may_agree(&self.me, &from, &proposed)) {
                     Ok(()) if self.me.agreed.as_ref() == Some(&proposed) => {}
@@ -344,15 +330,14 @@ impl Founding<'_> {
 
     /// Agrees to a record, or to none; durable when it returns.
     async fn agree(self, record: Option<Membership>) -> Result<Self> {
-        let Self { mut opened, shared, caller, mut me, beside, present, clash, said, .. } = self;
+        let Self { mut opened, shared, mut me, .. } = self;
         me.agreed.clone_from(&record);
         let opened = blocking(move || opened.agree(record.as_ref()).map(|()| opened)).await?;
         if let Some(record) = &me.agreed {
             info!(shared.logger, "agrees to found a cluster"; "cluster" => %record.cluster_id,
                 "members" => record.members.len());
         }
-        let agreed_since = true;
-        Ok(Self { shared, caller, opened, me, beside, agreed_since, present, clash, said })
+        Ok(Self { opened, me, agreed_since: true, ..self })
     }
 
     async fn found(self, record: Membership, how: &'static str) -> Result<End> {
@@ -404,41 +389,4 @@ pub(crate) fn too_few(count: usize, min: usize) -> Error {
          lower it"
     );
     Error::Config { field: "min_members", reason }
-}
-
-fn to_pb(c: &Candidate) -> pb::Founder {
-    pb::Founder {
-        node_id: c.node_id,
-        incarnation: Bytes::copy_from_slice(&c.incarnation.to_bytes()),
-        addr: c.addr.clone(),
-        expect: c.terms.expect.map_or(0, |n| u32::try_from(n).unwrap_or(u32::MAX)),
-        addrs: c.terms.addrs.iter().cloned().collect(),
-        agreed: c.agreed.as_ref().map(Membership::to_pb),
-        heard: c.heard.clone(),
-        protocol: c.protocol,
-    }
-}
-
-/// A candidate as it describes itself; None when that makes no sense.
-fn candidate(p: pb::Founder) -> Option<Candidate> {
-    check_addr(&p.addr).ok()?;
-    let expect = (p.expect != 0).then_some(p.expect as usize);
-    Some(Candidate {
-        node_id: Some(p.node_id).filter(|id| *id != 0)?,
-        incarnation: Incarnation::from_slice(&p.incarnation)?,
-        addr: p.addr,
-        terms: Terms { expect, addrs: p.addrs.into_iter().collect() },
-        protocol: protocol::or_oldest(p.protocol),
-        agreed: p.agreed.map(Membership::from_pb).transpose().ok()?,
-        heard: p.heard,
-    })
-}
-
-fn from_pb(info: pb::InfoAnswer) -> Answer {
-    if let Some(cluster) = ClusterId::from_slice(&info.cluster_id) {
-        let membership = info.membership.and_then(|m| Membership::from_pb(m).ok());
-        let membership = membership.filter(|m| m.cluster_id == cluster);
-        return Answer::Member { node_id: info.node_id, cluster, membership };
-    }
-    info.founder.and_then(candidate).map_or(Answer::Other, Answer::Empty)
 }

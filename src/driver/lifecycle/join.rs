@@ -32,6 +32,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_millis(250);
 /// How long one node is waited for when many are asked.
 pub(crate) const INFO_TIMEOUT: Duration = Duration::from_secs(2);
+/// A member tries again at least this often to reach one that it has lost.
+pub(super) const REDIALLED: Duration = Duration::from_millis(1500);
 
 /// Shortest election timeouts after which a refusal of a cluster is final.
 const SETTLED: u32 = 4;
@@ -168,11 +170,15 @@ enum Attempt {
     Later(String),
 }
 
+/// The cluster that a node wants to join, if it has to be a certain one, and what the node says.
+type Request = (Option<ClusterId>, Kind);
+
 /// What came of asking one address, and the leaders that it named: which one was asked last.
 type Told = (String, String, Result<Attempt>);
 
 /// Asks these addresses, and the leaders that they name, until one lets this node in. One that does
-/// not answer soon is waited for while the next is asked: asking twice does no harm.
+/// not answer soon is waited for while the next is asked: asking twice does no harm. If the identity names a
+/// cluster, no other one lets the node in.
 ///
 /// # Errors
 /// A refusal that will not change by itself: that of a cluster which still stands after a few
@@ -193,6 +199,7 @@ pub(crate) async fn join(
         protocol: protocol::NEWEST,
         program: shared.config.program_version,
     });
+    let request = (identity.cluster.map(|(cluster, _)| cluster), request);
     let mut judge = Judge { shared, refused_since: None };
     let mut pauses = Pauses::default();
     let mut asked = FuturesUnordered::new();
@@ -226,7 +233,7 @@ pub(crate) async fn join(
 }
 
 /// Asks one address, and whom it names as the leader.
-async fn follow(shared: &Shared, caller: &Caller, first: String, request: Kind) -> Told {
+async fn follow(shared: &Shared, caller: &Caller, first: String, request: Request) -> Told {
     let mut target = first.clone();
     for _ in 0..MAX_HOPS {
         match attempt(shared, caller, &target, request.clone()).await {
@@ -272,11 +279,23 @@ impl Judge<'_> {
     }
 }
 
-async fn attempt(shared: &Shared, caller: &Caller, target: &str, request: Kind) -> Result<Attempt> {
+async fn attempt(
+    shared: &Shared,
+    caller: &Caller,
+    target: &str,
+    request: Request,
+) -> Result<Attempt> {
     let timeout = shared.config.request_timeout;
-    match caller.call(target, None, request, timeout).await {
+    let (cluster, kind) = request;
+    match caller.call(target, cluster, kind, timeout).await {
         Ok(Some(Answer::Joined(joined))) => read(joined).map(Attempt::Joined),
-        Ok(Some(Answer::Refused(refused))) => refusal(target, &refused),
+        Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
+            // Another cluster may have got the address of one member. The others can still answer.
+            Err(e @ Error::WrongCluster(_)) if cluster.is_some() => {
+                Ok(Attempt::Later(e.to_string()))
+            }
+            attempt => attempt,
+        },
         Ok(_) => Ok(Attempt::Later("its answer does not fit the question".to_owned())),
         Err(TransportError::Refused(r @ (Refusal::Protocol { .. } | Refusal::Cluster { .. }))) => {
             Err(Error::WrongCluster(format!("{target}: {r}")))

@@ -16,6 +16,7 @@ use slog::info;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::driver::addresses::known::KnownAddresses;
+use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared};
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Event};
@@ -199,6 +200,26 @@ impl Inquiry {
         }
     }
 
+    /// Asks the members and these addresses, then the members that they name.
+    pub(crate) async fn run(mut self, caller: &Caller, also: &[String], timeout: Duration) -> Self {
+        let mut addrs = [&self.ask(), also].concat();
+        while !addrs.is_empty() {
+            for (_, info) in caller.infos(&addrs, timeout).await {
+                if let Some(theirs) = info.membership.and_then(|m| Membership::from_pb(m).ok()) {
+                    self.told(info.node_id, theirs);
+                }
+            }
+            addrs = self.ask();
+        }
+        self
+    }
+
+    /// The addresses of the members, if this node was removed and a majority of the voters knows it.
+    pub(crate) fn remaining(&self) -> Option<impl Iterator<Item = &String>> {
+        let is_free = self.newest.was_removed(self.me) && self.end().is_enough(true);
+        is_free.then(|| self.newest.members.iter().map(|m| &m.addr))
+    }
+
     pub(crate) fn end(&self) -> Knowing {
         Knowing::of(&self.newest, self.me, &self.informed)
     }
@@ -211,18 +232,8 @@ async fn knowing(shared: &Arc<Shared>) -> Knowing {
     else {
         return Knowing::default();
     };
-    let mut inquiry = Inquiry::new(me, membership, view.addresses.clone());
-    loop {
-        let addrs = inquiry.ask();
-        if addrs.is_empty() {
-            return inquiry.end();
-        }
-        for (_, info) in caller.infos(&addrs, shared.config.election_timeout()).await {
-            if let Some(theirs) = info.membership.and_then(|m| Membership::from_pb(m).ok()) {
-                inquiry.told(info.node_id, theirs);
-            }
-        }
-    }
+    let inquiry = Inquiry::new(me, membership, view.addresses.clone());
+    inquiry.run(&caller, &[], shared.config.election_timeout()).await.end()
 }
 
 impl Knowing {

@@ -44,6 +44,8 @@ pub(crate) struct Opened {
     pub(crate) recovered: Recovered,
     /// With this start counted.
     pub(crate) identity: Identity,
+    /// The incarnation that the directory had before it first came back as a new member (R24).
+    pub(crate) first: Option<Incarnation>,
     /// What [`Opened::check`] found the Store to start from.
     reach: Option<Reach>,
 }
@@ -89,7 +91,7 @@ impl Opened {
             ));
         }
         identity.boot += 1;
-        let mut opened = Self { storage, recovered, identity, reach: None };
+        let mut opened = Self { storage, recovered, identity, first: None, reach: None };
         opened.finish_recovery()?;
         Ok(opened)
     }
@@ -122,6 +124,11 @@ impl Opened {
         let found = self.reach.insert(found.map_err(|damage| reach::advise(damage, remedy))?);
         let instead = found.instead(held);
         Ok(found.lost.as_ref().map(|damage| Lost { damage, instead }))
+    }
+
+    /// The incarnation by which a durable Store knows this directory.
+    pub(crate) fn known_as(&self) -> Incarnation {
+        self.first.unwrap_or(self.identity.incarnation)
     }
 
     fn raft_id(&self) -> RaftId {
@@ -236,6 +243,10 @@ impl Opened {
     fn held(&self, store_applied: Option<Index>) -> Result<Option<Index>> {
         let Some(applied) = store_applied else { return Ok(None) };
         let begin = self.recovered.compacted.index;
+        // The Store holds what the removed member applied. The first snapshot of the new member replaces it.
+        if self.first.is_some() && begin == 0 {
+            return Ok(Some(0));
+        }
         let is_whole = applied < begin && self.sessions()?.lacks_nothing(applied);
         Ok(Some(if is_whole { begin } else { applied }))
     }
@@ -347,7 +358,7 @@ fn refuse(storage: &Storage, reason: &str) -> Error {
     Error::DataDir { dir: storage.dir.clone(), reason: reason.to_owned() }
 }
 
-fn random_failed(e: std::io::Error) -> Error {
+pub(crate) fn random_failed(e: std::io::Error) -> Error {
     Error::Internal { part: "random generator", reason: e.to_string() }
 }
 

@@ -34,6 +34,11 @@ impl Caller {
         self.transport.check_addr(addr)
     }
 
+    /// See [`Transport::has_common_names`].
+    pub(crate) fn has_common_names(&self) -> bool {
+        self.transport.has_common_names()
+    }
+
     /// An address for each machine behind these, all looked up at once.
     pub(crate) async fn places(&self, addrs: impl IntoIterator<Item = String>) -> Vec<String> {
         let look_up = |addr: String| {

@@ -46,7 +46,8 @@ impl Forwarder {
         match work {
             Forward::Propose(proposals) => {
                 let most = self.shared.config.message_size().saturating_sub(REQUEST_OVERHEAD);
-                for chunk in split(proposals, most) {
+                let (numbered, others) = proposals.into_iter().partition(is_numbered);
+                for chunk in split(numbered, most).into_iter().chain(split(others, most)) {
                     tokio::spawn(this.clone().propose(leader.clone(), chunk));
                 }
             }
@@ -60,7 +61,7 @@ impl Forwarder {
     }
 
     async fn propose(self, leader: Leader, mut chunk: Vec<Proposal>) {
-        if self.reach(&leader).await.is_err() {
+        if !self.reach(&leader).await {
             return self.give_back(chunk, |p| &p.reply, Event::Propose).await;
         }
         // Who gave up before has been answered by that.
@@ -69,7 +70,14 @@ impl Forwarder {
             return;
         }
         let limit = self.shared.config.max_entry_size;
-        let answer = self.call(&leader, Kind::Propose(to_request(&chunk))).await;
+        let answer = tokio::select! {
+            biased;
+            answer = self.call(&leader, Kind::Propose(to_request(&chunk))) => answer,
+            // Commands without a number cannot be sent again, so they wait for the old leader.
+            () = self.replaced(&leader), if chunk.iter().all(is_numbered) => {
+                Err(Error::unknown("another leader was elected before the old one answered"))
+            }
+        };
         let outcomes = match answer {
             Ok(pb::response::Kind::Proposed(p)) if p.outcomes.len() == chunk.len() => {
                 Ok(p.outcomes)
@@ -95,7 +103,7 @@ impl Forwarder {
 
     async fn change(self, leader: Leader, change: Change, reply: Reply<Changed>) {
         let wrap = |(change, reply)| Event::Change { change, reply };
-        if self.reach(&leader).await.is_err() {
+        if !self.reach(&leader).await {
             return self.give_back(vec![(change, reply)], |w| &w.1, wrap).await;
         }
         if !reply.begin() {
@@ -123,7 +131,7 @@ impl Forwarder {
 
     async fn transfer(self, leader: Leader, to: Option<NodeId>, reply: Reply<()>) {
         let wrap = |(to, reply)| Event::Transfer { to, reply };
-        if self.reach(&leader).await.is_err() {
+        if !self.reach(&leader).await {
             return self.give_back(vec![(to, reply)], |w| &w.1, wrap).await;
         }
         if !reply.begin() {
@@ -145,8 +153,22 @@ impl Forwarder {
 
     /// Connects before anything is claimed: a caller that gives up while the leader cannot be reached
     /// hears that nothing was done.
-    async fn reach(&self, leader: &Leader) -> Result<(), TransportError> {
-        self.transport.reach(&leader.addr, self.shared.config.request_timeout).await
+    async fn reach(&self, leader: &Leader) -> bool {
+        let reached = self.transport.reach(&leader.addr, self.shared.config.request_timeout);
+        tokio::select! {
+            biased;
+            reached = reached => reached.is_ok(),
+            () = self.replaced(leader) => false,
+        }
+    }
+
+    /// Waits until another node leads. A leader that hangs, is cut off or has lost power closes no connection.
+    async fn replaced(&self, leader: &Leader) {
+        // Nearly all answers come sooner, and their tasks need not wake at each new status.
+        tokio::time::sleep(self.pause()).await;
+        let mut status = self.shared.status.subscribe();
+        // NB: the sender lives in `shared`, so the wait cannot fail.
+        let _ = status.wait_for(|s| ![0, leader.id].contains(&s.leader_id)).await;
     }
 
     async fn call(&self, leader: &Leader, kind: Kind) -> Result<pb::response::Kind> {
@@ -233,6 +255,10 @@ fn copy(e: &Error) -> Error {
         return Error::NoLeader;
     }
     outcomes::error(&outcomes::refuse(e, None), 0, 0)
+}
+
+fn is_numbered(proposal: &Proposal) -> bool {
+    matches!(proposal.again, Again::Of(..))
 }
 
 fn to_request(proposals: &[Proposal]) -> pb::Propose {

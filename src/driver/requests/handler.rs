@@ -197,6 +197,9 @@ impl PeerHandler {
     }
 
     fn propose_one(&self, data: Bytes, keyed: bool, again: Again) -> Result<Waiter<Applied>> {
+        if keyed {
+            self.shared.keeper.check()?;
+        }
         let size = data.len() as u64;
         let limit = self.shared.config.max_entry_size;
         if size > limit {
@@ -371,6 +374,9 @@ fn judge(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refus
     };
     if theirs != ours {
         return Err(Refusal::Cluster { ours: ours.to_string(), theirs: theirs.to_string() });
+    }
+    if view.may_rejoin {
+        return Err(Refusal::Busy("this node asks whether it is still a member".to_owned()));
     }
     let receiver = Incarnation::from_slice(&hello.to_incarnation);
     if hello.to != raft_id || receiver != Some(identity.incarnation) {

@@ -198,7 +198,6 @@ fn meta_of(index: Index, body: &[u8]) -> SnapshotMeta {
         membership: membership(),
         size: body.len() as u64,
         crc32: crc32fast::hash(body),
-        sessions: Default::default(),
     }
 }
 

@@ -22,8 +22,8 @@ const MAGIC: &[u8; 8] = b"RAFTLID\0";
 /// The version of the file. The protocol version has nothing to do with it: the log says that one.
 const FORMAT_VERSION: u32 = 1;
 const LENGTH: usize = 80;
-const FILE: &str = "identity";
-const TEMP: &str = "identity.tmp";
+pub(super) const FILE: &str = "identity";
+pub(super) const TEMP: &str = "identity.tmp";
 /// The file whose lock protects the directory.
 pub(super) const LOCK: &str = "LOCK";
 const HAS_CLUSTER: u32 = 1;
@@ -113,27 +113,27 @@ impl Stored {
 
 /// Reads the identity file of a directory. None: the directory has no such file.
 pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Stored>, StorageError> {
-    let path = dir.join(FILE);
-    let file = match vfs.open(&path, OpenMode::Read) {
+    read_file(vfs, &dir.join(FILE))
+}
+
+/// Reads a file that holds an identity. None: there is no such file.
+pub(super) fn read_file(vfs: &dyn Vfs, path: &Path) -> Result<Option<Stored>, StorageError> {
+    let file = match vfs.open(path, OpenMode::Read) {
         Ok(file) => file,
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(e) => return Err(io_error("open identity", &path)(explain(e))),
+        Err(e) => return Err(io_error("open identity", path)(explain(e))),
     };
     // One byte more than expected, so that a longer file is noticed.
     let mut bytes = [0u8; LENGTH + 1];
-    let n = read_full(&*file, &mut bytes, 0).map_err(io_error("read identity", &path))?;
-    Stored::parse(&path, &bytes[..n]).map(Some)
+    let n = read_full(&*file, &mut bytes, 0).map_err(io_error("read identity", path))?;
+    Stored::parse(path, &bytes[..n]).map(Some)
 }
 
 /// Replaces the identity file. This needs no disk space if there was an identity before. The directory must
 /// have been synced since the last call, because this overwrites the file that held the identity before.
 pub(super) fn write(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), StorageError> {
     let (path, temp) = (dir.join(FILE), dir.join(TEMP));
-    match vfs.open(&temp, OpenMode::Write) {
-        Ok(file) => put(file, &temp, stored)?,
-        Err(e) if e.kind() == ErrorKind::NotFound => create(vfs, &temp, stored)?,
-        Err(e) => return Err(io_error("open", &temp)(e)),
-    }
+    write_spare(vfs, dir, stored)?;
     let mut exchanged = vfs.exchange(&temp, &path);
     let cannot = [ErrorKind::NotFound, ErrorKind::Unsupported];
     if exchanged.as_ref().is_err_and(|e| cannot.contains(&e.kind())) {
@@ -146,6 +146,16 @@ pub(super) fn write(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), St
     }
     exchanged.map_err(io_error("replace identity", &path))?;
     vfs.sync_dir(dir).map_err(io_error("sync directory", dir))
+}
+
+/// Writes an identity into the second file, and syncs it.
+pub(super) fn write_spare(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), StorageError> {
+    let temp = dir.join(TEMP);
+    match vfs.open(&temp, OpenMode::Write) {
+        Ok(file) => put(file, &temp, stored),
+        Err(e) if e.kind() == ErrorKind::NotFound => create(vfs, &temp, stored),
+        Err(e) => Err(io_error("open", &temp)(e)),
+    }
 }
 
 /// Creates a file with this identity. If that fails, the file is removed.

@@ -25,6 +25,7 @@ mod replay;
 mod resume;
 mod scan;
 mod segment;
+pub(crate) mod succession;
 #[cfg(test)]
 mod tests;
 mod writer;

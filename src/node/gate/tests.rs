@@ -415,7 +415,7 @@ fn rule_9_refuses_malformed_snapshots() {
 }
 
 fn snapshot_at(position: Position, membership: Membership) -> SnapshotMeta {
-    SnapshotMeta { position, membership, size: 0, crc32: 0, sessions: Default::default() }
+    SnapshotMeta { position, membership, size: 0, crc32: 0 }
 }
 
 #[test]

@@ -110,6 +110,10 @@ impl Node {
         if self.limits.program <= known || self.protocol() < NOTED || self.lacks_room() {
             return;
         }
+        // A node that is joining may run an older program.
+        if !self.may_change() {
+            return;
+        }
         let common = self.common(|id| self.runs_program(id));
         let Some(program) = common.filter(|version| *version > known) else { return };
         let notes = pb::Notes { program, ..pb::Notes::default() };

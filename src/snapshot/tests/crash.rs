@@ -32,7 +32,6 @@ fn workload(vfs: &FaultyVfs, done: &mut Done) -> Result<(), StorageError> {
         membership: membership(1),
         size: state.len() as u64,
         crc32: crc32fast::hash(&state),
-        sessions: Default::default(),
     })?;
     for piece in state.chunks(1000) {
         writer.write(piece)?;

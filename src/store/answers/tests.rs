@@ -210,3 +210,9 @@ async fn a_durable_store_without_answers_stops() {
     assert!(matches!(&answers[..], [Err(Error::StoreFailed { index: 1, .. })]));
     assert_eq!(store.store.0.0, b"x");
 }
+
+#[test]
+fn commands_that_end_with_their_own_checksum_are_told_apart() {
+    let sealed = |data: &[u8]| [data, &crc32fast::hash(data).to_le_bytes()].concat();
+    assert_ne!(fingerprint(&sealed(b"pay 1")), fingerprint(&sealed(b"pay 2")));
+}

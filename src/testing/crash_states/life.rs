@@ -298,13 +298,7 @@ impl Life {
         }
         let dir = self.snapshots()?;
         let mut writer = match received {
-            true => dir.receive(SnapshotMeta {
-                position,
-                membership: members(),
-                size,
-                crc32,
-                sessions: Default::default(),
-            })?,
+            true => dir.receive(SnapshotMeta { position, membership: members(), size, crc32 })?,
             false => dir.create(position, members())?,
         };
         for piece in body.chunks(500) {

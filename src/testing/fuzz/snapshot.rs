@@ -105,13 +105,7 @@ fn transfer(input: &mut Input<'_>) {
         let data = c.as_ref().ok().and_then(|c| c.part.as_ref());
         matches!(data, Some(Part::Data(data)) if !data.is_empty())
     });
-    let meta = SnapshotMeta {
-        position: POSITION,
-        membership: membership(index),
-        size,
-        crc32,
-        sessions: Default::default(),
-    };
+    let meta = SnapshotMeta { position: POSITION, membership: membership(index), size, crc32 };
     let vfs = MemVfs::default();
     let taken = receive(&open(&vfs), meta.clone(), chunks);
     let right = whole

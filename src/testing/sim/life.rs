@@ -10,7 +10,7 @@ use super::world::{What, World};
 use crate::driver::addresses::known::KnownAddresses;
 use crate::driver::addresses::search::Search;
 use crate::driver::lifecycle::open::Opened;
-use crate::error::Result;
+use crate::error::{Error, Result, StorageError};
 use crate::log::LogBatch;
 use crate::node::effect::Effect;
 use crate::node::{Boot, Node};
@@ -20,6 +20,7 @@ use crate::testing::vfs::{CrashStyle, FaultyVfs};
 use crate::types::{
     ClusterId, ConfState, HardState, Identity, Incarnation, Member, Membership, NodeId, Position,
 };
+use crate::vfs::is_full;
 
 pub(super) const CLUSTER: ClusterId = ClusterId::from_u128(0xc105);
 const FOUNDING: Position = Position { index: 1, term: 1 };
@@ -164,7 +165,7 @@ impl World {
     }
 
     fn try_boot(&mut self, id: NodeId) -> Result<(), Refusal> {
-        let mut opened = self.at_ref(id).open(&self.plan)?;
+        let mut opened = self.open_disk(id)?;
         let found = Contents::of(&opened.recovered);
         if self.at(id).rolled_back {
             self.oracle.rolled_back(id, found.clone());
@@ -193,6 +194,22 @@ impl World {
         let running = self.assemble(id, opened)?;
         self.at(id).life = Life::Running(Box::new(running));
         Ok(())
+    }
+
+    /// Opens the files of a machine. If its disk is full, it gets room only after the first try.
+    fn open_disk(&mut self, id: NodeId) -> Result<Opened> {
+        if std::mem::take(&mut self.at(id).full) {
+            self.at(id).vfs.leave_room(Some(0));
+            let opened = self.at_ref(id).open(&self.plan);
+            self.at(id).vfs.leave_room(None);
+            self.marks.hit_if(Mark::StartsOnFullDisk, opened.is_ok());
+            match opened {
+                // The segments are so small here that they may have no room left in them.
+                Err(Error::Storage(StorageError::Io { source, .. })) if is_full(&source) => {}
+                opened => return opened,
+            }
+        }
+        self.at_ref(id).open(&self.plan)
     }
 
     fn at_ref(&self, id: NodeId) -> &Machine {

@@ -131,6 +131,8 @@ pub(super) struct Machine {
     pub(super) rolled_back: bool,
     /// The log was sealed and has not been opened since.
     pub(super) sealed: bool,
+    /// A full disk has stopped the node, and is still full at the next start.
+    pub(super) full: bool,
     /// A bit of the disk has flipped.
     pub(super) rotten: bool,
     /// The disk is lost, and the machine should become a member again with another one.
@@ -203,6 +205,7 @@ impl Machine {
             backup: None,
             rolled_back: false,
             sealed: false,
+            full: false,
             rotten: false,
             lost: false,
             ended: 0,

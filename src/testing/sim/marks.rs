@@ -95,6 +95,7 @@ marks! {
     Rejected "the Store rejects a proposal";
     DiskErrorStops "an IO error stops a node";
     DiskFullStops "a full disk stops a node";
+    StartsOnFullDisk "a node starts with 0 bytes free";
     SnapshotFailed "a snapshot cannot be written";
     StallDeposes "a leader whose disk stalls loses its leadership";
     RollbackRefused "a disk that was put back from a copy is refused at first contact";

@@ -108,6 +108,7 @@ impl World {
         );
         let m = self.at(id);
         m.vfs = m.vfs.duplicate();
+        m.full = matches!(fault, Some(Mark::DiskFullStops));
         self.end_process(id);
         if let Some(mark) = fault {
             self.hit(mark);

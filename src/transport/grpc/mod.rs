@@ -22,6 +22,7 @@ mod outbox;
 mod server;
 pub(crate) mod snapshot;
 mod socket;
+mod srv;
 pub(crate) mod status;
 mod teller;
 #[cfg(feature = "tls")]
@@ -424,6 +425,10 @@ impl Transport for GrpcTransport {
             // Whoever connects finds out why.
             Err(_) => vec![addr.to_owned()],
         }
+    }
+
+    fn has_common_names(&self) -> bool {
+        true
     }
 
     async fn reach(&self, addr: &str, limit: Duration) -> Result<(), TransportError> {

@@ -1,9 +1,20 @@
 //! Addresses of gRPC: how they are spelled, and which machines are behind them.
 //!
 //! A name may lead to several machines, as that of a headless service does. Each of them is then called
-//! `name@ip:port`: it is dialled by its IP, and its certificate is checked against the name.
+//! `name@ip:port`: it is dialled by its IP, and its certificate is checked against the name. An entry
+//! `srv:name` of a list stands for the machines that the SRV records of the name list.
 
 use std::net::{SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::timeout;
+
+use super::srv;
+use crate::types::srv_name;
+
+/// A target of an SRV record that takes longer to resolve counts as another machine, and holds up no others.
+const SLOW_NAME: Duration = Duration::from_millis(500);
 
 /// The address in lower case, with an IP and a port in their shortest forms.
 ///
@@ -44,6 +55,11 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
     if let Ok(literal) = at.parse() {
         return Ok(vec![literal]);
     }
+    // Such an entry is only dialled if `places` has found no other machine behind it.
+    if let Some(name) = srv_name(addr) {
+        let reason = srv::look_up(name).await.err().unwrap_or("it lists no other node yet".into());
+        return Err(format!("the name does not resolve ({reason})"));
+    }
     spelled(addr)?;
     match tokio::net::lookup_host(addr).await {
         Ok(found) => Ok(found.collect()),
@@ -55,6 +71,10 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
 /// IPv6 address. `listen`: where this node listens.
 pub(super) async fn places(addr: &str, listen: Option<SocketAddr>) -> Vec<String> {
     let alone = || vec![addr.to_owned()];
+    if let Some(name) = srv_name(addr) {
+        let others = others_among(srv::look_up(name).await.unwrap_or_default(), listen).await;
+        return if others.is_empty() { alone() } else { others };
+    }
     let Ok(mut all) = resolve(addr).await else { return alone() };
     all.sort_unstable();
     all.dedup();
@@ -67,6 +87,16 @@ pub(super) async fn places(addr: &str, listen: Option<SocketAddr>) -> Vec<String
     let others = all.iter().filter(|at| at.is_ipv4() == v4 && !is_own(**at, listen));
     let others: Vec<String> = others.map(|at| format!("{host}@{at}")).collect();
     if others.is_empty() { alone() } else { others }
+}
+
+/// The addresses that do not lead to this node.
+async fn others_among(addrs: Vec<String>, listen: Option<SocketAddr>) -> Vec<String> {
+    let other = |addr: String| async move {
+        let found = timeout(SLOW_NAME, resolve(&addr)).await.ok().and_then(Result::ok);
+        let found = found.unwrap_or_default();
+        (!found.into_iter().any(|at| is_own(at, listen))).then_some(addr)
+    };
+    join_all(addrs.into_iter().map(other)).await.into_iter().flatten().collect()
 }
 
 /// Whether this node listens there.

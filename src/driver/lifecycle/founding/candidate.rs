@@ -39,3 +39,11 @@ pub(crate) type Answers = BTreeMap<String, Answer>;
 pub(crate) fn proposer(record: &Membership) -> Option<&Member> {
     record.members.iter().min_by_key(|m| m.node_id)
 }
+
+/// The nodes that have answered that they found together with others.
+pub(crate) fn candidates(answers: &Answers) -> impl Iterator<Item = &Candidate> {
+    answers.values().filter_map(|answer| match answer {
+        Answer::Empty(c) => Some(c),
+        Answer::Member { .. } | Answer::Other => None,
+    })
+}

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::candidate::{Answer, Answers, Candidate, proposer};
+use super::candidate::{Answer, Answers, Candidate, candidates, proposer};
 use super::words;
 use crate::driver::lifecycle::open::FOUNDING;
 use crate::error::Error;
@@ -126,7 +126,9 @@ pub(crate) fn may_agree(
     if names(proposed, me).is_none_or(|m| m.addr != me.addr) {
         return Err("the record names another data directory or address for this node".to_owned());
     }
-    if addrs.len() != count || !me.terms.allow(&me.addr, &addrs) {
+    let nodes: Vec<_> = proposed.members.iter().map(|m| (m.node_id, m.addr.as_str())).collect();
+    let numbered = me.terms == from.terms && me.terms.allow_numbered(&nodes);
+    if addrs.len() != count || !(numbered || me.terms.allow(&me.addr, &addrs)) {
         return Err("the record names other founding members".to_owned());
     }
     match &me.agreed {
@@ -195,7 +197,10 @@ fn enter(me: &Candidate, answers: &Answers) -> Option<Step> {
 /// lost its disk.
 fn given_up(agreed: &Membership, answers: &Answers) -> Option<bool> {
     let proposer = proposer(agreed)?;
-    match answers.get(&proposer.addr) {
+    // It may have been started again at another address.
+    let is_proposer =
+        |a: &&Answer| matches!(a, Answer::Empty(c) if c.incarnation == proposer.incarnation);
+    match answers.values().find(is_proposer).or(answers.get(&proposer.addr)) {
         None | Some(Answer::Other) => Some(false),
         Some(Answer::Empty(c)) if c.incarnation == proposer.incarnation => {
             Some(c.agreed.as_ref().is_none_or(|r| r.cluster_id != agreed.cluster_id))
@@ -262,7 +267,7 @@ fn leave_agreement(me: &Candidate, agreed: &Membership, answers: &Answers) -> Op
     let dead = if is_own(agreed, me) {
         // Two that propose to groups that overlap would wait for each other for ever.
         let gives_way = |a: &Answer| is_ahead(a, me, agreed) || is_stranded(a, me, agreed, answers);
-        chosen && answers.values().any(gives_way)
+        chosen && (answers.values().any(gives_way) || has_moved(agreed, me, answers))
     } else {
         given_up(agreed, answers) == Some(true)
     };
@@ -274,6 +279,12 @@ fn leave_agreement(me: &Candidate, agreed: &Membership, answers: &Answers) -> Op
         (false, true) => Some(Step::Wait(words::agreed_before(agreed))),
         _ => None,
     }
+}
+
+/// Whether a founding member is at another address than the record has, so that it cannot agree to it.
+fn has_moved(agreed: &Membership, me: &Candidate, answers: &Answers) -> bool {
+    let mut all = candidates(answers).chain([me]);
+    all.any(|c| agreed.by_node(c.node_id).is_some_and(|m| m.addr != c.addr))
 }
 
 /// Whether this node proposes a record with some of the same founding members, and comes first.
@@ -333,11 +344,8 @@ fn bound<'a>(me: &'a Candidate, answers: &'a Answers) -> Option<&'a Membership> 
     if me.agreed.is_some() {
         return me.agreed.as_ref();
     }
-    let theirs = answers.values().filter_map(|answer| match answer {
-        Answer::Empty(c) => c.agreed.as_ref(),
-        Answer::Member { .. } | Answer::Other => None,
-    });
-    theirs
+    candidates(answers)
+        .filter_map(|c| c.agreed.as_ref())
         .filter(|r| places(r).contains(me.addr.as_str()))
         .filter(|r| !is_own(r, me) && given_up(r, answers) != Some(true))
         .min_by_key(|r| proposer(r).map(|p| (p.node_id, r.cluster_id)))
@@ -355,11 +363,18 @@ fn choose(me: &Candidate, answers: &Answers) -> Result<BTreeSet<String>, String>
     let mut all: Vec<&Candidate> = fitting.chain([me]).collect();
     let seeds = all_seeds(me, answers);
     all.sort_by_key(|c| (!seeds.contains(c.addr.as_str()), c.node_id));
-    let chosen: BTreeSet<&str> = all.iter().take(count).map(|c| c.addr.as_str()).collect();
+    all.truncate(count);
+    let chosen: BTreeSet<&str> = all.iter().map(|c| c.addr.as_str()).collect();
+    let alike = all.iter().filter(|c| c.terms == me.terms);
+    let alike: Vec<_> = alike.map(|c| (c.node_id, c.addr.as_str())).collect();
+    let is_common = me.terms.common_name(&me.addr).is_some_and(|name| !chosen.contains(name));
+    if is_common && !me.terms.allow_numbered(&alike) {
+        return Err(words::missing_ids(me, answers));
+    }
     if !chosen.contains(me.addr.as_str()) {
         return Err("waiting for the others to found the cluster".to_owned());
     }
-    if me.terms.allow(&me.addr, &chosen) {
+    if is_common || me.terms.allow(&me.addr, &chosen) {
         return Ok(chosen.into_iter().map(str::to_owned).collect());
     }
     let absent = me.terms.addrs.iter().filter(|a| !chosen.contains(a.as_str()));
@@ -368,10 +383,7 @@ fn choose(me: &Candidate, answers: &Answers) -> Result<BTreeSet<String>, String>
 
 /// The seeds, as all together know them: each may leave its own address out.
 fn all_seeds<'a>(me: &'a Candidate, answers: &'a Answers) -> BTreeSet<&'a str> {
-    let theirs = answers.values().filter_map(|answer| match answer {
-        Answer::Empty(c) if me.terms.fit(&me.addr, &c.terms, &c.addr) => Some(c),
-        Answer::Empty(_) | Answer::Member { .. } | Answer::Other => None,
-    });
+    let theirs = candidates(answers).filter(|c| me.terms.fit(&me.addr, &c.terms, &c.addr));
     theirs.chain([me]).flat_map(|c| c.terms.addrs.iter().map(String::as_str)).collect()
 }
 

@@ -4,10 +4,15 @@
 //! it, they are seeds, some of which may be down, and any so many nodes found, provided that they
 //! have enough of the seeds among them: two groups that could found always share a majority of
 //! either, so that a second cluster takes the loss of a majority of the first one's disks.
+//!
+//! If every node has the same name as its only seed, the name may lead to all of them. Then the nodes with the
+//! ids from 1 to `bootstrap_expect` found. That is one group, whatever DNS tells each node.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use crate::error::{Error, Result};
+use crate::types::NodeId;
 
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,9 +53,30 @@ impl Terms {
         Ok(terms)
     }
 
+    /// The terms of a node whose only seed could be a name that leads to all nodes. None for other seeds.
+    pub(crate) fn behind_name(own: &str, given: &[String], expect: Option<usize>) -> Option<Self> {
+        let terms = Self { expect, addrs: given.iter().cloned().collect() };
+        terms.common_name(own).is_some().then_some(terms)
+    }
+
     /// How many nodes found.
     pub(crate) fn count(&self) -> usize {
         self.expect.unwrap_or(self.addrs.len())
+    }
+
+    /// The only seed, if it could be a name that leads to all nodes. A node that founds alone has none: it
+    /// would found again whenever it has lost its disk and DNS is late.
+    pub(crate) fn common_name(&self, own: &str) -> Option<&str> {
+        let only = self.addrs.first().filter(|_| self.addrs.len() == 1 && self.expect > Some(1))?;
+        (only != own && only.parse::<SocketAddr>().is_err()).then_some(only)
+    }
+
+    /// Whether these nodes, in the order of their ids, may found behind a common name. All of them must have
+    /// exactly these terms. Nodes whose seeds are machines never have: a node that names only one of two
+    /// seeds is the other one.
+    pub(crate) fn allow_numbered(&self, nodes: &[(NodeId, &str)]) -> bool {
+        nodes.iter().map(|(id, _)| *id).eq(1..=self.count() as NodeId)
+            && nodes.iter().all(|(_, addr)| self.common_name(addr).is_some())
     }
 
     /// Whether the terms of two nodes, at these addresses, are the same.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::candidate::{Answer, Answers, Candidate, proposer};
+use super::candidate::{Answer, Answers, Candidate, candidates, proposer};
 use crate::error::Error;
 use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Membership, NodeId};
@@ -13,7 +13,7 @@ pub(super) type Failures = BTreeMap<String, String>;
 
 /// Why nobody is expected at an address itself.
 pub(super) const COMMON: &str = "this name leads to several machines, which is enough to join a cluster; to \
-    found one, list every node by an address of its own";
+    found one, set Config::bootstrap_expect and list this name alone, or list every node by an address of its own";
 
 /// Addresses that are named in one sentence; of more, only how many.
 const MOST: usize = 16;
@@ -158,6 +158,28 @@ pub(super) fn missing<'a>(
     format!(
         "{here} of {count} founding members are here; a cluster is founded when all of them are; \
          waiting for {}. If there is a cluster already, give the address of one of its members",
+        list(awaited.iter())
+    )
+}
+
+/// Founding members are missing, and the only seed may be a name that leads to all nodes.
+pub(super) fn missing_ids(me: &Candidate, answers: &Answers) -> String {
+    let count = me.terms.count();
+    let awaited = |id| match candidates(answers).find(|c| c.node_id == id) {
+        None => Some(format!("node {id}")),
+        Some(c) if c.terms != me.terms => Some(format!("node {id} ({})", terms_differ(me, c))),
+        Some(c) if !answers.contains_key(&c.addr) => Some(format!("{} (no answer)", c.addr)),
+        Some(c) => c.agreed.as_ref().map(|r| format!("node {id} ({})", agreed_elsewhere(r))),
+    };
+    let others = (1..=count as NodeId).filter(|id| *id != me.node_id);
+    let mut awaited: Vec<String> = others.filter_map(awaited).take(MOST).collect();
+    if awaited.is_empty() {
+        awaited.push("each of them to have an id and an address of its own".to_owned());
+    }
+    format!(
+        "the only seed is {}; if it leads to all nodes, the nodes 1 to {count} found the cluster when all \
+         of them are here; waiting for {}",
+        list(me.terms.addrs.iter()),
         list(awaited.iter())
     )
 }

@@ -17,7 +17,7 @@ use crate::types::{ClusterId, Identity, Incarnation, Message};
 
 type Answer = Result<pb::Response, TransportError>;
 
-/// Answers calls from a list, and counts them.
+/// Answers calls from a list, and counts them. When the list has ended, it is silent.
 #[derive(Debug, Default)]
 struct Scripted {
     answers: Mutex<VecDeque<Answer>>,
@@ -50,7 +50,9 @@ impl Transport for Scripted {
 
     async fn call(&self, _addr: &str, request: pb::Request, _timeout: Duration) -> Answer {
         self.calls.lock().unwrap().push(request);
-        self.answers.lock().unwrap().pop_front().unwrap()
+        let answer = self.answers.lock().unwrap().pop_front();
+        let Some(answer) = answer else { return std::future::pending().await };
+        answer
     }
 
     async fn close(&self) {}
@@ -197,6 +199,27 @@ async fn a_command_with_a_number_comes_back_when_its_outcome_is_in_doubt() {
     assert!(returned(&s.shared).is_empty());
     twin.send(Ok(Applied { index: 4, data: Vec::new() }));
     assert_eq!(waiter.wait(SECOND).await.unwrap().index, 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads() {
+    for cut_off in [false, true] {
+        let s = setup_with(Scripted { cut_off, ..Scripted::default() });
+        let session = SessionId { origin: 1, start: 2, token: 3 };
+        let ((mut numbered, _a), (plain, _b)) = (proposal(b"a"), proposal(b"b"));
+        numbered.again = Again::Of(Arc::new(Sender { session, settled: 5 }), 7);
+        s.forwarder.forward(leader(), Forward::Propose(vec![plain, numbered]));
+        // The command without a number comes back only if it was never sent.
+        for (leader_id, count) in [(2, 0), (0, 0), (3, 1 + usize::from(cut_off))] {
+            s.shared.status.send_modify(|s| s.leader_id = leader_id);
+            tokio::time::sleep(SECOND).await;
+            let back = returned(&s.shared);
+            assert_eq!(back.len(), count, "leader {leader_id}, cut off: {cut_off}");
+            let fits =
+                |e: &Event| matches!(e, Event::Propose(p) if p.reply.is_in_doubt() != cut_off);
+            assert!(back.iter().all(fits));
+        }
+    }
 }
 
 /// A leader whose machine is gone answers no attempt to connect: its callers' deadlines come first.

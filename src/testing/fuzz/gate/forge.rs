@@ -348,11 +348,5 @@ fn snapshot(input: &mut Input<'_>, index: Index, term: Term) -> SnapshotMeta {
     };
     let changed = index.saturating_sub(input.below(4) as u64);
     let position = Position { index, term };
-    SnapshotMeta {
-        position,
-        membership: membership(changed, conf_state),
-        size: 0,
-        crc32: 0,
-        sessions: Default::default(),
-    }
+    SnapshotMeta { position, membership: membership(changed, conf_state), size: 0, crc32: 0 }
 }

@@ -108,13 +108,7 @@ pub(super) fn world(input: &mut Input<'_>) -> World {
         if past & 2 == 2 {
             // A received snapshot that was not restored yet.
             let position = Position { index: 20, term: 2 };
-            file = Some(SnapshotMeta {
-                position,
-                membership: founding,
-                size: 0,
-                crc32: 0,
-                sessions: Default::default(),
-            });
+            file = Some(SnapshotMeta { position, membership: founding, size: 0, crc32: 0 });
             disk.snapshot = Some(SnapshotRecord { position, installing: true });
             (disk.compacted, disk.entries) = (position, Vec::new());
             disk.hard_state = HardState { term: 2, vote: 0, commit: 20 };

@@ -375,8 +375,7 @@ impl World {
         if self.seen.captured.is_multiple_of(5) {
             return self.tell(Event::SnapshotFailed { reason: "it was to fail".to_owned() });
         }
-        let meta =
-            SnapshotMeta { position, membership, size: 0, crc32: 0, sessions: Default::default() };
+        let meta = SnapshotMeta { position, membership, size: 0, crc32: 0 };
         self.files.insert(name(position), meta.clone());
         self.tell(Event::SnapshotBuilt { meta });
     }

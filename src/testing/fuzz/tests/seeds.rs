@@ -56,14 +56,7 @@ fn membership() -> Membership {
 
 fn header() -> pb::SnapshotHeader {
     let position = Position { index: 9, term: 2 };
-    SnapshotMeta {
-        position,
-        membership: membership(),
-        size: 3,
-        crc32: 7,
-        sessions: Default::default(),
-    }
-    .to_pb()
+    SnapshotMeta { position, membership: membership(), size: 3, crc32: 7 }.to_pb()
 }
 
 fn message(msg_type: u32) -> pb::Message {

@@ -451,13 +451,7 @@ fn a_snapshot_is_one_cut_and_arrives_as_it_was_taken() {
     }
     fires("I5:", || seen.oracle.restored(3, 6, [77, 77]));
     let membership = membership(1, &[1, 2, 3]);
-    let meta = SnapshotMeta {
-        position: at(5),
-        membership,
-        size: 0,
-        crc32: 0,
-        sessions: Default::default(),
-    };
+    let meta = SnapshotMeta { position: at(5), membership, size: 0, crc32: 0 };
     fires("R11: node 3 restores", || seen.oracle.installs(3, &meta));
     let record = SnapshotRecord { position: at(5), installing: true };
     seen.writes(3, LogBatch { snapshot: Some(record), ..LogBatch::default() });

@@ -246,3 +246,47 @@ fn of_two_that_propose_to_overlapping_groups_the_later_one_gives_way() {
     let step = decide(&bound, &answers([ahead, seeds(2)]), FRESH);
     assert!(matches!(step, Step::Withdraw), "{step:?}");
 }
+
+/// Node `n` of those whose only seed is one name, of which three found.
+fn behind(n: NodeId) -> Candidate {
+    with(n, &["all:1".to_owned()], Some(3))
+}
+
+#[test]
+fn behind_a_common_name_only_the_first_ids_found() {
+    let words = waits(decide(&behind(1), &answers([2, 4].map(behind)), FRESH));
+    assert!(words.ends_with("waiting for node 3"), "{words}");
+    let words = waits(decide(&behind(4), &answers([5, 6].map(behind)), FRESH));
+    assert!(words.ends_with("waiting for node 1, node 2, node 3"), "{words}");
+    let step = decide(&behind(1), &answers([2, 3, 4].map(behind)), FRESH);
+    let Step::Propose(record) = step else { panic!("{step:?}") };
+    assert_eq!(may_agree(&behind(2), &behind(1), &record), Ok(()));
+    let others = of(7, &[&behind(1), &behind(2), &behind(4)]);
+    assert!(may_agree(&behind(2), &behind(1), &others).is_err());
+}
+
+/// The seeds are nodes 1 and 9, and node 1 leaves its own address out. Node 9 may have a cluster.
+#[test]
+fn the_name_of_one_machine_is_no_common_name() {
+    let first = with(1, &[addr(9)], Some(3));
+    let other = |n| with(n, &[addr(1), addr(9)], Some(3));
+    waits(decide(&first, &answers([2, 3].map(other)), FRESH));
+    assert!(may_agree(&other(2), &first, &of(7, &[&first, &other(2), &other(3)])).is_err());
+    waits(decide(&with(1, &[addr(9)], Some(1)), &answers([]), FRESH));
+}
+
+#[test]
+fn a_record_is_given_up_if_a_founding_member_comes_back_at_another_address() {
+    let agreed = Some(of(7, &[&behind(1), &behind(2), &behind(3)]));
+    let bound = |n| Candidate { agreed: agreed.clone(), ..behind(n) };
+    let moved = |c| Candidate { addr: addr(8), ..c };
+    for (me, others) in [
+        (bound(1), [bound(2), moved(bound(3))]),
+        (moved(bound(1)), [bound(2), bound(3)]),
+        (bound(2), [moved(behind(1)), bound(3)]),
+    ] {
+        let step = decide(&me, &answers(others), FRESH);
+        assert!(matches!(step, Step::Withdraw), "{step:?}");
+    }
+    waits(decide(&bound(2), &answers([moved(bound(1)), bound(3)]), FRESH));
+}

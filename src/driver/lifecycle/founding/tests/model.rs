@@ -105,9 +105,12 @@ impl fmt::Debug for World {
 }
 
 impl World {
-    /// Nodes 1 to `count` with these seeds, or all of them listed.
+    /// Nodes 1 to `count` with these seeds, or all of them listed. With no seeds, one name leads to all.
     pub(super) fn new(count: u64, expect: Option<(usize, u64)>, broken: Broken) -> Self {
-        let list: Vec<String> = (1..=expect.map_or(count, |e| e.1)).map(addr).collect();
+        let list: Vec<String> = match expect.map_or(count, |e| e.1) {
+            0 => vec!["all:1".to_owned()],
+            seeds => (1..=seeds).map(addr).collect(),
+        };
         let node = |id: NodeId| Node {
             id,
             incarnation: Incarnation::from_u128(u128::from(id)),
@@ -148,7 +151,9 @@ impl World {
                 events.push(Event::Crash(i));
             }
             if self.wipes < wipes {
-                events.extend([Event::Wipe(i), Event::Rename(i)]);
+                events.push(Event::Wipe(i));
+                // Behind a common name, nobody founds without the first ids.
+                events.extend((!node.terms.addrs.contains("all:1")).then_some(Event::Rename(i)));
             }
         }
         for (k, message) in self.net.iter().enumerate() {

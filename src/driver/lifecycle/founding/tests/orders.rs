@@ -25,6 +25,8 @@ const FIVE: Kind = Kind { nodes: 5, expect: None, crashes: 6, wipes: 4, steps: 7
 /// Five nodes of which any three found, with four seeds. One disk in three may be lost: a second
 /// cluster takes the loss of a majority of the founding members' disks.
 const SEEDS: Kind = Kind { nodes: 5, expect: Some((3, 4)), crashes: 6, wipes: 1, steps: 500 };
+/// Four nodes behind one name, of which two found: enough for two groups that never hear of each other.
+const COMMON: Kind = Kind { nodes: 4, expect: Some((2, 0)), crashes: 6, wipes: 1, steps: 300 };
 
 /// One order of events, drawn by a seed. Whether a cluster was founded before everything healed.
 fn walk(seed: u64, kind: Kind, broken: Broken) -> Result<bool, String> {
@@ -92,6 +94,15 @@ fn five_listed_nodes_found_one_cluster_whatever_happens() {
 fn three_of_five_nodes_found_one_cluster_whatever_happens() {
     let founded = walks(200, SEEDS, Broken::Nothing).unwrap_or_else(|e| panic!("{e}"));
     assert!(founded > 10, "{founded}");
+}
+
+#[test]
+fn nodes_behind_a_common_name_found_one_cluster_whatever_happens() {
+    let larger = Kind { nodes: 6, expect: Some((3, 0)), wipes: 2, steps: 700, ..COMMON };
+    for (seeds, kind) in [(200, COMMON), (40, larger)] {
+        let founded = walks(seeds, kind, Broken::Nothing).unwrap_or_else(|e| panic!("{e}"));
+        assert!(founded > 10, "{founded}");
+    }
 }
 
 #[test]

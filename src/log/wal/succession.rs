@@ -1,0 +1,191 @@
+//! Hands the data directory of a removed member over to the new member that the node has become (R24).
+//!
+//! The file `identity.next` decides: before it is durable, the directory is that of the removed member, and
+//! whole. From then on, each start finishes the change. Invariants:
+//! - the directory belongs to its cluster at every moment, so it never founds another one;
+//! - no identity ever stands beside a part of the old log;
+//! - `identity.first` is the identity that the directory had first. A durable Store knows it by that one.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use super::identity::{self, FILE, Stored, TEMP};
+use super::segment::slot_of;
+use super::{StorageError, examine, io_error};
+use crate::types::{Identity, Incarnation, NodeId};
+use crate::vfs::Vfs;
+
+const NEXT: &str = "identity.next";
+const FIRST: &str = "identity.first";
+
+/// Decides that the directory gets the identity `new`. [`finish`] carries it out.
+///
+/// # Errors
+/// `Locked` if another process runs there, or has run there since `old` was read; `Io`.
+pub(crate) fn begin(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    old: &Identity,
+    new: Identity,
+) -> Result<(), StorageError> {
+    let _lock = examine::lock(vfs, dir)?;
+    if examine::identity(vfs, dir)? != Some(*old) {
+        return Err(StorageError::Locked(dir.to_path_buf()));
+    }
+    identity::write_spare(vfs, dir, &Stored { identity: new, has_log: false })?;
+    rename(vfs, dir, TEMP, NEXT)
+}
+
+/// If [`begin`] was called, removes the old log and the files in `snapshots`, and puts the new identity in force.
+///
+/// # Errors
+/// `Foreign` if the directory is another node's; `Locked`; `Io`.
+pub(crate) fn finish(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    snapshots: &Path,
+    node_id: NodeId,
+) -> Result<(), StorageError> {
+    // If the directory cannot be listed, the log says why.
+    if !vfs.list(dir).is_ok_and(|names| names.iter().any(|name| name == NEXT)) {
+        return Ok(());
+    }
+    let _lock = examine::lock(vfs, dir)?;
+    let Some(next) = identity::read_file(vfs, &dir.join(NEXT))? else { return Ok(()) };
+    if next.identity.node_id != node_id {
+        let found = next.identity.node_id;
+        let reason = format!("belongs to node {found}, not {node_id}; correct the id or the path");
+        return Err(StorageError::Foreign { path: dir.to_path_buf(), reason });
+    }
+    // A process that was killed may not have synced its last rename.
+    sync(vfs, dir)?;
+    match first(vfs, dir)? {
+        None => rename(vfs, dir, FILE, FIRST)?,
+        Some(_) => remove(vfs, dir, |name| name == FILE)?,
+    }
+    remove(vfs, dir, |name| slot_of(name).is_some())?;
+    remove(vfs, snapshots, |name| name.starts_with("snapshot-"))?;
+    rename(vfs, dir, NEXT, FILE)
+}
+
+/// Takes [`begin`] back, because the old log is needed after all. The caller holds the lock.
+///
+/// # Errors
+/// `Io`.
+pub(crate) fn cancel(vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
+    remove(vfs, dir, |name| name == NEXT)
+}
+
+/// The incarnation that the directory had first. None if it has never had another one.
+///
+/// # Errors
+/// The file cannot be read, or is damaged.
+pub(crate) fn first(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Incarnation>, StorageError> {
+    Ok(identity::read_file(vfs, &dir.join(FIRST))?.map(|stored| stored.identity.incarnation))
+}
+
+fn rename(vfs: &dyn Vfs, dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
+    let from = dir.join(from);
+    vfs.rename(&from, &dir.join(to)).map_err(io_error("rename", &from))?;
+    sync(vfs, dir)
+}
+
+fn remove(vfs: &dyn Vfs, dir: &Path, goes: impl Fn(&str) -> bool) -> Result<(), StorageError> {
+    let names = match vfs.list(dir) {
+        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(()),
+        names => names.map_err(io_error("list", dir))?,
+    };
+    for path in names.iter().filter(|name| goes(name)).map(|name| dir.join(name)) {
+        vfs.remove(&path).map_err(io_error("remove", &path))?;
+    }
+    sync(vfs, dir)
+}
+
+fn sync(vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
+    vfs.sync_dir(dir).map_err(io_error("sync directory", dir))
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+    use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
+    use crate::types::ClusterId;
+    use crate::vfs::OpenMode;
+
+    const OLD_FILES: [&str; 3] =
+        ["/d/wal-00000001.seg", "/d/wal-00000002.seg", "/d/s/snapshot-7-2.snap"];
+
+    fn dir() -> &'static Path {
+        Path::new("/d")
+    }
+
+    fn member(raft_id: u64) -> Identity {
+        let cluster = Some((ClusterId::from_u128(9), raft_id));
+        Identity {
+            node_id: 3,
+            incarnation: Incarnation::from_u128(raft_id.into()),
+            cluster,
+            boot: 1,
+        }
+    }
+
+    fn hand_over(vfs: &FaultyVfs, old: u64) -> Result<(), StorageError> {
+        begin(vfs, dir(), &member(old), member(old + 1))?;
+        finish(vfs, dir(), Path::new("/d/s"), 3)
+    }
+
+    /// A directory that began with raft id 1, and has this one now.
+    fn directory(raft_id: u64) -> FaultyVfs {
+        let vfs = FaultyVfs::new();
+        vfs.create_dir_all(Path::new("/d/s")).unwrap();
+        identity::write(&vfs, dir(), &Stored { identity: member(1), has_log: true }).unwrap();
+        (1..raft_id).for_each(|old| hand_over(&vfs, old).unwrap());
+        for path in OLD_FILES.iter().chain(&["/d/mine.db", "/d/LOCK"]) {
+            vfs.open(Path::new(path), OpenMode::Create).unwrap();
+        }
+        vfs.crash(CrashStyle::KeepAll)
+    }
+
+    /// The identity, and how many files of the removed member are there.
+    fn look(vfs: &FaultyVfs) -> (Option<Identity>, usize) {
+        let left = OLD_FILES.iter().filter(|path| vfs.contents(Path::new(path)).is_some());
+        (examine::identity(vfs, dir()).unwrap(), left.count())
+    }
+
+    #[test]
+    fn r24_a_loss_of_power_leaves_the_removed_member_whole_or_the_new_one() {
+        for old in 1..=2 {
+            let (before, after) = ((Some(member(old)), 3), (Some(member(old + 1)), 0));
+            let whole = directory(old);
+            hand_over(&whole, old).unwrap();
+            assert_eq!(look(&whole.crash(CrashStyle::LoseAll)), after);
+            for (call, seed) in (0..whole.calls()).flat_map(|c| (0..16).map(move |s| (c, s))) {
+                let vfs = directory(old);
+                vfs.fail_at(call, Fault::PowerOff);
+                drop(hand_over(&vfs, old));
+                let vfs = vfs.crash(CrashStyle::Seeded(seed));
+                let at = format!("raft id {old}, call {call}, seed {seed}");
+                let found = look(&vfs);
+                assert!(found.0.is_none() || [before, after].contains(&found), "{at}: {found:?}");
+                finish(&vfs, dir(), Path::new("/d/s"), 3).unwrap();
+                if look(&vfs) != before {
+                    assert_eq!(look(&vfs), after, "{at}");
+                    assert_eq!(first(&vfs, dir()).unwrap(), Some(member(1).incarnation), "{at}");
+                }
+                assert!(vfs.contents(Path::new("/d/mine.db")).is_some(), "{at}");
+            }
+        }
+    }
+
+    #[test]
+    fn another_process_or_another_node_id_changes_nothing() {
+        let vfs = directory(1);
+        let earlier = Identity { boot: 0, ..member(1) };
+        assert!(matches!(begin(&vfs, dir(), &earlier, member(2)), Err(StorageError::Locked(_))));
+        begin(&vfs, dir(), &member(1), member(2)).unwrap();
+        let error = finish(&vfs, dir(), Path::new("/d/s"), 4).unwrap_err().to_string();
+        assert!(error.contains("belongs to node 3, not 4"), "{error}");
+        assert_eq!(look(&vfs), (Some(member(1)), 3));
+    }
+}

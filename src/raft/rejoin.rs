@@ -1,0 +1,82 @@
+//! A removed node comes back as a new member, with its data directory (`Config::rejoin`, R24).
+//!
+//! It never founds a cluster, and never joins another one. Invariants:
+//! - the node gives its old identity up only when a removed node may end: until then, a voter that has not
+//!   heard of the removal may need its vote;
+//! - the node deletes its old log only after the cluster has committed its new membership.
+
+use std::sync::Arc;
+
+use slog::info;
+
+use super::opening::{Given, open};
+use crate::driver::lifecycle::enter::{Entry, enter, meet, unique};
+use crate::driver::lifecycle::join;
+use crate::driver::lifecycle::leave::Inquiry;
+use crate::driver::lifecycle::open::{Opened, blocking, random_failed};
+use crate::driver::requests::caller::Caller;
+use crate::driver::shared::Shared;
+use crate::error::Result;
+use crate::log::wal::succession;
+use crate::types::{Identity, Incarnation};
+use crate::vfs::RealVfs;
+
+/// Joins again if the members say that this node was removed. Otherwise it does what [`enter`] does.
+///
+/// # Errors
+/// Those of [`enter`]. If the cluster refuses the node, the directory keeps its data.
+pub(super) async fn enter_again(
+    shared: &Arc<Shared>,
+    caller: &Caller,
+    opened: Opened,
+    entry: Entry,
+    known: Vec<String>,
+    given: Given,
+) -> Result<Opened> {
+    let view = shared.view();
+    if let Some((cluster, me)) = opened.identity.cluster {
+        let seeds = unique(entry.given().iter().chain(&known).cloned(), &view.addr);
+        let newest = match view.membership.clone() {
+            Some(membership) => membership,
+            None => join::find_membership(shared, caller, &seeds, cluster).await,
+        };
+        let inquiry = Inquiry::new(me, newest, view.addresses.clone());
+        let inquiry = inquiry.run(caller, &seeds, shared.config.election_timeout()).await;
+        let through = inquiry.remaining().map(|m| unique(m.chain(&seeds).cloned(), &view.addr));
+        if let Some(through) = through {
+            return rejoin(shared, caller, opened, &through, given).await;
+        }
+    }
+    shared.update_view(|view| view.may_rejoin = false);
+    enter(shared, caller, opened, &view.addr, entry, known).await
+}
+
+/// Joins the cluster of the directory through one of these addresses, and hands the directory to the new member.
+async fn rejoin(
+    shared: &Arc<Shared>,
+    caller: &Caller,
+    opened: Opened,
+    through: &[String],
+    given: Given,
+) -> Result<Opened> {
+    let words = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
+    info!(shared.logger, "{}", words);
+    shared.say_waiting(words);
+    let (old, addr) = (opened.identity, shared.view().addr.clone());
+    let incarnation = Incarnation::random().map_err(random_failed)?;
+    let mut new = Identity { incarnation, boot: 0, ..old };
+    let joined = join::join(shared, caller, &new, &addr, through).await?;
+    new.cluster = Some((joined.cluster_id, joined.raft_id));
+    let opening = shared.clone();
+    let opened = blocking(move || {
+        let dir = opened.storage.dir.clone();
+        // Releases the lock of the directory.
+        drop(opened);
+        succession::begin(&RealVfs, &dir, &old, new)?;
+        open(&opening, None, Given { others: true, ..given })
+    });
+    let opened = opened.await?;
+    meet(shared, caller, &opened, joined.membership);
+    shared.update_view(|view| view.may_rejoin = false);
+    Ok(opened)
+}

@@ -1,0 +1,205 @@
+//! Looks up SRV records, which the resolver of the standard library cannot do.
+//!
+//! It asks the servers of `/etc/resolv.conf`, with the search domains of that file. It keeps no answers, and
+//! ignores priorities and weights, because a node asks every machine.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use simple_dns::rdata::RData;
+use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UdpSocket};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+const SETTINGS: &str = "/etc/resolv.conf";
+const PORT: u16 = 53;
+/// If a server has not answered within this time, the next one is asked.
+const PATIENCE: Duration = Duration::from_millis(700);
+/// The most machines that one name gives. The rest is left out.
+const MAX_TARGETS: usize = 256;
+
+/// The machines that the SRV records of a name list, as `host:port`; at least one.
+///
+/// # Errors
+/// In words: the name has no such records, or no server answers.
+pub(super) async fn look_up(name: &str) -> Result<Vec<String>, String> {
+    let read = spawn_blocking(|| std::fs::read(SETTINGS)).await.map_err(io::Error::other);
+    let text = read.and_then(|read| read).map_err(|e| format!("{SETTINGS}: {e}"))?;
+    // The system's resolver skips unknown lines, too.
+    let (settings, _) = resolv_conf::Config::parse_with_errors(&text);
+    let servers = settings.get_nameservers_or_local();
+    let servers = servers.iter().map(|ip| SocketAddr::new(ip.into(), PORT));
+    search(&full_names(name, &settings), &servers.collect::<Vec<_>>(), PATIENCE).await
+}
+
+/// The names to ask for, in the order that resolv.conf(5) gives.
+fn full_names(name: &str, settings: &resolv_conf::Config) -> Vec<String> {
+    if name.ends_with('.') {
+        return vec![name.to_owned()];
+    }
+    let domains = settings.get_last_search_or_domain();
+    let mut names: Vec<String> = domains.map(|domain| format!("{name}.{domain}")).collect();
+    let is_first = name.matches('.').count() >= settings.ndots as usize;
+    names.insert(if is_first { 0 } else { names.len() }, name.to_owned());
+    names
+}
+
+/// The machines behind the first name that has any, from the first server that works.
+async fn search(
+    names: &[String],
+    servers: &[SocketAddr],
+    patience: Duration,
+) -> Result<Vec<String>, String> {
+    let mut servers = servers.to_vec();
+    'names: for name in names {
+        let mut failure = None;
+        for server in servers.clone() {
+            let asked = timeout(patience, ask(server, name)).await;
+            match asked.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                Ok(Some(targets)) if targets.is_empty() => continue 'names,
+                Ok(Some(targets)) => return Ok(targets),
+                Ok(None) => {}
+                Err(error) => failure = Some(format!("DNS server {server}: {error}")),
+            }
+            // For the next name, this server is asked last.
+            servers.rotate_left(1);
+        }
+        // The name may have records, and the next search domain could lead to another cluster.
+        failure.map_or(Ok(()), Err)?;
+    }
+    Err("it has no SRV records".to_owned())
+}
+
+/// None if the server refuses to look this name up.
+async fn ask(server: SocketAddr, name: &str) -> io::Result<Option<Vec<String>>> {
+    let mut id = [0; 2];
+    getrandom::fill(&mut id).map_err(|e| io::Error::other(e.to_string()))?;
+    let mut query = Packet::new_query(u16::from_be_bytes(id));
+    query.set_flags(PacketFlag::RECURSION_DESIRED);
+    let name = Name::new(name).map_err(io::Error::other)?;
+    query.questions.push(Question::new(name, TYPE::SRV.into(), CLASS::IN.into(), false));
+    let bytes = query.build_bytes_vec().map_err(io::Error::other)?;
+    let mut answer = over_udp(server, &bytes).await?;
+    if Packet::parse(&answer).map_or(true, |p| p.has_flags(PacketFlag::TRUNCATION)) {
+        answer = over_tcp(server, &bytes).await?;
+    }
+    let answer = Packet::parse(&answer).map_err(io::Error::other)?;
+    match answer.rcode() {
+        _ if answer.id() != query.id() => Err(io::Error::other("it answers another question")),
+        RCODE::NoError | RCODE::NameError => Ok(Some(targets(&answer))),
+        RCODE::Refused => Ok(None),
+        code => Err(io::Error::other(format!("it answers {code:?}"))),
+    }
+}
+
+fn targets(answer: &Packet<'_>) -> Vec<String> {
+    let all = answer.answers.iter().filter_map(|record| match &record.rdata {
+        RData::SRV(srv) => Some(format!("{}:{}", srv.target, srv.port).to_ascii_lowercase()),
+        _ => None,
+    });
+    all.filter(|addr| crate::types::check_addr(addr).is_ok()).take(MAX_TARGETS).collect()
+}
+
+async fn over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
+    let any: IpAddr =
+        if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).await?;
+    socket.connect(server).await?;
+    socket.send(query).await?;
+    let mut answer = Vec::with_capacity(u16::MAX.into());
+    socket.recv_buf(&mut answer).await?;
+    Ok(answer)
+}
+
+async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
+    let mut stream = TcpStream::connect(server).await?;
+    let length = u16::try_from(query.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&length.to_be_bytes(), query].concat()).await?;
+    let mut answer = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut answer).await?;
+    Ok(answer)
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use simple_dns::ResourceRecord;
+    use simple_dns::rdata::SRV;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(60);
+
+    /// The answer of a server that knows the name `_raft._tcp.kv.here`.
+    fn answer(query: &[u8], hosts: &[String], code: RCODE) -> Vec<u8> {
+        let mut reply = Packet::parse(query).unwrap().into_reply();
+        *reply.rcode_mut() = code;
+        let name = reply.questions[0].qname.clone();
+        for host in hosts.iter().filter(|_| name.to_string() == "_raft._tcp.kv.here") {
+            let srv = SRV { priority: 0, weight: 0, port: 5000, target: Name::new_unchecked(host) };
+            reply.answers.push(ResourceRecord::new(name.clone(), CLASS::IN, 1, RData::SRV(srv)));
+        }
+        reply.build_bytes_vec().unwrap()
+    }
+
+    async fn server(hosts: Vec<String>, code: RCODE) -> SocketAddr {
+        let (tcp, udp) = loop {
+            let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            if let Ok(udp) = UdpSocket::bind(tcp.local_addr().unwrap()).await {
+                break (tcp, udp);
+            }
+        };
+        let addr = udp.local_addr().unwrap();
+        tokio::spawn(async move {
+            let mut query = [0; 512];
+            while let Ok((length, from)) = udp.recv_from(&mut query).await {
+                let whole = answer(&query[..length], &hosts, code);
+                if whole.len() <= 512 {
+                    udp.send_to(&whole, from).await.unwrap();
+                    continue;
+                }
+                let mut cut = Packet::parse(&query[..length]).unwrap().into_reply();
+                cut.set_flags(PacketFlag::TRUNCATION);
+                udp.send_to(&cut.build_bytes_vec().unwrap(), from).await.unwrap();
+                let (mut stream, _) = tcp.accept().await.unwrap();
+                stream.read_exact(&mut query[..length + 2]).await.unwrap();
+                stream.write_u16(whole.len().try_into().unwrap()).await.unwrap();
+                stream.write_all(&whole).await.unwrap();
+            }
+        });
+        addr
+    }
+
+    fn names() -> [String; 2] {
+        ["_raft._tcp.kv.there", "_raft._tcp.kv.here"].map(str::to_owned)
+    }
+
+    #[test]
+    fn search_domains_come_first_unless_the_name_has_enough_dots() {
+        let settings = resolv_conf::Config::parse("search x y\noptions ndots:2\n").unwrap();
+        assert_eq!(full_names("a.b", &settings), ["a.b.x", "a.b.y", "a.b"]);
+        assert_eq!(full_names("a.b.c", &settings), ["a.b.c", "a.b.c.x", "a.b.c.y"]);
+        assert_eq!(full_names("a.", &settings), ["a."]);
+    }
+
+    #[tokio::test]
+    async fn a_failing_server_and_a_host_that_forges_text_are_passed_over() {
+        let failing = server(Vec::new(), RCODE::ServerFailure).await;
+        let hosts = ["KV-0.kv", "a\nb", "", "kv-1.kv"].map(str::to_owned).to_vec();
+        let working = server(hosts, RCODE::NoError).await;
+        let found = search(&names(), &[failing, working], LONG).await.unwrap();
+        assert_eq!(found, ["kv-0.kv:5000", "kv-1.kv:5000"]);
+        assert!(search(&names(), &[failing], LONG).await.unwrap_err().contains("ServerFailure"));
+        assert!(search(&names()[..1], &[working], LONG).await.unwrap_err().contains("no SRV"));
+    }
+
+    #[tokio::test]
+    async fn a_long_answer_comes_over_tcp_and_is_bounded() {
+        let many = server((0..1000).map(|n| format!("kv-{n}")).collect(), RCODE::NoError).await;
+        assert_eq!(search(&names(), &[many], LONG).await.unwrap().len(), MAX_TARGETS);
+    }
+}
