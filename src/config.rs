@@ -100,7 +100,8 @@ pub struct Config {
     /// for its disk. Default 256 MiB.
     #[serde(with = "size")]
     pub max_apply_lag: u64,
-    /// Entries of the log after which a snapshot is taken. Default 100,000.
+    /// Entries of the log after which a snapshot is taken. Each member lowers this limit and the next
+    /// by another amount, less than a fifth, so that they take theirs at different times. Default 100,000.
     pub snapshot_entries: u64,
     /// Bytes of log after which a snapshot is taken; a state that is larger waits until the log
     /// has grown by its own size. Default 64 MiB.

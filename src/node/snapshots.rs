@@ -27,6 +27,9 @@ const RETRY_TIMEOUTS: u64 = 5;
 /// The time between two snapshots that are taken because the disk is nearly full, in election timeouts.
 const PRESS_TIMEOUTS: u64 = 60;
 
+/// Members take a periodic snapshot earlier than the limits say, by less than one part in so many.
+const STAGGER: u64 = 5;
+
 /// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
@@ -136,12 +139,10 @@ impl Node {
         }
         let newest = self.snapshots.newest.max(self.cache().compacted().index);
         let grown = self.emitted.saturating_sub(newest);
-        let bytes = self.cache().bytes_between(newest, self.emitted);
-        let enough = self.limits.snapshot_bytes.max(self.snapshots.newest_size);
         // If the disk is nearly full, a snapshot helps: the log below it can be dropped.
         let fits = self.room.free > self.snapshots.too_little;
         let pressed = self.lacks_room() && fits && self.tick >= self.snapshots.press_after;
-        let due = grown >= self.limits.snapshot_entries || bytes >= enough || pressed;
+        let due = self.has_grown_enough(newest) || pressed;
         let Some(membership) = self.membership.clone() else { return };
         let low = u64::from(zoo::has(Bug::SnapshotIndexLow));
         let index = self.emitted.saturating_sub(low) + u64::from(zoo::has(Bug::SnapshotIndexHigh));
@@ -168,6 +169,24 @@ impl Node {
         let position = Position { index, term };
         self.remember_for_snapshot(index);
         self.fifo(Effect::Capture { position, membership });
+    }
+
+    /// Whether the log above the snapshot at `newest` is long enough for a periodic snapshot.
+    fn has_grown_enough(&self, newest: Index) -> bool {
+        let bytes = self.limits.snapshot_bytes.max(self.snapshots.newest_size);
+        self.emitted.saturating_sub(newest) >= self.staggered(self.limits.snapshot_entries)
+            || self.cache().bytes_between(newest, self.emitted) >= self.staggered(bytes)
+    }
+
+    /// Lowers a limit by this node's place among the members, so that a majority is rarely busy with
+    /// snapshots at the same time. The periods differ, and not only their beginnings: members that
+    /// have a snapshot at the same index, as after a transfer, part again.
+    fn staggered(&self, limit: u64) -> u64 {
+        let members = self.membership.as_ref().map_or(&[][..], |m| &m.members);
+        let Some(place) = members.iter().position(|m| m.raft_id == self.raft_id) else {
+            return limit;
+        };
+        limit - limit / (STAGGER * members.len() as u64) * place as u64
     }
 
     /// The snapshot of this node's Store is a durable file now: records it, then compacts the log.

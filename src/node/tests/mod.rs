@@ -20,6 +20,7 @@ mod cluster;
 mod disk;
 mod repeats;
 mod script;
+mod snapshots;
 mod text;
 mod told;
 mod walk;
