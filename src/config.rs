@@ -113,6 +113,11 @@ pub struct Config {
     /// Bytes of those at most. Default 16 MiB.
     #[serde(with = "size")]
     pub snapshot_trailing_bytes: u64,
+    /// Bytes of snapshots that this node sends in a second, to all receivers together; at least 1 KiB.
+    /// Keep it well above the rate at which the log grows, or a receiver never catches up. Default 0:
+    /// no limit.
+    #[serde(with = "size")]
+    pub snapshot_rate: u64,
     /// How long a call of the `Mailbox` waits, 30 days at most. Default 5 s.
     #[serde(with = "duration")]
     pub request_timeout: Duration,
@@ -193,6 +198,7 @@ impl Default for Config {
             snapshot_bytes: 64 * MIB,
             snapshot_trailing_entries: 10_000,
             snapshot_trailing_bytes: 16 * MIB,
+            snapshot_rate: 0,
             request_timeout: Duration::from_secs(5),
             slow_apply: Duration::from_secs(1),
             auto_promote: true,
@@ -276,6 +282,7 @@ mod tests {
             ("max_connections", Config { max_connections: usize::MAX, ..Config::default() }),
             ("grpc_message_size", Config { grpc_message_size: u64::MAX, ..Config::default() }),
             ("grpc_message_size", Config { grpc_message_size: 100, ..Config::default() }),
+            ("snapshot_rate", Config { snapshot_rate: 100, ..Config::default() }),
             ("log_segment_size", Config { log_segment_size: 1, ..Config::default() }),
             ("remove_dead_after", Config { remove_dead_after: Some(soon), ..Config::default() }),
         ];

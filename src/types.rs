@@ -248,6 +248,16 @@ pub struct Message {
     pub(crate) inner: eraftpb::Message,
     pub(crate) snapshot: Option<Box<SnapshotMeta>>,
     pub(crate) aside: Aside,
+    pub(crate) resume: Resume,
+}
+
+/// Which bytes go with a `MsgSnapshot` (R24).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Resume {
+    /// The random number of the sender's file. 0: the sender will not resume this transfer.
+    pub(crate) file: u64,
+    /// How many bytes of the body are left out, because the receiver holds them.
+    pub(crate) offset: u64,
 }
 
 /// Fields of a heartbeat, or of its response, that are not part of Raft. 0 means unknown: earlier
@@ -267,7 +277,7 @@ pub(crate) struct Aside {
 
 impl Message {
     pub(crate) fn new(inner: eraftpb::Message) -> Self {
-        Self { inner, snapshot: None, aside: Aside::default() }
+        Self { inner, snapshot: None, aside: Aside::default(), resume: Resume::default() }
     }
 
     /// Announces the snapshot with the metadata of its file, which do not say what was applied before.

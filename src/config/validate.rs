@@ -111,6 +111,11 @@ impl Config {
         )?;
         check(self.snapshot_bytes > 0, "snapshot_bytes", "must be at least 1")?;
         check(
+            self.snapshot_rate == 0 || self.snapshot_rate >= 1 << 10,
+            "snapshot_rate",
+            "must be 0 (no limit) or at least 1 KiB; it counts bytes a second",
+        )?;
+        check(
             (64 << 10..=1024 * MIB).contains(&self.log_segment_size),
             "log_segment_size",
             "must be between 64 KiB and 1 GiB",

@@ -140,12 +140,9 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
         drop(applying.await);
         drop(holds);
     });
-    let snapshotter = Arc::new(Snapshotter::new(
-        snapshots,
-        shared.inbox.clone(),
-        transport.clone(),
-        shared.logger.clone(),
-    ));
+    let snapshotter =
+        Snapshotter::new(snapshots, shared.inbox.clone(), transport.clone(), shared.logger.clone());
+    let snapshotter = Arc::new(snapshotter.with_rate(shared.config.snapshot_rate));
     handler.take_snapshots(snapshotter.clone());
     let forwarder = Forwarder::new(shared.clone(), transport.clone());
     let ports = Ports::new(transport, queue.clone(), apply, forwarder, snapshotter);

@@ -9,13 +9,16 @@
 //!   says so when it was the own file that could not be read;
 //! - a transfer without progress ends after [`STALL`], in either direction;
 //! - a file that is being sent, or waits to be, is not removed;
-//! - a received snapshot has its name, is verified and durable, before the node hears of it (R11).
+//! - a received snapshot has its name, is verified and durable, before the node hears of it (R11);
+//! - a transfer that broke off is resumed only from the same file of the same sender (R24).
 
-use std::collections::{BTreeMap, BTreeSet};
+mod incoming;
+mod pace;
+
+use std::collections::BTreeMap;
 use std::io;
-use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,15 +32,15 @@ use crate::error::StorageError;
 use crate::lock::lock;
 use crate::node::event::{Event, Transferred};
 use crate::snapshot::SnapshotReader;
-use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
-use crate::transport::{Refusal, SnapshotStream, Transport};
+use crate::snapshot::dir::SnapshotDir;
+use crate::transport::{Held, Refusal, SnapshotStream, Transport};
 use crate::types::{Index, Message, NodeId, RaftId, SnapshotMeta};
+use incoming::Incoming;
+use pace::Pace;
 
 /// Transfers that leave this node at a time; more wait.
 const MAX_SENDING: usize = 2;
-/// Transfers that this node takes at a time; more are refused.
-const MAX_RECEIVING: usize = 2;
-/// Bytes of one chunk on the wire.
+/// Bytes of one chunk on the wire; fewer at a low rate.
 const CHUNK: usize = 256 << 10;
 /// The longest pause of a transfer: a peer's last step is to sync the whole file.
 const STALL: Duration = Duration::from_secs(60);
@@ -50,16 +53,15 @@ pub(crate) struct Snapshotter {
     logger: Logger,
     slots: Arc<Semaphore>,
     in_use: Arc<Mutex<InUse>>,
+    pace: Pace,
+    incoming: Arc<Incoming>,
+    /// Starts the task that removes a partial file which nobody resumes.
+    expiry: Once,
     tasks: Mutex<JoinSet<()>>,
 }
 
-#[derive(Debug, Default)]
-struct InUse {
-    /// How many transfers need the file at an index.
-    sending: BTreeMap<Index, usize>,
-    /// Peers that are sending to us.
-    receiving: BTreeSet<RaftId>,
-}
+/// How many transfers need the file at an index.
+type InUse = BTreeMap<Index, usize>;
 
 impl Snapshotter {
     pub(crate) fn new(
@@ -75,8 +77,17 @@ impl Snapshotter {
             logger,
             slots: Arc::new(Semaphore::new(MAX_SENDING)),
             in_use: Arc::default(),
+            pace: Pace::default(),
+            incoming: Arc::default(),
+            expiry: Once::new(),
             tasks: Mutex::new(JoinSet::new()),
         }
+    }
+
+    /// Sends at most so many bytes a second, to all peers together. 0: no limit.
+    #[must_use]
+    pub(crate) fn with_rate(self, rate: u64) -> Self {
+        Self { pace: Pace::new(rate), ..self }
     }
 
     /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotSent`. Never
@@ -92,6 +103,7 @@ impl Snapshotter {
             snapshots: self.snapshots.clone(),
             transport: self.transport.clone(),
             slots: self.slots.clone(),
+            pace: self.pace.clone(),
             logger: self.logger.clone(),
         };
         let mut tasks = lock(&self.tasks);
@@ -99,9 +111,17 @@ impl Snapshotter {
         tasks.spawn(transfer.run(sending, *meta, message));
     }
 
+    /// What this node has kept of a peer's file.
+    ///
+    /// # Errors
+    /// `Busy` while a transfer from this peer is open.
+    pub(crate) fn held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
+        self.incoming.held(from, file)
+    }
+
     /// Takes a snapshot from a peer: temporary file, checks, rename; then the node gets the
     /// message. Its disk work is over when it returns, but not when its future is dropped: what
-    /// was begun then removes itself.
+    /// was begun then removes itself, or waits to be resumed.
     ///
     /// # Errors
     /// `Busy` when it can be tried again: another one is coming from this peer, the disk failed or
@@ -115,11 +135,13 @@ impl Snapshotter {
         let Some(meta) = message.snapshot.as_deref().cloned() else {
             return Err(Refusal::Malformed("a snapshot message without a snapshot".to_owned()));
         };
-        let _receiving = Receiving::claim(&self.in_use, from)?;
+        let receiving = self.incoming.claim(from, message.resume)?;
+        self.expiry.call_once(|| drop(lock(&self.tasks).spawn(self.incoming.clone().expire())));
         let (position, sender) = (meta.position, node_of(&meta, from));
         let coming = Coming { from, inbox: &self.inbox };
-        let body = watched(body, meta.size, |percent| coming.tell(Some(percent)));
-        let stored = store_body(&self.snapshots, meta, body).await;
+        let offset = message.resume.offset;
+        let body = watched(body, offset, meta.size, |percent| coming.tell(Some(percent)));
+        let stored = receiving.store(self.snapshots.clone(), meta, body).await;
         drop(coming);
         match stored {
             Ok(meta) => {
@@ -147,7 +169,7 @@ impl Snapshotter {
         let mut tasks = lock(&self.tasks);
         while tasks.try_join_next().is_some() {}
         tasks.spawn_blocking(move || {
-            let sending = |index| lock(&in_use).sending.contains_key(&index);
+            let sending = |index| lock(&in_use).contains_key(&index);
             if let Err(error) = snapshots.retain(keep, sending) {
                 warn!(logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
@@ -159,6 +181,7 @@ impl Snapshotter {
     pub(crate) async fn close(&self) {
         let mut tasks = std::mem::take(&mut *lock(&self.tasks));
         tasks.shutdown().await;
+        self.incoming.close().await;
     }
 }
 
@@ -175,7 +198,7 @@ struct Sending {
 impl Sending {
     fn new(to: RaftId, index: Option<Index>, inbox: Arc<Inbox>, in_use: Arc<Mutex<InUse>>) -> Self {
         if let Some(index) = index {
-            *lock(&in_use).sending.entry(index).or_default() += 1;
+            *lock(&in_use).entry(index).or_default() += 1;
         }
         Self { to, index, how: Transferred::Broken, inbox, in_use }
     }
@@ -183,20 +206,22 @@ impl Sending {
 
 impl Sending {
     /// The same body, and the node hears how much of it has left.
-    fn watch(&self, body: SnapshotStream, size: u64) -> SnapshotStream {
+    fn watch(&self, body: SnapshotStream, offset: u64, size: u64) -> SnapshotStream {
         let (to, inbox) = (self.to, self.inbox.clone());
         let tell = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
-        watched(body, size, tell).boxed()
+        watched(body, offset, size, tell).boxed()
     }
 }
 
-/// The same body, which tells how much of it has passed: a hundred times at most.
+/// The same body, which tells how much of the snapshot has passed: a hundred times at most. The
+/// body begins at `offset`.
 fn watched<'a>(
     body: SnapshotStream,
+    offset: u64,
     size: u64,
     tell: impl Fn(u8) + Send + 'a,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'a {
-    let (mut passed, mut told) = (0u64, 0);
+    let (mut passed, mut told) = (offset, 0);
     body.inspect(move |chunk| {
         passed += chunk.as_ref().map_or(0, |c| c.len() as u64);
         let percent = u8::try_from(passed.saturating_mul(100) / size.max(1)).unwrap_or(100);
@@ -229,10 +254,10 @@ impl Drop for Sending {
     fn drop(&mut self) {
         if let Some(index) = self.index {
             let mut in_use = lock(&self.in_use);
-            if let Some(count) = in_use.sending.get_mut(&index) {
+            if let Some(count) = in_use.get_mut(&index) {
                 *count -= 1;
                 if *count == 0 {
-                    in_use.sending.remove(&index);
+                    in_use.remove(&index);
                 }
             }
         }
@@ -245,6 +270,7 @@ struct Transfer {
     snapshots: SnapshotDir,
     transport: Arc<dyn Transport>,
     slots: Arc<Semaphore>,
+    pace: Pace,
     logger: Logger,
 }
 
@@ -270,11 +296,15 @@ impl Transfer {
                     "index" => meta.position.index, "error" => reason);
                 if reading.failed.load(Ordering::Relaxed) {
                     sending.how = Transferred::Unreadable(meta.position);
+                    // The wrong bytes may be among those that the peer holds.
+                    let snapshots = self.snapshots.clone();
+                    let _ = blocking(move || snapshots.forget_number(meta.position)).await;
                 }
             }
         }
     }
 
+    /// Returns how many bytes it has sent.
     async fn transfer(
         &self,
         meta: &SnapshotMeta,
@@ -284,18 +314,33 @@ impl Transfer {
     ) -> Result<u64, String> {
         let snapshots = self.snapshots.clone();
         let position = meta.position;
-        let opened = blocking(move || snapshots.open_snapshot(position)).await?;
-        let reader = opened.map_err(|e| reading.fail(&e))?;
+        let opened = blocking(move || snapshots.open_numbered(position)).await?;
+        let (mut reader, file) = opened.map_err(|e| reading.fail(&e))?;
         // What is in the file is what is sent: one of the same position may have replaced that
         // which the message was made for, and its Store may have written other bytes.
         let size = reader.meta().size;
         message.announce(reader.meta());
-        let body = sending.watch(body_of(reader, reading.clone()), size);
+        let send = async {
+            // A single chunk is sent again faster than the peer is asked.
+            if file != 0 && size > self.pace.chunk() as u64 {
+                // Without an answer nothing is sent: the first byte would make the peer drop what it holds.
+                let held = self.transport.snapshot_held(sending.to, file).await?;
+                message.resume.file = file;
+                if (1..=size).contains(&held.bytes) {
+                    info!(self.logger, "resuming snapshot"; "to" => node_of(meta, sending.to),
+                        "index" => position.index, "offset" => held.bytes);
+                    reader.skip(held.bytes, held.crc32);
+                    message.resume.offset = held.bytes;
+                }
+            }
+            let offset = message.resume.offset;
+            let body = self.pace.limit(body_of(reader, self.pace.chunk(), reading.clone()));
+            let body = sending.watch(body, offset, size);
+            self.transport.send_snapshot(message, body).await.map(|()| size - offset)
+        };
         tokio::select! {
             biased;
-            sent = self.transport.send_snapshot(message, body) => {
-                sent.map(|()| size).map_err(|e| e.to_string())
-            }
+            sent = send => sent.map_err(|e| e.to_string()),
             () = stalled(&reading.progress) => Err(format!("no progress within {STALL:?}")),
         }
     }
@@ -333,12 +378,12 @@ async fn stalled(progress: &AtomicU64) {
 
 /// The body of a file as a stream, read on demand. It ends with an error when the file turns out
 /// to be damaged.
-fn body_of(reader: SnapshotReader, reading: Arc<Reading>) -> SnapshotStream {
-    let next = |(reader, reading): (Option<SnapshotReader>, Arc<Reading>)| async move {
+fn body_of(reader: SnapshotReader, chunk: usize, reading: Arc<Reading>) -> SnapshotStream {
+    let next = move |(reader, reading): (Option<SnapshotReader>, Arc<Reading>)| async move {
         let mut reader = reader?;
         reading.progress.fetch_add(1, Ordering::Relaxed);
         let read = blocking(move || {
-            let chunk = reader.next_chunk(CHUNK);
+            let chunk = reader.next_chunk(chunk);
             (reader, chunk)
         });
         match read.await {
@@ -349,73 +394,6 @@ fn body_of(reader: SnapshotReader, reading: Arc<Reading>) -> SnapshotStream {
         }
     };
     stream::unfold((Some(reader), reading), next).boxed()
-}
-
-/// A peer's place among those that send to us, given up on drop.
-struct Receiving<'a> {
-    in_use: &'a Mutex<InUse>,
-    from: RaftId,
-}
-
-impl<'a> Receiving<'a> {
-    fn claim(in_use: &'a Mutex<InUse>, from: RaftId) -> Result<Self, Refusal> {
-        let mut state = lock(in_use);
-        if state.receiving.contains(&from) {
-            let reason = "a snapshot of this sender is being received".to_owned();
-            return Err(Refusal::Busy(reason));
-        }
-        if state.receiving.len() >= MAX_RECEIVING {
-            let reason = format!("{MAX_RECEIVING} snapshots are being received");
-            return Err(Refusal::Busy(reason));
-        }
-        state.receiving.insert(from);
-        Ok(Self { in_use, from })
-    }
-}
-
-impl Drop for Receiving<'_> {
-    fn drop(&mut self) {
-        lock(self.in_use).receiving.remove(&self.from);
-    }
-}
-
-async fn store_body(
-    snapshots: &SnapshotDir,
-    meta: SnapshotMeta,
-    body: impl Stream<Item = io::Result<Bytes>>,
-) -> Result<SnapshotMeta, Refusal> {
-    let snapshots = snapshots.clone();
-    let mut writer = on_disk(move || snapshots.receive(meta)).await?;
-    let mut body = pin!(body);
-    loop {
-        let chunk = match tokio::time::timeout(STALL, body.next()).await {
-            Ok(Some(Ok(chunk))) => chunk,
-            Ok(Some(Err(e))) => return Err(Refusal::Busy(format!("the transfer broke off: {e}"))),
-            Ok(None) => break,
-            Err(_) => return Err(Refusal::Busy(format!("no progress within {STALL:?}"))),
-        };
-        writer = on_disk(move || write_chunk(writer, &chunk)).await?;
-    }
-    on_disk(move || writer.finish()).await
-}
-
-fn write_chunk(mut writer: SnapshotWriter, chunk: &Bytes) -> Result<SnapshotWriter, StorageError> {
-    writer.write(chunk)?;
-    Ok(writer)
-}
-
-/// Does something to the disk for a sender, who gets to know why it failed.
-async fn on_disk<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
-) -> Result<T, Refusal> {
-    match blocking(work).await {
-        Ok(Ok(done)) => Ok(done),
-        Ok(Err(e @ (StorageError::Corrupt { .. } | StorageError::Contract(_)))) => {
-            Err(Refusal::Malformed(e.to_string()))
-        }
-        Ok(Err(e)) => Err(Refusal::Busy(e.to_string())),
-        Err(reason) => Err(Refusal::Busy(reason)),
-    }
 }
 
 /// Runs blocking work on a thread for it; a panic becomes words.

@@ -10,7 +10,7 @@
 //!   started. So the size of any range is one subtraction.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use raft_rs::{GetEntriesContext, RaftState, Storage, StorageError};
 
@@ -31,6 +31,8 @@ pub(crate) struct LogCache {
     snapshot: Option<SnapshotMeta>,
     /// Whether the file of `snapshot` is unreadable. Then it is not given to any follower.
     snapshot_lost: bool,
+    /// The snapshots of which peers have received a part (R24).
+    pinned: BTreeMap<RaftId, SnapshotMeta>,
     wanted: Cell<bool>,
 }
 
@@ -53,6 +55,7 @@ impl LogCache {
             initial: RaftState::new(hs, conf_state.into()),
             snapshot,
             snapshot_lost: false,
+            pinned: BTreeMap::new(),
             wanted: Cell::new(false),
         };
         cache.append(entries.into_iter().map(Into::into).collect());
@@ -129,6 +132,24 @@ impl LogCache {
     /// The newest durable snapshot of this node's Store.
     pub(crate) fn snapshot_meta(&self) -> Option<&SnapshotMeta> {
         self.snapshot.as_ref()
+    }
+
+    /// Goes on offering the present snapshot to this peer when there is a newer one.
+    pub(crate) fn pin_snapshot(&mut self, to: RaftId) {
+        self.pinned.extend(self.snapshot.clone().map(|meta| (to, meta)));
+    }
+
+    /// Offers the newest snapshot to this peer again.
+    pub(crate) fn unpin_snapshot(&mut self, to: RaftId) {
+        self.pinned.remove(&to);
+    }
+
+    /// The snapshots that a peer can be sent, the better one first. A lost one is not among them.
+    pub(crate) fn snapshots_for(&self, to: RaftId) -> impl Iterator<Item = &SnapshotMeta> {
+        let newest = self.snapshot.as_ref();
+        let older = |m: &&SnapshotMeta| newest.is_some_and(|n| m.position.index < n.position.index);
+        let pinned = self.pinned.get(&to).filter(older);
+        pinned.into_iter().chain(newest.filter(|_| !self.snapshot_lost))
     }
 
     /// Replaces the snapshot by one whose file can be read.
@@ -226,7 +247,7 @@ impl Storage for LogCache {
                 && m.position.index >= request_index
                 && m.position.index >= self.compacted.index
         };
-        match self.snapshot.as_ref().filter(|_| !self.snapshot_lost).filter(fits) {
+        match self.snapshots_for(to).find(fits) {
             Some(meta) => Ok(header(meta)),
             None => {
                 self.wanted.set(true);

@@ -27,6 +27,7 @@ mod proposals;
 mod reads;
 mod ready;
 mod report;
+pub(crate) mod resume;
 mod snapshots;
 mod start;
 mod storing;

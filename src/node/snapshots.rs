@@ -17,6 +17,7 @@ use super::Node;
 use super::effect::Effect;
 use super::event::Transferred;
 use super::on_demand::Asked;
+use super::resume::Pin;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::types::{Index, Message, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
@@ -51,6 +52,8 @@ pub(super) struct Snapshots {
     newest_size: u64,
     /// The snapshots that are being sent, by receiver.
     transfers: BTreeMap<RaftId, Sending>,
+    /// The snapshots that are kept for peers, by receiver.
+    pub(super) pins: BTreeMap<RaftId, Pin>,
     /// Peers to which the last transfer of a snapshot failed.
     pauses: BTreeMap<RaftId, Pause>,
     /// How many snapshots have been the newest so far. The position does not identify a snapshot,
@@ -117,6 +120,11 @@ impl Snapshots {
         self.transfers.get(&to)?.percent
     }
 
+    /// Whether a snapshot is being sent to this peer.
+    pub(super) fn sends_to(&self, to: RaftId) -> bool {
+        self.transfers.contains_key(&to)
+    }
+
     pub(super) fn newest(&self) -> Index {
         self.newest
     }
@@ -142,7 +150,8 @@ impl Node {
         // If the disk is nearly full, a snapshot helps: the log below it can be dropped.
         let fits = self.room.free > self.snapshots.too_little;
         let pressed = self.lacks_room() && fits && self.tick >= self.snapshots.press_after;
-        let due = self.has_grown_enough(newest) || pressed;
+        // While a snapshot is pinned, a periodic one would take room and free none of the log.
+        let due = (self.has_grown_enough(newest) && self.pinned().is_none()) || pressed;
         let Some(membership) = self.membership.clone() else { return };
         let low = u64::from(zoo::has(Bug::SnapshotIndexLow));
         let index = self.emitted.saturating_sub(low) + u64::from(zoo::has(Bug::SnapshotIndexHigh));
@@ -245,8 +254,10 @@ impl Node {
         if !std::mem::take(&mut self.snapshots.recorded) {
             return;
         }
-        let keep_snapshot = self.snapshots.newest;
-        let through = self.prepare_compaction(self.compaction_point(keep_snapshot));
+        self.review_pins();
+        let newest = self.snapshots.newest;
+        let keep_snapshot = self.pinned().unwrap_or(newest);
+        let through = self.prepare_compaction(self.compaction_point(newest));
         if through > self.cache().compacted().index {
             let through = self.raw.mut_store().compact(through);
             self.forget_sessions_below(through.index);
@@ -281,14 +292,14 @@ impl Node {
         if cache.bytes_between(sending, snapshot) <= self.limits.snapshot_bytes {
             through = through.min(sending);
         }
-        through
+        self.pinned().map_or(through, |pinned| through.min(pinned))
     }
 
     /// Sends a `MsgSnapshot` together with the file of its snapshot, on a stream of its own.
     pub(super) fn send_snapshot(&mut self, mut message: Message) {
         let to = message.to();
         let index = message.inner.get_snapshot().get_metadata().index;
-        let meta = self.cache().snapshot_meta().filter(|m| m.position.index == index).cloned();
+        let meta = self.cache().snapshots_for(to).find(|m| m.position.index == index).cloned();
         let Some(mut meta) = meta else {
             self.raw.report_snapshot(to, SnapshotStatus::Failure);
             return;
@@ -312,6 +323,8 @@ impl Node {
     pub(super) fn snapshot_progress(&mut self, to: RaftId, percent: u8) {
         if let Some(sending) = self.snapshots.transfers.get_mut(&to) {
             sending.percent = Some(percent.min(100));
+            let index = sending.index;
+            self.pin(to, index, percent);
             self.status_changed = true;
         }
     }
@@ -328,6 +341,7 @@ impl Node {
             return;
         }
         let Some(sent) = self.snapshots.transfers.remove(&to) else { return };
+        self.settle_pin(to, how);
         if how == Transferred::Broken {
             let longest = RETRY_TIMEOUTS * self.limits.election_tick;
             let pause = self.snapshots.pauses.entry(to).or_default();
@@ -371,6 +385,7 @@ impl Node {
     /// H7: on each tick, reports a failed transfer for every peer in Snapshot state to which
     /// nothing is being sent.
     pub(super) fn watch_transfers(&mut self) {
+        self.review_pins();
         if !self.is_leader() {
             self.snapshots.pauses.clear();
             return;

@@ -12,6 +12,7 @@
 //! - A damaged file is reported. It is never silently skipped or repaired.
 
 pub(crate) mod reach;
+mod resume;
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -23,6 +24,7 @@ use crate::error::StorageError;
 use crate::types::{Index, Membership, Position, SnapshotMeta};
 use crate::vfs::{OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
+use resume::Numbers;
 
 const SUFFIX: &str = ".snap";
 const TEMP_SUFFIX: &str = ".snap.tmp";
@@ -48,6 +50,7 @@ struct Shared {
     temps: AtomicU64,
     /// How much a snapshot leaves free for the log, in bytes (`Config::disk_reserve`).
     reserve: u64,
+    numbers: Numbers,
 }
 
 fn file_name(position: Position) -> String {
@@ -67,15 +70,18 @@ impl SnapshotDir {
 
     /// Refers to the directory without creating or removing anything.
     pub(crate) fn peek(vfs: Arc<dyn Vfs>, dir: impl Into<PathBuf>) -> Self {
-        let dir = dir.into();
-        Self { shared: Arc::new(Shared { vfs, dir, temps: AtomicU64::new(0), reserve: 0 }) }
+        Self::new(vfs, dir.into(), 0)
+    }
+
+    fn new(vfs: Arc<dyn Vfs>, dir: PathBuf, reserve: u64) -> Self {
+        let (temps, numbers) = Default::default();
+        Self { shared: Arc::new(Shared { vfs, dir, temps, reserve, numbers }) }
     }
 
     /// The same directory, whose snapshots leave so many bytes free for the log on the same disk.
     #[must_use]
     pub(crate) fn with_reserve(self, reserve: u64) -> Self {
-        let (vfs, dir) = (self.shared.vfs.clone(), self.shared.dir.clone());
-        Self { shared: Arc::new(Shared { vfs, dir, temps: AtomicU64::new(0), reserve }) }
+        Self::new(self.shared.vfs.clone(), self.shared.dir.clone(), reserve)
     }
 
     /// The path of the snapshot at this position.
@@ -238,6 +244,7 @@ impl SnapshotDir {
         for position in self.positions()? {
             if position.index < keep_from && !in_use(position.index) {
                 self.shared.remove(&self.shared.dir.join(file_name(position)))?;
+                self.forget_number(position);
                 removed += 1;
             }
         }
@@ -409,7 +416,9 @@ impl SnapshotWriter {
         // The file is closed before the rename, so that no handle refers to the temporary name.
         self.file = None;
         let path = self.shared.dir.join(file_name(self.meta.position));
-        self.shared.vfs.rename(&self.temp, &path).map_err(|e| io_error("rename to", &path, e))?;
+        let rename = || self.shared.vfs.rename(&self.temp, &path);
+        let renamed = self.shared.numbers.replace(self.meta.position, rename);
+        renamed.map_err(|e| io_error("rename to", &path, e))?;
         self.temp = PathBuf::new();
         self.shared.sync_dir()?;
         Ok(self.meta.clone())

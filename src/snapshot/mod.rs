@@ -154,6 +154,13 @@ impl SnapshotReader {
         Ok(Some(chunk.into()))
     }
 
+    /// Goes on behind the first bytes of the body, which have this checksum. So the checksum of the
+    /// whole body is still verified at its end.
+    pub(crate) fn skip(&mut self, bytes: u64, crc32: u32) {
+        self.at = bytes.min(self.meta.size);
+        self.hasher = crc32fast::Hasher::new_with_initial(crc32);
+    }
+
     /// Checks the whole body. After that, reading begins again at its start.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ use eraftpb::{EntryType, MessageType};
 
 /// The wire form of a message.
 pub(crate) fn to_wire(message: Message) -> pb::Message {
-    let Message { inner, snapshot, aside } = message;
+    let Message { inner, snapshot, aside, resume: _ } = message;
     pb::Message {
         msg_type: inner.get_msg_type() as u32,
         to: inner.to,
@@ -78,7 +78,7 @@ pub(crate) fn from_wire(wire: pb::Message) -> Result<Message, Refusal> {
         protocol: wire.protocol,
         program: wire.program,
     };
-    Ok(Message { inner, snapshot, aside })
+    Ok(Message { snapshot, aside, ..Message::new(inner) })
 }
 
 /// What the engine wants to know about a snapshot; the data stays in its file.

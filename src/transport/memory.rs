@@ -23,7 +23,7 @@ use tokio::time::{sleep, timeout};
 use crate::lock::lock;
 use crate::pb;
 use crate::transport::{
-    Handler, Peer, Peers, Refusal, SnapshotStream, Transport, TransportError, check_welcome,
+    Handler, Held, Peer, Peers, Refusal, SnapshotStream, Transport, TransportError, check_welcome,
 };
 use crate::types::{Message, RaftId};
 use flight::{Flight, Way};
@@ -114,6 +114,13 @@ impl MemoryTransport {
         let link = local.links.entry(to).or_default();
         (link.admitted, link.down, link.refusal) = (now, false, None);
         Ok((peer, served, hello.from))
+    }
+
+    fn connect_for_snapshot(&self, to: RaftId) -> Result<(Peer, Served, RaftId), TransportError> {
+        self.connect(to).map_err(|word| match word {
+            Word::Refused(refusal) => TransportError::Refused(refusal),
+            Word::Down => self.unreachable(&format!("raft id {to}")),
+        })
     }
 
     fn tell(&self, to: RaftId, word: Word) {
@@ -240,12 +247,9 @@ impl Transport for MemoryTransport {
         message: Message,
         body: SnapshotStream,
     ) -> Result<(), TransportError> {
-        let to = message.to();
         let size = message.snapshot.as_ref().map_or(0, |meta| meta.size);
-        let (peer, served, from) = self.connect(to).map_err(|word| match word {
-            Word::Refused(refusal) => TransportError::Refused(refusal),
-            Word::Down => self.unreachable(&format!("raft id {to}")),
-        })?;
+        let size = size.saturating_sub(message.resume.offset);
+        let (peer, served, from) = self.connect_for_snapshot(message.to())?;
         sleep(self.network.delay()).await;
         let link = (self.network.clone(), self.addr.clone(), peer.addr.clone(), served.clone());
         let result = served.handler.snapshot(from, message, whole(body, size, link)).await;
@@ -255,6 +259,11 @@ impl Transport for MemoryTransport {
             return Err(TransportError::Lost { addr: peer.addr, reason });
         }
         Ok(())
+    }
+
+    async fn snapshot_held(&self, to: RaftId, file: u64) -> Result<Held, TransportError> {
+        let (_, served, from) = self.connect_for_snapshot(to)?;
+        Ok(served.handler.snapshot_held(from, file)?)
     }
 
     async fn call(

@@ -106,6 +106,15 @@ pub(crate) fn newest(hello: &pb::Hello) -> u32 {
 /// The bytes of a snapshot on their way.
 pub type SnapshotStream = BoxStream<'static, std::io::Result<Bytes>>;
 
+/// The beginning of a snapshot that a receiver has kept after a transfer broke off. The default: nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Held {
+    /// How many bytes of the body it holds.
+    pub bytes: u64,
+    /// The CRC-32 of these bytes.
+    pub crc32: u32,
+}
+
 /// Why a node turned a peer away.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -200,6 +209,16 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         body: SnapshotStream,
     ) -> Result<(), TransportError>;
 
+    /// Asks [`Handler::snapshot_held`] of a peer, once the peer has admitted this node. The body of the
+    /// next [`Transport::send_snapshot`] then leaves out what the peer holds. The default answers that the
+    /// peer holds nothing, so every transfer begins at the first byte.
+    ///
+    /// # Errors
+    /// When the peer does not answer, or refuses. The node asks again later.
+    async fn snapshot_held(&self, _to: RaftId, _file: u64) -> Result<Held, TransportError> {
+        Ok(Held::default())
+    }
+
     /// Connects to the node at this address before a request is sent there. If the caller's deadline
     /// passes meanwhile, the caller learns that its command was not applied. The default does nothing: a
     /// transport without connections needs no more.
@@ -290,6 +309,15 @@ pub trait Handler: Send + Sync + 'static {
         message: Message,
         body: SnapshotStream,
     ) -> Result<(), Refusal>;
+
+    /// What this node has kept of the snapshot file to which an admitted peer has given this number.
+    /// The default: nothing.
+    ///
+    /// # Errors
+    /// `Busy` while a transfer from this peer is still open.
+    fn snapshot_held(&self, _from: RaftId, _file: u64) -> Result<Held, Refusal> {
+        Ok(Held::default())
+    }
 
     /// Answers a request.
     async fn call(&self, request: pb::Request) -> pb::Response;

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use futures::StreamExt;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::{Handler, PROTOCOL, Peer, Peers, Refusal, SnapshotStream};
+use super::{Handler, Held, PROTOCOL, Peer, Peers, Refusal, SnapshotStream};
 use crate::lock::lock;
 use crate::pb;
 use crate::types::{
     ClusterId, ConfState, Identity, Incarnation, Member, Membership, Message, Position, RaftId,
-    SnapshotMeta, eraftpb,
+    Resume, SnapshotMeta, eraftpb,
 };
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_u128(0xc1);
@@ -28,6 +28,7 @@ pub(crate) enum Told {
     Unreachable(RaftId),
     Refused(RaftId, Refusal),
     Snapshot { from: RaftId, index: u64, body: Result<Vec<u8>, std::io::ErrorKind> },
+    Resumed(Resume),
     Called(pb::Request),
 }
 
@@ -235,6 +236,9 @@ impl Handler for Recorder {
         if self.busy {
             return Err(Refusal::Busy("no room".to_owned()));
         }
+        if message.resume != Resume::default() {
+            self.tell(Told::Resumed(message.resume));
+        }
         let index = message.snapshot.map_or(0, |meta| meta.position.index);
         let mut bytes = Vec::new();
         while let Some(chunk) = body.next().await {
@@ -248,6 +252,14 @@ impl Handler for Recorder {
         }
         self.tell(Told::Snapshot { from, index, body: Ok(bytes) });
         Ok(())
+    }
+
+    /// It holds as many bytes as the number of the file says.
+    fn snapshot_held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
+        if self.busy {
+            return Err(Refusal::Busy("no room".to_owned()));
+        }
+        Ok(Held { bytes: file, crc32: from as u32 })
     }
 
     async fn call(&self, request: pb::Request) -> pb::Response {

@@ -19,6 +19,7 @@ mod parts;
 mod reach;
 mod released;
 mod restart;
+mod resume;
 mod slow_store;
 mod status;
 mod strangers;

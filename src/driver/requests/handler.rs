@@ -32,7 +32,7 @@ use crate::pb::request::Kind;
 use crate::pb::response::Kind as Answer;
 use crate::protocol;
 use crate::reply::{Reply, Waiter};
-use crate::transport::{Handler, Peer, Peers, Refusal, SnapshotStream, newest};
+use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
 use crate::types::sessions::{self, Sender, SessionId};
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
 use crate::zoo::{self, Bug};
@@ -321,6 +321,10 @@ impl Handler for PeerHandler {
             Some(snapshots) => snapshots.receive(from, message, body).await,
             None => Err(Refusal::Busy("this node has not started yet".to_owned())),
         }
+    }
+
+    fn snapshot_held(&self, from: RaftId, file: u64) -> std::result::Result<Held, Refusal> {
+        self.snapshots.get().map_or(Ok(Held::default()), |snapshots| snapshots.held(from, file))
     }
 
     async fn call(&self, request: pb::Request) -> pb::Response {

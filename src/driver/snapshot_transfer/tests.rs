@@ -1,6 +1,9 @@
 //! Snapshots between two nodes: whole, damaged, hanging, and onto a full disk.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod rate;
+mod resume;
+
 use std::collections::VecDeque;
 
 use async_trait::async_trait;
@@ -103,6 +106,10 @@ struct Rig {
 
 impl Rig {
     fn new(wire: Wire, waits: bool) -> Self {
+        Self::with(wire, waits, |snapshotter| snapshotter)
+    }
+
+    fn with(wire: Wire, waits: bool, adjust: impl FnOnce(Snapshotter) -> Snapshotter) -> Self {
         let disk = FakeDisk::default();
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
         let transport = Arc::new(FakeTransport {
@@ -117,7 +124,7 @@ impl Rig {
         let logger = Logger::root(Discard, o!());
         let snapshotter =
             Snapshotter::new(snapshots.clone(), inbox.clone(), transport.clone(), logger);
-        let snapshotter = Arc::new(snapshotter);
+        let snapshotter = Arc::new(adjust(snapshotter));
         let (sent, progress) = (VecDeque::new(), Vec::new());
         Self { snapshotter, transport, snapshots, inbox, disk, sent, progress }
     }
@@ -406,7 +413,7 @@ async fn a_sender_has_one_transfer_at_a_time_and_a_stalled_one_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transfer_that_breaks_off_leaves_nothing() {
+async fn a_transfer_that_breaks_off_leaves_nothing_if_its_sender_cannot_resume() {
     let rig = Rig::new(Wire::Takes, false);
     let parts = [Ok(Bytes::from_static(b"some")), Err(io::Error::other("reset"))];
     let message = message(meta_of(9, b"some state"));

@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Load, Packet, addr, incarnation};
 use crate::config::Config;
-use crate::types::{Index, NodeId};
+use crate::log::Room;
+use crate::node::event::{Change, Event};
+use crate::node::resume::RESUME_WITHIN;
+use crate::reply::reply;
+use crate::types::{Index, NodeId, SnapshotMeta};
 
 /// So many nodes, led by node 1. They keep no entries below a snapshot.
 fn led(nodes: u64, adjust: impl FnOnce(&mut Config)) -> Cluster {
@@ -54,4 +58,128 @@ fn members_take_snapshots_after_different_numbers_of_bytes() {
     let taken = periodic(|config| config.snapshot_bytes = 1500).concat();
     assert!(taken.len() >= 6, "{taken:?}");
     assert_eq!(BTreeSet::from_iter(&taken).len(), taken.len(), "{taken:?}");
+}
+
+fn snapshot_now(c: &mut Cluster) -> Index {
+    let (reply, _waiter) = reply(None);
+    c.node(1).ask_for_snapshot(reply);
+    c.drive(1);
+    newest(c, 1)
+}
+
+/// Runs the cluster until node 1 sends a snapshot. Returns its index, and does not deliver it.
+fn next_sent(c: &mut Cluster) -> (Index, Packet) {
+    c.cut.clear();
+    for _ in 0..1000 {
+        let Some(packet) = c.net.pop_front() else {
+            c.event(1, Event::Tick);
+            continue;
+        };
+        if let Load::Snapshot(_, file) = &packet.load {
+            return (file.meta.position.index, packet);
+        }
+        let (from, to) = (packet.from, packet.to);
+        c.deliver(packet);
+        c.drive(from);
+        c.drive(to);
+    }
+    panic!("no snapshot is sent");
+}
+
+fn cut_off_third(c: &mut Cluster) {
+    c.cut.extend([(1, 3), (3, 1), (2, 3), (3, 2)]);
+}
+
+/// Node 3 is cut off after it has received half of a snapshot of 2000 bytes. Returns the index of that.
+fn broken_off() -> (Cluster, Index) {
+    let mut c = led(3, |c| (c.snapshot_entries, c.snapshot_trailing_entries) = (6, 1));
+    cut_off_third(&mut c);
+    write(&mut c, 6);
+    let meta = c.node(1).cache().snapshot_meta().cloned().expect("a snapshot");
+    c.node(1).raw.mut_store().set_snapshot(SnapshotMeta { size: 2000, ..meta });
+    let (index, packet) = next_sent(&mut c);
+    c.event(1, Event::SnapshotProgress { to: 3, percent: 50 });
+    cut_off_third(&mut c);
+    c.lose(packet);
+    (c, index)
+}
+
+#[test]
+fn r24_a_peer_is_sent_the_snapshot_that_it_has_begun_although_there_is_a_newer_one() {
+    let (mut c, begun) = broken_off();
+    write(&mut c, 3);
+    assert!(snapshot_now(&mut c) > begun);
+    let (index, packet) = next_sent(&mut c);
+    assert_eq!(index, begun);
+    c.deliver(packet);
+    c.tick_all(4);
+    assert_eq!((c.at(3).store.state.len(), newest(&mut c, 3)), (9, begun), "the log did the rest");
+}
+
+#[test]
+fn r24_a_periodic_snapshot_waits_until_the_peer_has_caught_up() {
+    let (mut c, begun) = broken_off();
+    write(&mut c, 10);
+    let (_, packet) = next_sent(&mut c);
+    c.deliver(packet);
+    c.drive(3);
+    // The leader hears that the snapshot has arrived, and its entries do not get through.
+    c.cut.insert((1, 3));
+    c.tick_all(2);
+    assert_eq!(newest(&mut c, 1), begun);
+    c.cut.clear();
+    c.tick_all(6);
+    assert!(c.node(1).cache().compacted().index > begun);
+    assert!(!c.at(1).disk.files.contains_key(&begun));
+}
+
+#[test]
+fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
+    let ends: [fn(&mut Cluster); 5] = [
+        |c| write(c, 70),
+        |c| c.tick_all(c.config.ticks(RESUME_WITHIN) as usize),
+        |c| c.event(1, Event::Room(Room { free: 10, reserve: 1000 })),
+        |c| c.change(1, Change::Remove { node_id: 3 }, "remove".to_owned()),
+        |c| c.transfer(1, Some(2), "transfer".to_owned()),
+    ];
+    for (n, end) in ends.into_iter().enumerate() {
+        let (mut c, begun) = broken_off();
+        c.tick_all(30);
+        assert_eq!(c.node(1).pinned(), Some(begun));
+        end(&mut c);
+        c.tick_all(3);
+        assert_eq!(c.node(1).pinned(), None, "case {n}");
+    }
+}
+
+#[test]
+fn r24_an_older_snapshot_that_is_unreadable_gives_way_to_the_newest() {
+    let (mut c, _) = broken_off();
+    c.at(1).disk.rot();
+    write(&mut c, 3);
+    let newer = snapshot_now(&mut c);
+    let taken = c.node(1).snapshots.taken();
+    assert_eq!(next_sent(&mut c).0, newer);
+    assert_eq!(c.node(1).snapshots.taken(), taken);
+}
+
+#[test]
+fn several_receivers_cost_one_capture() {
+    let mut c = led(3, |_| {});
+    for node_id in 4..=6 {
+        let (incarnation, addr) = (incarnation(node_id, 0), addr(node_id));
+        c.change(1, Change::Join { node_id, incarnation, addr, voter: false }, "join".to_owned());
+        write(&mut c, 2);
+    }
+    let before = c.node(1).snapshots.taken();
+    // The log grows between the requests of the three.
+    for id in 4..=6 {
+        c.add(id, id, incarnation(id, 0), false);
+        c.tick_all(12);
+        write(&mut c, 2);
+    }
+    c.tick_all(4);
+    assert!(c.node(1).snapshots.taken() <= before + 1);
+    assert_eq!([4, 5, 6].map(|id| newest(&mut c, id)), [newest(&mut c, 1); 3]);
+    assert_eq!([4, 5, 6].map(|id| c.at(id).store.state.len()), [12; 3]);
 }

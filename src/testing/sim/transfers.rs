@@ -158,6 +158,10 @@ impl World {
         }
         let unreadable = |_| Transferred::Unreadable(t.position);
         let chunk = t.reader.next_chunk(CHUNK).map_err(unreadable)?;
+        if t.writer.is_none() {
+            // One report is enough for the sender to pin the snapshot (R24).
+            self.complete(t.from, t.from_epoch, Event::SnapshotProgress { to: t.peer, percent: 1 });
+        }
         self.take_chunk(t, chunk).ok_or(Transferred::Broken)
     }
 

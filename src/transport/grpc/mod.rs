@@ -20,6 +20,7 @@ mod dial;
 mod names;
 mod options;
 mod outbox;
+mod resume;
 mod server;
 pub(crate) mod snapshot;
 mod socket;
@@ -60,7 +61,7 @@ use crate::lock::lock;
 use crate::logger;
 use crate::pb;
 use crate::pb::raft_server::RaftServer;
-use crate::transport::{Handler, Peers, SnapshotStream, Transport, TransportError};
+use crate::transport::{Handler, Held, Peer, Peers, SnapshotStream, Transport, TransportError};
 use crate::types::{Message, RaftId};
 
 const STREAM_WINDOW: u32 = 8 << 20;
@@ -231,6 +232,15 @@ impl GrpcTransport {
         Err(TransportError::Unreachable { addr: addr.to_owned(), reason })
     }
 
+    /// A member, and the hello that this node says to it.
+    fn member(&self, id: RaftId) -> Result<(Peer, pb::Hello), TransportError> {
+        let found = self.links().by_raft.get(&id).map(|l| (l.peer.clone(), l.hello.clone()));
+        found.ok_or_else(|| TransportError::Unreachable {
+            addr: format!("raft id {id}"),
+            reason: "it is no member".to_owned(),
+        })
+    }
+
     fn links(&self) -> MutexGuard<'_, Links> {
         lock(&self.links)
     }
@@ -315,16 +325,17 @@ impl Transport for GrpcTransport {
         message: Message,
         body: SnapshotStream,
     ) -> Result<(), TransportError> {
-        let found =
-            self.links().by_raft.get(&message.to()).map(|l| (l.peer.clone(), l.hello.clone()));
-        let Some((peer, hello)) = found else {
-            return Err(TransportError::Unreachable {
-                addr: format!("raft id {}", message.to()),
-                reason: "it is no member".to_owned(),
-            });
-        };
+        let (peer, hello) = self.member(message.to())?;
         tokio::select! {
             result = snapshot::send(&peer, hello, message, body, &self.options) => result,
+            () = self.closing.clone().closed() => Err(closed(&peer.addr)),
+        }
+    }
+
+    async fn snapshot_held(&self, to: RaftId, file: u64) -> Result<Held, TransportError> {
+        let (peer, hello) = self.member(to)?;
+        tokio::select! {
+            result = resume::ask(&peer, hello, file, &self.options) => result,
             () = self.closing.clone().closed() => Err(closed(&peer.addr)),
         }
     }

@@ -28,7 +28,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::accept::{Activity, Busy, HangUp};
 use super::closing::Closing;
 use super::status::refuse;
-use super::{GrpcOptions, snapshot};
+use super::{GrpcOptions, resume, snapshot};
 use crate::lock::lock;
 use crate::pb;
 use crate::transport::{Handler, Refusal, convert};
@@ -195,6 +195,7 @@ impl pb::raft_server::Raft for RaftService {
         request: Request<Streaming<pb::Chunk>>,
     ) -> Result<Response<pb::SnapshotReceived>, Status> {
         let activity = request.extensions().get::<Activity>().cloned();
+        let resume = resume::read(request.metadata()).map_err(refuse)?;
         let mut chunks = request.into_inner();
         let Some(Part::Start(start)) = self.first(&mut chunks).await?.part else {
             return Err(malformed("a snapshot without a start"));
@@ -203,12 +204,19 @@ impl pb::raft_server::Raft for RaftService {
         let _busy = activity.map(Activity::begin);
         let _permit = permit(&self.shared.snapshots, "other snapshots are being received")?;
         let hello = start.hello.unwrap_or_default();
+        if start.message.is_none() && resume.file != 0 {
+            let held = handler.snapshot_held(hello.from, resume.file);
+            return held.map(resume::answer).map_err(refuse);
+        }
         let message = start.message.ok_or_else(|| malformed("a snapshot without a message"))?;
-        let message = receive(message, hello.from, hello.to)?;
+        let message = Message { resume, ..receive(message, hello.from, hello.to)? };
         let Some(size) = message.snapshot.as_ref().map(|meta| meta.size) else {
             return Err(malformed("a snapshot without a header"));
         };
-        let body = snapshot::body(chunks, size, self.shared.options.stall_timeout);
+        let Some(rest) = size.checked_sub(resume.offset) else {
+            return Err(malformed("a snapshot that is resumed beyond its end"));
+        };
+        let body = snapshot::body(chunks, rest, self.shared.options.stall_timeout);
         tokio::select! {
             result = handler.snapshot(hello.from, message, body) => {
                 result.map_err(refuse)?;

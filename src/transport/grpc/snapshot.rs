@@ -1,7 +1,7 @@
 //! Snapshots over gRPC: a start, then chunks, each side watching that the other makes progress.
 //!
-//! The receiver takes a body for whole when it has exactly the length that the header names;
-//! whether its bytes are right is for the handler to check.
+//! The receiver takes a body for whole when it has exactly the length that the header names, less
+//! the offset at which it begins; whether its bytes are right is for the handler to check.
 
 use std::io;
 use std::pin::pin;
@@ -13,13 +13,15 @@ use futures::{Stream, StreamExt, TryStreamExt, stream};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
 use tonic::Status;
+use tonic::transport::Channel;
 
 use super::dial::{self, Target, Traffic};
-use super::{GrpcOptions, status};
+use super::{GrpcOptions, resume, status};
 use crate::pb;
 use crate::transport::{Peer, SnapshotStream, TransportError, convert};
 use crate::types::Message;
 use pb::chunk::Part;
+use pb::raft_client::RaftClient;
 
 /// Bytes of one chunk: small, because a sign of life waits for the end of the one that is being sent,
 /// and because each that is taken counts as progress.
@@ -38,10 +40,8 @@ pub(super) async fn send(
 ) -> Result<(), TransportError> {
     let addr = &peer.addr;
     let lost = |reason: String| TransportError::Lost { addr: addr.clone(), reason };
-    let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
-    let channel = dial::connect(to, options)
-        .await
-        .map_err(|reason| TransportError::Unreachable { addr: addr.clone(), reason })?;
+    let mut client = connect(peer, options).await?;
+    let resume = message.resume;
     let start = pb::SnapshotStart { hello: Some(hello), message: Some(convert::to_wire(message)) };
     let (broken, failure) = oneshot::channel();
     let progress = Arc::new(Notify::new());
@@ -54,8 +54,7 @@ pub(super) async fn send(
         done: Some(done.clone()),
     };
     let first = stream::iter([pb::Chunk { part: Some(Part::Start(start)) }]);
-    let mut client = dial::client(channel, options);
-    let transfer = client.snapshot(first.chain(chunks(outgoing)));
+    let transfer = client.snapshot(resume::request(first.chain(chunks(outgoing)), resume));
     tokio::select! {
         answer = transfer => match answer {
             Ok(_) => Ok(()),
@@ -66,6 +65,22 @@ pub(super) async fn send(
         Ok(error) = failure => Err(lost(format!("reading the snapshot failed: {error}"))),
         () = stalled(progress, done, options) => Err(lost("the transfer stalled".to_owned())),
     }
+}
+
+/// Makes a connection for one call about a snapshot.
+///
+/// # Errors
+/// `Unreachable`.
+pub(super) async fn connect(
+    peer: &Peer,
+    options: &GrpcOptions,
+) -> Result<RaftClient<Channel>, TransportError> {
+    let addr = &peer.addr;
+    let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
+    let channel = dial::connect(to, options)
+        .await
+        .map_err(|reason| TransportError::Unreachable { addr: addr.clone(), reason })?;
+    Ok(dial::client(channel, options))
 }
 
 /// Ends when no chunk was taken for too long, or no answer came after the last.

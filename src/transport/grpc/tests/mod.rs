@@ -2,6 +2,7 @@
 
 mod hostile;
 mod requests;
+mod resume;
 mod streams;
 mod undone;
 

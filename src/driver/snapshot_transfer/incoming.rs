@@ -1,0 +1,205 @@
+//! Writes the snapshots that peers send, and keeps a partial file until its sender resumes it (R24).
+//!
+//! Invariants:
+//! - A partial file is continued only by the same sender, from the same file, at the byte where it ends.
+//! - At most one partial file is kept: that of the transfer which began last. It is removed after
+//!   [`RESUME_WITHIN`], when another transfer begins, or when the node stops.
+//! - If the bytes were wrong or the disk failed, nothing is kept.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use super::{STALL, blocking};
+use crate::error::StorageError;
+use crate::lock::lock;
+use crate::node::resume::RESUME_WITHIN;
+use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::transport::{Held, Refusal};
+use crate::types::{RaftId, Resume, SnapshotMeta};
+
+/// Transfers that this node takes at a time; more are refused.
+const MAX_RECEIVING: usize = 2;
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub(super) struct Incoming {
+    state: Mutex<State>,
+    /// Notified whenever a partial file is kept.
+    kept: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Peers that are sending to us.
+    senders: BTreeSet<RaftId>,
+    /// The sender of the transfer that began last.
+    last: RaftId,
+    partial: Option<Partial>,
+    closed: bool,
+}
+
+/// The beginning of a peer's file. Dropping it removes it from the disk.
+#[derive(Debug)]
+struct Partial {
+    from: RaftId,
+    file: u64,
+    writer: SnapshotWriter,
+}
+
+impl Partial {
+    fn is_of(&self, from: RaftId, file: u64) -> bool {
+        (self.from, self.file) == (from, file)
+    }
+}
+
+impl State {
+    fn check_idle(&self, from: RaftId) -> Result<(), Refusal> {
+        if self.senders.contains(&from) {
+            return Err(Refusal::Busy("a snapshot of this sender is being received".to_owned()));
+        }
+        Ok(())
+    }
+}
+
+impl Incoming {
+    pub(super) fn held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
+        let state = lock(&self.state);
+        // The sender may notice a broken connection first. Then the file can still grow here.
+        state.check_idle(from)?;
+        let partial = state.partial.as_ref().filter(|p| p.is_of(from, file));
+        let (bytes, crc32) = partial.map_or((0, 0), |p| p.writer.written());
+        Ok(Held { bytes, crc32 })
+    }
+
+    /// Gives a peer a place among those that send to us.
+    pub(super) fn claim(
+        self: &Arc<Self>,
+        from: RaftId,
+        resume: Resume,
+    ) -> Result<Receiving, Refusal> {
+        let mut state = lock(&self.state);
+        state.check_idle(from)?;
+        if state.senders.len() >= MAX_RECEIVING {
+            return Err(Refusal::Busy(format!("{MAX_RECEIVING} snapshots are being received")));
+        }
+        state.senders.insert(from);
+        state.last = from;
+        Ok(Receiving { incoming: self.clone(), from, resume, partial: state.partial.take() })
+    }
+
+    /// Removes each partial file that is not resumed in time. Never ends.
+    pub(super) async fn expire(self: Arc<Self>) {
+        loop {
+            self.kept.notified().await;
+            while timeout(RESUME_WITHIN, self.kept.notified()).await.is_ok() {}
+            self.discard().await;
+        }
+    }
+
+    /// Removes the partial file, and keeps none from now on.
+    pub(super) async fn close(&self) {
+        lock(&self.state).closed = true;
+        self.discard().await;
+    }
+
+    async fn discard(&self) {
+        let Some(partial) = lock(&self.state).partial.take() else { return };
+        // If this fails, the next start removes the file.
+        let _ = blocking(move || drop(partial)).await;
+    }
+}
+
+/// One transfer to this node. A transport may drop its future at any moment, also during a write. So
+/// this value moves to the thread that writes, and its drop keeps the file and frees the sender's place.
+#[derive(Debug)]
+pub(super) struct Receiving {
+    incoming: Arc<Incoming>,
+    from: RaftId,
+    resume: Resume,
+    partial: Option<Partial>,
+}
+
+impl Receiving {
+    /// Writes the body, verifies the whole snapshot, and makes it durable under its name.
+    pub(super) async fn store(
+        mut self,
+        snapshots: SnapshotDir,
+        meta: SnapshotMeta,
+        body: impl Stream<Item = io::Result<Bytes>>,
+    ) -> Result<SnapshotMeta, Refusal> {
+        self = on_disk(move || self.open(&snapshots, meta)).await?;
+        let mut body = pin!(body);
+        loop {
+            let chunk = match timeout(STALL, body.next()).await {
+                Ok(Some(Ok(chunk))) => chunk,
+                Ok(Some(Err(e))) => {
+                    if e.kind() == ErrorKind::InvalidData {
+                        on_disk(move || self.take().map(drop)).await?;
+                    }
+                    return Err(Refusal::Busy(format!("the transfer broke off: {e}")));
+                }
+                Ok(None) => break,
+                Err(_) => return Err(Refusal::Busy(format!("no progress within {STALL:?}"))),
+            };
+            self = on_disk(move || self.write(&chunk)).await?;
+        }
+        on_disk(move || self.take()?.writer.finish().map_err(refusal)).await
+    }
+
+    fn open(mut self, snapshots: &SnapshotDir, meta: SnapshotMeta) -> Result<Self, Refusal> {
+        let (from, Resume { file, offset }) = (self.from, self.resume);
+        // Any other file is removed first, because the new one may need its room.
+        self.partial.take_if(|p| !p.is_of(from, file) || !p.writer.continues(&meta, offset));
+        let partial = match offset {
+            0 => Partial { from, file, writer: snapshots.receive(meta).map_err(refusal)? },
+            _ => self.take()?,
+        };
+        self.partial = Some(partial);
+        Ok(self)
+    }
+
+    fn write(mut self, chunk: &[u8]) -> Result<Self, Refusal> {
+        let mut partial = self.take()?;
+        partial.writer.write(chunk).map_err(refusal)?;
+        self.partial = Some(partial);
+        Ok(self)
+    }
+
+    fn take(&mut self) -> Result<Partial, Refusal> {
+        let reason = "the beginning of this snapshot is not here: send all of it";
+        self.partial.take().ok_or_else(|| Refusal::Busy(reason.to_owned()))
+    }
+}
+
+impl Drop for Receiving {
+    fn drop(&mut self) {
+        let mut state = lock(&self.incoming.state);
+        state.senders.remove(&self.from);
+        let keeps = self.resume.file != 0 && state.last == self.from && !state.closed;
+        if keeps && self.partial.is_some() {
+            state.partial = self.partial.take();
+            self.incoming.kept.notify_one();
+        }
+    }
+}
+
+/// Does something to the disk for a sender, who gets to know why it failed.
+async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+) -> Result<T, Refusal> {
+    blocking(work).await.map_err(Refusal::Busy)?
+}
+
+fn refusal(error: StorageError) -> Refusal {
+    match matches!(error, StorageError::Corrupt { .. } | StorageError::Contract(_)) {
+        true => Refusal::Malformed(error.to_string()),
+        false => Refusal::Busy(error.to_string()),
+    }
+}

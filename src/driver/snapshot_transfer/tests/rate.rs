@@ -1,0 +1,30 @@
+//! The limit on how fast snapshots leave. All times are those of the paused clock.
+
+use tokio::time::Instant;
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn the_rate_holds_for_all_receivers_together_and_is_not_saved_up() {
+    let mut rig = Rig::with(Wire::Takes, false, |s| s.with_rate(100_000));
+    let meta = rig.write(9, &vec![7; 100_000]);
+    for _ in 0..2 {
+        let begin = Instant::now();
+        (3..6).for_each(|to| rig.snapshotter.send(to, message(meta.clone())));
+        for _ in 3..6 {
+            assert_eq!(rig.outcome().await.1, Transferred::Arrived);
+        }
+        assert!((2950..3100).contains(&begin.elapsed().as_millis()), "{:?}", begin.elapsed());
+        tokio::time::advance(Duration::from_secs(3600)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lowest_rate_is_not_taken_for_a_stall() {
+    let mut rig = Rig::with(Wire::Takes, false, |s| s.with_rate(1024));
+    let meta = rig.write(9, &vec![7; 1024 * (2 * STALL.as_secs() as usize + 1)]);
+    rig.snapshotter.send(3, message(meta));
+    assert_eq!(rig.outcome().await, (3, Transferred::Arrived));
+    let largest = lock(&rig.transport.chunks).iter().copied().max();
+    assert_eq!(largest, Some(32), "the timers of the transport see 32 chunks a second");
+}

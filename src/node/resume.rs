@@ -1,0 +1,85 @@
+//! Keeps a snapshot and the log above it for a peer that has received a part of it (R24).
+//!
+//! The peer can resume only the same file, and needs the log above it afterwards. So the leader *pins* the
+//! snapshot: it offers the peer this one even if there is a newer one. A pin ends when one of these holds:
+//! - The peer has the snapshot, and the entries that were committed during the transfer.
+//! - The log above the snapshot is larger than the snapshot. Then a new snapshot costs less.
+//! - Nothing is being sent to the peer, and no transfer has come further for [`RESUME_WITHIN`].
+//! - The file is unreadable, the disk is nearly full, the peer was removed, or this node does not lead.
+
+use std::time::Duration;
+
+use super::Node;
+use super::event::Transferred;
+use crate::types::{Index, RaftId};
+
+/// How long both ends wait for a transfer that broke off. After that, the next one begins at the first byte.
+pub(crate) const RESUME_WITHIN: Duration = Duration::from_secs(300);
+
+/// A snapshot that is pinned for a peer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pin {
+    index: Index,
+    size: u64,
+    /// The pin has served when the peer holds the log up to here.
+    goal: Index,
+    /// The highest percentage that a transfer has reached.
+    percent: u8,
+    /// The tick at which that was.
+    since: u64,
+}
+
+impl Node {
+    /// The index of the oldest snapshot that is pinned.
+    pub(super) fn pinned(&self) -> Option<Index> {
+        self.snapshots.pins.values().map(|pin| pin.index).min()
+    }
+
+    /// A transfer of the snapshot at `index` has come so far.
+    pub(super) fn pin(&mut self, to: RaftId, index: Index, percent: u8) {
+        let since = self.tick;
+        if let Some(pin) = self.snapshots.pins.get_mut(&to).filter(|pin| pin.index == index) {
+            if percent > pin.percent {
+                (pin.percent, pin.since) = (percent, since);
+            }
+            return;
+        }
+        // Only the newest can be pinned: the removal of an older one may have been ordered.
+        let newest = self.cache().snapshot_meta().filter(|m| m.position.index == index);
+        let Some(size) = newest.map(|meta| meta.size) else { return };
+        self.snapshots.pins.insert(to, Pin { index, size, goal: index, percent, since });
+        self.raw.mut_store().pin_snapshot(to);
+    }
+
+    /// A transfer to a peer has ended.
+    pub(super) fn settle_pin(&mut self, to: RaftId, how: Transferred) {
+        let Some(pin) = self.snapshots.pins.get_mut(&to) else { return };
+        match how {
+            Transferred::Arrived => pin.goal = self.emitted,
+            Transferred::Broken => {}
+            Transferred::Unreadable(_) => self.unpin(to),
+        }
+    }
+
+    /// Ends the pins that serve no more.
+    pub(super) fn review_pins(&mut self) {
+        let over = self.snapshots.pins.iter().filter(|(to, pin)| !self.pin_serves(**to, pin));
+        for to in over.map(|(to, _)| *to).collect::<Vec<_>>() {
+            self.unpin(to);
+        }
+    }
+
+    fn pin_serves(&self, to: RaftId, pin: &Pin) -> bool {
+        let Some(progress) = self.raw.raft.prs().get(to) else { return false };
+        let ticks = u32::try_from(self.tick - pin.since).unwrap_or(u32::MAX);
+        let recent = self.limits.heartbeat.saturating_mul(ticks) < RESUME_WITHIN;
+        let awaited = self.snapshots.sends_to(to) || (recent && progress.matched < pin.goal);
+        let pays = self.cache().bytes_between(pin.index, self.emitted) <= pin.size;
+        awaited && pays && self.is_leader() && !self.lacks_room()
+    }
+
+    fn unpin(&mut self, to: RaftId) {
+        self.snapshots.pins.remove(&to);
+        self.raw.mut_store().unpin_snapshot(to);
+    }
+}

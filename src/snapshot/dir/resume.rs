@@ -1,0 +1,62 @@
+//! Tells snapshot files apart, so that a transfer is resumed only from the file with which it began (R24).
+//!
+//! Position, size and checksum do not identify a file. A Store may write its records in any order, and if each
+//! record ends with its own CRC-32, every order has the same checksum. So a file gets a random number when
+//! it is first sent. The numbers are never written to disk.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use super::{SnapshotDir, SnapshotWriter};
+use crate::error::StorageError;
+use crate::lock::lock;
+use crate::snapshot::SnapshotReader;
+use crate::types::{Index, Position, SnapshotMeta, Term};
+
+/// The numbers of the files that were sent. The lock is held while a file is opened or replaced, so
+/// that a new file never gets the number of the old one.
+#[derive(Debug, Default)]
+pub(super) struct Numbers(Mutex<BTreeMap<(Index, Term), u64>>);
+
+impl Numbers {
+    /// Forgets the number at a position, while `rename` puts another file there.
+    pub(super) fn replace<T>(&self, position: Position, rename: impl FnOnce() -> T) -> T {
+        let mut numbers = lock(&self.0);
+        numbers.remove(&(position.index, position.term));
+        rename()
+    }
+}
+
+impl SnapshotDir {
+    /// Opens a snapshot, and returns the number of its file. If the system has no random numbers, that
+    /// is 0, and no transfer of the file is resumed.
+    ///
+    /// # Errors
+    /// Those of [`SnapshotDir::open_snapshot`].
+    pub(crate) fn open_numbered(
+        &self,
+        position: Position,
+    ) -> Result<(SnapshotReader, u64), StorageError> {
+        let mut numbers = lock(&self.shared.numbers.0);
+        let reader = self.open_snapshot(position)?;
+        let number = numbers.entry((position.index, position.term));
+        Ok((reader, *number.or_insert_with(|| getrandom::u64().unwrap_or(0))))
+    }
+
+    /// Makes the next transfer of this snapshot begin at the first byte.
+    pub(crate) fn forget_number(&self, position: Position) {
+        self.shared.numbers.replace(position, || ());
+    }
+}
+
+impl SnapshotWriter {
+    /// The length and the checksum of the body so far.
+    pub(crate) fn written(&self) -> (u64, u32) {
+        (self.size, self.hasher.clone().finalize())
+    }
+
+    /// Whether it was begun for this snapshot, and has written its body up to `offset`.
+    pub(crate) fn continues(&self, meta: &SnapshotMeta, offset: u64) -> bool {
+        self.meta == *meta && self.size == offset
+    }
+}
