@@ -25,7 +25,7 @@ pub(crate) struct Proc {
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Proc>,
     dir: tempfile::TempDir,
-    flags: Vec<&'static str>,
+    flags: Vec<String>,
 }
 
 pub(crate) fn free_addr() -> String {
@@ -82,8 +82,17 @@ impl Proc {
 
     /// Peak memory in MiB.
     pub(crate) fn peak_mib(&self) -> f64 {
+        self.mib("VmHWM:")
+    }
+
+    /// Present memory in MiB.
+    pub(crate) fn resident_mib(&self) -> f64 {
+        self.mib("VmRSS:")
+    }
+
+    fn mib(&self, field: &str) -> f64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
-        let line = status.lines().find(|l| l.starts_with("VmHWM:")).unwrap();
+        let line = status.lines().find(|l| l.starts_with(field)).unwrap();
         line.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() / 1024.0
     }
 
@@ -102,17 +111,18 @@ impl Drop for Proc {
 
 impl Cluster {
     /// Three nodes, all voters.
-    pub(crate) fn start(flags: &[&'static str]) -> Self {
+    pub(crate) fn start(flags: &[&str]) -> Self {
         Self::of(3, flags)
     }
 
     /// So many nodes, all voters.
-    pub(crate) fn of(nodes: u64, flags: &[&'static str]) -> Self {
+    pub(crate) fn of(nodes: u64, flags: &[&str]) -> Self {
         let dir = tempfile::tempdir_in(data_root()).unwrap();
         if flags.contains(&TLS) {
             certificates::certificates(&dir.path().join("tls"), "127.0.0.1");
         }
-        let mut cluster = Self { nodes: Vec::new(), dir, flags: flags.to_vec() };
+        let flags = flags.iter().map(ToString::to_string).collect();
+        let mut cluster = Self { nodes: Vec::new(), dir, flags };
         for id in 1..=nodes {
             let via = cluster.nodes.first().map(|n: &Proc| n.addr.clone());
             let node = cluster.spawn(id, free_addr(), via);
@@ -125,12 +135,33 @@ impl Cluster {
         cluster
     }
 
+    /// Kills the last node, and takes its data directory away. Returns its id.
+    pub(crate) fn wipe_last(&mut self) -> NodeId {
+        let id = self.nodes.pop().unwrap().id;
+        // Deleting gigabytes now would hold up the syncs of the other nodes, which share the disk.
+        let root = self.dir.path();
+        std::fs::rename(root.join(id.to_string()), root.join(format!("{id}.lost"))).unwrap();
+        id
+    }
+
     pub(crate) fn spawn(&self, id: NodeId, addr: String, via: Option<String>) -> Proc {
+        self.spawn_with(id, addr, via, &[])
+    }
+
+    /// Starts a node with these flags beside those of the cluster.
+    pub(crate) fn spawn_with(
+        &self,
+        id: NodeId,
+        addr: String,
+        via: Option<String>,
+        flags: &[&str],
+    ) -> Proc {
         let dir: PathBuf = self.dir.path().join(id.to_string());
         let mut process = Process::new(std::env::current_exe().unwrap());
         process.args(["node", "--id", &id.to_string(), "--addr", &addr]);
         process.arg("--dir").arg(dir).args(self.flags.iter().filter(|flag| **flag != TLS));
-        if self.flags.contains(&TLS) {
+        process.args(flags);
+        if self.flags.iter().any(|flag| flag == TLS) {
             process.arg(TLS).arg(self.dir.path().join("tls"));
         }
         if let Some(via) = &via {

@@ -15,6 +15,7 @@
 //! cargo bench --bench cluster -- join-under-load
 //! cargo bench --bench cluster -- restart                  # with 1,000,000 commands
 //! cargo bench --bench cluster -- state --mb 1,100
+//! cargo bench --bench cluster -- transfer --gb 5          # a wiped node, a state in redb
 //! cargo bench --bench cluster -- guard                    # counters within their bounds?
 //! ```
 //!
@@ -28,13 +29,17 @@ mod ceilings;
 #[path = "../../tests/it/certificates.rs"]
 mod certificates;
 mod control;
+mod database;
 mod echo;
 mod guard;
 mod load;
 mod node;
 mod open;
+mod relay;
 mod scenarios;
 mod stress;
+mod transfer;
+mod writers;
 
 use clap::{Parser, Subcommand};
 
@@ -96,6 +101,8 @@ enum What {
         #[arg(long, value_delimiter = ',', default_value = "1,10,100,1000")]
         mb: Vec<u64>,
     },
+    /// A node with a large database is wiped, and the transfer of its snapshot is cut twice.
+    Transfer(transfer::TransferArgs),
     /// Counters of a loaded cluster within their bounds; fails otherwise.
     Guard,
     #[command(hide = true)]
@@ -120,6 +127,7 @@ fn main() {
         What::JoinUnderLoad => stress::join_under_load(),
         What::Restart => stress::restart(),
         What::State { mb } => stress::state(&mb),
+        What::Transfer(args) => transfer::run(&args),
         What::Guard => {
             if !guard::guard() {
                 std::process::exit(1);

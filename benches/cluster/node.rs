@@ -8,7 +8,9 @@ use raftline::{Config, Durability, Mailbox, Raft, Result, Store, Tls, async_trai
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
+use crate::database::Database;
 use crate::load;
+use crate::writers::Writers;
 
 #[derive(clap::Args)]
 pub(crate) struct NodeArgs {
@@ -34,6 +36,14 @@ pub(crate) struct NodeArgs {
     /// Takes no snapshot, so that a restart has all of the log before it.
     #[arg(long)]
     keep_log: bool,
+    /// The state is in redb.
+    #[arg(long)]
+    database: bool,
+    #[arg(long, default_value_t = 0)]
+    snapshot_rate: u64,
+    /// Where the others reach a node that joins, if not where it listens.
+    #[arg(long)]
+    advertise: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -49,6 +59,14 @@ pub(crate) enum Command {
         size: usize,
         batch: usize,
     },
+    /// Starts clients that write until the process ends.
+    Write {
+        clients: u64,
+    },
+    /// Answers the latencies of these clients since the last lap.
+    Lap,
+    /// Begins a snapshot, and answers at once.
+    Snapshot,
     /// One proposal of this size; answers what came of it.
     Big {
         size: usize,
@@ -108,10 +126,16 @@ pub(crate) fn run(args: NodeArgs) {
     } else {
         tokio::runtime::Builder::new_multi_thread()
     };
-    builder.enable_all().build().unwrap().block_on(serve(args));
+    let runtime = builder.enable_all().build().unwrap();
+    if args.database {
+        let store = Database::open(&std::path::Path::new(&args.dir).join("database")).unwrap();
+        return runtime.block_on(serve(args, store));
+    }
+    let kv = Kv { keeps_nothing: args.no_store, ..Kv::default() };
+    runtime.block_on(serve(args, kv));
 }
 
-async fn serve(args: NodeArgs) {
+async fn serve(args: NodeArgs, store: impl Store) {
     let durability = if args.memory { Durability::Volatile } else { Durability::Fsync };
     let file = |dir: &std::path::PathBuf, name| dir.join(name);
     let tls = args
@@ -122,6 +146,7 @@ async fn serve(args: NodeArgs) {
         tls,
         data_dir: Some(args.dir.into()),
         durability,
+        snapshot_rate: args.snapshot_rate,
         request_timeout: Duration::from_secs(30),
         ..Config::default()
     };
@@ -129,12 +154,13 @@ async fn serve(args: NodeArgs) {
         true => Config { snapshot_entries: u64::MAX, snapshot_bytes: u64::MAX, ..config },
         false => config,
     };
-    let store = Kv { keeps_nothing: args.no_store, ..Kv::default() };
     let logger = slog::Logger::root(slog::Discard, slog::o!());
     let raft = Raft::new(args.addr.as_str(), store, logger, config).unwrap();
     let mailbox = raft.mailbox();
     let ended = match args.via {
-        Some(via) => tokio::spawn(raft.join(args.id, args.addr, None, via)),
+        Some(via) => {
+            tokio::spawn(raft.join(args.id, args.advertise.unwrap_or(args.addr), None, via))
+        }
         None => tokio::spawn(raft.lead(args.id)),
     };
     tokio::spawn(async move {
@@ -143,21 +169,32 @@ async fn serve(args: NodeArgs) {
         let _ = writeln!(std::io::stderr(), "node {} ended: {how:?}", args.id);
         std::process::exit(1);
     });
+    let writers = Writers::default();
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        let answer = obey(&mailbox, serde_json::from_str(&line).unwrap()).await;
+        let answer = obey(&mailbox, &writers, serde_json::from_str(&line).unwrap()).await;
         let mut out = std::io::stdout().lock();
         writeln!(out, "{answer}").and_then(|()| out.flush()).unwrap();
     }
 }
 
-async fn obey(mailbox: &Mailbox, command: Command) -> serde_json::Value {
+async fn obey(mailbox: &Mailbox, writers: &Writers, command: Command) -> serde_json::Value {
     match command {
         Command::Status => match mailbox.status().await {
             Ok(status) => serde_json::to_value(status).unwrap(),
             Err(e) => serde_json::json!({ "error": e.to_string() }),
         },
         Command::Load(cell) => serde_json::to_value(load::run(mailbox, &cell).await).unwrap(),
+        Command::Write { clients } => {
+            writers.start(mailbox, clients);
+            serde_json::Value::Null
+        }
+        Command::Lap => serde_json::to_value(writers.lap()).unwrap(),
+        Command::Snapshot => {
+            let mailbox = mailbox.with_timeout(Duration::from_secs(3600));
+            tokio::spawn(async move { mailbox.snapshot_now().await.unwrap() });
+            serde_json::Value::Null
+        }
         Command::Probe => probe(mailbox).await,
         Command::Fill { count, size, batch } => fill(mailbox, count, size, batch).await,
         Command::Big { size } => {

@@ -1,0 +1,129 @@
+//! A node with a large database loses its disk, and is sent a snapshot over a connection that breaks twice.
+//! Clients write on the leader all the while.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::control::{Cluster, Proc, free_addr};
+use crate::load::Outcome;
+use crate::node::Command;
+use crate::relay::Relay;
+
+const CUTS: u64 = 2;
+/// How often status and memory are read.
+const POLL: Duration = Duration::from_millis(20);
+/// If a phase takes longer, the run fails.
+const PATIENCE: Duration = Duration::from_secs(3600);
+
+#[derive(clap::Args)]
+pub(crate) struct TransferArgs {
+    /// GB of state. The disk needs up to ten times as much.
+    #[arg(long, default_value_t = 1.0)]
+    gb: f64,
+    /// Clients that write.
+    #[arg(long, default_value_t = 64)]
+    clients: u64,
+    /// `Config::snapshot_rate` in MiB a second; 0: no limit.
+    #[arg(long, default_value_t = 0)]
+    rate_mib: u64,
+    /// Seconds that are measured before the first snapshot.
+    #[arg(long, default_value_t = 10)]
+    seconds: u64,
+}
+
+/// The first node of the cluster leads and has the clients. The last one loses its disk.
+struct Run {
+    cluster: Cluster,
+    lap_began: Instant,
+    /// The memory of each node with a full database and working clients, in MiB.
+    baseline: Vec<f64>,
+    /// The most memory of any node above its baseline, in MiB.
+    peak: f64,
+    slowest_us: u32,
+}
+
+pub(crate) fn run(args: &TransferArgs) {
+    let mb = ((args.gb * 1e3) as u64).max(1);
+    let mut run = Run::start(args, mb);
+    let term = run.cluster.nodes[0].status()["term"].as_u64().unwrap();
+    println!("phase        seconds  writes/s   p99 ms  slowest ms  errors  MiB above the baseline");
+    let end = Instant::now() + Duration::from_secs(args.seconds);
+    let before = run.phase("before", |_| Instant::now() >= end);
+
+    let applied = run.cluster.nodes[0].status()["applied"].as_u64();
+    run.cluster.nodes[0].ask(&Command::Snapshot);
+    run.phase("snapshot", |all| all[0]["snapshot"].as_u64() >= applied);
+
+    let (addr, via) = (free_addr(), run.cluster.nodes[0].addr.clone());
+    let relay = Relay::start(addr.clone(), CUTS, mb * 1_000_000 / (CUTS + 1));
+    let id = run.cluster.wipe_last();
+    let empty = run.cluster.spawn_with(id, addr, Some(via), &["--advertise", &relay.addr]);
+    run.cluster.nodes.push(empty);
+    let has_it = |all: &[Value]| all[2]["snapshot"].as_u64() > Some(0);
+    run.phase("joining", |all| all[2]["receives_percent"].is_u64() || has_it(all));
+    let sending = run.phase("sending", has_it);
+    run.phase("restoring", |all| all[2]["role"] == "follower" && all[2]["store"] == "current");
+
+    let cuts = CUTS - relay.cuts_left.load(Relaxed);
+    let carried = relay.carried.load(Relaxed) as f64 / 1e6;
+    let elections = run.cluster.nodes[0].status()["term"].as_u64().unwrap() - term;
+    println!("node {id} votes again: {cuts} cuts, {carried:.0} MB sent for {mb} MB of state");
+    println!("slowest write: {:.1} ms; elections: {elections}", ms(run.slowest_us));
+    println!("p99: {before:.1} ms before, {sending:.1} ms while sending");
+    println!("peak memory above the baseline: {:.0} MiB", run.peak);
+    assert_eq!(cuts, CUTS, "the transfer was not cut");
+}
+
+fn ms(micros: u32) -> f64 {
+    f64::from(micros) / 1e3
+}
+
+impl Run {
+    fn start(args: &TransferArgs, mb: u64) -> Self {
+        let rate = (args.rate_mib << 20).to_string();
+        let mut cluster = Cluster::start(&["--database", "--snapshot-rate", &rate]);
+        let filled = cluster.nodes[0].ask(&Command::Fill { count: mb, size: 8, batch: 4 });
+        let commit = cluster.nodes[0].status()["commit"].as_u64();
+        cluster.wait("every database is filled", |s| s["applied"].as_u64() >= commit);
+        let leader = cluster.leader();
+        cluster.nodes.swap(0, leader);
+        cluster.nodes[0].ask(&Command::Write { clients: args.clients });
+        std::thread::sleep(Duration::from_secs(2));
+        cluster.nodes[0].ask(&Command::Lap);
+        let baseline: Vec<f64> = cluster.nodes.iter().map(Proc::resident_mib).collect();
+        let seconds = filled["seconds"].as_f64().unwrap();
+        println!("filled {mb} MB in {seconds:.0} s");
+        println!("baseline of the leader, the follower and the node to wipe: {baseline:.0?} MiB");
+        Self { cluster, lap_began: Instant::now(), baseline, peak: 0.0, slowest_us: 0 }
+    }
+
+    /// Measures until the statuses of the nodes say that it is over, and prints a row. Returns the p99 in ms.
+    fn phase(&mut self, name: &str, over: impl Fn(&[Value]) -> bool) -> f64 {
+        let nodes = &mut self.cluster.nodes;
+        let mut above = vec![0.0f64; nodes.len()];
+        loop {
+            for ((above, node), baseline) in above.iter_mut().zip(&*nodes).zip(&self.baseline) {
+                *above = above.max(node.resident_mib() - baseline);
+            }
+            let all: Vec<Value> = nodes.iter_mut().map(Proc::status).collect();
+            if over(&all) {
+                break;
+            }
+            assert!(self.lap_began.elapsed() < PATIENCE, "{name}: {all:?}");
+            std::thread::sleep(POLL);
+        }
+        let lap: Outcome = serde_json::from_value(nodes[0].ask(&Command::Lap)).unwrap();
+        let seconds =
+            std::mem::replace(&mut self.lap_began, Instant::now()).elapsed().as_secs_f64();
+        let (rate, p99, slowest) = (lap.ops as f64 / seconds, ms(lap.p99_us), ms(lap.max_us));
+        let errors = lap.errors;
+        println!(
+            "{name:<10}{seconds:>10.1}{rate:>10.0}{p99:>9.1}{slowest:>12.1}{errors:>8}  {above:.0?}"
+        );
+        self.slowest_us = self.slowest_us.max(lap.max_us);
+        self.peak = above.into_iter().fold(self.peak, f64::max);
+        p99
+    }
+}
