@@ -167,19 +167,20 @@ fn r24_an_older_snapshot_that_is_unreadable_gives_way_to_the_newest() {
 fn several_receivers_cost_one_capture() {
     let mut c = led(3, |_| {});
     for node_id in 4..=6 {
+        c.change(1, Change::AddLearner { node_id, addr: addr(node_id) }, "add".to_owned());
+        write(&mut c, 1);
+    }
+    // The log grows between the starts of the three.
+    for node_id in 4..=6 {
         let (incarnation, addr) = (incarnation(node_id, 0), addr(node_id));
         c.change(1, Change::Join { node_id, incarnation, addr, voter: false }, "join".to_owned());
-        write(&mut c, 2);
-    }
-    let before = c.node(1).snapshots.taken();
-    // The log grows between the requests of the three.
-    for id in 4..=6 {
-        c.add(id, id, incarnation(id, 0), false);
+        write(&mut c, 1);
+        c.add(node_id, node_id, incarnation, false);
         c.tick_all(12);
         write(&mut c, 2);
     }
     c.tick_all(4);
-    assert!(c.node(1).snapshots.taken() <= before + 1);
+    assert_eq!(c.node(1).snapshots.taken(), 1);
     assert_eq!([4, 5, 6].map(|id| newest(&mut c, id)), [newest(&mut c, 1); 3]);
     assert_eq!([4, 5, 6].map(|id| c.at(id).store.state.len()), [12; 3]);
 }
