@@ -247,6 +247,16 @@ pub struct Message {
     /// Which commands the snapshot holds. None: nothing was ever noted.
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
     pub(crate) aside: Aside,
+    pub(crate) resume: Resume,
+}
+
+/// Which bytes go with a `MsgSnapshot` (R24).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Resume {
+    /// The random number of the sender's file. 0: the sender will not resume this transfer.
+    pub(crate) file: u64,
+    /// How many bytes of the body are left out, because the receiver holds them.
+    pub(crate) offset: u64,
 }
 
 /// Fields of a heartbeat, or of its response, that are not part of Raft. 0 means unknown: earlier
@@ -266,7 +276,13 @@ pub(crate) struct Aside {
 
 impl Message {
     pub(crate) fn new(inner: eraftpb::Message) -> Self {
-        Self { inner, snapshot: None, sessions: None, aside: Aside::default() }
+        Self {
+            inner,
+            snapshot: None,
+            sessions: None,
+            aside: Aside::default(),
+            resume: Resume::default(),
+        }
     }
 
     /// Announces the snapshot with the metadata of its file.

@@ -87,7 +87,7 @@ pub(crate) struct View {
     pub(crate) addresses: KnownAddresses,
     /// Whether others may know this node's address from an earlier run.
     pub(crate) is_known: bool,
-    /// Whether the node may still give its identity up (R24). It names its cluster to all who ask, but takes no
+    /// Whether the node may still give its identity up (R25). It names its cluster to all who ask, but takes no
     /// messages: if it connected to peers under that identity, they would end it.
     pub(crate) may_rejoin: bool,
     /// Addresses that a person gave, to be asked for members.

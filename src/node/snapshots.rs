@@ -17,6 +17,7 @@ use super::Node;
 use super::effect::Effect;
 use super::event::Transferred;
 use super::on_demand::Asked;
+use super::resume::Pin;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::types::{Index, Message, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
@@ -26,6 +27,9 @@ const RETRY_TIMEOUTS: u64 = 5;
 
 /// The time between two snapshots that are taken because the disk is nearly full, in election timeouts.
 const PRESS_TIMEOUTS: u64 = 60;
+
+/// Members take a periodic snapshot earlier than the limits say, by less than one part in so many.
+const STAGGER: u64 = 5;
 
 /// See the module documentation.
 #[derive(Debug, Default)]
@@ -48,6 +52,8 @@ pub(super) struct Snapshots {
     newest_size: u64,
     /// The snapshots that are being sent, by receiver.
     transfers: BTreeMap<RaftId, Sending>,
+    /// The snapshots that are kept for peers, by receiver.
+    pub(super) pins: BTreeMap<RaftId, Pin>,
     /// Peers to which the last transfer of a snapshot failed.
     pauses: BTreeMap<RaftId, Pause>,
     /// How many snapshots have been the newest so far. The position does not identify a snapshot,
@@ -114,6 +120,11 @@ impl Snapshots {
         self.transfers.get(&to)?.percent
     }
 
+    /// Whether a snapshot is being sent to this peer.
+    pub(super) fn sends_to(&self, to: RaftId) -> bool {
+        self.transfers.contains_key(&to)
+    }
+
     pub(super) fn newest(&self) -> Index {
         self.newest
     }
@@ -136,12 +147,11 @@ impl Node {
         }
         let newest = self.snapshots.newest.max(self.cache().compacted().index);
         let grown = self.emitted.saturating_sub(newest);
-        let bytes = self.cache().bytes_between(newest, self.emitted);
-        let enough = self.limits.snapshot_bytes.max(self.snapshots.newest_size);
         // If the disk is nearly full, a snapshot helps: the log below it can be dropped.
         let fits = self.room.free > self.snapshots.too_little;
         let pressed = self.lacks_room() && fits && self.tick >= self.snapshots.press_after;
-        let due = grown >= self.limits.snapshot_entries || bytes >= enough || pressed;
+        // While a snapshot is pinned, a periodic one would take room and free none of the log.
+        let due = (self.has_grown_enough(newest) && self.pinned().is_none()) || pressed;
         let Some(membership) = self.membership.clone() else { return };
         let low = u64::from(zoo::has(Bug::SnapshotIndexLow));
         let index = self.emitted.saturating_sub(low) + u64::from(zoo::has(Bug::SnapshotIndexHigh));
@@ -168,6 +178,24 @@ impl Node {
         let position = Position { index, term };
         self.remember_for_snapshot(index);
         self.fifo(Effect::Capture { position, membership });
+    }
+
+    /// Whether the log above the snapshot at `newest` is long enough for a periodic snapshot.
+    fn has_grown_enough(&self, newest: Index) -> bool {
+        let bytes = self.limits.snapshot_bytes.max(self.snapshots.newest_size);
+        self.emitted.saturating_sub(newest) >= self.staggered(self.limits.snapshot_entries)
+            || self.cache().bytes_between(newest, self.emitted) >= self.staggered(bytes)
+    }
+
+    /// Lowers a limit by this node's place among the members, so that a majority is rarely busy with
+    /// snapshots at the same time. The periods differ, and not only their beginnings: members that
+    /// have a snapshot at the same index, as after a transfer, part again.
+    fn staggered(&self, limit: u64) -> u64 {
+        let members = self.membership.as_ref().map_or(&[][..], |m| &m.members);
+        let Some(place) = members.iter().position(|m| m.raft_id == self.raft_id) else {
+            return limit;
+        };
+        limit - limit / (STAGGER * members.len() as u64) * place as u64
     }
 
     /// The snapshot of this node's Store is a durable file now: records it, then compacts the log.
@@ -226,8 +254,10 @@ impl Node {
         if !std::mem::take(&mut self.snapshots.recorded) {
             return;
         }
-        let keep_snapshot = self.snapshots.newest;
-        let through = self.prepare_compaction(self.compaction_point(keep_snapshot));
+        self.review_pins();
+        let newest = self.snapshots.newest;
+        let keep_snapshot = self.pinned().unwrap_or(newest);
+        let through = self.prepare_compaction(self.compaction_point(newest));
         if through > self.cache().compacted().index {
             let through = self.raw.mut_store().compact(through);
             self.forget_sessions_below(through.index);
@@ -262,14 +292,14 @@ impl Node {
         if cache.bytes_between(sending, snapshot) <= self.limits.snapshot_bytes {
             through = through.min(sending);
         }
-        through
+        self.pinned().map_or(through, |pinned| through.min(pinned))
     }
 
     /// Sends a `MsgSnapshot` together with the file of its snapshot, on a stream of its own.
     pub(super) fn send_snapshot(&mut self, mut message: Message) {
         let to = message.to();
         let index = message.inner.get_snapshot().get_metadata().index;
-        let meta = self.cache().snapshot_meta().filter(|m| m.position.index == index).cloned();
+        let meta = self.cache().snapshots_for(to).find(|m| m.position.index == index).cloned();
         let Some(meta) = meta else {
             self.raw.report_snapshot(to, SnapshotStatus::Failure);
             return;
@@ -293,6 +323,8 @@ impl Node {
     pub(super) fn snapshot_progress(&mut self, to: RaftId, percent: u8) {
         if let Some(sending) = self.snapshots.transfers.get_mut(&to) {
             sending.percent = Some(percent.min(100));
+            let index = sending.index;
+            self.pin(to, index, percent);
             self.status_changed = true;
         }
     }
@@ -309,6 +341,7 @@ impl Node {
             return;
         }
         let Some(sent) = self.snapshots.transfers.remove(&to) else { return };
+        self.settle_pin(to, how);
         if how == Transferred::Broken {
             let longest = RETRY_TIMEOUTS * self.limits.election_tick;
             let pause = self.snapshots.pauses.entry(to).or_default();
@@ -352,6 +385,7 @@ impl Node {
     /// H7: on each tick, reports a failed transfer for every peer in Snapshot state to which
     /// nothing is being sent.
     pub(super) fn watch_transfers(&mut self) {
+        self.review_pins();
         if !self.is_leader() {
             self.snapshots.pauses.clear();
             return;

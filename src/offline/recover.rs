@@ -252,7 +252,7 @@ pub(super) fn recover(
         return Err(refuse(dir, "it was changed meanwhile; try again"));
     };
     let found = unfinished(&identity, Some(&membership)).map_err(|reason| refuse(dir, reason))?;
-    // Otherwise the next start would delete the log, which is now the last copy (R24).
+    // Otherwise the next start would delete the log, which is now the last copy (R25).
     succession::cancel(&**vfs, dir)?;
     let (cluster, raft_id) = match found {
         Some(place) => place,

@@ -1,4 +1,4 @@
-//! A removed node comes back as a new member, with its data directory (`Config::rejoin`, R24).
+//! A removed node comes back as a new member, with its data directory (`Config::rejoin`, R25).
 //!
 //! It never founds a cluster, and never joins another one. Invariants:
 //! - the node gives its old identity up only when a removed node may end: until then, a voter that has not

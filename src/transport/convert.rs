@@ -16,7 +16,7 @@ use eraftpb::{EntryType, MessageType};
 
 /// The wire form of a message.
 pub(crate) fn to_wire(message: Message) -> pb::Message {
-    let Message { inner, snapshot, sessions, aside } = message;
+    let Message { inner, snapshot, sessions, aside, resume: _ } = message;
     pb::Message {
         msg_type: inner.get_msg_type() as u32,
         to: inner.to,
@@ -85,7 +85,7 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
         protocol: wire.protocol,
         program: wire.program,
     };
-    Ok(Message { inner, snapshot, sessions, aside })
+    Ok(Message { snapshot, sessions, aside, ..Message::new(inner) })
 }
 
 /// What the engine wants to know about a snapshot; the data stays in its file.

@@ -21,6 +21,7 @@ mod reach;
 mod rejoin;
 mod released;
 mod restart;
+mod resume;
 mod slow_store;
 mod status;
 mod strangers;

@@ -53,7 +53,7 @@ async fn leave(node: Running) {
 
 /// With an empty directory, the empty list would found a second cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn r24_a_node_that_left_comes_back_with_its_database_and_founds_nothing() {
+async fn r25_a_node_that_left_comes_back_with_its_database_and_founds_nothing() {
     let (room, disk) = (Room::new(), Disk::default());
     let first = room.after_a_leave([Disk::default().open(), disk.open()]).await;
     for commands in 2..=3 {
@@ -86,7 +86,7 @@ async fn a_node_that_was_removed_while_it_was_down_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r24_the_log_stays_if_the_cluster_refuses_the_node() {
+async fn r25_the_log_stays_if_the_cluster_refuses_the_node() {
     let room = Room::new();
     let first = room.after_a_leave([Journal::default(), Journal::default()]).await;
     let before = room.last_index("b");

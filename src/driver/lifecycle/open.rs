@@ -44,7 +44,7 @@ pub(crate) struct Opened {
     pub(crate) recovered: Recovered,
     /// With this start counted.
     pub(crate) identity: Identity,
-    /// The incarnation that the directory had before it first came back as a new member (R24).
+    /// The incarnation that the directory had before it first came back as a new member (R25).
     pub(crate) first: Option<Incarnation>,
     /// What [`Opened::check`] found the Store to start from.
     reach: Option<Reach>,

@@ -1,4 +1,4 @@
-//! Hands the data directory of a removed member over to the new member that the node has become (R24).
+//! Hands the data directory of a removed member over to the new member that the node has become (R25).
 //!
 //! The file `identity.next` decides: before it is durable, the directory is that of the removed member, and
 //! whole. From then on, each start finishes the change. Invariants:
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn r24_a_loss_of_power_leaves_the_removed_member_whole_or_the_new_one() {
+    fn r25_a_loss_of_power_leaves_the_removed_member_whole_or_the_new_one() {
         for old in 1..=2 {
             let (before, after) = ((Some(member(old)), 3), (Some(member(old + 1)), 0));
             let whole = directory(old);
