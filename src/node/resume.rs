@@ -4,13 +4,17 @@
 //! snapshot: it offers the peer this one even if there is a newer one. A pin ends when one of these holds:
 //! - The peer has the snapshot, and the entries that were committed during the transfer.
 //! - The log above the snapshot is larger than the snapshot. Then a new snapshot costs less.
-//! - Nothing is being sent to the peer, and no transfer has come further for [`RESUME_WITHIN`].
-//! - The file is unreadable, the disk is nearly full, the peer was removed, or this node does not lead.
+//! - That log, which is in memory, is larger than `Config::max_apply_lag`.
+//! - Nothing is being sent to the peer, no transfer has come further for [`RESUME_WITHIN`], and the peer is silent
+//!   or lacks the snapshot.
+//! - The file is unreadable, the disk will soon lack room for the next snapshot, the peer was removed, or
+//!   this node does not lead.
 
 use std::time::Duration;
 
 use super::Node;
 use super::event::Transferred;
+use crate::log::Room;
 use crate::types::{Index, RaftId};
 
 /// How long both ends wait for a transfer that broke off. After that, the next one begins at the first byte.
@@ -23,7 +27,7 @@ pub(super) struct Pin {
     size: u64,
     /// The pin has served when the peer holds the log up to here.
     goal: Index,
-    /// The highest percentage that a transfer has reached.
+    /// The percentage that the last transfer has reached.
     percent: u8,
     /// The tick at which that was.
     since: u64,
@@ -39,7 +43,7 @@ impl Node {
     pub(super) fn pin(&mut self, to: RaftId, index: Index, percent: u8) {
         let since = self.tick;
         if let Some(pin) = self.snapshots.pins.get_mut(&to).filter(|pin| pin.index == index) {
-            if percent > pin.percent {
+            if percent != pin.percent {
                 (pin.percent, pin.since) = (percent, since);
             }
             return;
@@ -55,7 +59,7 @@ impl Node {
     pub(super) fn settle_pin(&mut self, to: RaftId, how: Transferred) {
         let Some(pin) = self.snapshots.pins.get_mut(&to) else { return };
         match how {
-            Transferred::Arrived => pin.goal = self.emitted,
+            Transferred::Arrived => (pin.goal, pin.since) = (self.emitted, self.tick),
             Transferred::Broken => {}
             Transferred::Unreadable(_) => self.unpin(to),
         }
@@ -73,13 +77,22 @@ impl Node {
         let Some(progress) = self.raw.raft.prs().get(to) else { return false };
         let ticks = u32::try_from(self.tick - pin.since).unwrap_or(u32::MAX);
         let recent = self.limits.heartbeat.saturating_mul(ticks) < RESUME_WITHIN;
-        let awaited = self.snapshots.sends_to(to) || (recent && progress.matched < pin.goal);
-        let pays = self.cache().bytes_between(pin.index, self.emitted) <= pin.size;
-        awaited && pays && self.is_leader() && !self.lacks_room()
+        // A Store can take much longer to restore a snapshot than the transfer took.
+        let restores = progress.matched >= pin.index && self.is_heard(to);
+        let behind = (recent || restores) && progress.matched < pin.goal;
+        let kept = self.cache().bytes_between(pin.index, self.emitted);
+        let pays = kept <= pin.size.min(self.limits.max_apply_lag);
+        // If the log took the room of the next snapshot, it could never be compacted.
+        let needed = pin.size.saturating_add(kept).saturating_add(self.room.reserve);
+        let roomy = self.room == Room::default() || self.room.free > needed;
+        (self.snapshots.sends_to(to) || behind) && pays && roomy && self.is_leader()
     }
 
     fn unpin(&mut self, to: RaftId) {
-        self.snapshots.pins.remove(&to);
+        let Some(pin) = self.snapshots.pins.remove(&to) else { return };
+        // The pin may have held a compaction back.
+        let has_newer = pin.index < self.snapshots.newest() && !self.cache().snapshot_is_lost();
+        self.snapshots.recorded |= has_newer && self.is_leader();
         self.raw.mut_store().unpin_snapshot(to);
     }
 }

@@ -64,7 +64,7 @@ pub(super) struct Snapshots {
     /// The peer that sends this node a snapshot, and the percentage that has arrived.
     receiving: Option<(RaftId, u8)>,
     /// The newest snapshot was recorded since the log was compacted.
-    recorded: bool,
+    pub(super) recorded: bool,
     /// The callers that wait for a snapshot.
     pub(super) asked: Asked,
 }

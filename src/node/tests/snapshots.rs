@@ -114,6 +114,7 @@ fn r24_a_peer_is_sent_the_snapshot_that_it_has_begun_although_there_is_a_newer_o
     c.deliver(packet);
     c.tick_all(4);
     assert_eq!((c.at(3).store.state.len(), newest(&mut c, 3)), (9, begun), "the log did the rest");
+    assert!(!c.at(1).disk.files.contains_key(&begun), "the leader keeps it no longer");
 }
 
 #[test]
@@ -135,10 +136,14 @@ fn r24_a_periodic_snapshot_waits_until_the_peer_has_caught_up() {
 
 #[test]
 fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
-    let ends: [fn(&mut Cluster); 5] = [
+    let ends: [fn(&mut Cluster); 6] = [
+        |c| {
+            c.node(1).limits.max_apply_lag = 500;
+            write(c, 16);
+        },
         |c| write(c, 70),
         |c| c.tick_all(c.config.ticks(RESUME_WITHIN) as usize),
-        |c| c.event(1, Event::Room(Room { free: 10, reserve: 1000 })),
+        |c| c.event(1, Event::Room(Room { free: 2900, reserve: 1000 })),
         |c| c.change(1, Change::Remove { node_id: 3 }, "remove".to_owned()),
         |c| c.transfer(1, Some(2), "transfer".to_owned()),
     ];
