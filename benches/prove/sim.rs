@@ -38,7 +38,16 @@ pub(crate) struct Args {
     /// Runs every seed twice and compares.
     #[arg(long)]
     twice: bool,
+    /// Runs only the seeds in which some machines begin with release 0.1, and counts only those.
+    #[arg(long)]
+    mixed: bool,
 }
+
+/// Seeds that meet situations which thousands of fresh ones may miss; `--all-marks` runs them first. A change of the
+/// node can change what they meet. Each run prints the seeds that could take their place.
+const RARE: &[u64] = &[101_493_108_754_566];
+/// If so many seeds have not met a situation, it counts as rare.
+const RARE_AFTER: u64 = 200;
 
 /// How many times as many seeds look for situations that were not met yet.
 const PATIENCE: u64 = 5;
@@ -99,24 +108,26 @@ fn many(args: &Args) -> ExitCode {
     println!("seeds from {first}, {} threads", args.jobs);
     let begin = Instant::now();
     let limit = args.for_seconds.map(Duration::from_secs);
-    let next = AtomicU64::new(first);
+    let known = RARE.iter().copied().filter(|_| args.all_marks);
+    let fresh = (first..).filter(|seed| !args.mixed || Plan::draw(*seed).get(sim::Knob::Old) > 0);
+    let seeds = Mutex::new(known.chain(fresh).zip(0..));
     let failed = AtomicU64::new(0);
     let total = Mutex::new(Summary::default());
     std::thread::scope(|scope| {
         for _ in 0..args.jobs {
             scope.spawn(|| {
                 while failed.load(Ordering::Relaxed) < args.failures {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
+                    let (seed, begun) = seeds.lock().unwrap().next().unwrap();
                     let met = || total.lock().unwrap().marks.missing().is_empty();
                     let over = match limit {
                         Some(limit) => begin.elapsed() > limit,
-                        None => args.over(seed - first, met),
+                        None => args.over(begun, met),
                     };
                     if over {
                         break;
                     }
                     match once(seed, args.twice) {
-                        Ok(report) => total.lock().unwrap().add(&report),
+                        Ok(report) => add(&mut total.lock().unwrap(), seed, &report),
                         Err(failure) => {
                             failed.fetch_add(1, Ordering::Relaxed);
                             let _one_at_a_time = total.lock().unwrap();
@@ -154,6 +165,15 @@ fn many(args: &Args) -> ExitCode {
         sim::Mark::ALL.len() - missing.len()
     );
     ExitCode::SUCCESS
+}
+
+/// Counts a run, and prints its seed if it is the first to meet a rare situation.
+fn add(total: &mut Summary, seed: u64, report: &sim::Report) {
+    let missing = total.marks.missing();
+    total.add(report);
+    for mark in missing.iter().filter(|m| total.seeds > RARE_AFTER && total.marks.count(**m) > 0) {
+        println!("seed {seed} meets a rare situation: {}", mark.text());
+    }
 }
 
 /// What a run of 4000 seeds must have seen of changing members, at least, in proportion: seeds in
