@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use futures::FutureExt;
 use raftline::testing::rng::Rng;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -97,16 +98,17 @@ async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut
             accepted = listener.accept() => {
                 // Out of descriptors, or gone before it was accepted: the node will dial again.
                 let Ok((stream, _)) = accepted else { continue };
-                let source = dialler(&stream, &pids);
-                let Some(link) = source.and_then(|id| links.get(&(id, door.id))) else { continue };
-                let rng = Rng::new(rng.next_u64());
-                let (target, link) = (door.target.clone(), Arc::clone(link));
-                link.connections.fetch_add(1, Ordering::Relaxed);
-                connections.spawn(async move {
-                    // What fails here fails at both ends, who must cope.
-                    let late = carry(stream, &target, link.state.subscribe(), rng).await;
-                    link.late.fetch_add(late.unwrap_or(0), Ordering::Relaxed);
-                });
+                for (source, stream) in with_diallers(stream, &listener, pids.clone()).await {
+                    let Some(link) = links.get(&(source, door.id)) else { continue };
+                    let rng = Rng::new(rng.next_u64());
+                    let (target, link) = (door.target.clone(), Arc::clone(link));
+                    link.connections.fetch_add(1, Ordering::Relaxed);
+                    connections.spawn(async move {
+                        // What fails here fails at both ends, who must cope.
+                        let late = carry(stream, &target, link.state.subscribe(), rng).await;
+                        link.late.fetch_add(late.unwrap_or(0), Ordering::Relaxed);
+                    });
+                }
             }
             Some(ended) = connections.join_next() => {
                 if let Some(panic) = ended.err().filter(JoinError::is_panic) {
@@ -118,11 +120,30 @@ async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut
     }
 }
 
+/// This connection and all that wait behind it, each with the node that has dialled.
+///
+/// The kernel's table takes long to read. If it were read for each connection, the nodes on a busy machine would give
+/// up and dial again faster than the proxy accepts.
+async fn with_diallers(
+    first: TcpStream,
+    listener: &TcpListener,
+    pids: Pids,
+) -> Vec<(u64, TcpStream)> {
+    let mut streams = vec![first];
+    while let Some(Ok((stream, _))) = listener.accept().now_or_never() {
+        streams.push(stream);
+    }
+    let look_up = move || {
+        let table = std::fs::read_to_string("/proc/net/tcp").expect("Linux lists its connections");
+        streams.into_iter().filter_map(|s| Some((dialler(&s, &table, &pids)?, s))).collect()
+    };
+    tokio::task::spawn_blocking(look_up).await.expect("the table is read")
+}
+
 /// The node at the other end of a connection; None when its process has ended meanwhile.
-fn dialler(stream: &TcpStream, pids: &Pids) -> Option<u64> {
+fn dialler(stream: &TcpStream, table: &str, pids: &Pids) -> Option<u64> {
     let port = stream.peer_addr().ok()?.port();
     let own = stream.local_addr().ok()?.port();
-    let table = std::fs::read_to_string("/proc/net/tcp").ok()?;
     let inode = table.lines().skip(1).find_map(|line| {
         let fields: Vec<_> = line.split_whitespace().collect();
         let ends = (fields.get(1)?.rsplit_once(':')?.1, fields.get(2)?.rsplit_once(':')?.1);
