@@ -37,3 +37,16 @@ manifest() {
     own && /^version = / { sub(/"$/, label "\"") }
     { own = $0 == "name = \"raftline\""; print }' "$root/Cargo.lock" >"$2/Cargo.lock"
 }
+
+# Describes the interface of the package in a directory. rustdoc does that for its own nightly builds only, unless
+# it is told to. Cargo does not hear of it, and so builds no dependency again.
+describe() {
+  RUSTDOC=$root/tests/released/rustdoc-json cargo rustdoc --locked --lib --all-features \
+    --manifest-path "$1/Cargo.toml" --target-dir "$target" >&2
+  mv "$target/doc/raftline.json" "$2"
+}
+
+# Adds a test to the manifest in a directory: add_test NAME FILE DIRECTORY
+add_test() {
+  printf '\n[[test]]\nname = "%s"\npath = "%s"\n' "$1" "$2" >>"$3/Cargo.toml"
+}
