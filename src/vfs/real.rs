@@ -7,6 +7,8 @@
 //! Some network and FUSE file systems cannot sync a directory. They are used anyway: on such a
 //! system there is no way to make names more durable, so refusing it would not help.
 
+mod removal;
+
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
@@ -110,7 +112,11 @@ impl Vfs for RealVfs {
                 options.write(true).create_new(true);
             }
         }
-        Ok(Box::new(RealFile(options.open(path)?)))
+        let file = options.open(path)?;
+        if mode == OpenMode::Read {
+            removal::keep_whole(&file);
+        }
+        Ok(Box::new(RealFile(file)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -118,7 +124,7 @@ impl Vfs for RealVfs {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        std::fs::remove_file(path)
+        removal::remove(path)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

@@ -265,6 +265,10 @@ fn fill(
     let mut capacity = 0;
     while capacity < size {
         let n = usize::try_from(size - capacity).unwrap_or(ZEROS).min(ZEROS);
+        if capacity > 0 {
+            // One sync of the whole segment would hold up the writes of the log.
+            file.sync_data().map_err(io_error("sync segment", &path))?;
+        }
         match file.write_all_at(&zeros[..n], capacity) {
             Ok(()) => capacity += n as u64,
             Err(e) if vfs::is_full(&e) => {
