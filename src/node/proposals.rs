@@ -165,9 +165,9 @@ impl Proposals {
     fn pack_one(&mut self, protocol: u32, own: &Sender, time: u64) -> Packed {
         let first = self.queue.front().map_or(0, |p| p.data.len());
         let capacity = PACK_BYTES.min(self.queue.len() * (first + 4)).max(first + 4);
-        let mut packer = Packer::new(protocol, capacity);
+        let mut packer = Packer::new(protocol, capacity + RUN_BYTES);
         let mut notes = pb::Notes { time, ..pb::Notes::default() };
-        let mut proposals = Vec::new();
+        let mut proposals = Vec::with_capacity(capacity / (first + 4));
         while let Some(next) = self.queue.front() {
             let noted = notes.runs.len() * RUN_BYTES;
             let fits = packer.len() + noted + next.data.len() + 4 <= PACK_BYTES;

@@ -9,7 +9,6 @@
 //! - If the system cannot start the thread, a wait ends at once, because every call must end.
 
 use crate::lock::lock;
-use std::collections::BTreeMap;
 use std::future::{Future, pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -17,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
+use slab::Slab;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::Notify;
 
@@ -69,6 +69,7 @@ async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
     let mut alarm = Alarm { at: Instant::now() + limit.min(LONGEST), set: None };
     poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending if limit.is_zero() => Poll::Ready(None),
         Poll::Pending => alarm.poll(cx).map(|()| None),
     })
     .await
@@ -104,9 +105,8 @@ fn start() -> std::io::Result<Clock> {
     Ok(clock)
 }
 
-type Key = (Instant, u64);
-
-/// The tasks that wait, by deadline.
+/// The tasks that wait. Nearly all are answered in time, so they are in no order: that makes a call cheap, and the
+/// thread looks at all of them when a deadline passes.
 #[derive(Default)]
 struct Alarms {
     state: Mutex<State>,
@@ -116,9 +116,8 @@ struct Alarms {
 
 #[derive(Default)]
 struct State {
-    waiting: BTreeMap<Key, Waker>,
-    /// The number of the last alarm.
-    last: u64,
+    /// Each deadline, and its waker until it has rung.
+    waiting: Slab<(Instant, Option<Waker>)>,
     /// The time until which the thread sleeps. None: until an alarm is set.
     until: Option<Instant>,
 }
@@ -142,21 +141,25 @@ impl Alarms {
 
     fn wake(&self, now: Instant) {
         let mut state = self.lock();
-        let later = state.waiting.split_off(&(now, u64::MAX));
-        let due = std::mem::replace(&mut state.waiting, later);
-        state.until = state.waiting.first_key_value().map(|((at, _), _)| *at);
+        let (mut due, mut until) = (Vec::new(), None::<Instant>);
+        for (_, (at, waker)) in &mut state.waiting {
+            match *at <= now {
+                true => due.extend(waker.take()),
+                false => until = Some(until.map_or(*at, |until| until.min(*at))),
+            }
+        }
+        state.until = until;
         drop(state);
-        for waker in due.into_values() {
+        for waker in due {
             // The wakers belong to the callers' executors. If one panics, the other waits must still end.
             let _ = catch_unwind(AssertUnwindSafe(|| waker.wake()));
         }
     }
 
-    fn set(&self, at: Instant, number: Option<u64>, waker: Waker) -> u64 {
+    fn set(&self, at: Instant, number: Option<usize>, waker: Waker) -> usize {
         let mut state = self.lock();
-        state.last += 1;
-        let number = number.unwrap_or(state.last);
-        let before = state.waiting.insert((at, number), waker);
+        let number = number.unwrap_or_else(|| state.waiting.insert((at, None)));
+        let before = state.waiting.get_mut(number).and_then(|(_, old)| old.replace(waker));
         let earlier = state.until.is_none_or(|until| at < until);
         if earlier {
             state.until = Some(at);
@@ -179,12 +182,13 @@ impl Alarms {
 /// One wait. Dropping it removes its alarm.
 struct Alarm {
     at: Instant,
-    set: Option<(&'static Clock, u64)>,
+    set: Option<(&'static Clock, usize)>,
 }
 
 impl Alarm {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if Instant::now() >= self.at {
+        // The first poll comes right after the deadline was computed, so it need not read the clock.
+        if self.set.is_some() && Instant::now() >= self.at {
             return Poll::Ready(());
         }
         let Some(clock) = self.set.map(|(clock, _)| clock).or_else(clock) else {
@@ -199,7 +203,7 @@ impl Alarm {
 impl Drop for Alarm {
     fn drop(&mut self) {
         if let Some((clock, number)) = self.set {
-            let waker = clock.alarms.lock().waiting.remove(&(self.at, number));
+            let waker = clock.alarms.lock().waiting.try_remove(number);
             // NB: outside the lock: this may be the last waker of a task, whose other alarms are
             // then dropped, too.
             drop(waker);
@@ -245,7 +249,7 @@ mod tests {
         let first = Instant::now() + Duration::from_secs(10);
         let set = |at| {
             let number = alarms.set(at, None, Waker::noop().clone());
-            alarms.lock().waiting.remove(&(at, number)).expect("it waits");
+            alarms.lock().waiting.try_remove(number).expect("it waits");
         };
         set(first);
         assert!(told(), "the first wakes it");

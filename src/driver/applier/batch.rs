@@ -36,7 +36,9 @@ impl<'a> Batch<'a> {
         skip: &BTreeSet<Index>,
         applied: Index,
     ) -> Result<Self> {
-        let mut batch = Self { proposals: Vec::new(), counts: Vec::new(), last: applied, bytes: 0 };
+        let callers: usize = entries.iter().take(MAX_BATCH).map(|entry| entry.replies.len()).sum();
+        let proposals = Vec::with_capacity(callers.min(MAX_BATCH));
+        let mut batch = Self { proposals, counts: Vec::new(), last: applied, bytes: 0 };
         for entry in entries {
             if batch.proposals.len() >= MAX_BATCH || batch.bytes >= MAX_BATCH_BYTES {
                 break;
