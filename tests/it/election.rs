@@ -66,7 +66,9 @@ async fn over_grpc(root: &Path) -> Vec<Node> {
     let addrs = ports(3);
     let node = |id: u64| {
         let data_dir = Some(root.join(id.to_string()));
-        let config = Config { data_dir, min_members: 3, ..config() };
+        // The default timeouts, so that a slow sync on a busy machine changes no leader.
+        let heartbeat = Config::default().heartbeat;
+        let config = Config { data_dir, heartbeat, min_members: 3, ..config() };
         let raft = Raft::election(&*addrs[id as usize - 1], logger(), config).unwrap();
         start(raft, id, &addrs)
     };
@@ -84,7 +86,10 @@ async fn nodes_without_a_store_elect_a_leader_that_resigns() {
     assert!(first.leader_id != 0 && first.term >= led.term);
 
     let leader = &nodes[first.leader_id as usize - 1].mailbox;
-    let before = leader.wait_for(|s| s.role == Role::Leader).await.unwrap();
+    let before = leader
+        .wait_for(|s| s.role == Role::Leader && s.members.iter().all(|m| m.lag == Some(0)))
+        .await
+        .unwrap();
     leader.resign().await.unwrap();
     let after = leader.status().await.unwrap();
     assert_ne!(after.role, Role::Leader);

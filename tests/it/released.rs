@@ -36,8 +36,10 @@ impl Released {
     fn all(state: &str) -> Vec<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
         let releases = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path());
+        let is_release =
+            |path: &PathBuf| path.file_name().unwrap().as_encoded_bytes()[0].is_ascii_digit();
         let all: Vec<_> =
-            releases.filter(|path| path.is_dir()).map(|path| Self::copy(&path, state)).collect();
+            releases.filter(is_release).map(|path| Self::copy(&path, state)).collect();
         assert!(!all.is_empty(), "no release has left anything");
         all
     }
