@@ -7,6 +7,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".")
         // Rare and large: every other request would be as large.
         .boxed(".raftline.v1.Request.kind.found")
+        .boxed(".raftline.v1.Request.restore")
         .codec_path("crate::transport::grpc::codec::Codec")
         .compile_fds(descriptors)?;
     Ok(())

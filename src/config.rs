@@ -105,7 +105,7 @@ pub struct Config {
     /// by another amount, less than a fifth, so that they take theirs at different times. Default 100,000.
     pub snapshot_entries: u64,
     /// Bytes of log after which a snapshot is taken; a state that is larger waits until the log
-    /// has grown by its own size. Default 64 MiB.
+    /// has grown by its own size. A Store that syncs is synced instead, after a quarter of it. Default 64 MiB.
     #[serde(with = "size")]
     pub snapshot_bytes: u64,
     /// Entries kept below a snapshot, for followers that lag a little. Older snapshots go with the

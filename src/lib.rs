@@ -49,7 +49,7 @@
 //! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`], [`BoxError`] |
 //! | see how the cluster is | [`Status`], [`MemberStatus`], [`Health`], [`Level`], [`Problem`], [`Role`] |
 //! | know who leads | [`Raft::election`], [`LeaderChange`] |
-//! | see who belongs to the cluster | [`Member`], [`Progress`] |
+//! | see who belongs to the cluster | [`Member`], [`Members`], [`Versions`], [`Progress`] |
 //! | inspect or recover data directories | [`offline`] |
 //! | test your `Store` and your program | `testing`, with the feature of that name |
 //! | bring your own network, log or file layer | [`transport`], [`log`], [`vfs`] |
@@ -86,6 +86,7 @@ mod zoo;
 pub use async_trait::async_trait;
 pub use config::{Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
+pub use mailbox::listing::{Members, Versions};
 pub use mailbox::{Answer, Consistency, Mailbox};
 pub use raft::Raft;
 pub use status::{

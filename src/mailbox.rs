@@ -7,7 +7,9 @@
 //! - dropping the future of a call abandons its answer, never the node.
 
 mod backup;
+pub(crate) mod listing;
 mod members;
+mod restore;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -180,6 +180,7 @@ impl<S: Store> Raft<S> {
             (Some(_), true) => Keeper::Store,
             (Some(_), false) => Keeper::Nobody,
         };
+        shared.staging.store_takes_it = store.restores_at_any_index();
         let shared = Arc::new(shared);
         let core = Core {
             transport,

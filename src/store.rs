@@ -207,8 +207,28 @@ pub trait Store: Send + Sync + 'static {
     /// It must be true, and belongs to the data directory beside it: a Store that says more than the
     /// log holds is refused at the start. After a `restore` it is the index that the Store had when
     /// the snapshot was taken, so keep it in the snapshot, too; [`Store::restore_from`] is told the index.
+    /// For a backup, see [`Store::restores_at_any_index`].
     fn applied(&self) -> Option<Index> {
         None
+    }
+
+    /// For a Store that is durable by itself: makes the present state survive a loss of power, together with
+    /// `index` as its [`Store::applied`], and returns true. Then the library compacts the log without a snapshot,
+    /// and the Store holds the only copy of this node's state. The default returns false: the library takes
+    /// periodic snapshots. No command is applied meanwhile.
+    ///
+    /// # Errors
+    /// Stop this node.
+    async fn sync_through(&mut self, index: Index) -> Result<bool> {
+        let _ = index;
+        Ok(false)
+    }
+
+    /// Whether [`Mailbox::restore`](crate::Mailbox::restore) may give this Store a state that was captured at
+    /// another index. Default: true if the state lives in memory. A Store that is durable by itself may return true
+    /// if it restores in one atomic write, and takes its [`Store::applied`] from [`Snapshot::index`].
+    fn restores_at_any_index(&self) -> bool {
+        self.applied().is_none()
     }
 
     /// Whether commands with a key ([`Mailbox::propose_once`](crate::Mailbox::propose_once)) may be proposed.

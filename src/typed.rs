@@ -171,8 +171,8 @@ fn apply<M: StateMachine, C: Codec>(
 ) -> Result<Vec<u8>> {
     let decoded = C::decode(command.data).map_err(|reason| {
         Error::fatal(format!(
-            "this program cannot decode a command of {} bytes ({reason}): a newer version of it has proposed the \
-             command. Start that version here",
+            "this program cannot decode a command of {} bytes ({reason}): a newer version of it, or another \
+             program, has proposed the command. Start that one here",
             command.data.len()
         ))
     })?;

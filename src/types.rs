@@ -174,6 +174,21 @@ pub struct Position {
     pub term: Term,
 }
 
+/// Names a backup that was sent to all members, to replace their state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BackupId {
+    /// The index of the membership whose members got it.
+    pub(crate) membership: Index,
+    /// Random. 0: the restore was given up.
+    pub(crate) number: u64,
+}
+
+impl BackupId {
+    pub(crate) fn names_a_file(self) -> bool {
+        self.number != 0
+    }
+}
+
 /// The identity of a data directory. It is written before the first vote or acknowledgement, and
 /// checked at each start and in every handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

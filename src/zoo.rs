@@ -117,8 +117,14 @@ bugs! {
     RestoreForgotten "restore-forgotten" "R11" Lean(500, "snapshot_entries=4 trailing=0 power=4000"), "a start forgets that a restore was interrupted";
     TransferUnreported "transfer-unreported" "H7" Sim(500), "the engine never hears how a snapshot's transfer ended";
     SnapshotWithoutReceiver "snapshot-without-receiver" "H13" Sim(500), "a snapshot is sent whose membership lacks its receiver";
+    ResumedUnchecked "resumed-unchecked" "R24" Sim(500), "a sender that resumes forgets the checksum of the bytes before";
+    StoreUnsynced "store-unsynced" "R26" Sim(500), "the log is compacted behind a Store that was not synced";
+    BackupForOthers "backup-for-others" "R27" Lean(500, "restore=2000 join=3000 spares=3"), "the state is replaced although the members changed after the backup was sent";
+    BackupDroppedEarly "backup-dropped-early" "R27" Lean(500, "restore=2000 power=3000 disk_us=30000"), "a backup is removed while the log still holds its entry";
+    BackupNotReplayed "backup-not-replayed" "R27" Lean(500, "restore=2000 power=3000 disk_us=30000"), "a start passes over an entry that replaces the state";
 
     // The files.
+    NoteUnlisted "note-unlisted" "R26" CrashStates(100_000), "the directory of the note that the Store keeps the state is not synced";
     SkipSync "skip-sync" "R1" CrashStates(10_000), "a write of the log is not synced";
     SegmentUnlisted "segment-unlisted" "R1" CrashStates(10_000), "the directory of a new segment is not synced";
     PayloadUnchecked "payload-unchecked" "I3" CrashStates(10_000), "a payload with a wrong checksum is believed";

@@ -24,7 +24,7 @@ pub(crate) struct Proc {
 
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Proc>,
-    dir: tempfile::TempDir,
+    pub(crate) dir: tempfile::TempDir,
     flags: Vec<String>,
 }
 

@@ -3,8 +3,10 @@
 //! The first eight bytes of a command are its key. A command that has nothing else makes the Store generate
 //! a megabyte. So a large state needs no large log, which would stay in the memory that is measured.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
+use std::time::Duration;
 
 use raftline::{BoxError, Capture, Command, Durable, DurableStore, Mark, Snapshot};
 use redb::{ReadableTable, TableDefinition};
@@ -15,12 +17,13 @@ const VALUES: TableDefinition<u64, &[u8]> = TableDefinition::new("values");
 const MARK: TableDefinition<(), &[u8]> = TableDefinition::new("mark");
 
 /// Memory for pages of the database.
-const CACHE: usize = 64 << 20;
+const CACHE: usize = 16 << 20;
 /// The size of a generated row in bytes: it fills a page.
 const ROW: usize = 4000;
 const ROWS_PER_MB: u64 = 250;
 
-pub(crate) struct Database(redb::Database);
+/// The database, and its file.
+pub(crate) struct Database(redb::Database, File);
 
 impl Database {
     pub(crate) fn open(dir: &Path) -> Result<Durable<Self>, BoxError> {
@@ -29,7 +32,7 @@ impl Database {
         let tx = db.begin_write()?;
         drop((tx.open_table(VALUES)?, tx.open_table(MARK)?));
         tx.commit()?;
-        Ok(Durable::new(Self(db))?)
+        Ok(Durable::new(Self(db, File::open(dir.join("state.redb"))?))?)
     }
 }
 
@@ -83,7 +86,26 @@ impl DurableStore for Database {
         }))
     }
 
+    /// redb syncs each commit. So the library needs no periodic copy of the database.
+    fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
+        self.apply(&[], mark).map(|_| true)
+    }
+
+    /// Syncs the file all the while: one sync of gigabytes would hold up the other nodes, which share the disk here.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        std::thread::scope(|scope| {
+            let loading = scope.spawn(|| self.load(snapshot, mark));
+            while !loading.is_finished() {
+                self.1.sync_data()?;
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            loading.join().unwrap()
+        })
+    }
+}
+
+impl Database {
+    fn load(&self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let tx = self.0.begin_write()?;
         tx.delete_table(VALUES)?;
         let mut values = tx.open_table(VALUES)?;

@@ -65,8 +65,6 @@ pub(crate) enum Command {
     },
     /// Answers the latencies of these clients since the last lap.
     Lap,
-    /// Begins a snapshot, and answers at once.
-    Snapshot,
     /// One proposal of this size; answers what came of it.
     Big {
         size: usize,
@@ -190,11 +188,6 @@ async fn obey(mailbox: &Mailbox, writers: &Writers, command: Command) -> serde_j
             serde_json::Value::Null
         }
         Command::Lap => serde_json::to_value(writers.lap()).unwrap(),
-        Command::Snapshot => {
-            let mailbox = mailbox.with_timeout(Duration::from_secs(3600));
-            tokio::spawn(async move { mailbox.snapshot_now().await.unwrap() });
-            serde_json::Value::Null
-        }
         Command::Probe => probe(mailbox).await,
         Command::Fill { count, size, batch } => fill(mailbox, count, size, batch).await,
         Command::Big { size } => {

@@ -1,6 +1,7 @@
 //! A node with a large database loses its disk, and is sent a snapshot over a connection that breaks twice.
 //! Clients write on the leader all the while.
 
+use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
@@ -28,7 +29,7 @@ pub(crate) struct TransferArgs {
     /// `Config::snapshot_rate` in MiB a second; 0: no limit.
     #[arg(long, default_value_t = 0)]
     rate_mib: u64,
-    /// Seconds that are measured before the first snapshot.
+    /// Seconds that are measured before and after the transfer.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
 }
@@ -52,19 +53,19 @@ pub(crate) fn run(args: &TransferArgs) {
     let end = Instant::now() + Duration::from_secs(args.seconds);
     let before = run.phase("before", |_| Instant::now() >= end);
 
-    let applied = run.cluster.nodes[0].status()["applied"].as_u64();
-    run.cluster.nodes[0].ask(&Command::Snapshot);
-    run.phase("snapshot", |all| all[0]["snapshot"].as_u64() >= applied);
-
     let (addr, via) = (free_addr(), run.cluster.nodes[0].addr.clone());
     let relay = Relay::start(addr.clone(), CUTS, mb * 1_000_000 / (CUTS + 1));
     let id = run.cluster.wipe_last();
     let empty = run.cluster.spawn_with(id, addr, Some(via), &["--advertise", &relay.addr]);
     run.cluster.nodes.push(empty);
     let has_it = |all: &[Value]| all[2]["snapshot"].as_u64() > Some(0);
-    run.phase("joining", |all| all[2]["receives_percent"].is_u64() || has_it(all));
+    run.phase("taking", |all| all[2]["receives_percent"].is_u64() || has_it(all));
     let sending = run.phase("sending", has_it);
     run.phase("restoring", |all| all[2]["role"] == "follower" && all[2]["store"] == "current");
+    let dirs = [1, 2, 3].map(|id| run.cluster.dir.path().join(format!("{id}/snapshots")));
+    run.phase("removing", |_| !dirs.iter().any(|dir| has_snapshot(dir)));
+    let end = Instant::now() + Duration::from_secs(args.seconds);
+    run.phase("after", |_| Instant::now() >= end);
 
     let cuts = CUTS - relay.cuts_left.load(Relaxed);
     let carried = relay.carried.load(Relaxed) as f64 / 1e6;
@@ -74,6 +75,11 @@ pub(crate) fn run(args: &TransferArgs) {
     println!("p99: {before:.1} ms before, {sending:.1} ms while sending");
     println!("peak memory above the baseline: {:.0} MiB", run.peak);
     assert_eq!(cuts, CUTS, "the transfer was not cut");
+}
+
+fn has_snapshot(dir: &Path) -> bool {
+    let mut files = std::fs::read_dir(dir).unwrap();
+    files.any(|file| file.unwrap().path().extension().is_some_and(|end| end == "snap"))
 }
 
 fn ms(micros: u32) -> f64 {

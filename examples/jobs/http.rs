@@ -7,7 +7,8 @@
 //! GET  /jobs?above=0                the first 100 jobs above this id
 //! ```
 //!
-//! A request with the header `Idempotency-Key` can be repeated: it counts once. Every answer about a job is JSON. The routes for members are those of the kv example.
+//! A request with the header `Idempotency-Key` can be repeated: it counts once. Every answer about a job is JSON.
+//! The routes for members and backups are those of the kv example.
 
 use axum::extract::{Query, State};
 use axum::http::header::CONTENT_TYPE;
@@ -21,8 +22,8 @@ use tokio::net::TcpListener;
 use crate::answers::{Answer, Failed};
 use crate::client::OUTCOME;
 use crate::key::{Key, propose};
-use crate::members;
 use crate::queue::Command;
+use crate::{backup, members};
 
 /// Serves until `stop` resolves.
 pub(crate) async fn serve(
@@ -36,6 +37,7 @@ pub(crate) async fn serve(
         .route("/jobs/finish", post(finish))
         .route("/status", get(status))
         .merge(members::routes())
+        .merge(backup::routes())
         .with_state(mailbox);
     axum::serve(listener, app).with_graceful_shutdown(stop).await
 }

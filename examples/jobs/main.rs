@@ -16,6 +16,8 @@
 
 #[path = "../kv/answers.rs"]
 mod answers;
+#[path = "../kv/backup.rs"]
+mod backup;
 #[path = "../kv/client.rs"]
 #[expect(dead_code, reason = "the kv example uses the rest")]
 mod client;

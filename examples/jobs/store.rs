@@ -89,6 +89,11 @@ impl DurableStore for Jobs {
         }))
     }
 
+    /// redb syncs each commit. So the library needs no periodic copy of the database.
+    fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
+        self.apply(&[], mark).map(|_| true)
+    }
+
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let tx = self.0.begin_write()?;
         tx.delete_table(JOBS)?;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! GET  /backup       a backup of the whole state: `curl -f -o kv.backup.new http://127.0.0.1:8001/backup`
+//! PUT  /backup       replaces the state of all nodes by it: `curl -T kv.backup http://127.0.0.1:8001/backup`
 //! ```
 //!
 //! A download that breaks off is no backup. `admin verify kv.backup` tells, and `admin restore` founds a new
@@ -14,17 +15,19 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use futures::stream;
+use futures::{StreamExt, stream};
 use raftline::Mailbox;
+use tempfile::NamedTempFile;
+use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 
-use crate::answers::Answer;
+use crate::answers::{Answer, Failed};
 
 /// Pieces that may wait for a slow client.
 const WAITING: usize = 16;
 
 pub(crate) fn routes() -> Router<Mailbox> {
-    Router::new().route("/backup", get(backup))
+    Router::new().route("/backup", get(backup).put(restore))
 }
 
 async fn backup(State(mailbox): State<Mailbox>) -> Answer<Response> {
@@ -42,6 +45,22 @@ async fn backup(State(mailbox): State<Mailbox>) -> Answer<Response> {
         received.recv().await.map(|piece| (piece, received))
     };
     Ok(Body::from_stream(stream::unfold(received, next)).into_response())
+}
+
+async fn restore(State(mailbox): State<Mailbox>, body: Body) -> Answer<String> {
+    let file = save(body).await.map_err(|e| Failed::Bad(format!("the upload has failed: {e}")))?;
+    Ok(format!("the state was replaced at index {}\n", mailbox.restore(&file).await?))
+}
+
+/// Writes an upload to a file in `TMPDIR`.
+async fn save(body: Body) -> io::Result<NamedTempFile> {
+    let saved = NamedTempFile::new()?;
+    let (mut file, mut pieces) = (tokio::fs::File::from(saved.reopen()?), body.into_data_stream());
+    while let Some(piece) = pieces.next().await {
+        file.write_all(&piece.map_err(io::Error::other)?).await?;
+    }
+    file.flush().await?;
+    Ok(saved)
 }
 
 /// Hands what is written to the download.

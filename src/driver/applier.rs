@@ -23,6 +23,7 @@ pub(crate) mod capture;
 pub(crate) mod queue;
 mod slow_calls;
 pub(crate) mod thread;
+mod whole_state;
 
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
@@ -31,31 +32,27 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::FutureExt;
-use slog::{Logger, info, warn};
+use slog::{Logger, warn};
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::fatal::FatalSink;
 use super::inbox::Inbox;
 use crate::config::Config;
-use crate::error::{Error, Result, StorageError};
+use crate::error::{Error, Result};
 use crate::node::effect::Committed;
 use crate::node::event::{Applied, Event, Read};
 use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;
-use crate::store::stream::Snapshot;
-use crate::types::{Index, Membership, Position, SnapshotMeta};
-use batch::{Batch, Panic, answer, judge, panicked, reason_of};
-use capture::{Desk, Pending};
+use crate::types::Index;
+use batch::{Batch, Panic, answer, judge, panicked};
+use capture::Desk;
 use queue::{Job, StoreQueue};
 use slow_calls::{Limiter, Patience};
 
 /// Proposals and queries after which the task lets others of its runtime run.
 const WORK_PER_TURN: usize = 4096;
-
-const RESTORE_REMEDY: &str =
-    "Mend the Store and restart: the snapshot is kept and will be restored again";
 
 /// What the apply task works with.
 #[derive(Clone, Debug)]
@@ -229,6 +226,9 @@ impl<S: Store> Task<S> {
                 Job::Query(reads) => self.query(reads).await,
                 Job::Capture { position, membership } => self.capture(position, membership).await,
                 Job::Install { meta } => self.install(meta).await?,
+                Job::Sync { position } => self.sync(position).await?,
+                Job::Replace { index, backup } => self.replace(index, backup).await?,
+                Job::DropBackups { below } => self.drop_backups(below),
             }
         }
         Ok(())
@@ -359,62 +359,6 @@ impl<S: Store> Task<S> {
         }
     }
 
-    async fn capture(&mut self, position: Position, membership: Membership) {
-        self.applied = self.applied.max(position.index);
-        while self.writes.try_join_next().is_some() {}
-        let parts = &self.parts;
-        let pending = Pending::new(position, &parts.inbox, &parts.logger);
-        let Some(seat) = self.desk.sit(pending) else { return };
-        let call = async { self.store.capture().await };
-        let call = AssertUnwindSafe(call).catch_unwind();
-        let capture = match self.patience.watch("capture", position.index, 0, call).await {
-            Ok(Ok(capture)) => capture,
-            Ok(Err(error)) => return self.desk.give_up(&none(&reason_of(error))),
-            Err(panic) => return self.desk.give_up(&none(&panicked("capture", &*panic))),
-        };
-        let dir = parts.snapshots.clone();
-        self.writes.spawn_blocking(move || seat.write(&dir, membership, capture));
-    }
-
-    async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
-        self.drain_queries().await;
-        let index = meta.position.index;
-        let dir = self.parts.snapshots.clone();
-        let check = move || {
-            let mut reader = dir.open_snapshot(meta.position)?;
-            reader.verify()?;
-            Ok::<_, StorageError>(reader)
-        };
-        let reader = match tokio::task::spawn_blocking(check).await {
-            Ok(Ok(reader)) => reader,
-            // Its file went when a newer one was to be restored.
-            Ok(Err(_)) if self.queue.covers(index) => return Ok(()),
-            Ok(Err(error)) => return Err(Error::Storage(error)),
-            Err(error) => {
-                let reason = format!("reading the snapshot at index {index}: {error}");
-                return Err(Error::Internal { part: "applier", reason });
-            }
-        };
-        let size = reader.meta().size;
-        let mut snapshot = Snapshot::new(index, size, reader.into_body());
-        let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
-        let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
-        let restored = self.patience.watch("restore", index, 0, call.catch_unwind()).await;
-        let reason = match (restored, snapshot.failure()) {
-            (Ok(Ok(())), None) => {
-                info!(self.parts.logger, "snapshot restored"; "index" => index,
-                    "term" => meta.position.term, "bytes" => size);
-                self.applied = index;
-                self.parts.inbox.complete(Event::Installed { index });
-                return Ok(());
-            }
-            (Ok(Ok(())), Some(reason)) => format!("restore went on without the rest: {reason}"),
-            (Ok(Err(error)), _) => format!("restore failed: {}", reason_of(error)),
-            (Err(panic), _) => panicked("restore", &*panic),
-        };
-        Err(Error::StoreFailed { index, reason, remedy: RESTORE_REMEDY })
-    }
-
     /// Lets the other tasks of the user's runtime run when much was done in one go.
     async fn breathe(&mut self) {
         if self.work >= WORK_PER_TURN {
@@ -428,10 +372,6 @@ fn send_query_answer(reply: Reply<Applied>, index: Index, answer: Result<Result<
     // A query changes nothing, so a panic in one concerns its caller only.
     let answer = answer.unwrap_or_else(|panic| Err(Error::Invalid(panicked("query", &*panic))));
     reply.send(answer.map(|data| Applied { index, data }));
-}
-
-fn none(reason: &str) -> String {
-    format!("the Store gave none: {reason}")
 }
 
 fn still_shared() -> Error {

@@ -13,6 +13,7 @@
 //! - requests beyond a turn's budget wait here, in order, bounded by their permits.
 
 mod ticks;
+mod timer;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use crate::reply::Reply;
 use crate::transport::Transport;
 use crate::types::Membership;
 use ticks::Ticks;
+use timer::Timer;
 
 /// Requests that the node takes in one turn; the rest waits for the next.
 const REQUESTS_PER_TURN: usize = 8192;
@@ -129,18 +131,26 @@ impl EventLoop {
         }
         // A transfer must not touch the disk once the directory's lock is gone.
         self.ports.snapshotter.close().await;
+        self.shared.staging.close();
     }
 
     /// Turn after turn, until the order to stop was carried out.
     async fn turns(&mut self) -> Result<Stop, Error> {
         self.dispatch()?;
         self.follow_up().await?;
+        let mut timer = Timer::new();
         loop {
             let tick = self.ticks.timer(self.node.is_leader());
             let until = self.store_due.into_iter().chain(self.drain_until).fold(tick, Instant::min);
             // NB: a tick may be due at once; what is in the sockets counts before it (H15).
             let busy = !self.backlog.is_empty() || until <= Instant::now();
-            self.shared.inbox.turn(until, busy).await;
+            let deadline = async {
+                match until < tick {
+                    true => tokio::time::sleep_until(until).await,
+                    false => timer.sleep_until(tick).await,
+                }
+            };
+            self.shared.inbox.turn(deadline, busy).await;
             self.shared.inbox.take(&mut self.taken);
             match self.taken.stop {
                 Some(Stop::Now) => return Ok(Stop::Now),
@@ -192,7 +202,12 @@ impl EventLoop {
     fn offer_to_store(&mut self) {
         let weighs = |job: &Job| match job {
             Job::Apply(entries) => entries.iter().map(weight).sum(),
-            Job::Query(_) | Job::Capture { .. } | Job::Install { .. } => MUCH,
+            Job::Query(_)
+            | Job::Capture { .. }
+            | Job::Install { .. }
+            | Job::Sync { .. }
+            | Job::Replace { .. } => MUCH,
+            Job::DropBackups { .. } => 0,
         };
         let much = || self.for_store.iter().map(weighs).sum::<usize>() >= MUCH;
         if self.node.is_leader() || much() || self.is_store_due() {
@@ -226,7 +241,12 @@ impl EventLoop {
         }
         let newest = self.for_store.iter().rev().find_map(|job| match job {
             Job::Install { meta } => Some(meta.position.index),
-            Job::Apply(_) | Job::Query(_) | Job::Capture { .. } => None,
+            Job::Apply(_)
+            | Job::Query(_)
+            | Job::Capture { .. }
+            | Job::Sync { .. }
+            | Job::Replace { .. }
+            | Job::DropBackups { .. } => None,
         });
         let replaced = self.ports.apply.push(self.for_store.drain(..));
         // The record of this one is durable: nobody needs the file of the other any more.
@@ -260,11 +280,11 @@ impl EventLoop {
         for (from, message) in self.taken.messages.drain(..) {
             self.node.handle(Event::Message { from, message });
         }
-        self.backlog.extend(self.taken.requests.drain(..));
-        let budget = self.backlog.len().min(REQUESTS_PER_TURN);
-        for event in self.backlog.drain(..budget) {
-            self.node.handle(event);
-        }
+        let older = self.backlog.len().min(REQUESTS_PER_TURN);
+        self.backlog.drain(..older).for_each(|event| self.node.handle(event));
+        let budget = self.taken.requests.len().min(REQUESTS_PER_TURN - older);
+        self.backlog.extend(self.taken.requests.drain(budget..));
+        self.taken.requests.drain(..).for_each(|event| self.node.handle(event));
     }
 
     fn drain(&mut self) {
@@ -304,6 +324,11 @@ impl EventLoop {
                 self.for_store.push(Job::Capture { position, membership });
             }
             Effect::Install { meta } => self.for_store.push(Job::Install { meta }),
+            Effect::Sync { position } => self.for_store.push(Job::Sync { position }),
+            Effect::Replace { index, backup } => {
+                self.for_store.push(Job::Replace { index, backup })
+            }
+            Effect::DropBackups { below } => self.for_store.push(Job::DropBackups { below }),
             Effect::SendSnapshot { to, message } => {
                 self.sent = true;
                 ports.snapshotter.send(to, message);

@@ -10,7 +10,6 @@ use std::mem;
 use std::sync::{Mutex, MutexGuard};
 
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use crate::lock::lock;
 use crate::node::event::Event;
@@ -98,16 +97,19 @@ impl Inbox {
         self.post(|c| c.stop = c.stop.max(Some(how)));
     }
 
-    /// The loop's only await: until something is there or the tick is due. When there is work
+    /// The loop's only await: until something is there or the deadline has come. When there is work
     /// already (`busy`: the loop kept some), the other tasks of the runtime get one turn, so that
     /// every ready socket is served before the loop runs again.
-    pub(crate) async fn turn(&self, tick: Instant, busy: bool) {
+    pub(crate) async fn turn(&self, deadline: impl Future<Output = ()>, busy: bool) {
         if busy || self.lock().news {
             tokio::task::yield_now().await;
             return;
         }
-        // NB: a timeout is the tick, not a failure.
-        let _ = tokio::time::timeout_at(tick, self.wait()).await;
+        tokio::select! {
+            biased;
+            () = self.wait() => {}
+            () = deadline => {}
+        }
     }
 
     async fn wait(&self) {

@@ -24,6 +24,7 @@ mod log_writer;
 pub(crate) mod node_thread;
 pub(crate) mod peer_reports;
 pub(crate) mod requests;
+pub(crate) mod restore;
 pub(crate) mod shared;
 mod snapshot_transfer;
 #[cfg(test)]
@@ -198,6 +199,7 @@ async fn report_disk_and_certificate(
         pace.tick().await;
         shared.say_tls(transport.notice().unwrap_or_default(), transport.plain_is_unneeded());
         shared.say_elsewhere();
+        shared.staging.expire();
         let hangs = log.holds_up(shared.config.heartbeat);
         if hangs != told {
             told = hangs;

@@ -19,6 +19,7 @@ use super::lifecycle::founding::desk::Desk;
 use super::peer_reports::{Foreign, PeerReports};
 use super::requests::caller::Caller;
 use super::requests::changes;
+use super::restore::staging::Staging;
 use crate::config::Config;
 use crate::error::{Error, Leader, Result};
 use crate::lock::lock;
@@ -151,6 +152,7 @@ pub(crate) struct Shared {
     caller: RwLock<Option<Caller>>,
     /// None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
+    pub(crate) staging: Staging,
 }
 
 impl Shared {
@@ -178,6 +180,7 @@ impl Shared {
             departing: AtomicBool::new(false),
             caller: RwLock::default(),
             snapshots: OnceLock::new(),
+            staging: Staging::default(),
         }
     }
 

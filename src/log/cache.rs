@@ -158,6 +158,11 @@ impl LogCache {
         self.snapshot_lost = false;
     }
 
+    /// There is no file any more, because the Store keeps the state (R26).
+    pub(crate) fn forget_snapshot(&mut self) {
+        (self.snapshot, self.snapshot_lost) = (None, false);
+    }
+
     /// The file of the snapshot is unreadable, so no follower gets it until another snapshot replaces it.
     pub(crate) fn lose_snapshot(&mut self) {
         self.snapshot_lost = true;

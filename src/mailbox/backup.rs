@@ -21,7 +21,8 @@ const TRIES: usize = 5;
 
 impl Mailbox {
     /// Takes a snapshot of this node's Store now. Returns its log index when the snapshot is durable. If the
-    /// newest snapshot holds everything already, returns the index of that one.
+    /// newest snapshot holds everything already, returns the index of that one. If the Store syncs
+    /// ([`Store::sync_through`](crate::Store::sync_through)), the file is removed after a few seconds.
     ///
     /// # Errors
     /// `NotReady` if no snapshot could be taken, and why. `Timeout` if it took longer than the deadline: the

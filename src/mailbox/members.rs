@@ -24,20 +24,9 @@ use crate::driver::shared::Phase;
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Changed, Event};
 use crate::reply::clock::{self, Time};
-use crate::types::{Member, MemberRole, Membership, NodeId, Progress};
+use crate::types::{MemberRole, Membership, NodeId, Progress};
 
 impl Mailbox {
-    /// The members, at least as new as every change acknowledged before the call. While one data
-    /// directory takes the place of another both are listed, under one node id. Who votes, and how
-    /// each is, stands in [`crate::Status::members`].
-    ///
-    /// # Errors
-    /// As [`Mailbox::read_index`].
-    pub async fn members(&self) -> Result<Vec<Member>> {
-        self.read_index().await?;
-        Ok(self.shared.view().membership.as_ref().map_or_else(Vec::new, |m| m.members.clone()))
-    }
-
     /// Adds a member that receives the log and does not vote, for good: [`Mailbox::promote`] makes
     /// it a voter. Its data directory may be empty and its process not run yet: start it with
     /// `join`, and it finds itself expected. Of a member it makes one that is not promoted by

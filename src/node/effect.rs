@@ -1,5 +1,5 @@
 //! The effects that a node returns. The driver carries out the effects of one poll in their order.
-//! `Apply`, `Query`, `Capture` and `Install` go through one FIFO queue.
+//! Those from `Apply` to `DropBackups` go through one FIFO queue.
 
 use bytes::Bytes;
 
@@ -8,7 +8,9 @@ use crate::error::Leader;
 use crate::log::LogBatch;
 use crate::reply::Reply;
 use crate::status::Status;
-use crate::types::{Index, Membership, Message, NodeId, Position, RaftId, SnapshotMeta, Term};
+use crate::types::{
+    BackupId, Index, Membership, Message, NodeId, Position, RaftId, SnapshotMeta, Term,
+};
 
 /// Work that a [`super::Node`] asks the driver to do.
 #[derive(Debug)]
@@ -28,6 +30,13 @@ pub(crate) enum Effect {
     Capture { position: Position, membership: Membership },
     /// Restore the Store from this snapshot, whose file is durable here. Then report `Installed`.
     Install { meta: SnapshotMeta },
+    /// Let the Store make its state durable at this position. Then report `Synced`, `SyncDeclined` or
+    /// `SnapshotFailed`.
+    Sync { position: Position },
+    /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
+    Replace { index: Index, backup: BackupId },
+    /// Remove the backups that were sent to memberships below this index.
+    DropBackups { below: Index },
     /// Stream this `MsgSnapshot` and the file that it names, then report `SnapshotSent`.
     SendSnapshot { to: RaftId, message: Message },
     /// Drop the log up to `through`, and all snapshots older than `keep_snapshot`.

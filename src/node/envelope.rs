@@ -4,13 +4,14 @@
 //!
 //! ```text
 //! byte 0      protocol version
-//! byte 1      kind: 1 commands, 2 membership update, 3 raise
+//! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 replacement of the state
 //! commands:   from version 2 on: length of all commands, u32 LE
 //!             { length u32 LE, bytes } *
 //!             from version 2 on: the top bit of a length is set if the bytes begin with a key ([`with_key`])
 //!             from version 2 on: pb::Notes
 //! membership: pb::MembershipChange
 //! raise:      u32 LE, the first release that reads the version (`protocol::Release`)
+//! replacement: two u64 LE, the fields of [`BackupId`]
 //! ```
 
 use bytes::Bytes;
@@ -18,11 +19,12 @@ use prost::Message as _;
 
 use crate::pb;
 use crate::protocol::{self, Release};
-use crate::types::sessions;
+use crate::types::{BackupId, sessions};
 
 const COMMANDS: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 const RAISE: u8 = 3;
+const REPLACE: u8 = 4;
 /// Version and kind.
 const HEADER: usize = 2;
 /// The first version whose commands have notes.
@@ -45,6 +47,8 @@ pub(crate) enum Envelope {
     Membership(Bytes),
     /// The cluster uses this protocol version from now on.
     Raise(u32),
+    /// Every Store restores this backup.
+    Replace(BackupId),
 }
 
 /// Packs commands into one payload.
@@ -81,6 +85,8 @@ impl Packer {
         if self.noted {
             let length = length_of(self.data.len() - HEADER - LENGTH).to_le_bytes();
             self.data.iter_mut().skip(HEADER).zip(length).for_each(|(byte, l)| *byte = l);
+            // The entry stays in memory, so its buffer must not double for a few bytes.
+            self.data.reserve_exact(notes.encoded_len());
             notes.encode_raw(&mut self.data);
         }
         self.data.into()
@@ -145,6 +151,18 @@ pub(crate) fn raise(version: u32) -> Bytes {
     [&[version_byte(version), RAISE], &release[..]].concat().into()
 }
 
+/// The payload of the entry that replaces the state by a backup.
+pub(crate) fn replace(BackupId { membership, number }: BackupId) -> Bytes {
+    let header = [version_byte(NOTED), REPLACE];
+    [&header[..], &membership.to_le_bytes(), &number.to_le_bytes()].concat().into()
+}
+
+fn backup_id(body: &[u8]) -> Option<BackupId> {
+    let (membership, number) = body.split_first_chunk()?;
+    let number = u64::from_le_bytes(number.try_into().ok()?);
+    Some(BackupId { membership: u64::from_le_bytes(*membership), number })
+}
+
 /// Decodes the payload of a normal entry.
 ///
 /// # Errors
@@ -173,6 +191,11 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
         }
         (protocol::OLDEST, MEMBERSHIP) => return Ok(Envelope::Membership(body)),
         (NOTED.., RAISE) => return Ok(Envelope::Raise(version)),
+        (NOTED.., REPLACE) => {
+            return Ok(Envelope::Replace(
+                backup_id(&body).ok_or("the name of a backup is damaged")?,
+            ));
+        }
         (protocol::OLDEST, COMMANDS) => {
             count_commands(&body, false)?;
             return Ok(Envelope::Commands(body, pb::Notes::default()));

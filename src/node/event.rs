@@ -9,8 +9,8 @@ use crate::reply::Reply;
 use crate::status::Status;
 use crate::types::sessions::Sender;
 use crate::types::{
-    Incarnation, Index, MemberRole, Membership, Message, NodeId, Position, Progress, RaftId,
-    SnapshotMeta,
+    BackupId, Incarnation, Index, MemberRole, Membership, Message, NodeId, Position, Progress,
+    RaftId, SnapshotMeta,
 };
 
 /// Something that happened, reported to a [`super::Node`].
@@ -42,6 +42,12 @@ pub(crate) enum Event {
     SnapshotBuilt { meta: SnapshotMeta },
     /// No snapshot of this node's Store could be taken. The node tries again later.
     SnapshotFailed { reason: String },
+    /// The Store holds everything up to this position on its own disk.
+    Synced { position: Position },
+    /// The Store cannot promise that.
+    SyncDeclined,
+    /// Replace the state of all members by a backup that each of them holds.
+    ReplaceState { backup: BackupId, reply: Reply<Applied> },
     /// The free space on the log's disk.
     Room(Room),
     /// A transfer of a snapshot ended.

@@ -14,6 +14,7 @@
 
 mod answers;
 mod plan;
+mod replacement;
 mod rounds;
 pub(crate) mod versions;
 
@@ -56,6 +57,7 @@ pub(super) struct Changes {
     /// When data directories were admitted, in ticks, while this node leads.
     admitted: BTreeMap<RaftId, u64>,
     versions: versions::Versions,
+    replacements: replacement::Replacements,
 }
 
 /// A change that is queued.

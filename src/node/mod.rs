@@ -28,9 +28,11 @@ mod reads;
 mod ready;
 mod report;
 pub(crate) mod resume;
+mod room;
 mod snapshots;
 mod start;
 mod storing;
+mod syncing;
 #[cfg(test)]
 mod tests;
 
@@ -48,9 +50,6 @@ use effect::{Effect, Forward};
 use event::Event;
 pub(crate) use membership::versions;
 pub(crate) use start::Boot;
-
-/// Election timeouts for which a node remembers a command that its disk had no room for.
-const LACKING_TIMEOUTS: u64 = 60;
 
 /// The parts of the configuration that a node needs, in ticks and bytes.
 #[derive(Clone, Debug)]
@@ -184,7 +183,13 @@ impl Node {
     pub(crate) fn handle(&mut self, event: Event) {
         // These events write the hard state. The entries up to its commit index must be written
         // first: after a crash in between, the log would end before the commit index (H8).
-        if matches!(event, Event::Installed { .. } | Event::SnapshotBuilt { .. } | Event::Stop) {
+        if matches!(
+            event,
+            Event::Installed { .. }
+                | Event::SnapshotBuilt { .. }
+                | Event::Synced { .. }
+                | Event::Stop
+        ) {
             self.drain();
         }
         if self.failed {
@@ -202,11 +207,13 @@ impl Node {
             Event::Installed { index } => self.on_installed(index),
             Event::SnapshotBuilt { meta } => self.snapshot_built(meta),
             Event::SnapshotFailed { reason } => self.snapshot_failed(reason),
+            Event::Synced { position } => self.on_synced(position),
+            Event::SyncDeclined => self.sync_declined(),
             Event::Room(room) => self.on_room(room),
             Event::SnapshotSent { to, how } => self.snapshot_sent(to, how),
             Event::SnapshotProgress { to, percent } => self.snapshot_progress(to, percent),
             Event::SnapshotComes { from, percent } => self.snapshot_comes(from, percent),
-            Event::CaptureReplaced => self.capture_replaced(),
+            Event::CaptureReplaced => self.capture_ended(),
             Event::Status { reply } => reply.send(Ok(self.status())),
             Event::Stop => self.on_stop(),
             // A stopping node drops the requests below. Dropping a request answers its caller.
@@ -222,9 +229,15 @@ impl Node {
             Event::Transfer { to, reply } => self.on_transfer(to, reply),
             Event::Resign { reply } => self.resign(reply),
             Event::Snapshot { reply } if !self.stopping => self.ask_for_snapshot(reply),
+            Event::ReplaceState { backup, reply } if !self.stopping => {
+                self.replace_state(backup, reply)
+            }
             Event::SnapshotUnreadable { position } => self.lose_snapshot(position),
             Event::Propose(proposal) => self.proposals.abandon(proposal),
-            Event::Read(_) | Event::Change { .. } | Event::Snapshot { .. } => {}
+            Event::Read(_)
+            | Event::Change { .. }
+            | Event::Snapshot { .. }
+            | Event::ReplaceState { .. } => {}
         }
         self.settle();
     }
@@ -238,7 +251,9 @@ impl Node {
             self.ask_for_answers();
             self.ask_reads();
             self.drain();
+            self.finish_sync();
             self.compact();
+            self.drop_backups();
             self.answer_spread();
             self.serve_reads();
             self.maybe_capture();
@@ -323,66 +338,6 @@ impl Node {
         let alone = || self.raw.raft.prs().is_singleton();
         self.pipeline.stalled_for(self.tick) > each
             || (self.pipeline.crawls(self.tick, 4 * election_tick, each) && !alone())
-    }
-
-    /// The free space on the log's disk has changed.
-    fn on_room(&mut self, room: Room) {
-        let (was, was_lacking) = (std::mem::replace(&mut self.room, room), self.lacks_room());
-        if room.free >= room.reserve.saturating_add(self.lacked.0) {
-            self.lacked = (0, 0);
-        }
-        self.status_changed |= was_lacking || self.lacks_room();
-        let Room { free, reserve } = room;
-        if room.is_short() && !was.is_short() {
-            slog::warn!(self.logger, "the disk is nearly full: free some space. While this node leads, \
-                it refuses proposals until there is room"; "free" => free, "reserve" => reserve);
-        } else if was_lacking && !self.lacks_room() {
-            slog::info!(self.logger, "the disk has room again"; "free" => free);
-        }
-    }
-
-    /// This leader has refused a command of `size` bytes for lack of disk space. Smaller commands
-    /// may still fit.
-    fn lack_room(&mut self, size: u64) {
-        if !self.lacks_room() {
-            let Room { free, reserve } = self.room;
-            slog::warn!(self.logger, "the disk is nearly full: free some space. This node leads, and \
-                refused a command that is larger than the room"; "bytes" => size, "free" => free,
-                "reserve" => reserve);
-        }
-        let until = self.tick + LACKING_TIMEOUTS * self.limits.election_tick;
-        self.lacked = (self.lacked().max(size), until);
-        self.status_changed = true;
-    }
-
-    /// Whether the disk is so full that this node refuses commands, or would refuse them as the leader.
-    fn lacks_room(&self) -> bool {
-        self.room.is_short() || self.lacked() > 0
-    }
-
-    /// The size of the largest command that was refused lately because there was room for smaller ones only.
-    fn lacked(&self) -> u64 {
-        if self.tick < self.lacked.1 { self.lacked.0 } else { 0 }
-    }
-
-    /// The free space that will be left after all entries taken in since the last measurement, and
-    /// `more` bytes besides, have been written.
-    fn room_after(&self, more: u64) -> Room {
-        let taken =
-            self.raw.raft.raft_log.unstable.entries_size as u64 + self.pipeline.taken() + more;
-        Room { free: self.room.free.saturating_sub(taken), ..self.room }
-    }
-
-    /// Refuses the reads that wait for entries for which the disk of this node has no room.
-    fn refuse_reads_for_room(&mut self) {
-        let node = self.identity.node_id;
-        for read in self.reads.take_beyond(self.last_index()) {
-            let reason = format!(
-                "the disk of node {node} is full, so that it misses new commands and cannot answer this \
-                 read; free some space there, or ask another node"
-            );
-            read.reply.send(Err(Error::NotReady { reason }));
-        }
     }
 
     /// The size of the entries that the Store has not applied yet, in bytes (R19).

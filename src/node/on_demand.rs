@@ -29,6 +29,7 @@ impl Node {
         if self.snapshots.asked.is_empty() {
             return;
         }
+        self.use_file();
         let newest = self.cache().snapshot_meta().filter(|_| !self.cache().snapshot_is_lost());
         let newest = newest.cloned();
         for (index, reply) in std::mem::take(&mut self.snapshots.asked.0) {

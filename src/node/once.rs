@@ -69,6 +69,12 @@ impl Once {
         &self.sessions
     }
 
+    /// The entry at this index replaces the state. The log will be compacted up to there.
+    pub(super) fn note_replacement(&mut self, index: Index) {
+        self.sessions.note_command(index);
+        self.remember(index);
+    }
+
     /// The log continues above `to`, where the sessions were like this.
     fn reset(&mut self, to: Index, sessions: Sessions) {
         self.remembered.clear();

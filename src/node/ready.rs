@@ -6,6 +6,7 @@ use raft_rs::eraftpb;
 use super::Node;
 use super::effect::{Committed, Effect};
 use super::envelope::{self, Envelope};
+use super::event::Applied;
 use super::pipeline::{Pending, Released};
 use crate::error::{Error, StorageError};
 use crate::log::cache::ENTRY_OVERHEAD;
@@ -13,9 +14,19 @@ use crate::log::{LogBatch, SnapshotRecord};
 use crate::pb;
 use crate::types::sessions::{self, Sessions};
 use crate::types::{
-    Entry, EntryKind, HardState, Index, Message, NodeId, Position, RaftId, SnapshotMeta,
+    BackupId, Entry, EntryKind, HardState, Index, Message, NodeId, Position, RaftId, SnapshotMeta,
 };
 use crate::zoo::{self, Bug};
+
+/// What a committed entry has brought.
+#[derive(Default)]
+struct Folded {
+    /// Whether the membership changed.
+    changed: bool,
+    commands: Bytes,
+    notes: pb::Notes,
+    backup: Option<BackupId>,
+}
 
 impl Node {
     /// Takes one Ready, in this order:
@@ -123,8 +134,8 @@ impl Node {
         }
     }
 
-    /// Queues a batch that does not come from a Ready.
-    pub(super) fn persist_own(&mut self, mut batch: LogBatch, built: Option<SnapshotMeta>) {
+    /// Queues a batch that does not come from a Ready. Returns its number.
+    pub(super) fn persist_own(&mut self, mut batch: LogBatch, built: Option<SnapshotMeta>) -> u64 {
         // H6: this batch may write a new term before the node has taken the Ready that belongs to it.
         let now = self.hard_state();
         let vote = (now.term, now.vote) != (self.logged.term, self.logged.vote);
@@ -150,6 +161,7 @@ impl Node {
                 built,
             },
         );
+        number
     }
 
     /// The disk reports every batch up to this number as durable.
@@ -221,11 +233,11 @@ impl Node {
             let position = Position { index: entry.index, term: entry.term };
             let proposals = self.proposals.decide(position.term, position.index);
             let known = self.membership.as_ref().map_or(0, |m| m.index);
-            let (changed, (commands, notes)) = match self.fold_entry(&entry, known) {
+            let Folded { changed, commands, notes, backup } = match self.fold_entry(&entry, known) {
                 Ok(folded) => folded,
                 Err(error) => return self.fail(error),
             };
-            let (data, replies) = self.judge_commands(commands, &notes, proposals);
+            let (data, mut replies) = self.judge_commands(commands, &notes, proposals);
             let time = self.pass_entry(&entry, &notes, &data);
             if changed {
                 // R7: the Store gets this index only after the membership record is durable.
@@ -243,9 +255,20 @@ impl Node {
             let late = self.tick + if votes { self.limits.election_tick } else { 0 };
             let members = self.membership.as_ref().filter(|_| changed);
             self.changes.decide(position, members, number, late);
-            if entry.index > self.store_floor || zoo::has(Bug::ApplyAgain) {
-                let Position { index, term } = position;
-                items.push(Committed { index, term, time, data, replies });
+            let Position { index, term } = position;
+            if let Some(reply) = replies.pop_if(|_| backup.is_some()) {
+                reply.send(Ok(Applied { index, data: Vec::new() }));
+            }
+            if index <= self.store_floor && !zoo::has(Bug::ApplyAgain) {
+                continue;
+            }
+            let skipped = zoo::has(Bug::BackupNotReplayed) && !changed;
+            match backup.filter(|backup| backup.names_a_file() && !skipped) {
+                Some(backup) => {
+                    self.queue_apply(std::mem::take(&mut items));
+                    self.fifo(Effect::Replace { index, backup });
+                }
+                None => items.push(Committed { index, term, time, data, replies }),
             }
         }
         let given = if zoo::has(Bug::CountUncommitted) { self.last_index() } else { last };
@@ -254,31 +277,29 @@ impl Node {
         self.raw.advance_apply_to(last);
     }
 
-    /// Handles one committed entry. Returns whether it changed the membership, and the commands for
-    /// the Store.
-    fn fold_entry(
-        &mut self,
-        entry: &Entry,
-        known: Index,
-    ) -> Result<(bool, (Bytes, pb::Notes)), Error> {
-        let nothing = Default::default();
-        let known = if zoo::has(Bug::ChangeTwice) { 0 } else { known };
+    /// Handles one committed entry.
+    fn fold_entry(&mut self, entry: &Entry, known: Index) -> Result<Folded, Error> {
+        let is_new = entry.index > known || zoo::has(Bug::ChangeTwice);
+        let members = |changed| Ok(Folded { changed, ..Folded::default() });
         match entry.kind {
             EntryKind::ConfChangeV2 | EntryKind::ConfChange => {
-                Ok((entry.index > known && self.apply_conf_change(entry), nothing))
+                members(is_new && self.apply_conf_change(entry))
             }
             EntryKind::Normal => match envelope::read(&entry.data, self.limits.speaks) {
-                Ok(Envelope::Empty) => Ok((false, nothing)),
-                Ok(Envelope::Commands(body, notes)) => {
+                Ok(Envelope::Empty) => members(false),
+                Ok(Envelope::Commands(commands, notes)) => {
                     self.check_program(notes.program)?;
-                    Ok((false, (body, notes)))
+                    Ok(Folded { commands, notes, ..Folded::default() })
                 }
-                Ok(Envelope::Membership(body)) => Ok((
-                    entry.index > known && self.apply_address_change(&body, entry.index),
-                    nothing,
-                )),
+                Ok(Envelope::Membership(body)) => {
+                    members(is_new && self.apply_address_change(&body, entry.index))
+                }
                 Ok(Envelope::Raise(version)) => {
-                    Ok((entry.index > known && self.apply_raise(version, entry.index), nothing))
+                    members(is_new && self.apply_raise(version, entry.index))
+                }
+                Ok(Envelope::Replace(backup)) => {
+                    let changed = self.apply_replacement(entry.index, backup);
+                    Ok(Folded { changed, backup: Some(backup), ..Folded::default() })
                 }
                 Err(reason) => Err(Error::StoreFailed {
                     index: entry.index,

@@ -38,10 +38,17 @@ impl Node {
 
     /// The present status.
     pub(crate) fn status(&self) -> Status {
+        let mut status = self.facts();
+        status.reword();
+        status
+    }
+
+    /// The same without the words of its health.
+    pub(super) fn facts(&self) -> Status {
         let untold = self.is_leader() && !self.leads_openly();
         let leader = self.leader().filter(|_| !untold);
         let (store, store_ticks) = self.store_state();
-        let mut status = Status {
+        Status {
             id: self.identity.node_id,
             cluster_id: self.identity.cluster.map(|(c, _)| c.to_string()).unwrap_or_default(),
             role: if untold { Role::Candidate } else { self.role() },
@@ -77,9 +84,7 @@ impl Node {
             elsewhere: String::new(),
             waiting: String::new(),
             health: String::new(),
-        };
-        status.reword();
-        status
+        }
     }
 
     fn member_status(&self) -> Vec<MemberStatus> {

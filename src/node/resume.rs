@@ -83,7 +83,8 @@ impl Node {
         let kept = self.cache().bytes_between(pin.index, self.emitted);
         let pays = kept <= pin.size.min(self.limits.max_apply_lag);
         // If the log took the room of the next snapshot, it could never be compacted.
-        let needed = pin.size.saturating_add(kept).saturating_add(self.room.reserve);
+        let next = if self.may_sync() { 0 } else { pin.size };
+        let needed = next.saturating_add(kept).saturating_add(self.room.reserve);
         let roomy = self.room == Room::default() || self.room.free > needed;
         (self.snapshots.sends_to(to) || behind) && pays && roomy && self.is_leader()
     }

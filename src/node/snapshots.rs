@@ -1,8 +1,8 @@
 //! Decides when to take snapshots, what to compact, and which peers are sent a snapshot.
 //!
 //! Invariants:
-//! - The log is compacted only below a snapshot whose file and record are durable (R10). A trailing
-//!   window of entries stays for followers that lag a little.
+//! - The log is compacted only below a snapshot whose file and record are durable (R10), or below a sync
+//!   (R26). A trailing window of entries stays for followers that lag a little.
 //! - Every `MsgSnapshot` is reported exactly once (H7). A peer in Snapshot state has an active
 //!   transfer, or is reported as failed on the next tick (I16).
 //! - If the file of a snapshot is unreadable, it is not sent again, and another snapshot is taken,
@@ -18,6 +18,7 @@ use super::effect::Effect;
 use super::event::Transferred;
 use super::on_demand::Asked;
 use super::resume::Pin;
+use super::syncing::Syncing;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::types::{Index, Message, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
@@ -67,6 +68,7 @@ pub(super) struct Snapshots {
     pub(super) recorded: bool,
     /// The callers that wait for a snapshot.
     pub(super) asked: Asked,
+    pub(super) syncing: Syncing,
 }
 
 /// A snapshot that is being sent to a peer.
@@ -90,19 +92,34 @@ struct Pause {
 
 impl Snapshots {
     /// The state after a start, with this newest snapshot.
-    pub(super) fn after(meta: Option<&SnapshotMeta>) -> Self {
-        let mut snapshots = Self::default();
+    pub(super) fn after(meta: Option<&SnapshotMeta>, store_is_durable: bool) -> Self {
+        let mut snapshots = Self { syncing: Syncing::new(store_is_durable), ..Self::default() };
         meta.into_iter().for_each(|meta| snapshots.resume(meta));
         snapshots
     }
 
     /// Makes this snapshot the newest one.
     pub(super) fn resume(&mut self, meta: &SnapshotMeta) {
-        self.taken += 1;
-        self.newest = meta.position.index;
-        self.newest_size = meta.size;
-        self.too_little = meta.size;
+        self.advance(meta.position.index, meta.size);
         self.failure.clear();
+    }
+
+    /// A sync takes the place of the newest snapshot. If a view has just failed, the status goes on saying why.
+    pub(super) fn synced(&mut self, index: Index, tick: u64) {
+        self.advance(index, 0);
+        if tick >= self.not_before {
+            self.failure.clear();
+        }
+    }
+
+    fn advance(&mut self, index: Index, size: u64) {
+        self.taken += 1;
+        (self.newest, self.newest_size, self.too_little) = (index, size, size);
+    }
+
+    /// What the Store was asked for is still due.
+    pub(super) fn ask_again(&mut self) {
+        (self.capturing, self.press_after) = (false, 0);
     }
 
     /// Why the last try to take a snapshot failed. Empty if it succeeded.
@@ -142,32 +159,38 @@ impl Node {
     pub(super) fn maybe_capture(&mut self) {
         self.answer_with_snapshot();
         let asked = !self.snapshots.asked.is_empty();
-        if self.snapshots.capturing || (self.tick < self.snapshots.not_before && !asked) {
+        let paused = self.tick < self.snapshots.not_before && !asked;
+        // If every view fails, a sync between two tries still compacts the log.
+        let syncs_between = self.may_sync() && !self.snapshots.syncing.was_last;
+        if self.snapshots.capturing || (paused && !syncs_between) {
             return;
         }
         let newest = self.snapshots.newest.max(self.cache().compacted().index);
         let grown = self.emitted.saturating_sub(newest);
         // If the disk is nearly full, a snapshot helps: the log below it can be dropped.
-        let fits = self.room.free > self.snapshots.too_little;
+        let fits = self.room.free > self.snapshots.too_little || self.may_sync();
         let pressed = self.lacks_room() && fits && self.tick >= self.snapshots.press_after;
-        // While a snapshot is pinned, a periodic one would take room and free none of the log.
-        let due = (self.has_grown_enough(newest) && self.pinned().is_none()) || pressed;
-        let Some(membership) = self.membership.clone() else { return };
+        let due = self.is_due(newest) || (pressed && grown > 0);
+        let Some(membership) = &self.membership else { return };
         let low = u64::from(zoo::has(Bug::SnapshotIndexLow));
         let index = self.emitted.saturating_sub(low) + u64::from(zoo::has(Bug::SnapshotIndexHigh));
         let Some(term) = self.cache().term_at(index) else { return };
         let lost = self.cache().snapshot_is_lost();
-        let mend = lost && self.tick >= self.snapshots.mend_after && self.emitted >= newest;
+        let mend =
+            lost && !paused && self.tick >= self.snapshots.mend_after && self.emitted >= newest;
         // NB: a peer may have asked while the last snapshot was being written; that one will do.
         let has = self.cache().snapshot_meta().is_some_and(|m| m.position.index >= self.emitted);
-        let wanted = self.cache().take_wanted() && self.is_leader() && !lost && !has;
+        let wanted = !paused && self.cache().take_wanted() && self.is_leader() && !lost && !has;
         // Index 1 is the founding entry. It holds no commands, so a snapshot there is never needed.
-        if self.installing.is_some()
-            || self.emitted < 2
-            || !(due && grown > 0 || wanted || mend || asked)
-        {
+        if self.installing.is_some() || self.emitted < 2 || !(due || wanted || mend || asked) {
             return;
         }
+        let position = Position { index, term };
+        self.snapshots.syncing.was_last = self.may_sync() && !wanted && !asked && !mend;
+        let effect = match self.snapshots.syncing.was_last {
+            true => Effect::Sync { position },
+            false => Effect::Capture { position, membership: membership.clone() },
+        };
         self.snapshots.capturing = true;
         if pressed {
             self.snapshots.press_after = self.tick + PRESS_TIMEOUTS * self.limits.election_tick;
@@ -175,14 +198,33 @@ impl Node {
         if lost {
             self.snapshots.mend_after = self.tick + RETRY_TIMEOUTS * self.limits.election_tick;
         }
-        let position = Position { index, term };
         self.remember_for_snapshot(index);
-        self.fifo(Effect::Capture { position, membership });
+        self.fifo(effect);
+    }
+
+    /// Whether a periodic snapshot, or a sync in its place, is due above the one at `newest`.
+    fn is_due(&self, newest: Index) -> bool {
+        // The file of a backup stays as long as its entry is in the log.
+        let replaced = self.last_replacement(self.emitted) > newest;
+        let grown = self.emitted > newest && (replaced || self.has_grown_enough(newest));
+        // After a start without a snapshot, a crash may have left a file behind.
+        let untidy =
+            self.cache().snapshot_meta().is_some() || self.snapshots.newest.max(1) < newest;
+        let failed = !self.snapshots.failure.is_empty();
+        match self.may_sync() {
+            true => (grown || untidy || failed) && !self.keeps_file(),
+            // While a snapshot is pinned, a periodic one would take room and free none of the log.
+            false => grown && self.pinned().is_none(),
+        }
     }
 
     /// Whether the log above the snapshot at `newest` is long enough for a periodic snapshot.
     fn has_grown_enough(&self, newest: Index) -> bool {
-        let bytes = self.limits.snapshot_bytes.max(self.snapshots.newest_size);
+        let bytes = match self.may_sync() {
+            // A sync costs little, and the log is in memory, too.
+            true => self.limits.snapshot_bytes / 4,
+            false => self.limits.snapshot_bytes.max(self.snapshots.newest_size),
+        };
         self.emitted.saturating_sub(newest) >= self.staggered(self.limits.snapshot_entries)
             || self.cache().bytes_between(newest, self.emitted) >= self.staggered(bytes)
     }
@@ -217,11 +259,12 @@ impl Node {
     fn is_superseded(&self, meta: &SnapshotMeta) -> bool {
         let index = meta.position.index;
         let known = self.snapshots.newest.max(self.cache().compacted().index);
-        index < known || (index == known && !self.cache().snapshot_is_lost())
+        let readable = self.cache().snapshot_meta().is_some() && !self.cache().snapshot_is_lost();
+        index < known || (index == known && readable)
     }
 
-    /// The snapshot is not taken: the Store restores a newer one of a peer instead.
-    pub(super) fn capture_replaced(&mut self) {
+    /// No snapshot is being taken any more.
+    pub(super) fn capture_ended(&mut self) {
         self.snapshots.capturing = false;
     }
 
@@ -243,6 +286,7 @@ impl Node {
         }
         self.snapshots.resume(&meta);
         self.raw.mut_store().set_snapshot(meta);
+        self.use_file();
         self.snapshots.recorded = true;
         if zoo::has(Bug::CompactUnrecorded) {
             self.compact();
@@ -256,9 +300,10 @@ impl Node {
         }
         self.review_pins();
         let newest = self.snapshots.newest;
-        let keep_snapshot = self.pinned().unwrap_or(newest);
+        let synced = self.cache().snapshot_meta().is_none();
+        let keep_snapshot = self.pinned().unwrap_or(newest + u64::from(synced));
         let through = self.prepare_compaction(self.compaction_point(newest));
-        if through > self.cache().compacted().index {
+        if through > self.cache().compacted().index || synced {
             let through = self.raw.mut_store().compact(through);
             self.forget_sessions_below(through.index);
             self.out.push(Effect::Compact { through, keep_snapshot });
@@ -278,15 +323,17 @@ impl Node {
         let floor = cache.compacted().index.max(through);
         // The trailing window is also limited in bytes. Bisection finds where it begins.
         let (mut low, mut high) = (floor, snapshot);
+        // What came while the snapshot was written belongs to the window.
+        let end = if self.may_sync() { self.emitted } else { snapshot };
         while low < high {
             let middle = low + (high - low) / 2;
-            if cache.bytes_between(middle, snapshot) > self.limits.snapshot_trailing_bytes {
+            if cache.bytes_between(middle, end) > self.limits.snapshot_trailing_bytes {
                 low = middle + 1;
             } else {
                 high = middle;
             }
         }
-        through = through.max(low);
+        through = through.max(low).max(self.last_replacement(snapshot));
         // Entries above a snapshot that is being sent are kept, up to a limit.
         let sending = self.snapshots.transfers.values().map(|s| s.index).min().unwrap_or(through);
         if cache.bytes_between(sending, snapshot) <= self.limits.snapshot_bytes {
@@ -313,6 +360,7 @@ impl Node {
             self.raw.report_snapshot(to, SnapshotStatus::Failure);
             return;
         }
+        self.use_file();
         let taken = self.snapshots.taken;
         self.snapshots.transfers.insert(to, Sending { index, taken, percent: None });
         slog::info!(self.logger, "sending snapshot"; "to" => self.node_of(to), "index" => index);
@@ -342,6 +390,8 @@ impl Node {
         }
         let Some(sent) = self.snapshots.transfers.remove(&to) else { return };
         self.settle_pin(to, how);
+        // A sync could not remove the file while it was sent.
+        self.snapshots.recorded |= self.cache().snapshot_meta().is_none();
         if how == Transferred::Broken {
             let longest = RETRY_TIMEOUTS * self.limits.election_tick;
             let pause = self.snapshots.pauses.entry(to).or_default();
@@ -386,6 +436,12 @@ impl Node {
     /// nothing is being sent.
     pub(super) fn watch_transfers(&mut self) {
         self.review_pins();
+        if !self.snapshots.transfers.is_empty() {
+            self.use_file();
+        } else if !self.cache().snapshot_is_lost() && self.installing.is_none() {
+            // A crash or a transfer may have held back the compaction that frees the file of a backup.
+            self.snapshots.recorded |= self.last_replacement(self.snapshots.newest) > 0;
+        }
         if !self.is_leader() {
             self.snapshots.pauses.clear();
             return;

@@ -5,6 +5,7 @@ use raft_rs::{RawNode, ReadOnlyOption};
 use super::effect::Effect;
 use super::membership::versions;
 use super::once::{self, Once};
+use super::snapshots::Snapshots;
 use super::{Limits, Node, ready};
 use crate::config::Config;
 use crate::error::{Error, StorageError};
@@ -162,7 +163,7 @@ impl Node {
             pipeline: super::pipeline::Pipeline::default(),
             proposals: super::proposals::Proposals::new(session),
             changes: super::membership::Changes::default(),
-            snapshots: super::snapshots::Snapshots::after(meta.as_ref()),
+            snapshots: Snapshots::after(meta.as_ref(), boot.store_applied.is_some()),
             leadership: super::leadership::Leadership::new(seed),
             emitted: applied,
             store_floor,

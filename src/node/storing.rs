@@ -201,7 +201,7 @@ impl Node {
         match self.leadership.storing.verdict {
             Some((tick, level)) if tick == self.tick => level,
             _ => {
-                let level = self.status().health().level;
+                let level = self.facts().health().level;
                 self.leadership.storing.verdict = Some((self.tick, level));
                 level
             }
@@ -242,6 +242,7 @@ impl Node {
         let idle = self.tick - s.moved.0 > self.limits.election_tick;
         match () {
             () if self.installing.is_some() => StoreState::Restoring,
+            () if self.last_replacement(self.emitted) > self.store_applied => StoreState::Restoring,
             () if late && idle => StoreState::Hanging,
             () if !s.begun && s.first.is_some() => StoreState::Replaying,
             () if late => StoreState::Behind,

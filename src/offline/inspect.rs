@@ -158,7 +158,10 @@ fn changes(entries: &[Entry]) -> Vec<Index> {
 /// Checks every snapshot, and whether the log continues from one of them.
 fn look_at_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recovered>) {
     let snapshots = SnapshotDir::peek(vfs.clone(), report.dir.join(SnapshotDir::NAME));
-    let reached = log.map(|log| reach::reach(&snapshots, log, 0));
+    // The Store cannot be asked here, so it is taken to hold what it has promised.
+    let in_store = report.log.snapshot.filter(|record| snapshots.is_in_store(*record));
+    report.in_store = in_store.map(|record| record.position.index);
+    let reached = log.map(|log| reach::reach(&snapshots, log, report.in_store.unwrap_or(0)));
     report.starts = matches!(reached, Some(Ok(_)));
     let remedy = match report.starts {
         true => SPARE_REMEDY,
@@ -170,7 +173,7 @@ fn look_at_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recov
         Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),
         Err(e) => return damaged(e),
     };
-    let relied = report.log.snapshot.map(|record| record.position);
+    let relied = report.log.snapshot.filter(|_| in_store.is_none()).map(|record| record.position);
     for position in &positions {
         let verified = snapshots.open_snapshot(*position).and_then(|mut reader| {
             reader.verify()?;

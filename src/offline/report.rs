@@ -33,10 +33,12 @@ pub struct Report {
     pub log: LogReport,
     /// The intact snapshots, newest first.
     pub snapshots: Vec<SnapshotFile>,
+    /// The index up to which the Store holds the state in place of a snapshot. Its files are not checked here.
+    pub in_store: Option<Index>,
     /// The addresses that were set with [`super::set_addresses`].
     pub moved: Vec<Moved>,
     /// All damage, each with its file and a remedy. If this is empty, every checksum is correct,
-    /// and a node would start from this directory.
+    /// and a node would start from this directory, beside its Store.
     pub damage: Vec<StorageError>,
     /// Whether the identity and the log are intact.
     pub(super) has_log: bool,
@@ -108,6 +110,7 @@ impl Report {
             agreed: None,
             log: LogReport::default(),
             snapshots: Vec::new(),
+            in_store: None,
             moved: Vec::new(),
             damage: Vec::new(),
             has_log: false,
@@ -284,6 +287,12 @@ impl fmt::Display for Report {
                 f,
                 "  snapshot at index {} of term {}, {} bytes, membership of index {}: {why}",
                 meta.position.index, meta.position.term, meta.size, meta.membership.index
+            )?;
+        }
+        if let Some(index) = self.in_store {
+            writeln!(
+                f,
+                "  the state up to index {index} is in the Store alone: keep its files with this directory"
             )?;
         }
         if self.log.snapshot.is_some_and(|record| record.installing) {

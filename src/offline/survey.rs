@@ -190,6 +190,12 @@ impl Survey {
                 last.index
             ));
         }
+        if let Some(index) = report.in_store {
+            losses.push(format!(
+                "The state up to index {index} is only in the Store of this node, which was not checked. If its \
+                 files are lost, recover from another directory."
+            ));
+        }
         if let Some(tail) = &report.log.dropped_tail {
             losses.push(format!("The unfinished end of its log is dropped: {tail}."));
         }

@@ -40,6 +40,8 @@ pub(super) struct Start {
     directory: Incarnation,
     /// The log begins at the founding, and there is no snapshot.
     is_first: bool,
+    /// Whether the directory holds the whole state.
+    fills_a_store: bool,
     /// The membership of the founding, if nothing was ever applied.
     is_new: Option<Membership>,
     snapshots: SnapshotDir,
@@ -57,6 +59,7 @@ impl Start {
             dir: storage.dir.clone(),
             directory,
             is_first: boot.snapshot.is_none() && boot.compacted == FOUNDING,
+            fills_a_store: boot.snapshot.is_some() || boot.compacted.index <= FOUNDING.index,
             is_new: boot.membership.clone().filter(|_| boot.entries.is_empty()),
             snapshots: storage.snapshots.clone(),
             logger: logger.clone(),
@@ -79,11 +82,14 @@ pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
         Err(panic) => Some(panicked("belongs_to", &*panic)),
     };
     if let Some(reason) = refused {
+        let if_lost = match start.fills_a_store {
+            true => "empty the Store: the node then fills it from this directory",
+            false => "and other members run, empty both the Store and this directory",
+        };
         return Err(Error::DataDir {
             dir: start.dir,
             reason: format!(
-                "{reason}. Put the files back that belong together. If those of the Store are lost, empty \
-                 the Store: the node then fills it from this directory"
+                "{reason}. Put the files back that belong together. If those of the Store are lost, {if_lost}"
             ),
         });
     }

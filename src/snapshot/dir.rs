@@ -11,6 +11,8 @@
 //! - A file with a final name was complete and synced before it got that name.
 //! - A damaged file is reported. It is never silently skipped or repaired.
 
+mod backups;
+mod in_store;
 pub(crate) mod reach;
 mod resume;
 
@@ -393,7 +395,11 @@ impl SnapshotWriter {
     /// # Errors
     /// `Io`; `Corrupt` if a received body does not match its metadata. There is then no file with the final
     /// name, unless only the last sync of the directory failed. In that case the file is complete.
-    pub(crate) fn finish(mut self) -> Result<SnapshotMeta, StorageError> {
+    pub(crate) fn finish(self) -> Result<SnapshotMeta, StorageError> {
+        self.finish_as(None)
+    }
+
+    fn finish_as(mut self, path: Option<PathBuf>) -> Result<SnapshotMeta, StorageError> {
         let crc32 = self.hasher.clone().finalize();
         if let Some(expected) = self.expected {
             if self.size != expected.size {
@@ -414,7 +420,7 @@ impl SnapshotWriter {
         }
         // The file is closed before the rename, so that no handle refers to the temporary name.
         self.file = None;
-        let path = self.shared.dir.join(file_name(self.meta.position));
+        let path = path.unwrap_or_else(|| self.shared.dir.join(file_name(self.meta.position)));
         let rename = || self.shared.vfs.rename(&self.temp, &path);
         let renamed = self.shared.numbers.replace(self.meta.position, rename);
         renamed.map_err(|e| io_error("rename to", &path, e))?;

@@ -27,6 +27,7 @@ use crate::pb;
 use crate::protocol::{self, NEWEST, OLDEST, Release};
 use crate::types::{Membership, Position, SnapshotMeta};
 use crate::vfs::{VfsFile, read_full};
+use crate::zoo::{self, Bug};
 
 const MAGIC: [u8; 8] = *b"RAFTSNAP";
 /// The size of magic, version, length of the head, and length of the header, in bytes.
@@ -151,6 +152,7 @@ impl SnapshotReader {
     /// whole body is still verified at its end.
     pub(crate) fn skip(&mut self, bytes: u64, crc32: u32) {
         self.at = bytes.min(self.meta.size);
+        let crc32 = if zoo::has(Bug::ResumedUnchecked) { 0 } else { crc32 };
         self.hasher = crc32fast::Hasher::new_with_initial(crc32);
     }
 

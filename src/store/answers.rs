@@ -330,6 +330,14 @@ impl<S: Store> Store for Remembering<S> {
         self.store.applied()
     }
 
+    async fn sync_through(&mut self, index: Index) -> Result<bool> {
+        self.store.sync_through(index).await
+    }
+
+    fn restores_at_any_index(&self) -> bool {
+        self.store.restores_at_any_index()
+    }
+
     fn remembers_answers(&self) -> bool {
         self.store.remembers_answers()
     }

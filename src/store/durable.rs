@@ -66,8 +66,8 @@ impl Mark {
 ///
 /// Wrap it in [`Durable`] and give that to [`Raft::new`](crate::Raft::new).
 pub trait DurableStore: Send + Sync + 'static {
-    /// The mark that was written last. None: the database is empty. Called by [`Durable::new`], and after an
-    /// error of [`DurableStore::apply`].
+    /// The mark that was written last. None: the database is empty. Called by [`Durable::new`], after
+    /// [`DurableStore::sync_through`], and after an error of [`DurableStore::apply`].
     ///
     /// After a crash it may be an older one, if data and mark are of the same moment. So a database may
     /// commit without a sync: the library applies again what is missing.
@@ -105,6 +105,19 @@ pub trait DurableStore: Send + Sync + 'static {
     /// # Errors
     /// Stop this node; the snapshot is restored again on its next start.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError>;
+
+    /// Writes `mark`, makes it survive a loss of power together with everything before it, and returns true. Then
+    /// the library compacts the log without a copy of the database. The default writes nothing and returns false:
+    /// the library takes periodic snapshots.
+    ///
+    /// If every commit of your database is synced, this is `self.apply(&[], mark).map(|_| true)`.
+    ///
+    /// # Errors
+    /// Stop this node.
+    fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
+        let _ = mark;
+        Ok(false)
+    }
 
     /// Whether this Store remembers the answer to each command with a [`Command::key`]. See
     /// [`Store::remembers_answers`]. `examples/jobs` shows how.
@@ -239,6 +252,21 @@ impl<D: DurableStore> Store for Durable<D> {
 
     fn applied(&self) -> Option<Index> {
         Some(self.applied)
+    }
+
+    async fn sync_through(&mut self, index: Index) -> Result<bool> {
+        if zoo::has(Bug::StoreUnsynced) {
+            return Ok(true);
+        }
+        let synced = self.store.sync_through(self.mark(index)).map_err(failure)?;
+        if synced {
+            self.applied = self.store.mark().map_err(failure)?.map_or(0, Mark::index);
+        }
+        Ok(synced)
+    }
+
+    fn restores_at_any_index(&self) -> bool {
+        true
     }
 
     fn remembers_answers(&self) -> bool {

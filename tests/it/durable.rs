@@ -21,6 +21,8 @@ struct Contents {
     journal: Vec<u8>,
     mark: Option<[u8; Mark::SIZE]>,
     restores: usize,
+    captures: usize,
+    syncs: bool,
 }
 
 /// The disk of a database. It stays when the Store is gone.
@@ -28,6 +30,15 @@ struct Contents {
 pub(crate) struct Disk(Arc<Mutex<Contents>>);
 
 impl Disk {
+    /// One that is synced in place of periodic snapshots.
+    pub(crate) fn syncing() -> Self {
+        Self(Arc::new(Mutex::new(Contents { syncs: true, ..Contents::default() })))
+    }
+
+    pub(crate) fn captures(&self) -> usize {
+        self.contents().captures
+    }
+
     pub(crate) fn open(&self) -> Durable<Self> {
         Durable::new(self.clone()).unwrap()
     }
@@ -76,6 +87,7 @@ impl DurableStore for Disk {
     }
 
     fn capture(&self) -> Result<Capture, BoxError> {
+        self.contents().captures += 1;
         let view = self.contents().journal.clone();
         Ok(Capture::new(move |out| Ok(out.write_all(&view)?)))
     }
@@ -83,9 +95,15 @@ impl DurableStore for Disk {
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let mut journal = Vec::new();
         snapshot.read_to_end(&mut journal)?;
-        let restores = self.restores() + 1;
-        *self.contents() = Contents { journal, mark: Some(mark.to_bytes()), restores };
+        let mut contents = self.contents();
+        (contents.journal, contents.mark) = (journal, Some(mark.to_bytes()));
+        contents.restores += 1;
         Ok(())
+    }
+
+    fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
+        let syncs = self.contents().syncs;
+        if syncs { self.apply(&[], mark).map(|_| true) } else { Ok(false) }
     }
 }
 
@@ -136,7 +154,7 @@ async fn an_idle_cluster_restarts_without_a_restore() {
 
 /// A Store without the library's mark. It knows the index of its last command, and so do its snapshots.
 #[derive(Clone, Debug, Default)]
-struct ByHand(Arc<Mutex<(Index, usize)>>);
+pub(crate) struct ByHand(Arc<Mutex<(Index, usize)>>);
 
 #[async_trait]
 impl Store for ByHand {

@@ -124,3 +124,16 @@ async fn a_stopped_node_says_so() {
     cluster.stop(1).await.unwrap();
     assert_eq!(watch.borrow().health, "unavailable: stopped");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_members_are_listed_with_their_protocol_versions() {
+    for (max_protocol, version) in [(Some(1), 1), (None, raftline::transport::PROTOCOL)] {
+        let dir = tempfile::tempdir().unwrap();
+        let config = Config { max_protocol, ..config() };
+        let node = crate::synced::alone(dir.path(), Journal::default(), config);
+        let listed = node.mailbox.members().with_versions().await.unwrap();
+        let told: Vec<_> = listed.iter().map(|(m, v)| (m.node_id, v.used, v.allowed)).collect();
+        assert_eq!(told, [(1, version, Some(version))]);
+        node.stop().await;
+    }
+}

@@ -125,7 +125,7 @@ async fn an_older_program_stops_at_a_command_that_it_does_not_know() {
     let (stock, task) = start::<Stock>(dir.path());
     let error = task.await.unwrap().unwrap_err();
     assert!(matches!(error, Error::StoreFailed { .. }), "{error:?}");
-    assert!(error.to_string().contains("a newer version of it has proposed"), "{error}");
+    assert!(error.to_string().contains("a newer version of it, or another"), "{error}");
     drop(stock);
     let (stock, task) = start::<NextStock>(dir.path());
     assert_eq!(stock.read(|s| s.0.len()).await.unwrap(), 0);
@@ -279,10 +279,13 @@ async fn a_repeated_command_counts_once_in_whatever_order_its_map_is_encoded() {
 async fn changes_go_on_where_a_read_has_ended() {
     let dir = tempfile::tempdir().unwrap();
     let (stock, task) = start::<Stock>(dir.path());
+    // From here on the feed keeps commands, so an index that is too low would show the first one.
+    let _kept = stock.mailbox().changes(0);
     stock.propose(put("tea", 1)).await.unwrap().unwrap();
     let (tea, index) = stock.read_indexed(|s| s.0["tea"]).await.unwrap();
     let mut changes = stock.mailbox().changes(index);
     stock.propose(put("tea", 2)).await.unwrap().unwrap();
+    stock.propose(put("tea", 3)).await.unwrap().unwrap();
     let next = MessagePack::decode(&changes.next().await.unwrap().unwrap().command).unwrap();
     assert!(tea == 1 && matches!(next, Command::Put { count: 2, .. }));
     stop(&stock, task).await;

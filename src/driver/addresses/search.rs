@@ -348,7 +348,7 @@ mod tests {
         let mut taken = Classes::default();
         let asked = async {
             loop {
-                shared.inbox.turn(Instant::now() + Duration::from_secs(3600), false).await;
+                shared.inbox.turn(tokio::time::sleep(Duration::from_secs(3600)), false).await;
                 shared.inbox.take(&mut taken);
                 if let Some(Event::Change { change: Change::Announce { addr, .. }, .. }) =
                     taken.requests.drain(..).next()

@@ -20,7 +20,7 @@ use super::batch::{MAX_BATCH, MAX_BATCH_BYTES};
 use crate::lock::lock;
 use crate::node::effect::Committed;
 use crate::node::event::Read;
-use crate::types::{Index, Membership, Position, SnapshotMeta};
+use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
 /// What the apply task does; the effects of the same names.
 #[derive(Debug)]
@@ -29,6 +29,9 @@ pub(crate) enum Job {
     Query(Vec<Read>),
     Capture { position: Position, membership: Membership },
     Install { meta: SnapshotMeta },
+    Sync { position: Position },
+    Replace { index: Index, backup: BackupId },
+    DropBackups { below: Index },
 }
 
 #[derive(Debug, Default)]
@@ -90,9 +93,9 @@ impl StoreQueue {
         for job in jobs {
             match job {
                 Job::Apply(entries) => self.cover(entries),
-                Job::Capture { .. } => out.captures += 1,
+                Job::Capture { .. } | Job::Sync { .. } => out.captures += 1,
                 Job::Install { .. } => out.installs += 1,
-                Job::Query(_) => {}
+                Job::Query(_) | Job::Replace { .. } | Job::DropBackups { .. } => {}
             }
         }
         out
@@ -176,16 +179,20 @@ impl State {
             Job::Apply(entries) => self.count(entries),
             Job::Install { meta } => {
                 self.covered = meta.position.index;
-                // Only the reads stay.
+                // Only the jobs stay that change no Store.
                 let before = mem::take(&mut self.jobs).into_iter();
                 let (reads, rest): (Vec<Job>, Vec<Job>) =
-                    before.partition(|j| matches!(j, Job::Query(_)));
+                    before.partition(|j| matches!(j, Job::Query(_) | Job::DropBackups { .. }));
                 replaced.extend(rest);
                 self.jobs.push_back(job);
                 self.jobs.extend(reads);
                 return;
             }
-            Job::Query(_) | Job::Capture { .. } => {}
+            Job::Query(_)
+            | Job::Capture { .. }
+            | Job::Sync { .. }
+            | Job::Replace { .. }
+            | Job::DropBackups { .. } => {}
         }
         self.jobs.push_back(job);
     }

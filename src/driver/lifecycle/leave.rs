@@ -302,7 +302,7 @@ mod tests {
         let mut first = Some(first);
         let mut taken = Classes::default();
         loop {
-            shared.inbox.turn(Instant::now() + Duration::from_secs(3600), false).await;
+            shared.inbox.turn(sleep(Duration::from_secs(3600)), false).await;
             shared.inbox.take(&mut taken);
             for event in taken.requests.drain(..) {
                 let error = first.take().unwrap_or(Error::NoLeader);

@@ -108,7 +108,9 @@ impl Opened {
         let r = &self.recovered;
         let last = r.entries.last().map_or(r.compacted.index, |e| e.index);
         if held > last {
-            return Err(refuse(&self.storage, &ahead(held, last)));
+            let in_store =
+                r.snapshot.is_some_and(|record| self.storage.snapshots.is_in_store(record));
+            return Err(refuse(&self.storage, &ahead(held, last, in_store)));
         }
         let remedy = reach::remedy(membership.as_ref(), self.raft_id());
         let known = r.hard_state.commit.max(membership.map_or(0, |m| m.index));
@@ -315,12 +317,17 @@ pub(crate) struct Lost<'a> {
 }
 
 /// Why a Store that has applied more than the log holds does not belong to it.
-fn ahead(held: Index, last: Index) -> String {
+fn ahead(held: Index, last: Index, in_store: bool) -> String {
     let (what, back) = match last {
         0 => (
             "it holds no log".to_owned(),
             "the directory was lost, or its volume is not mounted. Mount the volume, or put the \
              directory back",
+        ),
+        last if in_store => (
+            format!("its log ends at index {last}"),
+            "they do not belong together. The directory holds no state of its own, so put back a directory and a \
+             Store of the same moment",
         ),
         last => (
             format!("its log ends at index {last}"),

@@ -76,9 +76,29 @@ impl Caller {
         kind: pb::request::Kind,
         timeout: Duration,
     ) -> Result<Option<Answer>, TransportError> {
+        let request = pb::Request { kind: Some(kind), ..pb::Request::default() };
+        self.send(addr, cluster, request, timeout).await
+    }
+
+    /// Runs work in the node's runtime. It goes on if this future is dropped. None: the node has ended.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        self.runtime.spawn(work).await.ok()
+    }
+
+    /// Sends any request to one node.
+    pub(crate) async fn send(
+        &self,
+        addr: &str,
+        cluster: Option<ClusterId>,
+        request: pb::Request,
+        timeout: Duration,
+    ) -> Result<Option<Answer>, TransportError> {
         let cluster_id =
             cluster.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(&id.to_bytes()));
-        let request = pb::Request { cluster_id, kind: Some(kind), group: 0 };
+        let request = pb::Request { cluster_id, ..request };
         let (transport, to) = (self.transport.clone(), addr.to_owned());
         let task = self.runtime.spawn(async move { transport.call(&to, request, timeout).await });
         match task.await {

@@ -176,7 +176,7 @@ impl Forwarder {
         let request = pb::Request {
             cluster_id: Bytes::copy_from_slice(&cluster.to_bytes()),
             kind: Some(kind),
-            group: 0,
+            ..pb::Request::default()
         };
         let timeout = self.shared.config.request_timeout;
         match self.transport.call(&leader.addr, request, timeout).await {

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::outcomes::respond;
 use super::{changes, outcomes};
 use crate::driver::lifecycle::leave;
+use crate::driver::restore::staging;
 use crate::driver::shared::{Shared, View};
 use crate::driver::snapshot_transfer::Snapshotter;
 use crate::error::{Error, Result};
@@ -333,6 +334,12 @@ impl Handler for PeerHandler {
     async fn call(&self, request: pb::Request) -> pb::Response {
         if let Err(e) = self.check_request(&request, &self.shared.view()) {
             return outcomes::refused(&e, self.hint());
+        }
+        if let (None, Some(restore)) = (&request.kind, request.restore) {
+            return match staging::serve(&self.shared, *restore).await {
+                Ok(index) => respond(Answer::Done(pb::Done { index, waits: None })),
+                Err(e) => outcomes::refused(&e, self.hint()),
+            };
         }
         let Some(kind) = request.kind else {
             let e = Error::Membership("a request of an unknown kind".to_owned());

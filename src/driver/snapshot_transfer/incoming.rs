@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -26,6 +27,8 @@ use crate::types::{RaftId, Resume, SnapshotMeta};
 
 /// Transfers that this node takes at a time; more are refused.
 const MAX_RECEIVING: usize = 2;
+/// A partial file of more bytes is removed on a thread that may block.
+const LARGE: u64 = 16 << 20;
 
 /// See the module documentation.
 #[derive(Debug, Default)]
@@ -186,6 +189,11 @@ impl Drop for Receiving {
         if keeps && self.partial.is_some() {
             state.partial = self.partial.take();
             self.incoming.kept.notify_one();
+        }
+        // This may be the thread of the event loop, and the removal of a large file takes seconds.
+        let large = self.partial.take_if(|p| p.writer.written().0 > LARGE);
+        if let (Some(partial), Ok(runtime)) = (large, Handle::try_current()) {
+            runtime.spawn_blocking(move || drop(partial));
         }
     }
 }

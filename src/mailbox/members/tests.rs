@@ -12,7 +12,7 @@ use crate::driver::shared::Shared;
 use crate::error::Outcome;
 use crate::node::event::Again;
 use crate::node::event::Applied;
-use crate::types::{ClusterId, ConfState, Membership};
+use crate::types::{ClusterId, ConfState, Member, Membership};
 
 /// Nothing here takes so long.
 const LONG: Duration = Duration::from_secs(3600);
@@ -25,7 +25,7 @@ async fn answer(shared: Arc<Shared>, mut answers: VecDeque<Says>) {
     let mut taken = Classes::default();
     let mut added = false;
     loop {
-        shared.inbox.turn(Time::now() + LONG, false).await;
+        shared.inbox.turn(tokio::time::sleep(LONG), false).await;
         shared.inbox.take(&mut taken);
         for event in taken.requests.drain(..) {
             let (change, reply) = match event {

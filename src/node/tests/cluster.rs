@@ -292,7 +292,10 @@ impl Cluster {
             Effect::SetPeers(m) => {
                 self.changes.insert(m.index);
             }
-            Effect::Publish(_) | Effect::UseProtocol(_) => {}
+            Effect::Sync { .. } if self.at(id).store.syncs => self.at(id).fifo.push_back(effect),
+            Effect::Sync { .. } => self.tell(id, Event::SyncDeclined),
+            Effect::Replace { .. } => unreachable!("no script restores a backup"),
+            Effect::Publish(_) | Effect::UseProtocol(_) | Effect::DropBackups { .. } => {}
             Effect::Fatal(error) => {
                 self.crash(id);
                 self.at(id).fatal = Some(error.to_string());

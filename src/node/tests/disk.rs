@@ -12,6 +12,8 @@ use crate::types::{Entry, HardState, Identity, Index, Membership, Position, Snap
 /// The state that survives a crash.
 #[derive(Debug)]
 pub(super) struct Disk {
+    /// The index of the last sync of the Store.
+    pub(super) synced: Index,
     pub(super) identity: Identity,
     pub(super) hard_state: HardState,
     pub(super) compacted: Position,
@@ -40,6 +42,7 @@ pub(super) enum Write {
 impl Disk {
     pub(super) fn new(identity: Identity) -> Self {
         Self {
+            synced: 0,
             identity,
             hard_state: HardState::default(),
             compacted: Position::default(),
@@ -124,9 +127,13 @@ impl Disk {
             assert!(now >= before, "R7: membership of {now} recorded after that of {before}");
         }
         if let Some(s) = batch.snapshot {
-            assert!(self.files.contains_key(&s.position.index), "R1: record of a missing file");
+            assert!(self.has_state(s), "R1: record of a missing file");
             self.snapshot = Some(s);
         }
+    }
+
+    fn has_state(&self, record: SnapshotRecord) -> bool {
+        self.files.contains_key(&record.position.index) || self.synced >= record.position.index
     }
 
     fn compact(&mut self, through: Position, keep_snapshot: Index) {
@@ -137,7 +144,7 @@ impl Disk {
             self.compacted = through;
         }
         self.files.retain(|index, _| *index >= keep_snapshot);
-        assert!(self.files.contains_key(&record.position.index), "R10: the file is needed");
+        assert!(self.has_state(record), "R10: the file is needed");
     }
 }
 
@@ -148,6 +155,8 @@ pub(super) struct Store {
     pub(super) applied: Index,
     /// Whether the Store has a disk of its own, which holds its state and its applied index.
     pub(super) durable: bool,
+    pub(super) syncs: bool,
+    pub(super) views_fail: bool,
 }
 
 impl Store {

@@ -189,3 +189,49 @@ fn several_receivers_cost_one_capture() {
     assert_eq!([4, 5, 6].map(|id| newest(&mut c, id)), [newest(&mut c, 1); 3]);
     assert_eq!([4, 5, 6].map(|id| c.at(id).store.state.len()), [12; 3]);
 }
+
+/// Three nodes whose Stores sync. Node 3 needs a snapshot.
+fn synced_with_one_behind() -> Cluster {
+    let mut c = Cluster::new(1);
+    (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
+    c.found(3, true);
+    (1..=3).for_each(|id| c.at(id).store.syncs = true);
+    let _ = c.node(1).raw.campaign();
+    pass(&mut c, 3);
+    cut_off_third(&mut c);
+    write(&mut c, 10);
+    assert!(c.node(1).cache().compacted().index > 8 && c.at(1).disk.files.is_empty());
+    c.cut.clear();
+    c
+}
+
+fn pass(c: &mut Cluster, ticks: usize) {
+    for _ in 0..ticks {
+        c.event(1, Event::Tick);
+        c.stabilize();
+    }
+}
+
+#[test]
+fn r26_a_copy_stays_while_it_is_sent_and_then_both_ends_remove_it() {
+    let mut c = synced_with_one_behind();
+    let (index, packet) = next_sent(&mut c);
+    pass(&mut c, 100);
+    write(&mut c, 10);
+    assert!(c.at(1).disk.files.contains_key(&index));
+    c.net.push_back(packet);
+    pass(&mut c, 100);
+    assert_eq!(c.at(3).store.state.len(), 20);
+    assert!((1..=3).all(|id| c.at(id).disk.files.is_empty()));
+}
+
+#[test]
+fn the_log_of_a_store_that_syncs_is_compacted_although_its_views_fail() {
+    let mut c = synced_with_one_behind();
+    c.at(1).store.views_fail = true;
+    pass(&mut c, 5);
+    write(&mut c, 10);
+    pass(&mut c, 60);
+    let status = c.node(1).status();
+    assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, "as told"));
+}

@@ -106,6 +106,7 @@ fn entry(e: &Entry) -> String {
             all.join(",")
         }
         (EntryKind::Normal, Ok(Envelope::Membership(_))) => "address".to_owned(),
+        (EntryKind::Normal, Ok(Envelope::Replace(backup))) => format!("{backup:?}"),
         (EntryKind::Normal, Ok(Envelope::Raise(version))) => format!("protocol {version}"),
         (EntryKind::Normal, Err(reason)) => reason,
     };

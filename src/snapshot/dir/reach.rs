@@ -84,7 +84,8 @@ pub(crate) fn reach(
     log: &Recovered,
     held: Index,
 ) -> Result<Reach, StorageError> {
-    let lost = match log.snapshot {
+    let in_store = log.snapshot.is_some_and(|record| snapshots.is_in_store(record));
+    let lost = match log.snapshot.filter(|_| !in_store) {
         None => None,
         Some(record) => {
             let restored = record.is_needed(held, log.compacted);
@@ -109,10 +110,17 @@ pub(crate) fn reach(
     if founding {
         return Ok(Reach { snapshot: None, lost });
     }
+    let reason = match in_store {
+        true => format!(
+            "the Store keeps the only copy of this node's state, and its files are lost or too old: they reach to \
+             index {held}, and the log begins above index {from}. The file to put back is that of the Store"
+        ),
+        false => format!("the log begins above index {from}, and no snapshot reaches it"),
+    };
     Err(lost.unwrap_or_else(|| StorageError::Corrupt {
         path: snapshots.shared.dir.clone(),
         offset: 0,
-        reason: format!("the log begins above index {from}, and no snapshot reaches it"),
+        reason,
         remedy: UNKNOWN,
     }))
 }

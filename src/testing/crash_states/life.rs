@@ -11,11 +11,14 @@ use crate::log::wal::{Wal, WalOptions};
 use crate::log::{LogBatch, LogStorage, Recovered};
 use crate::snapshot::dir::SnapshotDir;
 use crate::testing::log_suite::{apply, apply_compaction};
-use crate::types::{ConfState, Index, Membership, Position, SnapshotMeta};
+use crate::types::{BackupId, ConfState, Index, Membership, Position, SnapshotMeta};
 use crate::vfs::{self, Vfs};
 
 pub(super) const LOG_DIR: &str = "/data/log";
 pub(super) const SNAPSHOT_DIR: &str = "/data/snapshots";
+const BACKUP: BackupId = BackupId { membership: 1, number: 7 };
+/// Where the backup was taken.
+const BACKED_UP: Position = Position { index: 20, term: 1 };
 
 /// What recovery may find after a crash.
 #[derive(Clone, Debug)]
@@ -27,11 +30,21 @@ pub(super) struct Allowed {
     pub(super) kept: Vec<Position>,
     /// The snapshots that may exist. If they do, they must be intact.
     pub(super) written: Vec<Position>,
+    /// Whether the note must exist which says that the Store keeps the state.
+    pub(super) noted: bool,
+    /// Whether [`BACKUP`] must exist. If it does, it must be intact.
+    pub(super) backup: bool,
 }
 
 impl Allowed {
     pub(super) fn nothing() -> Self {
-        Self { logs: vec![Recovered::default()], kept: Vec::new(), written: Vec::new() }
+        Self {
+            logs: vec![Recovered::default()],
+            kept: Vec::new(),
+            written: Vec::new(),
+            noted: false,
+            backup: false,
+        }
     }
 
     /// The last acknowledged state of the log.
@@ -46,7 +59,7 @@ impl Allowed {
 
     /// The same after recovery has found this log.
     pub(super) fn settled(&self, found: Recovered) -> Self {
-        Self { logs: vec![found], kept: self.kept.clone(), written: self.written.clone() }
+        Self { logs: vec![found], kept: self.kept.clone(), written: self.written.clone(), ..*self }
     }
 
     /// Checks that recovery may find this log. Returns what is wrong otherwise.
@@ -219,6 +232,15 @@ impl Life {
                 return Err(End::Wrong(format!("{name} holds other bytes")));
             }
         }
+        let mut has = |name: &str| names.extract_if(.., |n| n.starts_with(name)).count() > 0;
+        if !has(SnapshotDir::IN_STORE) && self.allowed.noted {
+            return Err(End::Wrong(format!("{} is lost", SnapshotDir::IN_STORE)));
+        }
+        if (has("backup-") || self.allowed.backup)
+            && dir.open_backup(BACKUP)?.read_all()? != body(BACKED_UP)
+        {
+            return Err(End::Wrong("the backup holds other bytes".to_owned()));
+        }
         if names.is_empty() { Ok(()) } else { Err(End::Wrong(format!("left over: {names:?}"))) }
     }
 
@@ -272,6 +294,17 @@ impl Life {
                 self.snapshot(*position, true)?;
                 self.append(&[record(*position, true)])
             }
+            Step::Synced(position) => {
+                self.snapshots()?.note_in_store()?;
+                self.allowed.noted = true;
+                self.append(&[record(*position, false)])
+            }
+            Step::Backup => self.backup(),
+            Step::DropBackup => {
+                self.allowed.backup = false;
+                self.mark();
+                Ok(self.snapshots()?.drop_backups(BACKUP.membership + 1)?)
+            }
             Step::Retain(from) => self.retain(*from),
             Step::Close => {
                 self.close()?;
@@ -308,6 +341,16 @@ impl Life {
         if !self.allowed.kept.contains(&position) {
             self.allowed.kept.push(position);
         }
+        self.mark();
+        Ok(())
+    }
+
+    fn backup(&mut self) -> Result<(), End> {
+        let dir = self.snapshots()?;
+        let mut writer = dir.create(BACKED_UP, members())?;
+        writer.write(&body(BACKED_UP))?;
+        dir.keep_backup(BACKUP, writer)?;
+        self.allowed.backup = true;
         self.mark();
         Ok(())
     }

@@ -26,6 +26,12 @@ pub(super) enum Step {
     Snapshot(Position),
     /// Receives a snapshot from a peer: the file, then the record that resets the log to it.
     Receive(Position),
+    /// The Store was synced: the note, then a record without a file.
+    Synced(Position),
+    /// Receives a backup, which an entry may name from then on.
+    Backup,
+    /// Removes it.
+    DropBackup,
     /// Removes the snapshots below this index.
     Retain(Index),
     /// A clean shutdown, then the next start.
@@ -85,6 +91,7 @@ pub(super) fn scripts() -> Vec<(&'static str, Vec<Step>)> {
         ("overwrite", overwrite()),
         ("compact and use again", compact()),
         ("snapshots", snapshots()),
+        ("a synced Store, and a backup", synced()),
         ("records and votes", records()),
         ("fill the disk", fill()),
         ("a log within the log", log_within()),
@@ -145,6 +152,22 @@ fn snapshots() -> Vec<Step> {
         Step::Reopen,
         one(record(at(40, 2), false)),
         Step::Retain(40),
+    ]
+}
+
+fn synced() -> Vec<Step> {
+    vec![
+        one(entries(1, 4, 1, 100)),
+        Step::Snapshot(at(2, 1)),
+        Step::Synced(at(3, 1)),
+        Step::Compact(at(3, 1)),
+        Step::Retain(4),
+        Step::Backup,
+        one(entries(5, 6, 1, 20)),
+        Step::Reopen,
+        Step::Synced(at(6, 1)),
+        Step::Compact(at(6, 1)),
+        Step::DropBackup,
     ]
 }
 

@@ -43,6 +43,7 @@ fn payload(data: &Bytes) {
             address_change(&body);
         }
         Ok(Envelope::Empty) => assert!(data.is_empty()),
+        Ok(Envelope::Replace(backup)) => assert_eq!(envelope::replace(backup), *data),
         Ok(Envelope::Raise(version)) => assert_eq!(version, protocol::of_entry(data)),
         Err(_) => {}
     }

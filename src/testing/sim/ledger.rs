@@ -25,6 +25,13 @@ const ADD_LEARNER: u32 = 2;
 /// The incarnation of a member that was added but has not joined.
 const EXPECTED: Incarnation = Incarnation::from_u128(0);
 
+/// The index in a `pb::Membership`. The rest costs too much to decode at every apply.
+#[derive(prost::Message)]
+struct Recorded {
+    #[prost(uint64, tag = "2")]
+    index: Index,
+}
+
 /// The entries that change the configuration, in any log.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
@@ -167,7 +174,7 @@ impl Oracle {
     /// The index of the durable membership record.
     pub(super) fn membership_record(&self, id: NodeId) -> Index {
         let record = self.disks.get(&id).and_then(|d| d.durable.membership.clone());
-        record.and_then(|r| Membership::decode(r).ok()).map_or(0, |m| m.index)
+        record.and_then(|r| prost::Message::decode(r).ok()).map_or(0, |m: Recorded| m.index)
     }
 
     /// Whether a majority of the voters in the newest membership has the removal of this member on

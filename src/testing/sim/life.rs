@@ -226,6 +226,8 @@ impl World {
         self.marks.hit_if(Mark::DurableBehind, behind);
         self.marks.hit_if(Mark::DurableAhead, applied.is_some_and(|a| a > snapshot.max(1)));
         let (raft_id, boots) = (opened.identity.cluster.map_or(0, |c| c.1), opened.identity.boot);
+        let in_store = |record| opened.storage.snapshots.is_in_store(record);
+        self.marks.hit_if(Mark::StartsFromStore, opened.recovered.snapshot.is_some_and(in_store));
         let (boot, storage) = opened.into_boot(applied)?;
         let boot = Boot { speaks: self.at(id).speaks, ..boot };
         let applied = boot.store_applied;
@@ -368,6 +370,9 @@ impl World {
         let arrived = r.messages.iter().any(|(_, m)| m.snapshot.is_some());
         marks.hit_if(Mark::CrashBeforeRecord, queued || arrived);
         let front = r.jobs.front();
+        marks.hit_if(Mark::CrashInSync, matches!(front, Some(Effect::Sync { .. })));
+        let replaces = r.jobs.iter().any(|j| matches!(j, Effect::Replace { .. }));
+        marks.hit_if(Mark::CrashInReplacement, replaces);
         let restores = matches!(front, Some(Effect::Install { .. }));
         marks.hit_if(Mark::CrashInRestore, restores && r.store_busy);
         let waits = r.jobs.iter().any(|j| matches!(j, Effect::Install { .. }));

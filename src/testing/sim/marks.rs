@@ -4,6 +4,7 @@ macro_rules! marks {
     ($($mark:ident $text:literal;)*) => {
         /// A situation that the simulator recognises.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
         pub enum Mark {
             $(#[doc = $text] $mark,)*
         }
@@ -47,6 +48,11 @@ marks! {
     InstallResumed "a start restores a snapshot whose install was interrupted";
     DurableBehind "a durable Store comes back behind the newest snapshot";
     DurableAhead "a durable Store comes back above the snapshot, and is not given its entries again";
+    StartsFromStore "a node starts from a synced Store, without the file of a snapshot";
+    CrashInSync "crash while the Store is synced";
+    StateReplaced "a Store reaches the entry that names a backup";
+    CrashInReplacement "crash between the commit of a backup and its restore";
+    TransferResumed "a transfer goes on where it broke off";
     Joined "a machine joins";
     Promoted "a learner becomes a voter";
     VoterRemoved "a voter is removed";

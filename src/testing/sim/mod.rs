@@ -78,6 +78,7 @@
 #![doc = include_str!("knobs.md")]
 
 mod admin;
+mod backups;
 mod caller;
 mod calls;
 mod check;

@@ -1,10 +1,11 @@
 //! Decides when the next fault of each kind comes, what it does, and when it ends.
 
+mod rot;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use super::life::Crash;
-use super::machine::{DATA, Life, Machine, Mischief};
+use super::machine::{Life, Machine, Mischief};
 use super::marks::Mark;
 use super::plan::{FAULTS, Knob};
 use super::schedule::{MS, SECOND, Time};
@@ -12,7 +13,6 @@ use super::world::{What, World};
 use crate::rng::Rng;
 use crate::testing::vfs::Fault;
 use crate::types::{ConfState, Membership, NodeId, RaftId};
-use crate::vfs::Vfs;
 
 /// The faults that have not ended.
 #[derive(Default)]
@@ -131,6 +131,7 @@ impl World {
             Knob::InChange => self.nemesis.in_change = true,
             Knob::Shutdown => self.shut_down(),
             Knob::Upgrade => self.change_release(),
+            Knob::Restore => self.send_backup(number),
             Knob::Burst => {
                 let count = 20 + self.chance.fault.below(200);
                 if let Some(id) = self.any_up() {
@@ -454,36 +455,6 @@ impl World {
             && self.net.is_calm(now)
             && self.nemesis.armed.is_empty()
             && self.machines.values().all(fine)
-    }
-
-    /// A bit flips on the disk of a machine that is not running.
-    fn rot(&mut self) {
-        let id = self.any();
-        let member = self.at(id).raft_id.is_some();
-        if !member || matches!(self.at(id).life, Life::Out | Life::Joining) || !self.can_lose(id) {
-            return;
-        }
-        self.crash(id, Crash::Kill);
-        let m = self.at(id);
-        let vfs = m.vfs.clone();
-        let dirs = [PathBuf::from(DATA), PathBuf::from(DATA).join("snapshots")];
-        let mut files: Vec<PathBuf> = Vec::new();
-        for dir in dirs {
-            let names = vfs.list(&dir).unwrap_or_default();
-            files.extend(names.into_iter().map(|n| dir.join(n)));
-        }
-        let Some(path) = files.get(self.chance.fault.below(files.len() as u64) as usize) else {
-            return;
-        };
-        let mut bytes = vfs.contents(path).unwrap_or_default();
-        let at = self.chance.fault.below(bytes.len() as u64) as usize;
-        let bit = self.chance.fault.below(8);
-        let Some(byte) = bytes.get_mut(at) else { return };
-        *byte ^= 1 << bit;
-        vfs.set_contents(path, bytes);
-        self.note(|| format!("node {id}: bit {bit} of byte {at} of {} flips", path.display()));
-        self.at(id).rotten = true;
-        self.nemesis.rotten.insert(id);
     }
 }
 

@@ -41,6 +41,8 @@ pub(super) struct Oracle {
     known_in: BTreeMap<Index, Term>,
     /// The commands of each committed entry that a Store was given.
     pub(super) log: BTreeMap<Index, Vec<Bytes>>,
+    /// The commands that stand for backups.
+    pub(super) backups: Vec<Bytes>,
     /// The context of each entry with commands.
     pub(super) contexts: BTreeMap<Index, Context>,
     /// For each entry that a Store was given, whether it held no command to apply.

@@ -10,6 +10,7 @@ macro_rules! knobs {
     ($($knob:ident $name:literal $calm:literal $doc:literal;)*) => {
         /// A choice that a run makes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[non_exhaustive]
         pub enum Knob {
             $(#[doc = concat!("`", $name, "`: ", $doc)] $knob,)*
         }
@@ -100,6 +101,8 @@ knobs! {
     Upgrade "upgrade" 0 "Mean milliseconds between machines that are started with the other release.";
     Keyed "keyed" 0 "Percent of the writes that have a key. Some of them come again.";
     InboxBytes "inbox_bytes" 0 "0: no limit; n: bytes of peers' messages that may wait for a node.";
+    Syncs "syncs" 0 "1: a durable Store is synced in place of periodic snapshots; 0: it is copied.";
+    Restore "restore" 0 "Mean milliseconds between backups that replace the state. Only with the simulator's own Store.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -143,6 +146,7 @@ pub const FAULTS: &[Knob] = &[
     Knob::Shutdown,
     Knob::LittleRoom,
     Knob::Upgrade,
+    Knob::Restore,
 ];
 
 /// The knobs that change the members.
@@ -186,6 +190,10 @@ impl Plan {
         plan.draw_faults(&mut rng);
         plan.draw_world(&mut rng);
         plan.draw_releases(&mut rng);
+        plan.set(Knob::Syncs, rng.below(2));
+        if !plan.faults().is_empty() && rng.one_in(3) {
+            plan.set(Knob::Restore, 2000 + rng.below(15_000));
+        }
         plan
     }
 
@@ -214,7 +222,7 @@ impl Plan {
 
     fn draw_faults(&mut self, rng: &mut Rng) {
         let level = rng.below(10);
-        for &knob in FAULTS.iter().filter(|knob| !CHURN.contains(knob)) {
+        for &knob in FAULTS.iter().filter(|knob| !CHURN.contains(knob) && **knob != Knob::Restore) {
             // A tenth of the runs have no faults, some have a few kinds, and some have most of them.
             let on = match level {
                 0 => false,

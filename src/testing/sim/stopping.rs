@@ -91,8 +91,9 @@ impl World {
         let reason = cause.told();
         self.note(|| format!("node {id} stops: {reason}"));
         let told = matches!(cause, Cause::Node(_));
-        if self.at(id).rolled_back && told && reason.contains("acknowledged entries are lost") {
-            // The heartbeat of the leader has shown that the log is incomplete.
+        let lacks_entries = told && reason.contains("acknowledged entries are lost");
+        if self.at(id).rolled_back && (lacks_entries || reason.contains("Copy the backup")) {
+            // A heartbeat or an entry of the leader has shown that the copy is incomplete.
             self.refused_boot(id);
             return;
         }
@@ -136,6 +137,10 @@ impl World {
             }
             Refusal::Contents { what, explained } => (what.clone(), *explained),
         };
+        // An older copy of a disk comes with an empty Store.
+        if self.at(id).rolled_back && what.contains("the Store keeps the only copy") {
+            return self.refused_boot(id);
+        }
         let rotten = self.nemesis.is_rotten(id);
         assert!(rotten && explained, "node {id} refuses to start (rotten: {rotten}): {what}");
         let refused = matches!(refusal, Refusal::Files(_));

@@ -60,6 +60,13 @@ impl World {
                 self.capture(id, epoch, position, membership)
             }
             Some(Effect::Install { meta }) => self.install(id, epoch, &meta),
+            Some(Effect::Sync { position }) => self.sync_store(id, epoch, position),
+            Some(Effect::Replace { index, backup }) => self.reach_backup(id, epoch, index, backup),
+            Some(Effect::DropBackups { below }) => {
+                // NB: if a file cannot be removed, the next start tries again.
+                let _ = r.snapshots.drop_backups(below);
+                Ok(())
+            }
             Some(other) => unreachable!("not a job of the Store: {other:?}"),
             None => Ok(()),
         };
@@ -70,7 +77,7 @@ impl World {
         self.collect(id);
     }
 
-    fn apply(&mut self, id: NodeId, epoch: u64, mut entries: Vec<Committed>) -> Ended {
+    pub(super) fn apply(&mut self, id: NodeId, epoch: u64, mut entries: Vec<Committed>) -> Ended {
         let skip = BTreeSet::new();
         let mut rest = entries.as_mut_slice();
         while !rest.is_empty() {
@@ -145,6 +152,21 @@ impl World {
                 self.complete(id, epoch, Event::SnapshotFailed { reason: e.to_string() });
             }
         }
+        Ok(())
+    }
+
+    fn sync_store(&mut self, id: NodeId, epoch: u64, position: Position) -> Ended {
+        let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { return Ok(()) };
+        r.applied = r.applied.max(position.index);
+        let synced =
+            self.caller.must(id, "sync_through", None, r.store.sync_through(position.index));
+        let noted = synced.map_err(|e| Cause::Store(e, None))?.then(|| r.snapshots.note_in_store());
+        let event = match noted {
+            None => Event::SyncDeclined,
+            Some(Ok(())) => Event::Synced { position },
+            Some(Err(e)) => Event::SnapshotFailed { reason: e.to_string() },
+        };
+        self.complete(id, epoch, event);
         Ok(())
     }
 

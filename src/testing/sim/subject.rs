@@ -73,6 +73,7 @@ impl Subject {
 /// The simulator's own Store and workload for a plan.
 pub(super) fn mixed(plan: &Plan) -> Subject {
     let lag = plan.get(Knob::DurableStore);
+    let syncs = plan.get(Knob::Syncs) > 0;
     let keys = plan.get(Knob::Keys).max(1);
     let disks: Arc<Mutex<BTreeMap<NodeId, Image>>> = Arc::default();
     let make = move |id: NodeId, wiped: bool| -> Box<dyn Store> {
@@ -83,7 +84,7 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
             held(&disks).remove(&id);
         }
         let image = held(&disks).get(&id).cloned().unwrap_or_default();
-        let disk = Disk { image, disks: disks.clone(), id, lag, batches: 0 };
+        let disk = Disk { image, disks: disks.clone(), id, lag, syncs, batches: 0 };
         Box::new(Durable::new(disk).expect("invariant: it is in memory"))
     };
     Subject {
@@ -127,7 +128,7 @@ impl Op {
         Self { id, key: rng.below(keys) as u8, act }
     }
 
-    fn encode(&self) -> Vec<u8> {
+    pub(super) fn encode(&self) -> Vec<u8> {
         bincode::serialize(self).expect("invariant: plain numbers serialise")
     }
 
@@ -237,11 +238,13 @@ struct Disk {
     disks: Arc<Mutex<BTreeMap<NodeId, Image>>>,
     id: NodeId,
     lag: u64,
+    /// Whether it also syncs when it is asked to.
+    syncs: bool,
     batches: u64,
 }
 
 impl Disk {
-    fn sync(&self) {
+    fn flush(&self) {
         held(&self.disks).insert(self.id, self.image.clone());
     }
 }
@@ -266,7 +269,7 @@ impl DurableStore for Disk {
         self.image.mark = Some(mark);
         self.batches += 1;
         if self.batches.is_multiple_of(self.lag) {
-            self.sync();
+            self.flush();
         }
         Ok(answers)
     }
@@ -283,7 +286,17 @@ impl DurableStore for Disk {
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let state = bincode::deserialize_from(snapshot)?;
         self.image = Image { state, mark: Some(mark) };
-        self.sync();
+        if !self.syncs {
+            self.flush();
+        }
         Ok(())
+    }
+
+    fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
+        if self.syncs {
+            self.image.mark = Some(mark);
+            self.flush();
+        }
+        Ok(self.syncs)
     }
 }

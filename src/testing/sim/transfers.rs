@@ -6,8 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::marks::Mark;
+use super::plan::Knob;
 use super::schedule::Time;
 use super::world::{What, World};
+use crate::error::StorageError;
 use crate::node::event::{Event, Transferred};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotWriter;
@@ -26,6 +28,8 @@ pub(super) struct Transfer {
     message: Message,
     position: Position,
     reader: SnapshotReader,
+    /// The number of the sender's file.
+    file: u64,
     writer: Option<SnapshotWriter>,
     /// If the connection broke silently, the time at which the sender gives up.
     gives_up: Option<Time>,
@@ -35,6 +39,8 @@ pub(super) struct Transfer {
 pub(super) struct Transfers {
     open: BTreeMap<u64, Transfer>,
     count: u64,
+    /// What each receiver has kept of a transfer that broke off, with the number of the sender's file (R24).
+    partial: BTreeMap<NodeId, (u64, SnapshotWriter)>,
 }
 
 impl Transfers {
@@ -93,7 +99,13 @@ impl World {
         let sender = self.at(id).raft_id.ok_or_else(broken)?;
         let r = self.at(id).running().ok_or_else(broken)?;
         let unreadable = |_| Transferred::Unreadable(position);
-        let reader = r.snapshots.open_snapshot(position).map_err(unreadable)?;
+        let (mut reader, file) = r.snapshots.open_numbered(position).map_err(unreadable)?;
+        let kept = self.transfers.partial.remove(&to).filter(|(of, _)| *of == file);
+        let writer = kept.map(|(_, writer)| writer);
+        if let Some((bytes, crc32)) = writer.as_ref().map(SnapshotWriter::written) {
+            reader.skip(bytes, crc32);
+            self.hit(Mark::TransferResumed);
+        }
         // The metadata in the file is announced, like in the driver.
         message.announce(reader.meta());
         Ok(Transfer {
@@ -106,7 +118,8 @@ impl World {
             message,
             position,
             reader,
-            writer: None,
+            file,
+            writer,
             gives_up: None,
         })
     }
@@ -153,10 +166,18 @@ impl World {
     fn step_transfer(&mut self, t: &mut Transfer) -> Result<bool, Transferred> {
         let cut = self.net.is_cut(t.from, t.to) || self.net.is_cut(t.to, t.from);
         let sends = self.alive(t.from, t.from_epoch).is_some();
-        if cut || !sends || t.gives_up.is_some() {
+        // A transfer is too short to meet many partitions, so a link that loses messages breaks it, too.
+        let lossy = !self.healed && t.writer.is_some() && self.plan.get(Knob::Loss) > 0;
+        if cut || (lossy && self.chance.net.one_in(4)) || !sends || t.gives_up.is_some() {
+            self.transfers.partial.extend(t.writer.take().map(|writer| (t.to, (t.file, writer))));
             return Err(Transferred::Broken);
         }
-        let unreadable = |_| Transferred::Unreadable(t.position);
+        let unreadable = |error| {
+            let damaged = matches!(error, StorageError::Corrupt { .. });
+            let intact = !self.nemesis.is_rotten(t.from);
+            assert!(!(damaged && intact), "R24: node {} finds damage in an intact file", t.from);
+            Transferred::Unreadable(t.position)
+        };
         let chunk = t.reader.next_chunk(CHUNK).map_err(unreadable)?;
         if t.writer.is_none() {
             // One report is enough for the sender to pin the snapshot (R24).
@@ -184,6 +205,7 @@ impl World {
 
     /// A process has ended. The file that it was writing is lost, and its transfers break off.
     pub(super) fn transfers_break(&mut self, id: NodeId) {
+        self.transfers.partial.remove(&id);
         for t in self.transfers.open.values_mut().filter(|t| t.to == id) {
             t.writer = None;
         }

@@ -7,7 +7,7 @@
 //!   that applies the log entry by entry.
 //! - I5: every node answers queries like that replica.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -73,7 +73,12 @@ impl World {
                 Came::NotApplied(_) => tally.never += 1,
             }
         }
+        let mut restored = BTreeSet::new();
         for command in self.oracle.log.values().flatten() {
+            if self.oracle.backups.contains(command) {
+                assert!(restored.insert(command), "R27: a backup has replaced the state twice");
+                continue;
+            }
             let tally = tallies.get_mut(command);
             let tally =
                 tally.unwrap_or_else(|| panic!("I10: {} was never proposed", shown(command)));

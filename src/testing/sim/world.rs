@@ -28,7 +28,7 @@ use crate::node::event::Event;
 use crate::rng::Rng;
 use crate::store::stream::Capture;
 use crate::testing::watch;
-use crate::types::{Index, Membership, NodeId, Position, RaftId};
+use crate::types::{BackupId, Index, Membership, NodeId, Position, RaftId};
 
 /// A scheduled event.
 #[derive(Debug)]
@@ -44,6 +44,8 @@ pub(super) enum What {
     Captured(NodeId, u64, Position, Box<Membership>, Capture),
     /// Old snapshot files are removed.
     Retain(NodeId, u64, Index),
+    /// The leader is asked for the entry of a backup.
+    Replace(BackupId),
     Packet(Packet),
     /// The next chunk of a snapshot.
     Chunk(u64),
@@ -165,6 +167,7 @@ impl World {
                 self.captured(id, epoch, position, *membership, capture);
             }
             What::Retain(id, epoch, keep) => self.retain(id, epoch, keep),
+            What::Replace(backup) => self.ask_to_replace(backup),
             What::Packet(packet) => self.arrive(packet),
             What::Chunk(transfer) => self.chunk(transfer),
             What::GiveBack(call) => self.give_back(call),
@@ -332,7 +335,11 @@ impl World {
                 let delay = Self::around(&mut self.chance.disk, MS);
                 self.schedule.after(delay, What::Retain(id, epoch, keep_snapshot));
             }
+            Effect::DropBackups { .. } if self.oracle.backups.is_empty() => {}
             Effect::Apply(_)
+            | Effect::Sync { .. }
+            | Effect::Replace { .. }
+            | Effect::DropBackups { .. }
             | Effect::Query(_)
             | Effect::Capture { .. }
             | Effect::Install { .. } => {

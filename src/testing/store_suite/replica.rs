@@ -164,6 +164,21 @@ impl<S: Store> Replica<S> {
         written.map_err(|e| (Law::Total, format!("writing what capture has returned failed: {e}")))
     }
 
+    /// Asks a durable Store to sync at this index, up to which it was given every command.
+    pub(super) async fn sync(&mut self, index: Index) -> Result<(), Fault> {
+        let call = self.store.sync_through(index);
+        let synced = contained(&self.progress, self.pace, "sync_through", [], call).await?;
+        let synced = synced.map_err(|e| (Law::Total, format!("sync_through failed: {e}")))?;
+        self.watch_applied(index)?;
+        if synced && self.claimed != index {
+            let text = format!(
+                "sync_through returned true at {index}, but has not written its mark or index"
+            );
+            return Err((Law::AppliedIsTrue, text));
+        }
+        Ok(())
+    }
+
     /// Tells a durable Store which data directory it belongs to.
     pub(super) async fn belong(&mut self, directory: Incarnation) -> Result<(), Fault> {
         let call = self.store.belongs_to(directory);

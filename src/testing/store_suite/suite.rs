@@ -471,6 +471,12 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             self.same_view(Law::CrashRecovers, trace.view(held), &view)?;
         }
         store.batch(self.slice(held, self.step())).await?;
+        // The log may end with entries that hold no command.
+        let end = self.index(self.step()) + 1;
+        store.sync(end).await?;
+        if store.claimed == end {
+            store = self.crash(store, end).await?;
+        }
         let view = store.view(&self.script.queries).await?;
         self.same_view(Law::CrashRecovers, trace.view(self.step()), &view)?;
         if store.store.applied().is_none() {

@@ -28,7 +28,8 @@ use crate::pb;
 use crate::reply::{Waiter, reply};
 use crate::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::store::Committed as Proposal;
-use crate::types::{ClusterId, ConfState};
+use crate::store::stream::Snapshot;
+use crate::types::{ClusterId, ConfState, Membership, Position, SnapshotMeta};
 
 const LONG: Duration = Duration::from_secs(3600);
 

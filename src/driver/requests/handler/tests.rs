@@ -153,7 +153,8 @@ async fn requests_of_strangers_other_clusters_and_to_followers_are_refused() {
     ];
     for (cluster_id, kind, expected) in cases {
         let asked = format!("{cluster_id:?} {kind:?}");
-        let response = handler.call(pb::Request { cluster_id, kind, group: 0 }).await;
+        let response =
+            handler.call(pb::Request { cluster_id, kind, ..pb::Request::default() }).await;
         assert_eq!(code(&response), Some(expected), "{asked}");
     }
     let info = pb::Request { kind: Some(Kind::Info(pb::Info {})), ..pb::Request::default() };
@@ -173,7 +174,8 @@ async fn a_refusal_names_the_leader_where_it_is_reached() {
     let named = async || {
         let kind =
             Some(Kind::Change(pb::Change { kind: Some(pb::change::Kind::Remove(3)), boot: 0 }));
-        let request = pb::Request { cluster_id: cluster_id.clone(), kind, group: 0 };
+        let request =
+            pb::Request { cluster_id: cluster_id.clone(), kind, ..pb::Request::default() };
         let Some(Answer::Refused(refused)) = handler.call(request).await.kind else {
             panic!("not refused")
         };
@@ -204,7 +206,7 @@ async fn peers_take_permits_like_everybody() {
     let request = pb::Request {
         cluster_id: Bytes::copy_from_slice(&ClusterId::from_u128(9).to_bytes()),
         kind: Some(Kind::Propose(pb::Propose { commands, ..Default::default() })),
-        group: 0,
+        ..pb::Request::default()
     };
     let Some(Answer::Proposed(p)) = handler.call(request).await.kind else {
         panic!("not proposed")
@@ -249,7 +251,11 @@ async fn whoever_is_turned_away_is_told_the_remedy() {
     assert!(text.contains("an older copy was restored"), "{text}");
     assert!(text.contains("Start the node with an empty directory"), "{text}");
 
-    let asked = pb::Request { cluster_id: other, kind: Some(Kind::Info(pb::Info {})), group: 0 };
+    let asked = pb::Request {
+        cluster_id: other,
+        kind: Some(Kind::Info(pb::Info {})),
+        ..pb::Request::default()
+    };
     let Some(Answer::Refused(refused)) = handler.call(asked).await.kind else { panic!() };
     let text = outcomes::error(&refused, 0, 0).to_string();
     assert!(text.contains("this node belongs to cluster"), "{text}");
@@ -278,7 +284,7 @@ fn a_member_that_is_still_expected_here_is_let_in_and_spoken_to() {
 async fn whoever_would_found_is_told_of_the_cluster() {
     let handler = handler(crate::config::Config::default());
     let kind = Some(Kind::Found(Box::default()));
-    let asked = pb::Request { cluster_id: Bytes::new(), kind, group: 0 };
+    let asked = pb::Request { cluster_id: Bytes::new(), kind, ..pb::Request::default() };
     let Some(Answer::Info(info)) = handler.call(asked).await.kind else { panic!("no info") };
     assert_eq!((info.cluster_id.len(), info.founder), (16, None));
     assert_eq!(info.membership.unwrap().members.len(), 2);

@@ -23,6 +23,13 @@ impl Cluster {
                         read.reply.send(Ok(Applied { index, data: data.clone() }));
                     }
                 }
+                Effect::Sync { position } => {
+                    self.at(id).disk.synced = position.index;
+                    self.tell(id, Event::Synced { position });
+                }
+                Effect::Capture { .. } if self.at(id).store.views_fail => {
+                    self.tell(id, Event::SnapshotFailed { reason: "as told".to_owned() });
+                }
                 Effect::Capture { position, membership } => self.capture(id, position, membership),
                 Effect::Install { meta } => self.install(id, &meta),
                 _ => unreachable!("not the Store's"),

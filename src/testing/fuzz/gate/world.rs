@@ -228,10 +228,13 @@ impl World {
             Effect::Apply(_)
             | Effect::Query(_)
             | Effect::Capture { .. }
+            | Effect::Sync { .. }
+            | Effect::Replace { .. }
             | Effect::Install { .. } => self.fifo.push_back(effect),
             Effect::Forward { .. }
             | Effect::SetPeers(_)
             | Effect::Publish(_)
+            | Effect::DropBackups { .. }
             | Effect::UseProtocol(_) => {}
             Effect::Fatal(error) => self.end(&error),
         }
@@ -321,6 +324,11 @@ impl World {
                     // snapshot again as long as the record says that this may be unfinished.
                     self.store_applied = meta.position.index;
                     self.tell(Event::Installed { index: meta.position.index });
+                }
+                Effect::Sync { .. } => self.tell(Event::SyncDeclined),
+                Effect::Replace { index, .. } => {
+                    self.store_applied = index;
+                    self.tell(Event::Applied { index });
                 }
                 other => panic!("not the Store's: {other:?}"),
             }

@@ -86,7 +86,11 @@ fn wire() -> Vec<Vec<u8>> {
     let batch = |messages| pb::Batch { hello: Some(ours()), messages, lane: 1 };
     let start = pb::SnapshotStart { hello: Some(ours()), message: Some(message(7)) };
     let chunk = |part| pb::Chunk { part: Some(part) };
-    let ask = |kind| pb::Request { cluster_id: cluster_id.clone(), kind: Some(kind), group: 0 };
+    let ask = |kind| pb::Request {
+        cluster_id: cluster_id.clone(),
+        kind: Some(kind),
+        ..pb::Request::default()
+    };
     let answer = |kind| pb::Response { kind: Some(kind) };
     let join = pb::Join {
         node_id: 5,

@@ -1,0 +1,175 @@
+//! The jobs of the apply task that concern the whole state: capture it, sync it, restore it.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use slog::{info, warn};
+
+use super::batch::{panicked, reason_of};
+use super::capture::Pending;
+use super::{Task, still_shared};
+use crate::error::{Error, Result, StorageError};
+use crate::node::event::Event;
+use crate::snapshot::SnapshotReader;
+use crate::snapshot::dir::SnapshotDir;
+use crate::store::Store;
+use crate::store::stream::Snapshot;
+use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
+
+const RESTORE_REMEDY: &str =
+    "Mend the Store and restart: the snapshot is kept and will be restored again";
+
+const REPLACE_REMEDY: &str = "This entry restores a backup. Mend the Store and restart. If no replica can read the \
+    backup, list this index in Config::skip_apply alike on every node: then the old state stays";
+
+const SYNC_REMEDY: &str = "Mend the Store and restart: the log still holds what the Store lacks";
+
+impl<S: Store> Task<S> {
+    pub(super) async fn capture(&mut self, position: Position, membership: Membership) {
+        self.applied = self.applied.max(position.index);
+        while self.writes.try_join_next().is_some() {}
+        let parts = &self.parts;
+        let pending = Pending::new(position, &parts.inbox, &parts.logger);
+        let Some(seat) = self.desk.sit(pending) else { return };
+        let call = async { self.store.capture().await };
+        let call = AssertUnwindSafe(call).catch_unwind();
+        let capture = match self.patience.watch("capture", position.index, 0, call).await {
+            Ok(Ok(capture)) => capture,
+            Ok(Err(error)) => return self.desk.give_up(&none(&reason_of(error))),
+            Err(panic) => return self.desk.give_up(&none(&panicked("capture", &*panic))),
+        };
+        let dir = parts.snapshots.clone();
+        self.writes.spawn_blocking(move || seat.write(&dir, membership, capture));
+    }
+
+    /// A sync that fails stops the node: a later one may succeed although the data is lost (R5).
+    pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
+        self.drain_queries().await;
+        let index = position.index;
+        self.applied = self.applied.max(index);
+        let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
+        let call = async { Ok((store.sync_through(index).await?, store.applied())) };
+        let call = AssertUnwindSafe(call).catch_unwind();
+        let reason = match self.patience.watch("sync_through", index, 0, call).await {
+            Ok(Ok((false, _))) => {
+                self.parts.inbox.complete(Event::SyncDeclined);
+                return Ok(());
+            }
+            Ok(Ok((true, applied))) if applied == Some(index) => {
+                self.report_sync(position);
+                return Ok(());
+            }
+            Ok(Ok((true, _))) => {
+                "sync_through returned true, but has not written its mark or index".to_owned()
+            }
+            Ok(Err(error)) => format!("sync_through failed: {}", reason_of(error)),
+            Err(panic) => panicked("sync_through", &*panic),
+        };
+        Err(Error::StoreFailed { index, reason, remedy: SYNC_REMEDY })
+    }
+
+    fn report_sync(&mut self, position: Position) {
+        let (inbox, logger) = (self.parts.inbox.clone(), self.parts.logger.clone());
+        self.beside(move |dir| match dir.note_in_store() {
+            Ok(()) => inbox.complete(Event::Synced { position }),
+            Err(error) => {
+                warn!(logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
+                inbox.complete(Event::SnapshotFailed { reason: error.to_string() });
+            }
+        });
+    }
+
+    pub(super) fn drop_backups(&mut self, below: Index) {
+        let logger = self.parts.logger.clone();
+        self.beside(move |dir| {
+            if let Err(error) = dir.drop_backups(below) {
+                warn!(logger, "old backups could not be removed; the next start tries again"; "error" => %error);
+            }
+        });
+    }
+
+    /// Works on the files while the Store goes on.
+    fn beside(&mut self, work: impl FnOnce(&SnapshotDir) + Send + 'static) {
+        while self.writes.try_join_next().is_some() {}
+        let dir = self.parts.snapshots.clone();
+        self.writes.spawn_blocking(move || work(&dir));
+    }
+
+    pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
+        let position = meta.position;
+        let open = move |dir: &SnapshotDir| {
+            let mut reader = dir.open_snapshot(position)?;
+            reader.verify().map(|()| reader)
+        };
+        if let Some(size) = self.restore(position.index, open, RESTORE_REMEDY).await? {
+            info!(self.parts.logger, "snapshot restored"; "index" => position.index,
+                "term" => position.term, "bytes" => size);
+            self.parts.inbox.complete(Event::Installed { index: position.index });
+        }
+        Ok(())
+    }
+
+    pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
+        if self.skip.contains(&index) {
+            warn!(self.parts.logger, "Config::skip_apply keeps the state that a backup was to replace: empty every \
+                node that has restored the backup"; "index" => index);
+        } else {
+            let open = move |dir: &SnapshotDir| dir.open_backup(backup);
+            let Some(size) = self.restore(index, open, REPLACE_REMEDY).await? else {
+                return Ok(());
+            };
+            if let Some(applied) = self.store.applied().filter(|applied| *applied != index) {
+                let reason =
+                    format!("after the restore of a backup, Store::applied says {applied}");
+                let remedy =
+                    "Let the Store take its index from Snapshot::index, empty it, and restart";
+                return Err(Error::StoreFailed { index, reason, remedy });
+            }
+            info!(self.parts.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
+        }
+        self.applied = index;
+        self.parts.inbox.applied(index);
+        Ok(())
+    }
+
+    /// Gives the Store a verified file as its state at `index`, and returns its size. None: the file is gone, because
+    /// a newer snapshot is restored next.
+    async fn restore(
+        &mut self,
+        index: Index,
+        open: impl FnOnce(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Send + 'static,
+        remedy: &'static str,
+    ) -> Result<Option<u64>> {
+        self.drain_queries().await;
+        let dir = self.parts.snapshots.clone();
+        let reader = match tokio::task::spawn_blocking(move || open(&dir)).await {
+            Ok(Ok(reader)) => reader,
+            Ok(Err(_)) if self.queue.covers(index) => return Ok(None),
+            Ok(Err(error)) => return Err(Error::Storage(error)),
+            Err(error) => {
+                let reason = format!("reading the snapshot at index {index}: {error}");
+                return Err(Error::Internal { part: "applier", reason });
+            }
+        };
+        let size = reader.meta().size;
+        let mut snapshot = Snapshot::new(index, size, reader.into_body());
+        let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
+        let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
+        let restored = self.patience.watch("restore", index, 0, call.catch_unwind()).await;
+        let reason = match (restored, snapshot.failure()) {
+            (Ok(Ok(())), None) => {
+                self.applied = index;
+                return Ok(Some(size));
+            }
+            (Ok(Ok(())), Some(reason)) => format!("restore went on without the rest: {reason}"),
+            (Ok(Err(error)), _) => format!("restore failed: {}", reason_of(error)),
+            (Err(panic), _) => panicked("restore", &*panic),
+        };
+        Err(Error::StoreFailed { index, reason, remedy })
+    }
+}
+
+fn none(reason: &str) -> String {
+    format!("the Store gave none: {reason}")
+}

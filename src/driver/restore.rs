@@ -1,0 +1,198 @@
+//! Replaces the state of a running cluster by a backup (R27).
+//!
+//! The node that was asked sends the file to every member, and then asks the leader for the entry that names it.
+//! [`staging`] is the other end. Invariant: the entry is asked for only after every member has said that the whole
+//! file is durable there.
+
+pub(crate) mod staging;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures::future::join_all;
+use slog::{info, warn};
+use tokio::time::{Instant, sleep};
+
+use super::lifecycle::open::{blocking, random_seed};
+use super::requests::caller::Caller;
+use super::requests::outcomes;
+use super::shared::Shared;
+use crate::error::{Error, Leader, Result};
+use crate::pb::restore::Step;
+use crate::pb::{self, response::Kind as Answer};
+use crate::snapshot::SnapshotReader;
+use crate::snapshot::dir::reach::advise;
+use crate::transport::TransportError;
+use crate::types::{Index, Member, Membership};
+use crate::vfs::RealVfs;
+
+/// Bytes of the file in one request.
+const PIECE: usize = 256 << 10;
+
+/// Opens a backup, and checks all of it.
+///
+/// # Errors
+/// `Invalid`, with what is wrong.
+pub(crate) async fn open(path: PathBuf) -> Result<SnapshotReader> {
+    blocking(move || {
+        let opened = SnapshotReader::of_copy(&RealVfs, &path);
+        opened.and_then(|mut reader| reader.verify().map(|()| reader)).map_err(unreadable)
+    })
+    .await
+}
+
+fn unreadable(error: crate::error::StorageError) -> Error {
+    let error = match error {
+        crate::error::StorageError::Corrupt { .. } => advise(error, "Take another backup"),
+        other => other,
+    };
+    Error::Invalid(format!("the backup cannot be read: {error}"))
+}
+
+/// One try to restore a backup. It runs in the node's runtime.
+pub(crate) struct Restore {
+    shared: Arc<Shared>,
+    caller: Caller,
+    membership: Membership,
+    number: u64,
+}
+
+impl Restore {
+    /// # Errors
+    /// `Membership` if a member has no data directory yet.
+    pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Result<Self> {
+        let membership = shared.view().membership.clone().ok_or(Error::NoLeader)?;
+        if let Some(Member { node_id, .. }) = membership.members.iter().find(|m| !m.has_joined()) {
+            return Err(Error::Membership(format!(
+                "every member needs the backup, and node {node_id} has not joined: start it or remove it"
+            )));
+        }
+        Ok(Self { shared, caller, membership, number: random_seed()?.max(1) })
+    }
+
+    /// Returns the index of the entry when that is committed. If `given_up` says so before, nothing is replaced.
+    ///
+    /// # Errors
+    /// `Unknown` if the entry may be committed; after any other error it is not.
+    pub(crate) async fn run(
+        self,
+        reader: SnapshotReader,
+        given_up: impl Fn() -> bool,
+    ) -> Result<Index> {
+        info!(self.shared.logger, "sending a backup to all members"; "bytes" => reader.meta().size);
+        if let Err(error) = self.send(reader, given_up).await {
+            // A member that misses this removes its part of the file later.
+            join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
+            // The file of an earlier try may be what takes the room.
+            if error.to_string().contains(staging::LACKS_ROOM) {
+                self.drop_files().await;
+            }
+            return Err(error);
+        }
+        let replaced = match self.ask_all(Step::Finish(true)).await {
+            Ok(()) => self.ask_leader(self.number).await,
+            Err(error) => Err(error),
+        };
+        if replaced.is_err() {
+            self.drop_files().await;
+        }
+        replaced
+    }
+
+    /// An entry without a file lets the members remove theirs. If the members have changed, they do it anyway.
+    async fn drop_files(&self) {
+        match self.ask_leader(0).await {
+            Ok(_) | Err(Error::Membership(_)) => {}
+            Err(error) => {
+                warn!(self.shared.logger, "the members keep their copy of the backup until the next \
+                restore or change of the members"; "reason" => %error)
+            }
+        }
+    }
+
+    async fn send(&self, mut reader: SnapshotReader, given_up: impl Fn() -> bool) -> Result<()> {
+        self.ask_all(Step::Begin(reader.meta().to_pb())).await?;
+        let mut offset = 0;
+        while !given_up() {
+            let read =
+                blocking(move || Ok((reader.next_chunk(PIECE).map_err(unreadable)?, reader)));
+            let (Some(data), rest) = read.await? else { return Ok(()) };
+            let end = offset + data.len() as u64;
+            self.ask_all(Step::Piece(pb::Piece { offset, data })).await?;
+            (offset, reader) = (end, rest);
+        }
+        Err(Error::Timeout)
+    }
+
+    /// Lets every member take a step. A step that comes twice counts once, so a lost answer is asked for again.
+    async fn ask_all(&self, step: Step) -> Result<()> {
+        let config = &self.shared.config;
+        let (step, deadline) = (&step, Instant::now() + config.request_timeout);
+        let insist = |member| async move {
+            loop {
+                match self.ask(member, step.clone()).await {
+                    Err(Error::Unreachable { .. }) if Instant::now() < deadline => {}
+                    // A lost answer has used up one deadline already.
+                    Err(Error::Unknown { .. })
+                        if Instant::now() < deadline + config.request_timeout => {}
+                    answer => return answer.map(drop).map_err(|e| refused(member, e)),
+                }
+                sleep(config.heartbeat).await;
+            }
+        };
+        join_all(self.membership.members.iter().map(insist)).await.into_iter().collect()
+    }
+
+    async fn ask_leader(&self, number: u64) -> Result<Index> {
+        let deadline = Instant::now() + self.shared.config.request_timeout;
+        loop {
+            let answer = match self.shared.leader().and_then(|l| self.membership.by_node(l.id)) {
+                Some(leader) => self.ask(leader, Step::Commit(number)).await,
+                None => Err(Error::NoLeader),
+            };
+            match answer {
+                Err(e) if outcomes::may_retry(&e) && Instant::now() < deadline => {}
+                answer => return answer,
+            }
+            sleep(self.shared.config.heartbeat).await;
+        }
+    }
+
+    async fn ask(&self, member: &Member, step: Step) -> Result<Index> {
+        let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
+        let request = pb::Restore { membership, number, to, step: Some(step) };
+        let view = self.shared.view();
+        if view.cluster().is_some_and(|(_, me)| me == to) {
+            return staging::serve(&self.shared, request).await;
+        }
+        let addr = view.reach(Leader { id: member.node_id, addr: member.addr.clone() }).addr;
+        let request = pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
+        let (cluster, timeout) = (self.membership.cluster_id, self.shared.config.request_timeout);
+        match self.caller.send(&addr, Some(cluster), request, timeout).await {
+            Ok(Some(Answer::Done(done))) => Ok(done.index),
+            Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
+            Ok(_) => Err(Error::unknown("the answer is of another kind")),
+            Err(e @ TransportError::Lost { .. }) => Err(Error::unknown(e.to_string())),
+            Err(TransportError::Unreachable { addr, reason }) => {
+                Err(Error::Unreachable { addr, reason })
+            }
+            Err(TransportError::Refused(r)) => {
+                Err(Error::Unreachable { addr, reason: r.to_string() })
+            }
+        }
+    }
+}
+
+fn refused(member: &Member, error: Error) -> Error {
+    let why = match error {
+        Error::Membership(why) => why,
+        Error::Unknown { reason } | Error::Unreachable { reason, .. } => {
+            format!("it does not answer ({reason}): start it or remove it")
+        }
+        other => other.to_string(),
+    };
+    let node = member.node_id;
+    Error::NotReady {
+        reason: format!("every member needs the backup, and node {node} did not take it: {why}"),
+    }
+}

@@ -1,0 +1,92 @@
+//! The steps of a backup as a bad network or a bad peer delivers them.
+
+use std::path::Path;
+
+use bytes::Bytes;
+
+use super::*;
+use crate::config::Config;
+use crate::testing::vfs::FaultyVfs;
+use crate::types::{ClusterId, ConfState, Identity, Incarnation, Membership, Position};
+use crate::vfs::Vfs;
+
+const BODY: &[u8] = b"abcdef";
+
+struct Rig(Arc<Shared>, FaultyVfs);
+
+fn membership(index: Index) -> Membership {
+    let (cluster_id, conf_state) = (ClusterId::from_u128(9), ConfState::default());
+    Membership { cluster_id, index, conf_state, members: Vec::new(), next_raft_id: 2, protocol: 2 }
+}
+
+fn begin() -> Step {
+    let (position, crc32) = (Position { index: 3, term: 1 }, crc32fast::hash(BODY));
+    Step::Begin(SnapshotMeta { position, membership: membership(1), size: 6, crc32 }.to_pb())
+}
+
+fn piece(offset: u64, data: &'static [u8]) -> Step {
+    Step::Piece(pb::Piece { offset, data: Bytes::from_static(data) })
+}
+
+impl Rig {
+    fn new() -> Self {
+        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let (mut shared, vfs) =
+            (Shared::new(Config::default(), logger, |_| Ok(())), FaultyVfs::new());
+        shared.staging.store_takes_it = true;
+        shared.snapshots.set(SnapshotDir::open(Arc::new(vfs.clone()), "/s").unwrap()).unwrap();
+        let (incarnation, cluster) =
+            (Incarnation::from_u128(1), Some((ClusterId::from_u128(9), 1)));
+        shared.know(Identity { node_id: 1, incarnation, cluster, boot: 1 }, Some(membership(5)));
+        Self(Arc::new(shared), vfs)
+    }
+
+    /// The first refusal. Empty if there is none.
+    async fn take(&self, number: u64, steps: impl IntoIterator<Item = Step>) -> String {
+        for step in steps {
+            let request = pb::Restore { membership: 5, number, to: 1, step: Some(step) };
+            if let Err(error) = serve(&self.0, request).await {
+                return error.to_string();
+            }
+        }
+        String::new()
+    }
+
+    fn files(&self) -> Vec<String> {
+        self.1.list(Path::new("/s")).unwrap()
+    }
+}
+
+#[tokio::test]
+async fn a_step_that_comes_twice_counts_once_and_another_backup_waits() {
+    let rig = Rig::new();
+    assert_eq!(rig.take(7, [begin(), piece(0, b"abc"), begin(), piece(0, b"abc")]).await, "");
+    assert!(rig.take(8, [Step::Cancel(true), begin()]).await.contains("another backup"));
+    assert_eq!(rig.take(7, [piece(3, b"def"), Step::Finish(true), Step::Finish(true)]).await, "");
+    assert_eq!(rig.files(), ["backup-5-7.snap"]);
+}
+
+#[tokio::test]
+async fn a_backup_that_is_not_whole_leaves_no_file_and_gets_no_entry() {
+    for (step, why) in [
+        (piece(3, b"def"), "ends after 0"),
+        (piece(0, b"abcdeX"), "checksum"),
+        (piece(0, b"abcdefg"), "longer"),
+        (Step::Cancel(true), "lost the beginning"),
+    ] {
+        let rig = Rig::new();
+        let refusal = rig.take(7, [begin(), step, Step::Finish(true)]).await;
+        assert!(refusal.contains(why) && rig.files().is_empty(), "{refusal}");
+        assert!(rig.take(7, [Step::Commit(7)]).await.contains("has not got this backup"));
+    }
+}
+
+#[tokio::test]
+async fn a_backup_is_refused_without_room_or_after_a_change_of_the_members() {
+    let rig = Rig::new();
+    assert_eq!(rig.take(7, [begin(), piece(0, BODY)]).await, "");
+    rig.0.update_view(|view| view.membership = Some(membership(6)));
+    assert!(rig.take(7, [Step::Finish(true)]).await.contains(LATE) && rig.files().is_empty());
+    rig.1.leave_room(Some(11));
+    assert!(rig.take(8, [begin()]).await.contains(LACKS_ROOM));
+}

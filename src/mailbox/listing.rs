@@ -1,0 +1,84 @@
+//! Lists the members, with their protocol versions if the caller asks for them.
+
+use std::fmt;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use futures::FutureExt;
+
+use super::Mailbox;
+use crate::error::Result;
+use crate::types::Member;
+
+impl Mailbox {
+    /// The members, at least as new as every change acknowledged before the call. While one data
+    /// directory takes the place of another both are listed, under one node id. Who votes, and how
+    /// each is, stands in [`crate::Status::members`].
+    ///
+    /// ```no_run
+    /// # async fn list(mailbox: raftline::Mailbox) -> raftline::Result<()> {
+    /// let count = mailbox.members().await?.len();
+    /// for (member, versions) in mailbox.members().with_versions().await? {
+    ///     println!("node {} of {count} allows protocol version {:?}", member.node_id, versions.allowed);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Mailbox::read_index`].
+    pub fn members(&self) -> Members<'_> {
+        let list = Box::pin(async {
+            self.read_index().await?;
+            Ok(self.shared.view().membership.as_ref().map_or_else(Vec::new, |m| m.members.clone()))
+        });
+        Members { mailbox: self, list }
+    }
+}
+
+/// The future of [`Mailbox::members`].
+#[must_use = "it does nothing unless it is awaited"]
+pub struct Members<'a> {
+    mailbox: &'a Mailbox,
+    list: Pin<Box<dyn Future<Output = Result<Vec<Member>>> + Send + Sync + 'a>>,
+}
+
+/// The protocol versions of a member. `docs/upgrading.md` explains them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Versions {
+    /// The version that the cluster uses, and so this member.
+    pub used: u32,
+    /// The newest version that the member allows. None if this node does not lead, or the member is silent.
+    pub allowed: Option<u32>,
+}
+
+impl Members<'_> {
+    /// Each member with its protocol versions.
+    ///
+    /// # Errors
+    /// As [`Mailbox::read_index`].
+    pub async fn with_versions(self) -> Result<Vec<(Member, Versions)>> {
+        let members = self.list.await?;
+        let status = self.mailbox.status().await?;
+        let with_versions = |member: Member| {
+            let incarnation = member.incarnation.to_string();
+            let told = status.members.iter().find(|m| m.incarnation == incarnation);
+            (member, Versions { used: status.protocol, allowed: told.and_then(|m| m.protocol) })
+        };
+        Ok(members.into_iter().map(with_versions).collect())
+    }
+}
+
+impl Future for Members<'_> {
+    type Output = Result<Vec<Member>>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        self.list.poll_unpin(cx)
+    }
+}
+
+impl fmt::Debug for Members<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Members").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,74 @@
+//! Backups that wait in the directory of the snapshots for the entry that names them (R27).
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+
+use super::{SUFFIX, SnapshotDir, SnapshotWriter, reach};
+use crate::error::StorageError;
+use crate::snapshot::SnapshotReader;
+use crate::types::{BackupId, Index, SnapshotMeta};
+
+const PREFIX: &str = "backup-";
+
+const REMEDY: &str = "Copy the backup that was restored to this path, and start the node again. If other members \
+    run, the node can also join again with an empty data directory and an empty Store";
+
+impl SnapshotDir {
+    fn backup_path(&self, BackupId { membership, number }: BackupId) -> PathBuf {
+        self.shared.dir.join(format!("{PREFIX}{membership}-{number}{SUFFIX}"))
+    }
+
+    /// Makes a received file durable under the name of this backup.
+    ///
+    /// # Errors
+    /// As [`SnapshotWriter::finish`].
+    pub(crate) fn keep_backup(
+        &self,
+        backup: BackupId,
+        writer: SnapshotWriter,
+    ) -> Result<SnapshotMeta, StorageError> {
+        writer.finish_as(Some(self.backup_path(backup)))
+    }
+
+    /// Opens a backup, and checks all of it.
+    ///
+    /// # Errors
+    /// `Corrupt`, also if it is missing; `Io`; `Foreign`.
+    pub(crate) fn open_backup(&self, backup: BackupId) -> Result<SnapshotReader, StorageError> {
+        let opened = SnapshotReader::of_copy(&*self.shared.vfs, &self.backup_path(backup));
+        let verified = opened.and_then(|mut reader| reader.verify().map(|()| reader));
+        verified.map_err(|error| match &error {
+            StorageError::Io { source, .. } if source.kind() != ErrorKind::NotFound => error,
+            _ => reach::advise(error, REMEDY),
+        })
+    }
+
+    /// The free bytes on the disk, if they are known.
+    pub(crate) fn free_space(&self) -> Option<u64> {
+        self.shared.vfs.free_space(&self.shared.dir)
+    }
+
+    /// Removes one backup.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn drop_backup(&self, backup: BackupId) -> Result<(), StorageError> {
+        self.shared.remove(&self.backup_path(backup))
+    }
+
+    /// Removes the backups that were sent to memberships below this index. If a crash brings one back, the next
+    /// start removes it again.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn drop_backups(&self, below: Index) -> Result<(), StorageError> {
+        let is_old = |name: &&String| membership_of(name).is_some_and(|index| index < below);
+        let remove = |name| self.shared.remove(&self.shared.dir.join(name));
+        self.names()?.iter().filter(is_old).try_for_each(remove)
+    }
+}
+
+fn membership_of(name: &str) -> Option<Index> {
+    let (membership, number) = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
+    number.parse::<u64>().and(membership.parse()).ok()
+}

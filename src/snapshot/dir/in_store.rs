@@ -1,0 +1,40 @@
+//! The note which says that the Store keeps the state, so that a snapshot record needs no file (R26).
+//!
+//! It is an empty file. It is durable before the first such record is written, and it is never removed.
+
+use super::SnapshotDir;
+use crate::error::StorageError;
+use crate::log::SnapshotRecord;
+use crate::snapshot::io_error;
+use crate::vfs::OpenMode;
+use crate::zoo::{self, Bug};
+
+impl SnapshotDir {
+    /// The name of the note.
+    pub(crate) const IN_STORE: &str = "state-is-in-the-store";
+
+    /// Makes the note durable.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn note_in_store(&self) -> Result<(), StorageError> {
+        let path = self.shared.dir.join(Self::IN_STORE);
+        if !self.names()?.iter().any(|name| name == Self::IN_STORE) {
+            let mut file = self.shared.open(&path, OpenMode::Create, "create")?;
+            file.sync_data().map_err(|e| io_error("sync", &path, e))?;
+        }
+        if zoo::has(Bug::NoteUnlisted) {
+            return Ok(());
+        }
+        // Also if the note is there: the process that made it may have ended before this sync.
+        self.shared.sync_dir()
+    }
+
+    /// Whether this record has no file, because the Store holds its state.
+    pub(crate) fn is_in_store(&self, record: SnapshotRecord) -> bool {
+        let file = super::file_name(record.position);
+        // If the directory cannot be listed, the caller opens the file and gets the error.
+        let names = self.names().unwrap_or_default();
+        !record.installing && names.iter().any(|n| n == Self::IN_STORE) && !names.contains(&file)
+    }
+}

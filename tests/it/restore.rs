@@ -1,0 +1,124 @@
+//! A backup replaces the state of a running cluster.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use futures::StreamExt;
+use raftline::testing::cluster::Cluster;
+use raftline::{Config, Error, Mailbox, Outcome, Store};
+use tempfile::NamedTempFile;
+
+use crate::durable::{ByHand, Disk};
+use crate::support::{Journal, Put, config, logger, number};
+use crate::synced::{alone, files_are};
+
+async fn running<S: Store>(
+    nodes: u64,
+    store: impl Fn(u64) -> S + Send + Sync + 'static,
+) -> (Cluster<S>, Mailbox) {
+    // A restore asks a member that is down for this long.
+    let config = Config { request_timeout: Duration::from_secs(10), ..config() };
+    let mut cluster = Cluster::new(5, config, store).with_logger(logger());
+    cluster.start(nodes).await.unwrap();
+    let last = cluster.mailbox(nodes).unwrap();
+    (cluster, last)
+}
+
+async fn back_up(mailbox: &Mailbox) -> NamedTempFile {
+    let file = NamedTempFile::new().unwrap();
+    mailbox.backup(file.reopen().unwrap()).await.unwrap();
+    file
+}
+
+/// If the leader changes on a busy machine, it restores again.
+async fn restore(mailbox: &Mailbox, backup: &Path) {
+    for _ in 0..5 {
+        match mailbox.restore(backup).await {
+            Err(Error::Dropped | Error::Unknown { .. }) => {}
+            ended => return assert!(ended.unwrap() > 0),
+        }
+    }
+    panic!("no restore has ended");
+}
+
+async fn count(mailbox: &Mailbox) -> u64 {
+    number(&mailbox.query(Vec::new()).await.unwrap())
+}
+
+/// The backup has several pieces.
+async fn goes_back<S: Store>(store: impl Fn(u64) -> S + Send + Sync + 'static) {
+    let (mut cluster, mailbox) = running(3, store).await;
+    let before = number(&mailbox.put(vec![7; 600_000]).await);
+    let backup = back_up(&mailbox).await;
+    mailbox.put("undone").await;
+    let mut changes = mailbox.changes(mailbox.read_index().await.unwrap());
+    restore(&mailbox, backup.path()).await;
+    assert_eq!(number(&mailbox.put("a").await), before + 1);
+    assert!(changes.next().await.unwrap().is_err(), "a cache must be filled anew");
+    for id in 1..=3 {
+        cluster.crash(id).await.unwrap();
+    }
+    let mut all: Vec<_> = (1..=3).map(|id| cluster.restart(id).unwrap()).collect();
+    all.push(cluster.add(4).unwrap());
+    for mailbox in &all {
+        assert_eq!(count(mailbox).await, before + 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r27_every_member_goes_back_also_after_a_crash_and_a_later_one_too() {
+    goes_back(|_| Journal::default()).await;
+    let disks: [Disk; 5] = std::array::from_fn(|_| Disk::syncing());
+    goes_back(move |id| disks[id as usize].open()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_cannot_be_restored_changes_nothing() {
+    let (mut cluster, mailbox) = running(3, |_| Journal::default()).await;
+    let backup = back_up(&mailbox).await;
+    mailbox.put("stays").await;
+    let refused = async |path: &Path, why: &str| {
+        let error = mailbox.restore(path).await.unwrap_err();
+        assert!(error.to_string().contains(why), "{error}");
+        assert_eq!((error.outcome(), count(&mailbox).await), (Outcome::NotApplied, 1));
+    };
+    let (bytes, bad) = (fs::read(&backup).unwrap(), NamedTempFile::new().unwrap());
+    let (last, head) = bytes.split_last().unwrap();
+    for end in [&[][..], &[last ^ 1], &[*last, 0]] {
+        fs::write(&bad, [head, end].concat()).unwrap();
+        refused(bad.path(), "cannot be read").await;
+    }
+    let (_other, stranger) = running(1, |_| Journal::default()).await;
+    refused(back_up(&stranger).await.path(), "restore_foreign").await;
+    cluster.stop(2).await.unwrap();
+    refused(backup.path(), "node 2 did not take it").await;
+    mailbox.add_learner(9, "absent:1").await.unwrap();
+    refused(backup.path(), "node 9 has not joined").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_with_an_index_of_its_own_refuses_a_backup() {
+    let (_cluster, mailbox) = running(1, |_| ByHand::default()).await;
+    let error = mailbox.restore(back_up(&mailbox).await).await.unwrap_err();
+    assert!(error.to_string().contains("restores_at_any_index"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_old_state_outlives_a_backup_that_the_store_cannot_read() {
+    let (_other, stranger) = running(1, |_| ByHand::default()).await;
+    stranger.put("a").await;
+    let dir = tempfile::tempdir().unwrap();
+    let node = alone(dir.path(), Journal::default(), config());
+    node.mailbox.put("stays").await;
+    let error = node.mailbox.restore_foreign(back_up(&stranger).await).await.unwrap_err();
+    assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
+    let Err(Error::StoreFailed { index, remedy, .. }) = node.task.await.unwrap() else { panic!() };
+    assert!(remedy.contains("skip_apply"), "{remedy}");
+    node.mailbox.shutdown().await.unwrap();
+    let skips = Config { skip_apply: vec![index], ..config() };
+    let node = alone(dir.path(), Journal::default(), skips);
+    assert_eq!(node.count().await, 1);
+    files_are(&node.mailbox, dir.path(), |name| !name.starts_with("backup")).await;
+    node.stop().await;
+}

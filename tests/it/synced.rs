@@ -1,0 +1,79 @@
+//! A Store that syncs its own state is not copied, unless somebody needs a copy.
+
+use std::path::Path;
+use std::time::Duration;
+
+use raftline::testing::cluster::Cluster;
+use raftline::{Config, Mailbox, Raft, Store, offline};
+
+use crate::durable::Disk;
+use crate::support::{Put, Running, config, logger, number};
+
+pub(crate) fn alone(dir: &Path, store: impl Store, config: Config) -> Running {
+    let config = Config { data_dir: Some(dir.to_owned()), ..config };
+    let raft = Raft::new("127.0.0.1:0", store, logger(), config).unwrap();
+    Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.lead(1)) }
+}
+
+/// Waits until every file among the snapshots has such a name.
+pub(crate) async fn files_are(mailbox: &Mailbox, dir: &Path, wanted: impl Fn(&str) -> bool) {
+    let files = || std::fs::read_dir(dir.join("snapshots")).unwrap();
+    let reached = async {
+        while !files().all(|file| wanted(file.unwrap().file_name().to_str().unwrap())) {
+            mailbox.read_index().await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), reached).await.expect("a file stays");
+}
+
+fn short_log() -> Config {
+    Config { snapshot_entries: 4, snapshot_trailing_entries: 0, ..config() }
+}
+
+async fn write_ten(mailbox: &Mailbox) {
+    for _ in 0..10 {
+        mailbox.put("a").await;
+    }
+    mailbox.wait_for(|s| s.snapshot > 8).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r26_the_log_is_cut_without_a_copy_and_a_lost_store_is_refused() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), Disk::syncing());
+    let node = alone(dir.path(), disk.open(), short_log());
+    write_ten(&node.mailbox).await;
+    node.stop().await;
+    let report = offline::inspect(dir.path()).unwrap();
+    assert!(report.log.compacted.index > 8 && report.damage.is_empty(), "{report}");
+    assert!(report.in_store >= Some(report.log.compacted.index), "{report}");
+
+    let error = alone(dir.path(), Disk::syncing().open(), short_log()).error().await;
+    assert!(error.contains("the Store keeps the only copy"), "{error}");
+    let node = alone(dir.path(), disk.open(), short_log());
+    assert_eq!(node.count().await, 10);
+    assert_eq!((disk.captures(), disk.restores()), (0, 0));
+    // The second backup is taken at the index of a sync.
+    for _ in 0..2 {
+        assert_eq!(node.mailbox.backup(std::io::sink()).await.unwrap().size, 10);
+        files_are(&node.mailbox, dir.path(), |name| !name.ends_with(".snap")).await;
+    }
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_is_behind_the_log_gets_a_copy() {
+    let disks: [Disk; 4] = std::array::from_fn(|_| Disk::syncing());
+    let third = disks[3].clone();
+    let mut cluster = Cluster::new(3, short_log(), move |id| disks[id as usize].open());
+    cluster.start(3).await.unwrap();
+    cluster.stop(3).await.unwrap();
+    let before = third.restores();
+    for id in 1..=2 {
+        write_ten(&cluster.mailbox(id).unwrap()).await;
+    }
+    for id in 1..=2 {
+        cluster.mailbox(id).unwrap().wait_for(|s| s.snapshot > 18).await.unwrap();
+    }
+    assert_eq!(number(&cluster.restart(3).unwrap().query(Vec::new()).await.unwrap()), 20);
+    assert!(third.restores() > before);
+}
