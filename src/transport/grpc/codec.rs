@@ -121,8 +121,11 @@ const fn of(size: usize, parts: &'static [(u64, &'static Shape)]) -> Shape {
 static HELLO: Shape = leaf(size_of::<pb::Hello>());
 static CONF_STATE: Shape = leaf(size_of::<pb::ConfState>() * 3);
 static MEMBER: Shape = leaf(size_of::<pb::Member>() * 2);
-static MEMBERSHIP: Shape = of(size_of::<pb::Membership>() * 2, &[(3, &CONF_STATE), (4, &MEMBER)]);
-static HEADER: Shape = of(size_of::<pb::SnapshotHeader>() * 2, &[(3, &MEMBERSHIP)]);
+static SESSION: Shape = leaf(size_of::<pb::Session>() * 2);
+static SESSIONS: Shape = of(size_of::<pb::Sessions>() * 2, &[(2, &SESSION)]);
+static MEMBERSHIP: Shape =
+    of(size_of::<pb::Membership>() * 2, &[(3, &CONF_STATE), (4, &MEMBER), (7, &SESSIONS)]);
+static HEADER: Shape = of(size_of::<pb::SnapshotHeader>() * 2, &[(3, &MEMBERSHIP), (7, &SESSIONS)]);
 static ENTRY: Shape = leaf(size_of::<pb::Entry>() + size_of::<crate::types::eraftpb::Entry>());
 static MESSAGE: Shape = of(
     size_of::<pb::Message>() + size_of::<crate::types::Message>(),
@@ -138,7 +141,8 @@ static PROPOSE: Shape = leaf(0);
 static CHANGE: Shape = of(0, &[(2, &MEMBER)]);
 static FOUNDER: Shape = of(size_of::<pb::Founder>() * 2, &[(6, &MEMBERSHIP)]);
 static FOUND: Shape = of(0, &[(1, &FOUNDER), (2, &MEMBERSHIP)]);
-static REQUEST: Shape = of(0, &[(4, &PROPOSE), (5, &CHANGE), (7, &FOUND)]);
+static RESTORE: Shape = of(0, &[(4, &HEADER)]);
+static REQUEST: Shape = of(0, &[(4, &PROPOSE), (5, &CHANGE), (7, &FOUND), (9, &RESTORE)]);
 static INFO: Shape = of(0, &[(5, &MEMBERSHIP), (6, &FOUNDER)]);
 static JOINED: Shape = of(0, &[(3, &MEMBERSHIP)]);
 static PROPOSED: Shape = of(0, &[(1, &OUTCOME)]);
