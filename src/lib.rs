@@ -21,7 +21,7 @@
 //! #[tokio::main]
 //! async fn main() -> Result<()> {
 //!     let config = Config { data_dir: Some("target/total".into()), ..Config::default() };
-//!     let logger = slog::Logger::root(slog::Discard, slog::o!()); // docs/embedding.md has one that prints
+//!     let logger = raftline::tracing_logger(); // silent until you install a subscriber of `tracing`
 //!     let (raft, counter) = Raft::typed("127.0.0.1:0", Counter(0), logger, config)?;
 //!     let nodes: Vec<String> = vec![]; // the addresses of all nodes; an empty list: this node alone
 //!     println!("the total is {}", raft.start_with(1, nodes, counter.propose(5)).await?);
@@ -48,6 +48,7 @@
 //! | keep your state in a database | [`DurableStore`], [`Durable`], [`Mark`] |
 //! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`], [`BoxError`] |
 //! | see how the cluster is | [`Status`], [`MemberStatus`], [`Health`], [`Level`], [`Problem`], [`Role`] |
+//! | log through `tracing` or `log` | [`tracing_logger`] |
 //! | know who leads | [`Raft::election`], [`LeaderChange`] |
 //! | see who belongs to the cluster | [`Member`], [`Members`], [`Versions`], [`Progress`] |
 //! | inspect or recover data directories | [`offline`] |
@@ -86,6 +87,7 @@ mod zoo;
 pub use async_trait::async_trait;
 pub use config::{Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
+pub use logger::to_tracing::tracing_logger;
 pub use mailbox::listing::{Members, Versions};
 pub use mailbox::{Answer, Consistency, Mailbox};
 pub use raft::Raft;
@@ -121,6 +123,8 @@ mod manual {
     struct Election;
     #[doc = include_str!("../docs/operations.md")]
     struct Operations;
+    #[doc = include_str!("../docs/monitoring.md")]
+    struct Monitoring;
     #[doc = include_str!("../docs/upgrading.md")]
     struct Upgrading;
     #[doc = include_str!("../docs/recovery.md")]

@@ -3,6 +3,8 @@
 //! raft-rs logs at info for every vote and at trace for every message; its records pass through
 //! one level lower, so that a healthy cluster logs role, membership and snapshots only.
 
+pub(crate) mod to_tracing;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use slog::{Drain, Level, Logger, Never, OwnedKVList, Record, o};

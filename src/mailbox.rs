@@ -105,7 +105,7 @@ impl Mailbox {
     /// As [`Mailbox::propose`].
     pub async fn propose_indexed(&self, message: impl Into<Bytes>) -> Result<Answer> {
         let waiter = self.submit(message.into(), Again::Allowed)?;
-        Ok(self.explain(waiter.wait(self.timeout).await)?.into())
+        Ok(self.settle(waiter.wait(self.timeout).await)?.into())
     }
 
     /// As [`Mailbox::propose`], for callers that may ask again themselves: after a timeout, after their own
@@ -134,7 +134,7 @@ impl Mailbox {
         let program = if is_first { self.shared.config.program_version } else { 0 };
         let left = self.await_versions(NOTED, program).await?;
         let waiter = self.post(data, true, Again::Allowed)?;
-        match self.explain(waiter.wait(left).await) {
+        match self.settle(waiter.wait(left).await) {
             Err(Error::Rejected(reason)) if reason == ANSWER_DROPPED => Err(Error::ReplyLost),
             answer => Ok(answer?.into()),
         }
@@ -184,7 +184,7 @@ impl Mailbox {
         for waiter in waiters {
             let left = deadline.saturating_duration_since(Time::now());
             outcomes.push(match waiter {
-                Ok(waiter) => self.explain(waiter.wait(left).await).map(|a| a.data),
+                Ok(waiter) => self.settle(waiter.wait(left).await).map(|a| a.data),
                 Err(e) => Err(e),
             });
         }
@@ -374,14 +374,23 @@ impl Mailbox {
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        self.shared.post(size, |reply| Event::Propose(Proposal { data, keyed, reply, again }))
+        let posted =
+            self.shared.post(size, |reply| Event::Propose(Proposal { data, keyed, reply, again }));
+        posted.inspect_err(|error| self.shared.metrics().proposal_ended(Some(error)))
+    }
+
+    /// Counts the end of a proposal.
+    fn settle(&self, result: Result<Applied>) -> Result<Applied> {
+        self.shared.metrics().proposal_ended(result.as_ref().err());
+        self.explain(result)
     }
 
     async fn read(&self, query: Option<Vec<u8>>, freshness: Freshness) -> Result<Applied> {
         let size = query.as_ref().map_or(0, Vec::len) as u64;
         let needs_leader = freshness == Freshness::Linearizable;
-        let read = self.shared.post(size, |reply| Event::Read(Read { query, freshness, reply }))?;
-        let read = read.wait(self.timeout).await;
+        let read = self.shared.post(size, |reply| Event::Read(Read { query, freshness, reply }));
+        let read = async { read?.wait(self.timeout).await }.await;
+        self.shared.metrics().read_ended(read.as_ref().err());
         if needs_leader { self.explain(read) } else { read }
     }
 

@@ -366,6 +366,7 @@ impl<S: Store> Raft<S> {
         shared.enter(Phase::Running);
         require_runtime()?;
         check_id(id)?;
+        shared.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
         let transport = core.transport.clone();
         let entry = entry.map(|addr| spelled(&*transport, addr));
         let addr = own_addr(&*transport, &shared.config, (addr, listen), entry.given()).await?;

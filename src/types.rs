@@ -290,6 +290,14 @@ pub(crate) struct Aside {
 }
 
 impl Message {
+    pub(crate) fn is_heartbeat(&self) -> bool {
+        self.inner.get_msg_type() == MessageType::MsgHeartbeat
+    }
+
+    pub(crate) fn answers_heartbeat(&self) -> bool {
+        self.inner.get_msg_type() == MessageType::MsgHeartbeatResponse
+    }
+
     pub(crate) fn new(inner: eraftpb::Message) -> Self {
         Self {
             inner,

@@ -33,6 +33,9 @@ mod database;
 mod echo;
 mod guard;
 mod load;
+#[path = "../../examples/kv/metrics.rs"]
+#[expect(dead_code, reason = "nobody scrapes a benchmark")]
+mod metrics;
 mod node;
 mod open;
 mod relay;

@@ -32,6 +32,8 @@ pub(crate) struct NodeArgs {
     #[arg(long)]
     no_store: bool,
     #[arg(long)]
+    metrics: bool,
+    #[arg(long)]
     single_thread: bool,
     /// Takes no snapshot, so that a restart has all of the log before it.
     #[arg(long)]
@@ -125,6 +127,9 @@ pub(crate) fn run(args: NodeArgs) {
         tokio::runtime::Builder::new_multi_thread()
     };
     let runtime = builder.enable_all().build().unwrap();
+    if args.metrics {
+        runtime.block_on(async { crate::metrics::install() }).unwrap();
+    }
     if args.database {
         let store = Database::open(&std::path::Path::new(&args.dir).join("database")).unwrap();
         return runtime.block_on(serve(args, store));

@@ -45,6 +45,9 @@ pub(crate) struct LoadArgs {
     /// The Store keeps nothing: what everything else costs.
     #[arg(long)]
     no_store: bool,
+    /// With an exporter of metrics in each node.
+    #[arg(long)]
+    metrics: bool,
     /// Clients and Store on a current-thread runtime.
     #[arg(long)]
     single_thread: bool,
@@ -64,6 +67,7 @@ pub(crate) fn load(args: &LoadArgs) {
     let mut flags = Vec::new();
     flags.extend(args.memory.then_some("--memory"));
     flags.extend(args.tls.then_some(TLS));
+    flags.extend(args.metrics.then_some("--metrics"));
     flags.extend(args.no_store.then_some("--no-store"));
     flags.extend(args.single_thread.then_some("--single-thread"));
     let mut cluster = Cluster::of(args.nodes, &flags);

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A request with the header `Idempotency-Key` can be repeated: it counts once. Every answer about a job is JSON.
-//! The routes for members and backups are those of the kv example.
+//! The routes for members, backups and metrics are those of the kv example.
 
 use axum::extract::{Query, State};
 use axum::http::header::CONTENT_TYPE;
@@ -23,7 +23,7 @@ use crate::answers::{Answer, Failed};
 use crate::client::OUTCOME;
 use crate::key::{Key, propose};
 use crate::queue::Command;
-use crate::{backup, members};
+use crate::{backup, members, metrics};
 
 /// Serves until `stop` resolves.
 pub(crate) async fn serve(
@@ -38,6 +38,7 @@ pub(crate) async fn serve(
         .route("/status", get(status))
         .merge(members::routes())
         .merge(backup::routes())
+        .route("/metrics", get(metrics::render))
         .with_state(mailbox);
     axum::serve(listener, app).with_graceful_shutdown(stop).await
 }

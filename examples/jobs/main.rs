@@ -29,6 +29,8 @@ mod http;
 mod key;
 #[path = "../kv/members.rs"]
 mod members;
+#[path = "../kv/metrics.rs"]
+mod metrics;
 #[path = "../kv/node.rs"]
 mod node;
 mod once;

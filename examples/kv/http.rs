@@ -30,7 +30,7 @@ use crate::answers::Answer;
 use crate::client::{INDEX, OUTCOME};
 use crate::key::{Key, propose};
 use crate::store::{Command, Written, decode_value};
-use crate::{backup, members};
+use crate::{backup, members, metrics};
 
 /// Above the library's own limit, so that its error is the one that a client sees.
 const MAX_BODY: usize = 64 << 20;
@@ -47,6 +47,7 @@ pub(crate) async fn serve(
         .route("/kv/{key}", get(read).put(put).post(append).delete(delete))
         .merge(members::routes())
         .merge(backup::routes())
+        .route("/metrics", get(metrics::render))
         .layer(DefaultBodyLimit::max(MAX_BODY))
         .with_state(mailbox);
     axum::serve(listener, app).with_graceful_shutdown(stop).await

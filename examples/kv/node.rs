@@ -18,7 +18,7 @@ use slog::{Drain, Logger, info, o};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinHandle;
 
-use crate::{Failure, Misconfigured, http};
+use crate::{Failure, Misconfigured, http, metrics};
 
 /// The name of the machine, or of the container.
 const HOST_NAME: &str = "/proc/sys/kernel/hostname";
@@ -165,6 +165,7 @@ pub(crate) async fn run<S: Store>(
     let id = flags.id()?;
     let logger = logger().new(o!("node" => id));
     let config = flags.config(id)?;
+    metrics::install()?;
     let (raft_addr, http_addr) = (own(id, &flags.raft_addr), own(id, &flags.http_addr));
     let dir = config.data_dir.clone().unwrap_or_else(|| format!("raftline-{id}").into());
     let raft = Raft::new(raft_addr.as_str(), open(&dir)?, logger.clone(), config);

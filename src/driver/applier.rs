@@ -29,7 +29,7 @@ use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, mpsc};
 use std::task::Poll;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use slog::{Logger, warn};
@@ -63,6 +63,8 @@ pub(crate) struct Parts {
     pub(crate) logger: Logger,
     /// Disconnected once the Store is gone, if it blocks.
     pub(crate) holds: mpsc::Sender<()>,
+    /// Records how long each batch takes.
+    pub(crate) timing: metrics::Histogram,
 }
 
 /// The handle of the apply task; cheap to clone, knows nothing of the Store's type.
@@ -271,7 +273,11 @@ impl<S: Store> Task<S> {
                 let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
                 let call = async { store.apply_commands(&proposals).await };
                 let call = AssertUnwindSafe(call).catch_unwind();
-                self.patience.watch("apply", first.context.index, proposals.len(), call).await
+                let begin = Instant::now();
+                let answers =
+                    self.patience.watch("apply", first.context.index, proposals.len(), call).await;
+                self.parts.timing.record(begin.elapsed());
+                answers
             }
         };
         let (answers, failure) = judge(&proposals, answers);

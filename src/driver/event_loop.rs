@@ -26,6 +26,7 @@ use super::applier::queue::Job;
 use super::inbox::{Classes, Stop};
 use super::lifecycle::leave;
 use super::log_writer::{Close, LogQueue};
+use super::metrics::observer::Observer;
 use super::requests::forwarder::Forwarder;
 use super::shared::Shared;
 use super::snapshot_transfer::Snapshotter;
@@ -84,6 +85,7 @@ pub(crate) struct EventLoop {
     shared: Arc<Shared>,
     ports: Ports,
     ticks: Ticks,
+    observer: Observer,
     taken: Classes,
     backlog: VecDeque<Event>,
     effects: Vec<Effect>,
@@ -104,6 +106,7 @@ impl EventLoop {
     pub(crate) fn new(node: Node, shared: Arc<Shared>, ports: Ports) -> Self {
         let ticks = Ticks::new(shared.config.heartbeat, Instant::now());
         Self {
+            observer: Observer::new(shared.metrics()),
             node,
             shared,
             ports,
@@ -257,6 +260,7 @@ impl EventLoop {
 
     fn feed_completions(&mut self) {
         for event in self.taken.completions.drain(..) {
+            self.observer.completed(&event);
             self.node.handle(event);
         }
     }
@@ -278,6 +282,7 @@ impl EventLoop {
 
     fn feed(&mut self) {
         for (from, message) in self.taken.messages.drain(..) {
+            self.observer.heard(from, &message);
             self.node.handle(Event::Message { from, message });
         }
         let older = self.backlog.len().min(REQUESTS_PER_TURN);
@@ -303,6 +308,7 @@ impl EventLoop {
         self.node.poll(&mut self.effects);
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
+            self.observer.ordered(&effect, &self.node);
             self.carry_out(effect)?;
         }
         self.effects = effects;

@@ -21,6 +21,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use metrics::Histogram;
+
 use self::gauge::Gauge;
 use super::inbox::Inbox;
 use super::shared::Shared;
@@ -116,6 +118,7 @@ pub(crate) struct LogQueue {
     wake: Condvar,
     /// See [`LogStorage::is_local`].
     local: bool,
+    timing: Histogram,
     inbox: Arc<Inbox>,
     /// None once the log thread has ended.
     writer: Mutex<Option<Writer>>,
@@ -142,6 +145,7 @@ impl LogQueue {
             state: Mutex::new(state),
             wake: Condvar::new(),
             local,
+            timing: Histogram::noop(),
             inbox,
             writer: Mutex::new(Some(writer)),
         }
@@ -151,6 +155,11 @@ impl LogQueue {
     pub(crate) fn with_reserve(self, reserve: u64) -> Self {
         self.lock().gauge = Gauge::new(reserve);
         self
+    }
+
+    /// Records how long each write takes.
+    pub(crate) fn timed(self, timing: Histogram) -> Self {
+        Self { timing, ..self }
     }
 
     /// Queues a batch; `Persisted` with its number, or a later one, follows, once
@@ -215,7 +224,7 @@ impl LogQueue {
             let mut writer = self.writer();
             let Some(writer) = writer.as_mut() else { return Ok(()) };
             contained(|| {
-                let took = writer.write(&mut jobs)?;
+                let took = writer.write(&mut jobs)?.inspect(|took| self.timing.record(*took));
                 let found = if is_due { Some(writer.log.room()?) } else { None };
                 Ok((took, found))
             })

@@ -21,6 +21,7 @@ pub(crate) mod fatal;
 pub(crate) mod inbox;
 pub(crate) mod lifecycle;
 mod log_writer;
+pub(crate) mod metrics;
 pub(crate) mod node_thread;
 pub(crate) mod peer_reports;
 pub(crate) mod requests;
@@ -120,7 +121,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
         None => open::random_seed()?,
     };
     let queue = LogQueue::new(log, shared.inbox.clone()).with_reserve(shared.config.disk_reserve);
-    let queue = Arc::new(queue);
+    let queue = Arc::new(queue.timed(shared.metrics().log_write.clone()));
     let log_thread = log_writer::spawn(queue.clone(), shared.clone())
         .map_err(|e| Error::Internal { part: "log writer", reason: e.to_string() })?;
     // NB: it is set once, by the only start that a node has.
@@ -134,6 +135,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
         fatal: shared.fatal.clone(),
         logger: shared.logger.clone(),
         holds: holds.clone(),
+        timing: shared.metrics().apply.clone(),
     };
     let held = boot.store_applied.unwrap_or(0);
     let (apply, applying) = Applier::spawn(&Handle::current(), store, held, &shared.config, parts);
@@ -187,7 +189,7 @@ async fn watch(
 }
 
 /// Reports a disk that hangs, because the event loop waits for it and cannot; and a certificate that has to
-/// be renewed. Never ends.
+/// be renewed. Sets the gauges. Never ends.
 async fn report_disk_and_certificate(
     shared: &Shared,
     log: &LogQueue,
@@ -195,6 +197,7 @@ async fn report_disk_and_certificate(
     mut pace: Interval,
 ) {
     let mut told = false;
+    let mut gauges = metrics::gauges::Gauges::new(shared.metrics());
     loop {
         pace.tick().await;
         shared.say_tls(transport.notice().unwrap_or_default(), transport.plain_is_unneeded());
@@ -205,6 +208,7 @@ async fn report_disk_and_certificate(
             told = hangs;
             shared.say_stalled(hangs);
         }
+        gauges.show(&shared.status.borrow(), shared.admission.in_flight());
     }
 }
 

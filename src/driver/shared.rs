@@ -16,6 +16,7 @@ use super::addresses::known::KnownAddresses;
 use super::fatal::FatalSink;
 use super::inbox::{Inbox, Stop};
 use super::lifecycle::founding::desk::Desk;
+use super::metrics::Metrics;
 use super::peer_reports::{Foreign, PeerReports};
 use super::requests::caller::Caller;
 use super::requests::changes;
@@ -153,6 +154,8 @@ pub(crate) struct Shared {
     /// None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
     pub(crate) staging: Staging,
+    /// None until the node knows its id.
+    pub(crate) metrics: OnceLock<Metrics>,
 }
 
 impl Shared {
@@ -181,7 +184,12 @@ impl Shared {
             caller: RwLock::default(),
             snapshots: OnceLock::new(),
             staging: Staging::default(),
+            metrics: OnceLock::new(),
         }
+    }
+
+    pub(crate) fn metrics(&self) -> &Metrics {
+        self.metrics.get().unwrap_or_else(|| Metrics::off())
     }
 
     /// Who the node is, right now.

@@ -341,7 +341,7 @@ impl Node {
     }
 
     /// The size of the entries that the Store has not applied yet, in bytes (R19).
-    fn apply_lag(&self) -> u64 {
+    pub(crate) fn apply_lag(&self) -> u64 {
         self.cache().bytes_between(self.store_applied, self.last_index())
     }
 

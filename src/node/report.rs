@@ -87,6 +87,11 @@ impl Node {
         }
     }
 
+    /// The size of the entries in the log, in bytes.
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.cache().bytes_between(0, self.last_index())
+    }
+
     fn member_status(&self) -> Vec<MemberStatus> {
         let Some(m) = &self.membership else { return Vec::new() };
         m.members.iter().map(|member| self.status_of(m, member)).collect()

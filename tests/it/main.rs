@@ -15,6 +15,7 @@ mod host;
 mod limits;
 mod load;
 mod membership;
+mod monitoring;
 mod offline;
 mod parts;
 mod reach;

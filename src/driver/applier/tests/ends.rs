@@ -88,7 +88,7 @@ fn a_runtime_that_does_not_get_to_the_store_is_warned_about() {
     rig.applier.look();
     assert!(warnings.0.lock().unwrap().is_empty(), "nothing waits");
     let _waiters = rig.apply(2, &["a"]);
-    let began = std::time::Instant::now();
+    let began = Instant::now();
     while warnings.0.lock().unwrap().is_empty() {
         assert!(began.elapsed() < LONG);
         rig.applier.look();

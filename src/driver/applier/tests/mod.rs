@@ -178,7 +178,14 @@ impl<S: Store> Rig<S> {
         let disk = FakeDisk::default();
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
         let (fatal, holds) = (FatalSink::default(), mpsc::channel().0);
-        let parts = Parts { inbox: Arc::default(), snapshots, fatal, logger, holds };
+        let parts = Parts {
+            timing: metrics::Histogram::noop(),
+            inbox: Arc::default(),
+            snapshots,
+            fatal,
+            logger,
+            holds,
+        };
         let (applier, task) = Applier::spawn(&Handle::current(), store, 1, config, parts.clone());
         Self { applier, task, parts, disk, events: Vec::new() }
     }

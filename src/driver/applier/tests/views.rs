@@ -308,7 +308,14 @@ fn a_store_that_blocks_outlives_no_node_whose_runtime_was_dropped() {
     let (holds, gone) = mpsc::channel();
     let (inbox, fatal) = (Arc::default(), FatalSink::default());
     let snapshots = SnapshotDir::open(Arc::new(disk), "/snap").unwrap();
-    let parts = Parts { inbox, snapshots, fatal, logger: Logger::root(Discard, o!()), holds };
+    let parts = Parts {
+        timing: metrics::Histogram::noop(),
+        inbox,
+        snapshots,
+        fatal,
+        logger: Logger::root(Discard, o!()),
+        holds,
+    };
     let (applier, task) =
         Applier::spawn(users.handle(), store, 1, &Config::default(), parts.clone());
     drop((users, task));

@@ -1,0 +1,59 @@
+# docs/monitoring.md says what each alert means. The rules take one job for one cluster.
+groups:
+  - name: raftline
+    rules:
+      - alert: RaftlineNoLeader
+        # The second half counts when no node answers any more.
+        expr: >-
+          max by (job) (raftline_has_leader) == 0
+          or (max by (job) (up) == 0 and on (job) max_over_time(raftline_health[1d]))
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has no leader, and takes no writes"
+          remedy: Start the voters that are down, or mend the network between them.
+      - alert: RaftlineMemberSilent
+        expr: max by (job, member) (raftline_member_silent) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The leader does not hear node {{ $labels.member }}
+          remedy: Start it, replace it or remove it. Restart no other node before.
+      - alert: RaftlineSlowDisk
+        # A write that never ends is in no histogram.
+        expr: >-
+          rate(raftline_log_write_seconds_sum[2m]) / rate(raftline_log_write_seconds_count[2m]) > 0.1
+          or raftline_disk_stalled == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: A write of the log takes more than 100 ms on node {{ $labels.node }}
+          remedy: See what else uses the disk, or move the data directory to a faster one.
+      - alert: RaftlineDiskFull
+        expr: raftline_disk_full == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of node {{ $labels.node }} is nearly full
+          remedy: Free some space, or enlarge the disk. Delete nothing in the data directory.
+      - alert: RaftlineStoreHangs
+        expr: raftline_store_hangs == 1 and changes(raftline_applied_index[1m]) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: The Store of node {{ $labels.node }} finishes nothing
+          remedy: See what it waits for. If that does not end, restart the process.
+      - alert: RaftlineCertificateDue
+        expr: raftline_certificate_due == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate of node {{ $labels.node }} must be renewed
+          remedy: Replace its files. The node reads them again while it runs.
+      - alert: RaftlineUnhealthy
+        expr: max by (job) (raftline_health) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has not been healthy for ten minutes"
+          remedy: Read the health of each node. It names the problem and the remedy.

@@ -1,0 +1,101 @@
+//! Names the metrics of a node, and counts the calls of its mailbox. `docs/monitoring.md` explains each.
+//!
+//! All go to the recorder of the crate `metrics`. Invariant: a handle is registered once, so a call costs one atomic
+//! addition and no lookup. Durations are recorded for each batch, not for each call.
+
+pub(crate) mod gauges;
+pub(crate) mod observer;
+
+use std::sync::LazyLock;
+
+use metrics::{Counter, Gauge, Histogram, Label, NoopRecorder, Unit};
+
+use crate::error::{Error, Outcome};
+use crate::types::NodeId;
+
+/// Registers metrics with these labels.
+#[derive(Clone, Debug, Default)]
+struct Labels(Vec<Label>);
+
+impl Labels {
+    fn and(&self, key: &'static str, value: impl ToString) -> Self {
+        Self([&self.0[..], &[Label::new(key, value.to_string())]].concat())
+    }
+
+    fn counter(&self, name: &'static str, help: &'static str) -> Counter {
+        metrics::describe_counter!(name, help);
+        metrics::counter!(name, self.0.clone())
+    }
+
+    fn gauge(&self, name: &'static str, help: &'static str) -> Gauge {
+        metrics::describe_gauge!(name, help);
+        metrics::gauge!(name, self.0.clone())
+    }
+
+    fn seconds(&self, name: &'static str, help: &'static str) -> Histogram {
+        metrics::describe_histogram!(name, Unit::Seconds, help);
+        metrics::histogram!(name, self.0.clone())
+    }
+}
+
+/// See the module documentation.
+#[derive(Debug)]
+pub(crate) struct Metrics {
+    labels: Labels,
+    proposals: [Counter; 3],
+    reads: [Counter; 2],
+    health: Gauge,
+    observed: observer::Handles,
+    pub(crate) log_write: Histogram,
+    pub(crate) apply: Histogram,
+}
+
+impl Metrics {
+    /// Registers the metrics of a node with the recorder that is installed now.
+    pub(crate) fn register(node: NodeId) -> Self {
+        let l = Labels::default().and("node", node);
+        let proposals = ["applied", "not_applied", "unknown"].map(|outcome| {
+            l.and("outcome", outcome)
+                .counter("raftline_proposals_total", "Proposals of this node's callers")
+        });
+        let reads = ["answered", "failed"].map(|outcome| {
+            l.and("outcome", outcome)
+                .counter("raftline_reads_total", "Reads of this node's callers")
+        });
+        let health = l.gauge("raftline_health", "0 healthy, 1 degraded, 2 at risk, 3 unavailable");
+        health.set(gauges::UNAVAILABLE);
+        Self {
+            proposals,
+            reads,
+            health,
+            observed: observer::Handles::register(&l),
+            log_write: l.seconds("raftline_log_write_seconds", "One write and sync of the log"),
+            apply: l.seconds("raftline_apply_seconds", "One batch of commands in the Store"),
+            labels: l,
+        }
+    }
+
+    /// Metrics that go nowhere.
+    pub(crate) fn off() -> &'static Self {
+        static OFF: LazyLock<Metrics> =
+            LazyLock::new(|| metrics::with_local_recorder(&NoopRecorder, || Metrics::register(0)));
+        &OFF
+    }
+
+    pub(crate) fn proposal_ended(&self, error: Option<&Error>) {
+        let [applied, not_applied, unknown] = &self.proposals;
+        match error.map_or(Outcome::Applied, Error::outcome) {
+            Outcome::Applied => applied.increment(1),
+            Outcome::NotApplied => not_applied.increment(1),
+            Outcome::Unknown => unknown.increment(1),
+        }
+    }
+
+    pub(crate) fn read_ended(&self, error: Option<&Error>) {
+        let [answered, failed] = &self.reads;
+        match error {
+            None | Some(Error::Rejected(_)) => answered.increment(1),
+            Some(_) => failed.increment(1),
+        }
+    }
+}

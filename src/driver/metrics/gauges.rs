@@ -1,0 +1,110 @@
+//! Shows the status of a node as gauges.
+//!
+//! Invariant: no gauge goes on saying what is no longer known. Those about members are 0 unless this node leads them.
+//! When the node ends, it is unavailable, and the other gauges here are 0.
+
+use std::collections::BTreeMap;
+
+use metrics::Gauge;
+
+use super::{Labels, Metrics};
+use crate::status::{Level, Role, Status, StoreState};
+use crate::types::NodeId;
+
+pub(super) const UNAVAILABLE: u8 = 3;
+
+/// Name, help and value.
+type Row = (&'static str, &'static str, fn(&Status) -> u64);
+
+const OF_STATUS: [Row; 11] = [
+    ("raftline_is_leader", "1 if this node leads", |s| (s.role == Role::Leader).into()),
+    ("raftline_has_leader", "1 if this node knows a leader", |s| (s.leader_id != 0).into()),
+    ("raftline_term", "The present term", |s| s.term),
+    ("raftline_commit_index", "The last entry that is committed", |s| s.commit),
+    ("raftline_applied_index", "The last entry that the Store has applied", |s| s.applied),
+    ("raftline_store_hangs", "1 if the Store finishes nothing", |s| {
+        (s.store == StoreState::Hanging).into()
+    }),
+    ("raftline_disk_stalled", "1 if a write of the log is overdue", |s| s.disk_stalled.into()),
+    ("raftline_disk_full", "1 if commands lack room", |s| {
+        (s.disk_short || s.disk_lacks > 0).into()
+    }),
+    ("raftline_disk_free_bytes", "What the log can still write; 0 if unknown", |s| {
+        s.disk_free.unwrap_or(0)
+    }),
+    ("raftline_snapshot_fails", "1 if the last snapshot failed", |s| {
+        (!s.snapshot_failure.is_empty()).into()
+    }),
+    ("raftline_certificate_due", "1 if it must be renewed", |s| (!s.certificate.is_empty()).into()),
+];
+
+/// See the module documentation.
+#[derive(Debug)]
+pub(crate) struct Gauges {
+    labels: Labels,
+    health: Gauge,
+    of_status: [Gauge; OF_STATUS.len()],
+    requests: Gauge,
+    bytes: Gauge,
+    members: BTreeMap<NodeId, OfMember>,
+}
+
+#[derive(Debug)]
+struct OfMember {
+    lag: Gauge,
+    silent: Gauge,
+}
+
+impl Gauges {
+    pub(crate) fn new(metrics: &Metrics) -> Self {
+        let l = &metrics.labels;
+        Self {
+            labels: l.clone(),
+            health: metrics.health.clone(),
+            of_status: OF_STATUS.map(|(name, help, _)| l.gauge(name, help)),
+            requests: l.gauge("raftline_pending_requests", "Calls that wait for their answer"),
+            bytes: l.gauge("raftline_pending_bytes", "The size of these calls"),
+            members: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn show(&mut self, status: &Status, (requests, bytes): (u64, u64)) {
+        self.health.set(match status.health().level {
+            Level::Healthy => 0,
+            Level::Degraded => 1,
+            Level::AtRisk => 2,
+            Level::Unavailable => UNAVAILABLE,
+        });
+        for (gauge, (.., value)) in self.of_status.iter().zip(OF_STATUS) {
+            gauge.set(value(status) as f64);
+        }
+        self.requests.set(requests as f64);
+        self.bytes.set(bytes as f64);
+        let led = if status.role == Role::Leader { &status.members[..] } else { &[] };
+        self.members.retain(|id, _| led.iter().any(|member| member.id == *id));
+        for member in led {
+            let gauges = self.members.entry(member.id).or_insert_with(|| {
+                let l = self.labels.and("member", member.id);
+                OfMember {
+                    lag: l.gauge("raftline_member_lag_entries", "Entries that a member lacks"),
+                    silent: l.gauge("raftline_member_silent", "1 if the leader does not hear it"),
+                }
+            });
+            gauges.lag.set(member.lag.unwrap_or(0) as f64);
+            gauges.silent.set(u8::from(member.reachable == Some(false)));
+        }
+    }
+}
+
+impl Drop for Gauges {
+    fn drop(&mut self) {
+        self.show(&Status { role: Role::Stopped, ..Status::default() }, (0, 0));
+    }
+}
+
+impl Drop for OfMember {
+    fn drop(&mut self) {
+        self.lag.set(0);
+        self.silent.set(0);
+    }
+}

@@ -1,0 +1,150 @@
+//! Counts and times what passes through the event loop, because the node has no clock. It changes nothing.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Instant;
+
+use bytes::Bytes;
+use metrics::{Counter, Gauge, Histogram};
+
+use super::{Labels, Metrics};
+use crate::node::Node;
+use crate::node::effect::Effect;
+use crate::node::event::{Event, Transferred};
+use crate::status::{Role, Status};
+use crate::types::{Index, Message, NodeId, RaftId, Term};
+
+/// If more batches wait for their commit, the later ones are not timed.
+const MOST_TIMED: usize = 1024;
+
+/// The metrics that an [`Observer`] sets.
+#[derive(Clone, Debug)]
+pub(super) struct Handles {
+    commit: Histogram,
+    round_trip: Histogram,
+    snapshots: [Counter; 6],
+    elections: Counter,
+    leader_changes: Counter,
+    refused: Counter,
+    log_bytes: Gauge,
+    apply_lag: Gauge,
+}
+
+impl Handles {
+    pub(super) fn register(l: &Labels) -> Self {
+        let snapshots =
+            ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
+                l.and("event", event)
+                    .counter("raftline_snapshots_total", "What became of snapshots")
+            });
+        Self {
+            commit: l.seconds("raftline_commit_seconds", "From the leader's append to the commit"),
+            round_trip: l.seconds("raftline_round_trip_seconds", "From a heartbeat to its answer"),
+            snapshots,
+            elections: l.counter("raftline_elections_total", "New terms that this node has seen"),
+            leader_changes: l.counter("raftline_leader_changes_total", "Changes of the leader"),
+            refused: l.counter("raftline_refused_messages_total", "Messages that made no sense"),
+            log_bytes: l.gauge("raftline_log_bytes", "The entries in the log"),
+            apply_lag: l.gauge("raftline_apply_lag_bytes", "The entries that the Store lacks"),
+        }
+    }
+}
+
+/// See the module documentation.
+#[derive(Debug)]
+pub(crate) struct Observer {
+    handles: Handles,
+    /// The last index of each batch that this leader has appended, and when it did.
+    appended: VecDeque<(Index, Instant)>,
+    /// For each peer, the context of the heartbeat that is being timed, and when it left.
+    heartbeats: BTreeMap<RaftId, (Bytes, Instant)>,
+    term: Term,
+    /// The last leader that was known.
+    leader: NodeId,
+    refused: u64,
+}
+
+impl Observer {
+    pub(crate) fn new(metrics: &Metrics) -> Self {
+        let (appended, heartbeats) = Default::default();
+        Self {
+            handles: metrics.observed.clone(),
+            appended,
+            heartbeats,
+            term: 0,
+            leader: 0,
+            refused: 0,
+        }
+    }
+
+    pub(crate) fn completed(&mut self, event: &Event) {
+        let [taken, synced, failed, sent, send_failed, restored] = &self.handles.snapshots;
+        match event {
+            Event::SnapshotBuilt { .. } => taken.increment(1),
+            Event::Synced { .. } => synced.increment(1),
+            Event::SnapshotFailed { .. } => failed.increment(1),
+            Event::SnapshotSent { how: Transferred::Arrived, .. } => sent.increment(1),
+            Event::SnapshotSent { .. } => send_failed.increment(1),
+            Event::Installed { .. } => restored.increment(1),
+            Event::Unreachable { peer } => drop(self.heartbeats.remove(peer)),
+            // No other event is counted.
+            _ => {}
+        }
+    }
+
+    pub(crate) fn heard(&mut self, from: RaftId, message: &Message) {
+        if message.answers_heartbeat()
+            && let Some((context, left)) = self.heartbeats.get(&from)
+            && *context == message.inner.context
+        {
+            self.handles.round_trip.record(left.elapsed());
+            self.heartbeats.remove(&from);
+        }
+    }
+
+    pub(crate) fn ordered(&mut self, effect: &Effect, node: &Node) {
+        match effect {
+            Effect::Send(messages) => {
+                for heartbeat in messages.iter().filter(|message| message.is_heartbeat()) {
+                    let timed = || (heartbeat.inner.context.clone(), Instant::now());
+                    self.heartbeats.entry(heartbeat.to()).or_insert_with(timed);
+                }
+            }
+            Effect::Persist { batch, .. }
+                if node.is_leader() && self.appended.len() < MOST_TIMED =>
+            {
+                self.appended.extend(batch.entries.last().map(|e| (e.index, Instant::now())));
+            }
+            Effect::Apply(entries) => {
+                let last = entries.last().map_or(0, |entry| entry.index);
+                let committed = self.appended.partition_point(|(index, _)| *index <= last);
+                for (_, at) in self.appended.drain(..committed) {
+                    self.handles.commit.record(at.elapsed());
+                }
+            }
+            Effect::Replace { .. } => self.appended.clear(),
+            Effect::Publish(status) => self.published(status, node),
+            // No other effect is timed.
+            _ => {}
+        }
+    }
+
+    fn published(&mut self, status: &Status, node: &Node) {
+        let h = &self.handles;
+        h.log_bytes.set(node.log_bytes() as f64);
+        h.apply_lag.set(node.apply_lag() as f64);
+        h.refused.increment(status.refused_messages.saturating_sub(self.refused));
+        h.elections.increment((self.term != 0 && status.term > self.term).into());
+        (self.refused, self.term) = (status.refused_messages, status.term);
+        if status.leader_id != 0 {
+            h.leader_changes
+                .increment((self.leader != 0 && status.leader_id != self.leader).into());
+            self.leader = status.leader_id;
+        }
+        // An answer that has not come by now is lost.
+        self.heartbeats.retain(|_, (_, left)| left.elapsed().as_secs() < 5);
+        if status.role != Role::Leader {
+            self.appended.clear();
+            self.heartbeats.clear();
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Metrics and log lines reach the program, under the names that the manual gives.
+
+use std::collections::BTreeSet;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use raftline::Mailbox;
+use raftline::testing::cluster::Cluster;
+use tracing::span;
+
+use crate::support::{Journal, config};
+
+/// The sum of the series of a metric whose labels hold this text.
+fn sum(exporter: &PrometheusHandle, name: &str, labels: &str) -> f64 {
+    let (page, name) = (exporter.render(), format!("raftline_{name}{{"));
+    let series = page.lines().filter(|line| line.starts_with(&name) && line.contains(labels));
+    series.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
+}
+
+/// Each write brings a new status, so this looks again and again.
+async fn until(mailbox: &Mailbox, holds: impl Fn() -> bool) {
+    let mut status = mailbox.watch();
+    let reached = async {
+        while !holds() {
+            mailbox.propose("on").await.unwrap();
+            status.changed().await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), reached).await.unwrap();
+}
+
+fn names(text: &str) -> BTreeSet<&str> {
+    let words = text.split(|c: char| !c.is_ascii_lowercase() && c != '_');
+    let names = words.filter(|word| word.starts_with("raftline_"));
+    names
+        .map(|name| {
+            ["_bucket", "_sum", "_count"].iter().fold(name, |n, end| n.trim_end_matches(end))
+        })
+        .collect()
+}
+
+/// The runtime has one thread, so the nodes register with the recorder of this test.
+#[tokio::test]
+async fn metrics_follow_the_calls_and_a_leader_that_ends() {
+    let recorder = PrometheusBuilder::new().set_buckets(&[1.0]).unwrap().build_recorder();
+    let (exporter, _installed) =
+        (recorder.handle(), metrics::set_default_local_recorder(&recorder));
+    let sum = |name: &str, labels: &str| sum(&exporter, name, labels);
+    let mut cluster = Cluster::new(1, config(), |_| Journal::default());
+    cluster.start(3).await.unwrap();
+    let first = cluster.mailbox(1).unwrap();
+    let reads = sum("reads_total", "answered");
+    first.propose("a").await.unwrap();
+    first.propose("reject").await.unwrap_err();
+    first.query(Vec::new()).await.unwrap();
+    assert_eq!(sum("proposals_total", r#"node="1",outcome="applied""#), 2.0);
+    assert_eq!(sum("reads_total", "answered"), reads + 1.0);
+    until(&first, || sum("health", "") == 0.0 && sum("is_leader", "") == 1.0).await;
+    for timed in ["commit", "log_write", "round_trip", "apply"] {
+        assert!(sum(&format!("{timed}_seconds_count"), "") > 0.0, "{timed}");
+    }
+    assert!(sum("snapshots_total", "restored") >= 2.0);
+
+    let old = cluster.leader().await.unwrap();
+    let (ended, other) = (cluster.mailbox(old).unwrap(), cluster.mailbox(old % 3 + 1).unwrap());
+    cluster.crash(old).await.unwrap();
+    let (node, member) = (format!("node=\"{old}\""), format!("member=\"{old}\""));
+    assert_eq!((sum("health", &node), sum("is_leader", &node)), (3.0, 0.0));
+    ended.propose("late").await.unwrap_err();
+    assert_eq!(sum("proposals_total", "not_applied"), 1.0);
+    until(&other, || sum("member_silent", &member) == 1.0).await;
+    assert!(sum("leader_changes_total", "") >= 1.0);
+
+    let page = exporter.render();
+    assert_eq!(names(&page), names(include_str!("../../docs/monitoring.md")));
+    let alerts = include_str!("../../examples/kv/monitoring/alerts.yml");
+    let dashboard = include_str!("../../examples/kv/monitoring/dashboard.json");
+    assert!(names(alerts).is_subset(&names(&page)) && names(dashboard).is_subset(&names(&page)));
+}
+
+/// Sends the level and the fields of each event.
+struct Events(mpsc::Sender<String>);
+
+impl tracing::Subscriber for Events {
+    fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
+        metadata.target() == "raftline"
+    }
+
+    fn event(&self, event: &tracing::Event<'_>) {
+        let mut line = event.metadata().level().to_string();
+        event.record(&mut |field: &tracing::field::Field, value: &dyn std::fmt::Debug| {
+            line += &format!(" {field}={value:?}");
+        });
+        self.0.send(line).unwrap();
+    }
+
+    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+        span::Id::from_u64(1)
+    }
+    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
+    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
+    fn enter(&self, _: &span::Id) {}
+    fn exit(&self, _: &span::Id) {}
+}
+
+#[test]
+fn a_line_becomes_an_event_of_tracing_with_its_fields() {
+    let (events, seen) = mpsc::channel();
+    let logger = raftline::tracing_logger().new(slog::o!("node" => 1, "zone" => "a"));
+    tracing::subscriber::with_default(Events(events), || {
+        slog::warn!(logger, "lost"; "node" => 2, "reason" => "a\nb");
+    });
+    let event = r#"WARN message=lost node=2 reason="a\nb" more="zone=a node=1""#;
+    assert_eq!(seen.try_recv().unwrap(), event);
+}
