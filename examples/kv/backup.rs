@@ -5,10 +5,11 @@
 //! PUT  /backup       replaces the state of all nodes by it: `curl -T kv.backup http://127.0.0.1:8001/backup`
 //! ```
 //!
-//! A download that breaks off is no backup. `admin verify kv.backup` tells, and `admin restore` founds a new
+//! A download that breaks off is no backup. `raftctl verify kv.backup` tells, and `raftctl restore` founds a new
 //! cluster from it.
 
 use std::io::{self, Write};
+use std::os::fd::AsRawFd;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -17,7 +18,6 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures::{StreamExt, stream};
 use raftline::Mailbox;
-use tempfile::NamedTempFile;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 
@@ -49,18 +49,19 @@ async fn backup(State(mailbox): State<Mailbox>) -> Answer<Response> {
 
 async fn restore(State(mailbox): State<Mailbox>, body: Body) -> Answer<String> {
     let file = save(body).await.map_err(|e| Failed::Bad(format!("the upload has failed: {e}")))?;
-    Ok(format!("the state was replaced at index {}\n", mailbox.restore(&file).await?))
+    let path = format!("/dev/fd/{}", file.as_raw_fd());
+    Ok(format!("the state was replaced at index {}\n", mailbox.restore(path).await?))
 }
 
-/// Writes an upload to a file in `TMPDIR`.
-async fn save(body: Body) -> io::Result<NamedTempFile> {
-    let saved = NamedTempFile::new()?;
-    let (mut file, mut pieces) = (tokio::fs::File::from(saved.reopen()?), body.into_data_stream());
+/// Writes an upload to a file in `TMPDIR`. It has no name, so a crash leaves nothing behind.
+async fn save(body: Body) -> io::Result<tokio::fs::File> {
+    let (mut file, mut pieces) =
+        (tokio::fs::File::from(tempfile::tempfile()?), body.into_data_stream());
     while let Some(piece) = pieces.next().await {
         file.write_all(&piece.map_err(io::Error::other)?).await?;
     }
     file.flush().await?;
-    Ok(saved)
+    Ok(file)
 }
 
 /// Hands what is written to the download.

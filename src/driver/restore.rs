@@ -17,11 +17,10 @@ use super::lifecycle::open::{blocking, random_seed};
 use super::requests::caller::Caller;
 use super::requests::outcomes;
 use super::shared::Shared;
-use crate::error::{Error, Leader, Result};
+use crate::error::{Error, Leader, Result, StorageError};
 use crate::pb::restore::Step;
 use crate::pb::{self, response::Kind as Answer};
 use crate::snapshot::SnapshotReader;
-use crate::snapshot::dir::reach::advise;
 use crate::transport::TransportError;
 use crate::types::{Index, Member, Membership};
 use crate::vfs::RealVfs;
@@ -34,18 +33,10 @@ const PIECE: usize = 256 << 10;
 /// # Errors
 /// `Invalid`, with what is wrong.
 pub(crate) async fn open(path: PathBuf) -> Result<SnapshotReader> {
-    blocking(move || {
-        let opened = SnapshotReader::of_copy(&RealVfs, &path);
-        opened.and_then(|mut reader| reader.verify().map(|()| reader)).map_err(unreadable)
-    })
-    .await
+    blocking(move || SnapshotReader::of_backup(&RealVfs, &path).map_err(unreadable)).await
 }
 
-fn unreadable(error: crate::error::StorageError) -> Error {
-    let error = match error {
-        crate::error::StorageError::Corrupt { .. } => advise(error, "Take another backup"),
-        other => other,
-    };
+fn unreadable(error: StorageError) -> Error {
     Error::Invalid(format!("the backup cannot be read: {error}"))
 }
 
@@ -70,7 +61,8 @@ impl Restore {
         Ok(Self { shared, caller, membership, number: random_seed()?.max(1) })
     }
 
-    /// Returns the index of the entry when that is committed. If `given_up` says so before, nothing is replaced.
+    /// Returns the index of the entry when that is committed. If `given_up` says so before the leader is asked,
+    /// nothing is replaced.
     ///
     /// # Errors
     /// `Unknown` if the entry may be committed; after any other error it is not.
@@ -80,28 +72,28 @@ impl Restore {
         given_up: impl Fn() -> bool,
     ) -> Result<Index> {
         info!(self.shared.logger, "sending a backup to all members"; "bytes" => reader.meta().size);
-        if let Err(error) = self.send(reader, given_up).await {
+        let mut finishes = false;
+        let steps = async {
+            self.send(reader, &given_up).await?;
+            finishes = true;
+            self.ask_all(Step::Finish(true)).await?;
+            self.ask_leader(self.number, &given_up).await
+        };
+        let replaced = steps.await;
+        if let Err(error) = &replaced {
             // A member that misses this removes its part of the file later.
             join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
             // The file of an earlier try may be what takes the room.
-            if error.to_string().contains(staging::LACKS_ROOM) {
+            if finishes || error.to_string().contains(staging::LACKS_ROOM) {
                 self.drop_files().await;
             }
-            return Err(error);
-        }
-        let replaced = match self.ask_all(Step::Finish(true)).await {
-            Ok(()) => self.ask_leader(self.number).await,
-            Err(error) => Err(error),
-        };
-        if replaced.is_err() {
-            self.drop_files().await;
         }
         replaced
     }
 
     /// An entry without a file lets the members remove theirs. If the members have changed, they do it anyway.
     async fn drop_files(&self) {
-        match self.ask_leader(0).await {
+        match self.ask_leader(0, || false).await {
             Ok(_) | Err(Error::Membership(_)) => {}
             Err(error) => {
                 warn!(self.shared.logger, "the members keep their copy of the backup until the next \
@@ -143,9 +135,12 @@ impl Restore {
         join_all(self.membership.members.iter().map(insist)).await.into_iter().collect()
     }
 
-    async fn ask_leader(&self, number: u64) -> Result<Index> {
+    async fn ask_leader(&self, number: u64, given_up: impl Fn() -> bool) -> Result<Index> {
         let deadline = Instant::now() + self.shared.config.request_timeout;
         loop {
+            if given_up() {
+                return Err(Error::Timeout);
+            }
             let answer = match self.shared.leader().and_then(|l| self.membership.by_node(l.id)) {
                 Some(leader) => self.ask(leader, Step::Commit(number)).await,
                 None => Err(Error::NoLeader),

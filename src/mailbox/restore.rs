@@ -28,7 +28,7 @@ impl Mailbox {
     /// take it, or the members changed meanwhile. Only after `Unknown` may the state have been replaced.
     ///
     /// # Cancel safety
-    /// If the future is dropped before the whole file is sent, nothing is replaced.
+    /// If the future is dropped before every member has the file, nothing is replaced. After that, it may be.
     pub async fn restore(&self, backup: impl AsRef<Path>) -> Result<Index> {
         self.replace_state(backup.as_ref().to_owned(), false).await
     }

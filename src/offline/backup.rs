@@ -102,8 +102,7 @@ impl fmt::Display for Restored {
 
 /// See [`super::inspect_backup`].
 pub(super) fn inspect(vfs: &Arc<dyn Vfs>, path: &Path) -> Result<Backup> {
-    let mut reader = SnapshotReader::of_copy(&**vfs, path)?;
-    reader.verify()?;
+    let reader = SnapshotReader::of_backup(&**vfs, path)?;
     Ok(Backup::of(reader.meta()))
 }
 
@@ -119,8 +118,7 @@ pub(super) fn restore(
     if node_id == 0 {
         return Err(refuse(dir, "a node id is a number above 0"));
     }
-    let mut reader = SnapshotReader::of_copy(&**vfs, path)?;
-    reader.verify()?;
+    let reader = SnapshotReader::of_backup(&**vfs, path)?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let found = wal.load()?;
     let mut identity = begun(dir, &found, node_id)?;

@@ -21,6 +21,19 @@ impl SnapshotReader {
         Self::new(file, path.to_owned())
     }
 
+    /// Opens a backup of the user, and checks all of it.
+    ///
+    /// # Errors
+    /// As [`SnapshotReader::of_copy`].
+    pub(crate) fn of_backup(vfs: &dyn Vfs, path: &Path) -> Result<Self, StorageError> {
+        let mut verified =
+            Self::of_copy(vfs, path).and_then(|mut reader| reader.verify().map(|()| reader));
+        if let Err(StorageError::Corrupt { remedy, .. }) = &mut verified {
+            *remedy = "Use another copy of this backup, or another backup";
+        }
+        verified
+    }
+
     /// Writes a copy of the whole file.
     ///
     /// # Errors

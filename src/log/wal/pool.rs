@@ -40,11 +40,13 @@ struct Size {
     /// space to take, which is one part in `parts`.
     least: u64,
     parts: u64,
+    /// Whether the log is written meanwhile.
+    paced: bool,
 }
 
 impl Size {
     fn of(size: u64) -> Self {
-        Self { wanted: size, least: size, parts: 1 }
+        Self { wanted: size, least: size, parts: 1, paced: false }
     }
 }
 
@@ -122,7 +124,7 @@ impl Pool {
             // The file grows as it is written.
             create(&*self.vfs, &self.dir, path, Size::of(0)).map(|f| Fresh { capacity: need, ..f })
         } else {
-            let size = Size { wanted: self.segment_size, least: need, parts };
+            let size = Size { wanted: self.segment_size, least: need, parts, paced: false };
             create(&*self.vfs, &self.dir, path, size)
         };
         match (made, longest) {
@@ -155,7 +157,7 @@ impl Pool {
         }
         let (vfs, dir, size) = (self.vfs.clone(), self.dir.clone(), self.segment_size);
         let path = self.next_path();
-        let size = Size { wanted: size, least: size / 16, parts: 2 };
+        let size = Size { wanted: size, least: size / 16, parts: 2, paced: true };
         let work = move || create(&*vfs, &dir, path, size);
         // NB: if the thread cannot be started, the file is created when it is needed.
         self.preparing =
@@ -198,7 +200,8 @@ impl Pool {
         if is_little || self.spares.len() >= MAX_SPARES || !self.is_short() {
             return Ok(());
         }
-        let size = Size { wanted: size.min(self.segment_size), least: size / 2, parts: 1 };
+        let size =
+            Size { wanted: size.min(self.segment_size), least: size / 2, parts: 1, paced: false };
         let path = self.next_path();
         match create(&*self.vfs, &self.dir, path, size) {
             Ok(fresh) => self.spares.push((fresh.path, fresh.capacity)),
@@ -260,12 +263,12 @@ fn fill(
     path: PathBuf,
     size: Size,
 ) -> Result<Fresh, StorageError> {
-    let Size { wanted: size, least, parts } = size;
+    let Size { wanted: size, least, parts, paced } = size;
     let zeros = vec![0u8; ZEROS.min(usize::try_from(size).unwrap_or(ZEROS))];
     let mut capacity = 0;
     while capacity < size {
         let n = usize::try_from(size - capacity).unwrap_or(ZEROS).min(ZEROS);
-        if capacity > 0 {
+        if paced && capacity > 0 {
             // One sync of the whole segment would hold up the writes of the log.
             file.sync_data().map_err(io_error("sync segment", &path))?;
         }

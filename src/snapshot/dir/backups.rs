@@ -35,8 +35,7 @@ impl SnapshotDir {
     /// # Errors
     /// `Corrupt`, also if it is missing; `Io`; `Foreign`.
     pub(crate) fn open_backup(&self, backup: BackupId) -> Result<SnapshotReader, StorageError> {
-        let opened = SnapshotReader::of_copy(&*self.shared.vfs, &self.backup_path(backup));
-        let verified = opened.and_then(|mut reader| reader.verify().map(|()| reader));
+        let verified = SnapshotReader::of_backup(&*self.shared.vfs, &self.backup_path(backup));
         verified.map_err(|error| match &error {
             StorageError::Io { source, .. } if source.kind() != ErrorKind::NotFound => error,
             _ => reach::advise(error, REMEDY),
