@@ -139,6 +139,9 @@ pub struct Config {
     /// deletes its old log once the cluster has let it in. To remove such a node for good, stop it first. Not
     /// with [`Raft::with_log`](crate::Raft::with_log). Default false: the start ends with `Error::Removed`.
     pub rejoin: bool,
+    /// Whether `raftctl` may change the cluster and fetch backups although this node does not require TLS itself.
+    /// Default false: then it can only read the status.
+    pub admin_without_tls: bool,
     /// TLS on every connection between nodes. Default: none; then only the handshake of the cluster
     /// protects it. Needs the feature `tls`, which is on by default.
     pub tls: Option<Tls>,
@@ -209,6 +212,7 @@ impl Default for Config {
             auto_promote: true,
             remove_dead_after: None,
             rejoin: false,
+            admin_without_tls: false,
             tls: None,
             reuseaddr: true,
             reuseport: false,

@@ -47,7 +47,7 @@
 //! | follow what is applied | [`Mailbox::changes`], [`Change`], [`Missed`] |
 //! | keep your state in a database | [`DurableStore`], [`Durable`], [`Mark`] |
 //! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`], [`BoxError`] |
-//! | see how the cluster is | [`Status`], [`MemberStatus`], [`Health`], [`Level`], [`Problem`], [`Role`] |
+//! | see how the cluster is | [`Status`], [`MemberStatus`], [`Health`], [`Level`], [`Problem`], [`Role`], [`StatusPage`] |
 //! | log through `tracing` or `log` | [`tracing_logger`] |
 //! | know who leads | [`Raft::election`], [`LeaderChange`] |
 //! | see who belongs to the cluster | [`Member`], [`Members`], [`Versions`], [`Progress`] |
@@ -76,6 +76,7 @@ mod node;
 pub mod offline;
 mod raft;
 mod snapshot;
+mod status_page;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod transport;
@@ -95,6 +96,7 @@ pub use status::{
     Health, LeaderChange, Level, MemberStatus, Problem, Replication, Role, Status, StoreState,
     VotingRole,
 };
+pub use status_page::StatusPage;
 pub use store::durable::{Durable, DurableStore, Mark};
 pub use store::feed::{Change, Missed};
 pub use store::stream::{BoxError, Capture, Snapshot};

@@ -3,28 +3,43 @@
 //! raft-rs logs at info for every vote and at trace for every message; its records pass through
 //! one level lower, so that a healthy cluster logs role, membership and snapshots only.
 
+mod rate;
 pub(crate) mod to_tracing;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 use slog::{Drain, Level, Logger, Never, OwnedKVList, Record, o};
 
+/// The tag of a line that no limit leaves out.
+pub(crate) const ALWAYS: &str = "always";
+
 /// The same logger, whose failures cost lines and nothing else. `Drain::fuse`, as slog's own
 /// documentation has it, turns a full disk into a panic of whoever logs: that would be the event
-/// loop. Wrap a logger once, where it comes in.
+/// loop. It also limits the rate of lines. Wrap a logger once, where it comes in.
 pub(crate) fn harmless(logger: Logger) -> Logger {
-    Logger::root(Harmless(logger), o!())
+    Logger::root(Harmless(logger, Mutex::default()), o!())
 }
 
-struct Harmless(Logger);
+struct Harmless(Logger, Mutex<rate::Rate>);
 
 impl Drain for Harmless {
     type Ok = ();
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
+        let place = (record.file(), record.line());
+        let admitted =
+            self.1.lock().unwrap_or_else(PoisonError::into_inner).admit(place, Instant::now());
+        let write = || match admitted {
+            _ if record.tag() == ALWAYS => Drain::log(&self.0, record, values),
+            None => Ok(()),
+            Some(0) => Drain::log(&self.0, record, values),
+            Some(count) => Drain::log(&self.0.new(o!("left_out_before" => count)), record, values),
+        };
         // NB: the line is lost. There is nobody left to tell: this was the log.
-        let _ = catch_unwind(AssertUnwindSafe(|| Drain::log(&self.0, record, values)));
+        let _ = catch_unwind(AssertUnwindSafe(write));
         Ok(())
     }
 

@@ -9,6 +9,8 @@
 mod backup;
 pub(crate) mod listing;
 mod members;
+mod overview;
+pub(crate) mod remote;
 mod restore;
 
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use futures::stream::{self, Stream};
 use tokio::sync::watch;
 
 use crate::config::LONGEST_TIMEOUT;
+use crate::driver::metrics::spans;
 use crate::driver::shared::{Keeper, Phase, Shared};
 use crate::error::{Error, Result};
 use crate::node::envelope::{self, NOTED};
@@ -105,7 +108,7 @@ impl Mailbox {
     /// As [`Mailbox::propose`].
     pub async fn propose_indexed(&self, message: impl Into<Bytes>) -> Result<Answer> {
         let waiter = self.submit(message.into(), Again::Allowed)?;
-        Ok(self.settle(waiter.wait(self.timeout).await)?.into())
+        Ok(self.settle(waiter, self.timeout).await?.into())
     }
 
     /// As [`Mailbox::propose`], for callers that may ask again themselves: after a timeout, after their own
@@ -134,7 +137,7 @@ impl Mailbox {
         let program = if is_first { self.shared.config.program_version } else { 0 };
         let left = self.await_versions(NOTED, program).await?;
         let waiter = self.post(data, true, Again::Allowed)?;
-        match self.settle(waiter.wait(left).await) {
+        match self.settle(waiter, left).await {
             Err(Error::Rejected(reason)) if reason == ANSWER_DROPPED => Err(Error::ReplyLost),
             answer => Ok(answer?.into()),
         }
@@ -184,7 +187,7 @@ impl Mailbox {
         for waiter in waiters {
             let left = deadline.saturating_duration_since(Time::now());
             outcomes.push(match waiter {
-                Ok(waiter) => self.settle(waiter.wait(left).await).map(|a| a.data),
+                Ok(waiter) => self.settle(waiter, left).await.map(|a| a.data),
                 Err(e) => Err(e),
             });
         }
@@ -379,8 +382,11 @@ impl Mailbox {
         posted.inspect_err(|error| self.shared.metrics().proposal_ended(Some(error)))
     }
 
-    /// Counts the end of a proposal.
-    fn settle(&self, result: Result<Applied>) -> Result<Applied> {
+    /// Waits for the end of a proposal, and counts it.
+    async fn settle(&self, waiter: Waiter<Applied>, timeout: Duration) -> Result<Applied> {
+        let span = spans::propose(&self.shared);
+        let result = waiter.wait(timeout).await;
+        spans::ended(&span, &result);
         self.shared.metrics().proposal_ended(result.as_ref().err());
         self.explain(result)
     }

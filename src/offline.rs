@@ -13,7 +13,7 @@
 //! | [`set_addresses`] | notes where the members are now, for a cluster in which every address has changed |
 //!
 //! Each call locks every directory that it reads or writes, and refuses a directory that a node is
-//! using. All calls block on the disk. `examples/admin` is a program with these calls, and
+//! using. All calls block on the disk. `raftctl` is a program with these calls, and
 //! `docs/recovery.md` says when to use which.
 //!
 //! Invariants:

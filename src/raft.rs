@@ -33,6 +33,7 @@ use crate::lock::lock;
 use crate::log::LogStorage;
 use crate::logger;
 use crate::mailbox::Mailbox;
+use crate::mailbox::remote::Remote;
 use crate::pb::raft_server::RaftServer;
 use crate::reply::clock;
 use crate::store::Store;
@@ -120,7 +121,7 @@ impl<S: Store> Raft<S> {
         let (transport, is_known) = opening::listen(listen, &options)?;
         let listen = transport.local_addr().filter(|a| !a.ip().is_unspecified());
         let listen = listen.map(|a| a.to_string());
-        let raft = Self::build(Arc::new(transport), listen, store, logger, config)?;
+        let raft = Self::build(Arc::new(transport), listen, true, store, logger, config)?;
         Ok(Self { is_known, ..raft })
     }
 
@@ -147,7 +148,7 @@ impl<S: Store> Raft<S> {
         let transport = GrpcTransport::mounted(options);
         transport.check_tls()?;
         let service = transport.service();
-        let raft = Self::build(Arc::new(transport), Some(addr), store, logger, config)?;
+        let raft = Self::build(Arc::new(transport), Some(addr), false, store, logger, config)?;
         Ok((Self { is_known: true, ..raft }, service))
     }
 
@@ -163,12 +164,13 @@ impl<S: Store> Raft<S> {
         config: Config,
     ) -> Result<Self> {
         config.validate()?;
-        Self::build(transport, Some(addr.into()), store, logger, config)
+        Self::build(transport, Some(addr.into()), false, store, logger, config)
     }
 
     fn build(
         transport: Arc<dyn Transport>,
         listen: Option<String>,
+        own_listener: bool,
         store: S,
         logger: Logger,
         config: Config,
@@ -182,9 +184,11 @@ impl<S: Store> Raft<S> {
         };
         shared.staging.store_takes_it = store.restores_at_any_index();
         let shared = Arc::new(shared);
+        let mut handler = PeerHandler::new(shared.clone());
+        handler.orders = Some(Box::new(Remote::new(Mailbox::new(shared.clone()), own_listener)));
         let core = Core {
             transport,
-            handler: Arc::new(PeerHandler::new(shared.clone())),
+            handler: Arc::new(handler),
             lifetime: Lifetime::new(shared.clone()),
             host: Mutex::default(),
             shared,

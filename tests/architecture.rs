@@ -23,9 +23,9 @@ const LAYERS: &[&[&str]] = &[
     &["node", "offline"],
     &["driver", "transport::grpc"],
     &["mailbox"],
-    &["raft"],
+    &["raft", "status_page"],
     &["typed"],
-    &["testing"],
+    &["testing", "bin"],
 ];
 
 /// `(unit, what it never knows although the table would let it)`.

@@ -46,12 +46,16 @@ pub(crate) struct Args {
 /// Seeds that meet situations which thousands of fresh ones may miss; `--all-marks` runs them first. A change of the
 /// node can change what they meet. Each run prints the seeds that could take their place.
 const RARE: &[u64] = &[
-    101_493_108_754_566,
-    8_250_000_365,
-    8_250_000_643,
-    8_250_000_945,
-    8_250_000_979,
-    8_250_000_982,
+    9_100_000_275,
+    9_100_000_298,
+    9_100_000_488,
+    9_100_000_532,
+    9_100_000_693,
+    9_101_000_459,
+    9_101_000_825,
+    9_102_000_363,
+    9_103_000_333,
+    9_103_000_446,
 ];
 /// If so many seeds have not met a situation, it counts as rare.
 const RARE_AFTER: u64 = 200;

@@ -32,6 +32,7 @@ pub(crate) async fn serve(
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
     let app = Router::new()
+        .route_service("/", members::page(mailbox.clone()))
         .route("/jobs", get(list).post(enqueue))
         .route("/jobs/take", post(take))
         .route("/jobs/finish", post(finish))

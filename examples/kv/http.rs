@@ -19,8 +19,8 @@ use std::collections::HashMap;
 
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{StatusCode, header};
-use axum::response::{Html, IntoResponse, Response};
-use axum::routing::get;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, get_service};
 use axum::{Json, Router, body::Bytes};
 use raftline::{Consistency, Mailbox};
 use serde_json::json;
@@ -42,7 +42,7 @@ pub(crate) async fn serve(
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
     let app = Router::new()
-        .route("/", get(page))
+        .route("/", get_service(members::page(mailbox.clone())))
         .route("/status", get(status))
         .route("/kv/{key}", get(read).put(put).post(append).delete(delete))
         .merge(members::routes())
@@ -124,8 +124,4 @@ async fn read(
 
 async fn status(State(mailbox): State<Mailbox>) -> Answer<Response> {
     Ok(Json(mailbox.status().await?).into_response())
-}
-
-async fn page() -> Html<&'static str> {
-    Html(include_str!("status.html"))
 }

@@ -46,6 +46,16 @@ pub(crate) fn routes() -> Router<Mailbox> {
         .route("/leave", post(leave))
 }
 
+/// The status page, whose remedies name these routes.
+pub(crate) fn page(mailbox: Mailbox) -> raftline::StatusPage {
+    raftline::StatusPage::new(mailbox)
+        .saying("raftctl remove ", "POST /members/remove?id=")
+        .saying("raftctl replace ", "POST /members/replace?old=")
+        .saying(" NEW", "&new=ID")
+        .saying("raftctl transfer ", "POST /members/transfer?to=")
+        .saying("raftctl add ID ADDR", "POST /members/add?id=ID&addr=ADDR")
+}
+
 /// What a request asks for: names and values, each name once.
 struct Asked {
     path: String,

@@ -48,7 +48,7 @@ pub(crate) struct Flags {
     #[arg(long)]
     http_addr: String,
     /// The raft address of a node; say it once per node, the same on every node, this one included.
-    /// Without any, this node is alone.
+    /// Without any, this node is alone, unless members of a cluster still call it.
     #[arg(long)]
     peer: Vec<String>,
     /// How many nodes create the cluster. With it, one --peer is enough if that name leads to all nodes, or if
@@ -58,6 +58,9 @@ pub(crate) struct Flags {
     /// If this node was removed from the cluster, it joins again as a new member.
     #[arg(long)]
     rejoin: bool,
+    /// Lets raftctl change the cluster and fetch backups without TLS.
+    #[arg(long)]
+    admin_without_tls: bool,
     /// Where this node keeps its data; default: raftline-<id> in the working directory.
     #[arg(long)]
     data_dir: Option<String>,
@@ -127,6 +130,7 @@ impl Flags {
             max_protocol,
             bootstrap_expect,
             rejoin,
+            admin_without_tls: self.admin_without_tls || config.admin_without_tls,
             ..config
         })
     }

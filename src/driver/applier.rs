@@ -38,6 +38,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::fatal::FatalSink;
 use super::inbox::Inbox;
+use super::metrics::Metrics;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::node::effect::Committed;
@@ -63,8 +64,7 @@ pub(crate) struct Parts {
     pub(crate) logger: Logger,
     /// Disconnected once the Store is gone, if it blocks.
     pub(crate) holds: mpsc::Sender<()>,
-    /// Records how long each batch takes.
-    pub(crate) timing: metrics::Histogram,
+    pub(crate) metrics: Metrics,
 }
 
 /// The handle of the apply task; cheap to clone, knows nothing of the Store's type.
@@ -276,7 +276,8 @@ impl<S: Store> Task<S> {
                 let begin = Instant::now();
                 let answers =
                     self.patience.watch("apply", first.context.index, proposals.len(), call).await;
-                self.parts.timing.record(begin.elapsed());
+                self.parts.metrics.apply.record(begin.elapsed());
+                self.parts.metrics.history.applied(proposals.len());
                 answers
             }
         };

@@ -4,14 +4,17 @@
 //! addition and no lookup. Durations are recorded for each batch, not for each call.
 
 pub(crate) mod gauges;
+mod history;
 pub(crate) mod observer;
+pub(crate) mod spans;
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use metrics::{Counter, Gauge, Histogram, Label, NoopRecorder, Unit};
 
 use crate::error::{Error, Outcome};
 use crate::types::NodeId;
+use history::History;
 
 /// Registers metrics with these labels.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +42,7 @@ impl Labels {
 }
 
 /// See the module documentation.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     labels: Labels,
     proposals: [Counter; 3],
@@ -48,6 +51,7 @@ pub(crate) struct Metrics {
     observed: observer::Handles,
     pub(crate) log_write: Histogram,
     pub(crate) apply: Histogram,
+    pub(crate) history: Arc<History>,
 }
 
 impl Metrics {
@@ -71,6 +75,7 @@ impl Metrics {
             observed: observer::Handles::register(&l),
             log_write: l.seconds("raftline_log_write_seconds", "One write and sync of the log"),
             apply: l.seconds("raftline_apply_seconds", "One batch of commands in the Store"),
+            history: Arc::default(),
             labels: l,
         }
     }

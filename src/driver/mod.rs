@@ -135,7 +135,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
         fatal: shared.fatal.clone(),
         logger: shared.logger.clone(),
         holds: holds.clone(),
-        timing: shared.metrics().apply.clone(),
+        metrics: shared.metrics().clone(),
     };
     let held = boot.store_applied.unwrap_or(0);
     let (apply, applying) = Applier::spawn(&Handle::current(), store, held, &shared.config, parts);
@@ -208,7 +208,9 @@ async fn report_disk_and_certificate(
             told = hangs;
             shared.say_stalled(hangs);
         }
-        gauges.show(&shared.status.borrow(), shared.admission.in_flight());
+        // A copy, so that the event loop never waits for the recorder.
+        let status = shared.status.borrow().clone();
+        gauges.show(&status, shared.admission.in_flight());
     }
 }
 

@@ -96,7 +96,7 @@ impl Snapshotter {
         let index = message.snapshot.as_ref().map(|meta| meta.position.index);
         let sending = Sending::new(to, index, self.inbox.clone(), self.in_use.clone());
         let Some(meta) = message.snapshot.clone() else {
-            warn!(self.logger, "a snapshot message without a snapshot is not sent"; "raft_id" => to);
+            warn!(self.logger, "a snapshot message without a snapshot is not sent");
             return;
         };
         let transfer = Transfer {
@@ -140,7 +140,13 @@ impl Snapshotter {
         let (position, sender) = (meta.position, node_of(&meta, from));
         let coming = Coming { from, inbox: &self.inbox };
         let offset = message.resume.offset;
-        let body = watched(body, offset, meta.size, |percent| coming.tell(Some(percent)));
+        let is_long = meta.size >= 100 * CHUNK as u64;
+        let body = watched(body, offset, meta.size, |percent| {
+            if is_long && percent.is_multiple_of(10) {
+                info!(self.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
+            }
+            coming.tell(Some(percent));
+        });
         let stored = receiving.store(self.snapshots.clone(), meta, body).await;
         drop(coming);
         match stored {

@@ -1,22 +1,34 @@
 //! A logger whose lines become events of `tracing`.
 //!
-//! `tracing` wants the names of fields at compile time. So the common ones are listed here, and the rest share one.
+//! `tracing` wants the names of fields at compile time. So those of the library are listed here, and the rest share one.
 
-use std::fmt::{self, Write};
+use std::fmt;
 
 use slog::{Drain, KV, Key, Level, Logger, Never, OwnedKVList, Record, Serializer, o};
 
 /// A logger that passes every line on to `tracing`, with the target `raftline`.
 ///
-/// The fields `node`, `index`, `term`, `from`, `to`, `bytes`, `addr`, `reason` and `error` keep their names. All
-/// others stand in the field `more`, as `name=value`. If your program uses the crate `log`, turn on the feature `log`
-/// of `tracing`.
+/// The fields of the library keep their names. Any others, such as your own, stand in the field `more` as
+/// `name=value`. If your program uses the crate `log`, turn on the feature `log` of `tracing`.
 pub fn tracing_logger() -> Logger {
     Logger::root(ToTracing, o!())
 }
 
-const NUMBERS: [&str; 6] = ["node", "index", "term", "from", "to", "bytes"];
-const TEXTS: [&str; 3] = ["addr", "reason", "error"];
+/// Emits an event with the fields that the library uses.
+macro_rules! event {
+    ($level:ident, $record:ident, $fields:ident) => {
+        event!($level, $record, $fields;
+            "node" "addr" "applied" "before" "below" "boot" "bytes" "call" "called_by" "cluster" "commit" "damage"
+            "elapsed" "error" "free" "from" "index" "leader" "learners" "left_out_before" "limit"
+            "members_that_know" "milliseconds" "of" "offset" "old_addr" "order" "other" "others" "own" "peer"
+            "percent" "places" "proposals" "reason" "recorded" "reserve" "role" "silent" "so_far" "starts_from"
+            "store" "term" "through" "ticks" "to" "told_by" "type" "unsaid" "version" "voters" "waits")
+    };
+    ($level:ident, $record:ident, $fields:ident; $($name:tt)*) => {
+        tracing::event!(target: "raftline", tracing::Level::$level,
+            { $($name = $fields.take($name),)* more = $fields.rest() }, "{}", $record.msg())
+    };
+}
 
 struct ToTracing;
 
@@ -29,48 +41,42 @@ impl Drain for ToTracing {
         // If a value cannot be written, the line is still worth having.
         let _ =
             record.kv().serialize(record, &mut fields).and(values.serialize(record, &mut fields));
-        let [node, index, term, from, to, bytes] = fields.numbers;
-        let [addr, reason, error] = fields.texts.each_ref().map(Option::as_deref);
-        let more = fields.more.strip_suffix(' ');
-        macro_rules! event {
-            ($level:ident) => {
-                tracing::event!(target: "raftline", tracing::Level::$level, node, index, term, from, to, bytes, addr,
-                    reason, error, more, "{}", record.msg())
-            };
-        }
         match record.level() {
-            Level::Critical | Level::Error => event!(ERROR),
-            Level::Warning => event!(WARN),
-            Level::Info => event!(INFO),
-            Level::Debug | Level::Trace => event!(DEBUG),
+            Level::Critical | Level::Error => event!(ERROR, record, fields),
+            Level::Warning => event!(WARN, record, fields),
+            Level::Info => event!(INFO, record, fields),
+            Level::Debug | Level::Trace => event!(DEBUG, record, fields),
         }
         Ok(())
     }
 }
 
+/// Names and values that no field has taken yet.
 #[derive(Default)]
-struct Fields {
-    numbers: [Option<u64>; NUMBERS.len()],
-    texts: [Option<String>; TEXTS.len()],
-    more: String,
-}
+struct Fields(Vec<(String, String)>);
 
-/// The slot with this name, if it is still empty.
-fn free<'a, T>(slots: &'a mut [Option<T>], names: &[&str], key: &str) -> Option<&'a mut Option<T>> {
-    slots.get_mut(names.iter().position(|name| *name == key)?).filter(|slot| slot.is_none())
+impl Fields {
+    /// A number stays a number.
+    #[inline(never)]
+    fn take(&mut self, name: &str) -> Option<Box<dyn tracing::Value>> {
+        let (_, value) = self.0.remove(self.0.iter().position(|(key, _)| key == name)?);
+        Some(match value.parse::<u64>() {
+            Ok(number) => Box::new(number),
+            Err(_) => Box::new(value),
+        })
+    }
+
+    fn rest(&self) -> Option<String> {
+        self.0
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"))
+            .reduce(|all, next| all + " " + &next)
+    }
 }
 
 impl Serializer for Fields {
     fn emit_arguments(&mut self, key: Key, value: &fmt::Arguments<'_>) -> slog::Result {
-        // With the feature `dynamic-keys` of slog, a key is no `&str`.
-        let (key, value) = (key.to_string(), value.to_string());
-        if let (Some(slot), Ok(number)) = (free(&mut self.numbers, &NUMBERS, &key), value.parse()) {
-            *slot = Some(number);
-        } else if let Some(slot) = free(&mut self.texts, &TEXTS, &key) {
-            *slot = Some(value);
-        } else {
-            write!(self.more, "{key}={value} ")?;
-        }
+        self.0.push((key.to_string(), value.to_string()));
         Ok(())
     }
 }

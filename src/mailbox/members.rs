@@ -24,7 +24,7 @@ use crate::driver::shared::Phase;
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Changed, Event};
 use crate::reply::clock::{self, Time};
-use crate::types::{MemberRole, Membership, NodeId, Progress};
+use crate::types::{Member, MemberRole, Membership, NodeId, Progress};
 
 impl Mailbox {
     /// Adds a member that receives the log and does not vote, for good: [`Mailbox::promote`] makes
@@ -122,6 +122,30 @@ impl Mailbox {
     /// the voters would not be reachable.
     pub async fn change_membership(&self, voters: &[NodeId], learners: &[NodeId]) -> Result<()> {
         self.make(Change::SetMembers { voters: voters.to_vec(), learners: learners.to_vec() }).await
+    }
+
+    /// Sets the [weight](Member::leader_weight) of a member, which is a line of its metadata. The other lines stay,
+    /// unless somebody changes them at the same moment.
+    ///
+    /// # Errors
+    /// `Membership` if it is no member, or its metadata is not lines of `name=value`.
+    pub async fn set_leader_weight(&self, node_id: NodeId, weight: u32) -> Result<()> {
+        let members = self.members().await?;
+        let metadata =
+            members.iter().rfind(|m| m.node_id == node_id).map_or(&[][..], |m| &m.metadata);
+        let is_name = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "-_./".contains(c));
+        let is_pair = |line: &str| line.split_once('=').is_some_and(|(name, _)| is_name(name));
+        let Some(text) =
+            std::str::from_utf8(metadata).ok().filter(|text| text.lines().all(is_pair))
+        else {
+            return Err(Error::Membership(format!(
+                "a weight is a line of the metadata, and that of node {node_id} is not lines of name=value"
+            )));
+        };
+        let own = format!("{}{weight}\n", Member::WEIGHT);
+        let others = text.lines().filter(|line| !line.starts_with(Member::WEIGHT));
+        let lines: Vec<&str> = others.chain([&*own]).collect();
+        self.update_member(node_id, None, Some(lines.join("\n").into())).await
     }
 
     /// Changes what the cluster knows of a member: the address at which its peers reach it, and

@@ -36,6 +36,7 @@ pub(super) struct Leadership {
     asked: Vec<Asked>,
     /// Whether the Stores keep up. A leader whose Store does not hands over.
     pub(super) storing: Storing,
+    pub(super) preferred: super::preference::Preferred,
 }
 
 /// A transfer to a voter that cannot take over yet.
@@ -68,6 +69,7 @@ impl Leadership {
             transfer: None,
             asked: Vec::new(),
             storing: Storing::default(),
+            preferred: Default::default(),
         }
     }
 }

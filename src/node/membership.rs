@@ -406,8 +406,8 @@ impl Node {
                 if let Some(old) = m.by_node(new.node_id) {
                     slog::warn!(self.logger, "a data directory is silent; another one has asked for \
                         its place and gets it, as a learner until it has caught up";
-                        "node" => new.node_id, "addr" => &new.addr, "raft_id" => new.raft_id,
-                        "old_addr" => &old.addr, "old_raft_id" => old.raft_id);
+                        "node" => new.node_id, "addr" => &new.addr,
+                        "old_addr" => &old.addr);
                 }
             }
             m.conf_state = (&conf).into();

@@ -186,7 +186,7 @@ impl Node {
                 let n = self.refused_messages;
                 if n <= LOGGED_REFUSALS || n.is_multiple_of(100) {
                     slog::warn!(self.logger, "message refused"; "from" => self.node_of(from),
-                        "raft_id" => from, "type" => ?message.inner.get_msg_type(), "reason" => %reject, "so_far" => n);
+                        "type" => ?message.inner.get_msg_type(), "reason" => %reject, "so_far" => n);
                 }
             }
             Severity::Fatal => {

@@ -21,6 +21,7 @@ mod messages;
 mod on_demand;
 pub(crate) mod once;
 mod pipeline;
+mod preference;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod probe;
 mod proposals;
@@ -309,6 +310,7 @@ impl Node {
         self.watch_transfers();
         self.tend_members();
         self.watch_store();
+        self.follow_weights();
         self.watch_clock();
         self.notice_progress();
     }

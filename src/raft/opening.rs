@@ -132,7 +132,7 @@ pub(super) fn open(
     if let Some(lost) = opened.check(given.store_applied)? {
         warn!(shared.logger, "a snapshot is damaged or missing: the node starts from what is intact, \
             loses nothing, and takes a new snapshot now. If this comes again, check the disk";
-            "damage" => %lost.damage, "starts from" => %lost.instead);
+            "damage" => %lost.damage, "starts_from" => %lost.instead);
     }
     let membership = opened.membership()?;
     if let Some((cluster, _)) = opened.identity.cluster.filter(|_| membership.is_none())

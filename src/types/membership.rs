@@ -224,6 +224,16 @@ impl Member {
 }
 
 impl Member {
+    /// How a line of the metadata begins that holds the weight.
+    pub(crate) const WEIGHT: &str = "leader-weight=";
+
+    /// The number in the line `leader-weight=N` of its metadata, or 0. Leadership moves to the voter with the highest
+    /// weight, once that keeps up.
+    pub fn leader_weight(&self) -> u32 {
+        let mut lines = std::str::from_utf8(&self.metadata).unwrap_or_default().lines();
+        lines.find_map(|line| line.strip_prefix(Self::WEIGHT)?.trim().parse().ok()).unwrap_or(0)
+    }
+
     /// Whether its data directory has joined. Until then the member only reserves a raft id for it.
     pub fn has_joined(&self) -> bool {
         self.incarnation != Incarnation::from_u128(0)

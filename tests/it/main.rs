@@ -18,6 +18,7 @@ mod membership;
 mod monitoring;
 mod offline;
 mod parts;
+mod raftctl;
 mod reach;
 mod rejoin;
 mod released;

@@ -79,23 +79,31 @@ async fn metrics_follow_the_calls_and_a_leader_that_ends() {
     assert!(names(alerts).is_subset(&names(&page)) && names(dashboard).is_subset(&names(&page)));
 }
 
-/// Sends the level and the fields of each event.
-struct Events(mpsc::Sender<String>);
+/// Sends the fields of each event and span of one target.
+struct Events(mpsc::Sender<String>, &'static str);
+
+impl Events {
+    fn send(&self, name: &str, record: impl FnOnce(&mut dyn tracing::field::Visit)) {
+        let mut line = name.to_owned();
+        record(&mut |field: &tracing::field::Field, value: &dyn std::fmt::Debug| {
+            line += &format!(" {field}={value:?}");
+        });
+        // The global one outlives its test.
+        let _ = self.0.send(line);
+    }
+}
 
 impl tracing::Subscriber for Events {
     fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
-        metadata.target() == "raftline"
+        metadata.target() == self.1
     }
 
     fn event(&self, event: &tracing::Event<'_>) {
-        let mut line = event.metadata().level().to_string();
-        event.record(&mut |field: &tracing::field::Field, value: &dyn std::fmt::Debug| {
-            line += &format!(" {field}={value:?}");
-        });
-        self.0.send(line).unwrap();
+        self.send(event.metadata().level().as_str(), |visit| event.record(visit));
     }
 
-    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+    fn new_span(&self, span: &span::Attributes<'_>) -> span::Id {
+        self.send(span.metadata().name(), |visit| span.record(visit));
         span::Id::from_u64(1)
     }
     fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
@@ -108,9 +116,30 @@ impl tracing::Subscriber for Events {
 fn a_line_becomes_an_event_of_tracing_with_its_fields() {
     let (events, seen) = mpsc::channel();
     let logger = raftline::tracing_logger().new(slog::o!("node" => 1, "zone" => "a"));
-    tracing::subscriber::with_default(Events(events), || {
+    tracing::subscriber::with_default(Events(events, "raftline"), || {
         slog::warn!(logger, "lost"; "node" => 2, "reason" => "a\nb");
     });
     let event = r#"WARN message=lost node=2 reason="a\nb" more="zone=a node=1""#;
     assert_eq!(seen.try_recv().unwrap(), event);
+}
+
+/// The subscriber is global, because the leader's span begins on its own thread. No other test has these node ids.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proposal_has_a_span_on_the_follower_and_on_the_leader() {
+    let (dir, (events, seen)) = (tempfile::tempdir().unwrap(), mpsc::channel());
+    let (leader, addr) = crate::raftctl::start(71, dir.path(), false, None);
+    let (follower, _) = crate::raftctl::start(72, dir.path(), false, Some(&addr));
+    follower.voters(2).await;
+    tracing::subscriber::set_global_default(Events(events, "raftline::proposal")).unwrap();
+    let index = follower.mailbox.propose_indexed("a").await.unwrap().index;
+    let lines: Vec<String> = seen.try_iter().collect();
+    for line in [
+        "propose node=72 leader=71",
+        "lead node=71 from=72",
+        &format!("TRACE message=applied index={index}"),
+    ] {
+        assert!(lines.iter().any(|seen| seen == line), "{line}");
+    }
+    leader.crash().await;
+    follower.crash().await;
 }

@@ -3,10 +3,10 @@ groups:
   - name: raftline
     rules:
       - alert: RaftlineNoLeader
-        # The second half counts when no node answers any more.
+        # A job that has had nodes within a day. A node whose disk hangs may still name an old leader.
         expr: >-
-          max by (job) (raftline_has_leader) == 0
-          or (max by (job) (up) == 0 and on (job) max_over_time(raftline_health[1d]))
+          (group by (job) (up) and on (job) max_over_time(raftline_health[1d]))
+          unless on (job) (raftline_has_leader == 1 unless min_over_time(raftline_disk_stalled[30s]) == 1)
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -38,7 +38,7 @@ groups:
           remedy: Free some space, or enlarge the disk. Delete nothing in the data directory.
       - alert: RaftlineStoreHangs
         expr: raftline_store_hangs == 1 and changes(raftline_applied_index[1m]) == 0
-        for: 30s
+        for: 1m
         labels: {severity: critical}
         annotations:
           summary: The Store of node {{ $labels.node }} finishes nothing

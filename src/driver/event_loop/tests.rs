@@ -147,7 +147,7 @@ impl Lone {
         let (inbox, logger) = (shared.inbox.clone(), shared.logger.clone());
         let transport: Arc<dyn Transport> = self.votes.clone();
         let parts = Parts {
-            timing: metrics::Histogram::noop(),
+            metrics: shared.metrics().clone(),
             inbox: inbox.clone(),
             snapshots: storage.snapshots.clone(),
             fatal: shared.fatal.clone(),

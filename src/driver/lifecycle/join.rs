@@ -258,7 +258,7 @@ impl Judge<'_> {
         let reason = match answer {
             Ok(Attempt::Joined(joined)) => {
                 info!(shared.logger, "joined the cluster"; "through" => target,
-                    "cluster" => %joined.cluster_id, "raft_id" => joined.raft_id);
+                    "cluster" => %joined.cluster_id);
                 shared.say_waiting("");
                 return Ok(Some(joined));
             }

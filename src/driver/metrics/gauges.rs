@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use metrics::Gauge;
 
-use super::{Labels, Metrics};
+use super::Metrics;
 use crate::status::{Level, Role, Status, StoreState};
 use crate::types::NodeId;
 
@@ -41,8 +41,7 @@ const OF_STATUS: [Row; 11] = [
 /// See the module documentation.
 #[derive(Debug)]
 pub(crate) struct Gauges {
-    labels: Labels,
-    health: Gauge,
+    metrics: Metrics,
     of_status: [Gauge; OF_STATUS.len()],
     requests: Gauge,
     bytes: Gauge,
@@ -59,8 +58,7 @@ impl Gauges {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         let l = &metrics.labels;
         Self {
-            labels: l.clone(),
-            health: metrics.health.clone(),
+            metrics: metrics.clone(),
             of_status: OF_STATUS.map(|(name, help, _)| l.gauge(name, help)),
             requests: l.gauge("raftline_pending_requests", "Calls that wait for their answer"),
             bytes: l.gauge("raftline_pending_bytes", "The size of these calls"),
@@ -69,7 +67,7 @@ impl Gauges {
     }
 
     pub(crate) fn show(&mut self, status: &Status, (requests, bytes): (u64, u64)) {
-        self.health.set(match status.health().level {
+        self.metrics.health.set(match status.health().level {
             Level::Healthy => 0,
             Level::Degraded => 1,
             Level::AtRisk => 2,
@@ -81,10 +79,11 @@ impl Gauges {
         self.requests.set(requests as f64);
         self.bytes.set(bytes as f64);
         let led = if status.role == Role::Leader { &status.members[..] } else { &[] };
+        self.metrics.history.sample(led.iter().filter_map(|member| member.lag).max());
         self.members.retain(|id, _| led.iter().any(|member| member.id == *id));
         for member in led {
             let gauges = self.members.entry(member.id).or_insert_with(|| {
-                let l = self.labels.and("member", member.id);
+                let l = self.metrics.labels.and("member", member.id);
                 OfMember {
                     lag: l.gauge("raftline_member_lag_entries", "Entries that a member lacks"),
                     silent: l.gauge("raftline_member_silent", "1 if the leader does not hear it"),
@@ -98,13 +97,18 @@ impl Gauges {
 
 impl Drop for Gauges {
     fn drop(&mut self) {
-        self.show(&Status { role: Role::Stopped, ..Status::default() }, (0, 0));
+        // If the recorder has panicked, a second panic would abort the program.
+        if !std::thread::panicking() {
+            self.show(&Status { role: Role::Stopped, ..Status::default() }, (0, 0));
+        }
     }
 }
 
 impl Drop for OfMember {
     fn drop(&mut self) {
-        self.lag.set(0);
-        self.silent.set(0);
+        if !std::thread::panicking() {
+            self.lag.set(0);
+            self.silent.set(0);
+        }
     }
 }

@@ -1,12 +1,13 @@
 //! Counts and times what passes through the event loop, because the node has no clock. It changes nothing.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
 use metrics::{Counter, Gauge, Histogram};
 
-use super::{Labels, Metrics};
+use super::{History, Labels, Metrics};
 use crate::node::Node;
 use crate::node::effect::Effect;
 use crate::node::event::{Event, Transferred};
@@ -53,6 +54,7 @@ impl Handles {
 #[derive(Debug)]
 pub(crate) struct Observer {
     handles: Handles,
+    history: Arc<History>,
     /// The last index of each batch that this leader has appended, and when it did.
     appended: VecDeque<(Index, Instant)>,
     /// For each peer, the context of the heartbeat that is being timed, and when it left.
@@ -68,6 +70,7 @@ impl Observer {
         let (appended, heartbeats) = Default::default();
         Self {
             handles: metrics.observed.clone(),
+            history: metrics.history.clone(),
             appended,
             heartbeats,
             term: 0,
@@ -118,7 +121,9 @@ impl Observer {
                 let last = entries.last().map_or(0, |entry| entry.index);
                 let committed = self.appended.partition_point(|(index, _)| *index <= last);
                 for (_, at) in self.appended.drain(..committed) {
-                    self.handles.commit.record(at.elapsed());
+                    let took = at.elapsed();
+                    self.handles.commit.record(took);
+                    self.history.committed(took);
                 }
             }
             Effect::Replace { .. } => self.appended.clear(),

@@ -3,8 +3,8 @@
 //! It runs in transport tasks, concurrently, and never touches the node: everything becomes an
 //! event in the inbox. Invariants:
 //! - nothing of a peer is read before its hello fits: version, cluster, receiver, sender, boot;
-//! - a request of another cluster is refused; without a cluster only `Info`, `Found` and `Join`
-//!   pass;
+//! - a request of another cluster is refused; without a cluster only `Info`, `Found`, `Join` and
+//!   the orders of `raftctl` pass;
 //! - every request takes a permit, so that peers cannot fill the inbox either;
 //! - a request that reached a node that does not lead is refused with a hint, never passed on: a
 //!   circle of nodes that each believe another one leads cannot form.
@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::outcomes::respond;
 use super::{changes, outcomes};
 use crate::driver::lifecycle::leave;
+use crate::driver::metrics::spans;
 use crate::driver::restore::staging;
 use crate::driver::shared::{Shared, View};
 use crate::driver::snapshot_transfer::Snapshotter;
@@ -38,16 +39,23 @@ use crate::types::sessions::{self, Sender, SessionId};
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
 use crate::zoo::{self, Bug};
 
+/// Carries out the orders of `raftctl`.
+#[async_trait]
+pub(crate) trait Orders: Send + Sync {
+    async fn carry_out(&self, order: &[u8]) -> pb::Response;
+}
+
 /// See the module.
 pub(crate) struct PeerHandler {
     shared: Arc<Shared>,
     /// None until there is a directory to put them in.
     snapshots: OnceLock<Arc<Snapshotter>>,
+    pub(crate) orders: Option<Box<dyn Orders>>,
 }
 
 impl PeerHandler {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, snapshots: OnceLock::new() }
+        Self { shared, snapshots: OnceLock::new(), orders: None }
     }
 
     /// Takes snapshots from now on.
@@ -92,7 +100,7 @@ impl PeerHandler {
             return;
         }
         info!(self.shared.logger, "a peer says where it is reached"; "node" => hello.from_node,
-            "raft_id" => hello.from, "addr" => &hello.from_addr);
+            "addr" => &hello.from_addr);
         if let Some(caller) = self.shared.caller() {
             caller.set_peers(self.shared.clone());
         }
@@ -186,12 +194,14 @@ impl PeerHandler {
             .collect();
         let deadline = Instant::now() + self.shared.config.request_timeout;
         let mut outcomes = Vec::with_capacity(waiters.len());
+        let span = spans::lead(&self.shared, propose.session.as_ref().map_or(0, |s| s.origin));
         for waiter in waiters {
             let left = deadline.saturating_duration_since(Instant::now());
             let result = match waiter {
                 Ok(waiter) => waiter.wait(left).await,
                 Err(e) => Err(e),
             };
+            spans::ended(&span, &result);
             outcomes.push(outcomes::outcome(result, self.hint()));
         }
         outcomes::proposed(outcomes, self.shared.config.message_size())
@@ -245,7 +255,7 @@ impl PeerHandler {
         }
         let stranger = request.cluster_id.is_empty();
         let open = matches!(request.kind, Some(Kind::Info(_) | Kind::Join(_) | Kind::Found(_)));
-        if stranger && open {
+        if stranger && (open || is_order(request)) {
             return Ok(());
         }
         let Some((ours, _)) = view.cluster() else {
@@ -301,7 +311,7 @@ impl Handler for PeerHandler {
             if news {
                 let member = view.membership.as_ref().and_then(|m| m.by_raft(peer));
                 warn!(self.shared.logger, "a peer turns this node away";
-                    "node" => member.map_or(0, |m| m.node_id), "raft_id" => peer,
+                    "node" => member.map_or(0, |m| m.node_id),
                     "reason" => %refusal);
             }
             self.unreachable(peer);
@@ -309,7 +319,8 @@ impl Handler for PeerHandler {
         };
         // A member of our cluster says so, and raft ids are never used again: it is final.
         if view.cluster().is_some() {
-            info!(self.shared.logger, "this node was removed from the cluster"; "told_by" => peer);
+            let teller = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
+            info!(self.shared.logger, "this node was removed from the cluster"; "told_by" => teller);
             self.shared.note_removal();
             tokio::spawn(leave::depart(self.shared.clone()));
         }
@@ -334,6 +345,9 @@ impl Handler for PeerHandler {
     async fn call(&self, request: pb::Request) -> pb::Response {
         if let Err(e) = self.check_request(&request, &self.shared.view()) {
             return outcomes::refused(&e, self.hint());
+        }
+        if let Some(orders) = self.orders.as_ref().filter(|_| is_order(&request)) {
+            return orders.carry_out(&request.order).await;
         }
         if let (None, Some(restore)) = (&request.kind, request.restore) {
             return match staging::serve(&self.shared, *restore).await {
@@ -361,6 +375,10 @@ impl Handler for PeerHandler {
             Err(e) => outcomes::refused(&e, self.hint()),
         }
     }
+}
+
+fn is_order(request: &pb::Request) -> bool {
+    request.kind.is_none() && request.restore.is_none() && !request.order.is_empty()
 }
 
 /// Whether a hello fits who we are and whom we know; our own hello, if so.

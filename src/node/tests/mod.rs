@@ -24,6 +24,7 @@ mod snapshots;
 mod text;
 mod told;
 mod walk;
+mod weights;
 
 use crate::node::event::Event;
 use crate::types::{Message, eraftpb};

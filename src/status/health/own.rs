@@ -80,8 +80,8 @@ fn elsewhere(s: &Status, health: &mut Health) {
     if s.elsewhere.is_empty() {
         return;
     }
-    let remedy = "start it on the right directory, or with the right addresses; to enter the other \
-        cluster, with an empty directory";
+    let remedy = "if this node is in the wrong cluster, back it up and start it on the right directory, or on an \
+        empty one; otherwise correct the addresses";
     health.problems.insert(0, problem(s, s.elsewhere.clone(), remedy));
     worsen(health, Level::Degraded, "this node has to do with two clusters");
 }

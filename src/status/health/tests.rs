@@ -218,7 +218,7 @@ fn without_a_leader_it_says_who_is_missing() {
     let lost = Status { elsewhere: "elsewhere".to_owned(), ..knows_none(vec![member(1)]) };
     assert_eq!(judged(&lost).2.matches("elsewhere").count(), 1, "once");
     let (.., words) = judged(&lost);
-    assert!(words.contains("; elsewhere (start it on the right directory"), "{words}");
+    assert!(words.contains("; elsewhere (if this node is in the wrong cluster"), "{words}");
     let held = Status { awaits_members: 3, ..knows_none(vec![member(1)]) };
     let (.., words) = judged(&held);
     assert!(words.contains("waits for 3 members (Config::min_members)"), "{words}");
@@ -250,7 +250,7 @@ fn another_cluster_at_a_given_address_is_said() {
     let health = Status { elsewhere, ..leads((1..=3).map(member).collect()) }.health();
     assert_eq!((health.level, health.spare), (Level::Degraded, Some(1)));
     let words = health.to_string();
-    let said = "degraded: this node has to do with two clusters; n9:1 belongs to cluster 7 (start it on the right directory";
+    let said = "degraded: this node has to do with two clusters; n9:1 belongs to cluster 7 (if this node is in the wrong cluster";
     assert!(words.starts_with(said), "{words}");
     let elsewhere = "n9:1 belongs to cluster 7".to_owned();
     let stopped = Status { elsewhere, role: Role::Stopped, ..Status::default() }.health();

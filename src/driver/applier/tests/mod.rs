@@ -179,7 +179,7 @@ impl<S: Store> Rig<S> {
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
         let (fatal, holds) = (FatalSink::default(), mpsc::channel().0);
         let parts = Parts {
-            timing: metrics::Histogram::noop(),
+            metrics: Metrics::off().clone(),
             inbox: Arc::default(),
             snapshots,
             fatal,

@@ -309,7 +309,7 @@ fn a_store_that_blocks_outlives_no_node_whose_runtime_was_dropped() {
     let (inbox, fatal) = (Arc::default(), FatalSink::default());
     let snapshots = SnapshotDir::open(Arc::new(disk), "/snap").unwrap();
     let parts = Parts {
-        timing: metrics::Histogram::noop(),
+        metrics: Metrics::off().clone(),
         inbox,
         snapshots,
         fatal,

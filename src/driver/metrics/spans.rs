@@ -1,0 +1,42 @@
+//! Spans of `tracing` that follow a proposal. They exist only if the program enables their target at the level TRACE.
+
+use tracing::{Level, Span, enabled, trace, trace_span};
+
+use crate::driver::shared::Shared;
+use crate::error::Result;
+use crate::node::event::Applied;
+use crate::types::{NodeId, RaftId};
+
+const TARGET: &str = "raftline::proposal";
+
+/// From the call of the mailbox to its answer, inside the span of the caller.
+pub(crate) fn propose(shared: &Shared) -> Span {
+    // With the feature `log` of `tracing`, a disabled span would compute its fields, too.
+    if !enabled!(target: TARGET, Level::TRACE) {
+        return Span::none();
+    }
+    let leader = || shared.status.borrow().leader_id;
+    trace_span!(target: TARGET, "propose", node = own_id(shared), leader = leader())
+}
+
+/// On the leader, from the arrival of a follower's commands to their answers.
+pub(crate) fn lead(shared: &Shared, origin: RaftId) -> Span {
+    if !enabled!(target: TARGET, Level::TRACE) {
+        return Span::none();
+    }
+    let from = || Some(shared.view().membership.as_ref()?.by_raft(origin)?.node_id);
+    trace_span!(target: TARGET, "lead", node = own_id(shared), from = from())
+}
+
+fn own_id(shared: &Shared) -> NodeId {
+    shared.status.borrow().id
+}
+
+/// The index is the same in the spans of both nodes.
+pub(crate) fn ended(span: &Span, result: &Result<Applied>) {
+    match result {
+        _ if span.is_none() => {}
+        Ok(applied) => trace!(target: TARGET, parent: span, index = applied.index, "applied"),
+        Err(error) => trace!(target: TARGET, parent: span, error = error.to_string(), "failed"),
+    }
+}

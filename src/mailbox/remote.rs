@@ -1,0 +1,121 @@
+//! Carries out the orders of `raftctl`, which come as a few words over the raft port.
+//!
+//! Invariant: unless every connection shows a certificate, or `Config::admin_without_tls` is set, an order can only
+//! read the status.
+
+mod download;
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use slog::info;
+
+use super::Mailbox;
+use super::overview::for_operators;
+use crate::driver::requests::handler::Orders;
+use crate::driver::requests::outcomes;
+use crate::error::{Error, Result};
+use crate::logger::ALWAYS;
+use crate::pb::{self, outcome, refused::Code, response};
+use crate::types::NodeId;
+use download::Downloads;
+
+/// The most bytes of an order.
+const MAX_ORDER: usize = 4096;
+
+/// See the module documentation.
+#[derive(Debug)]
+pub(crate) struct Remote {
+    mailbox: Mailbox,
+    may_act: bool,
+    downloads: Downloads,
+}
+
+impl Remote {
+    /// `own_listener`: the library accepts the connections, so that it knows whether they use TLS.
+    pub(crate) fn new(mailbox: Mailbox, own_listener: bool) -> Self {
+        let config = &mailbox.shared.config;
+        let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
+        let may_act = certified || config.admin_without_tls;
+        Self { mailbox, may_act, downloads: Downloads::default() }
+    }
+
+    async fn obey(&self, order: &[u8]) -> Result<Bytes> {
+        let order = std::str::from_utf8(order).ok().filter(|order| order.len() <= MAX_ORDER);
+        let words: Vec<&str> = order.unwrap_or_default().split(' ').collect();
+        match words[..] {
+            ["view"] => Ok(self.mailbox.view_as_leader().into()),
+            ["trouble"] => Ok(self.mailbox.trouble().into()),
+            ["overview"] => Ok(self.mailbox.overview(&[]).await.into()),
+            _ if !self.may_act => Err(Error::Invalid(
+                "this node only shows its status, because it does not require TLS itself: set Config::tls without \
+                 allow_plain, or Config::admin_without_tls"
+                    .to_owned(),
+            )),
+            ["piece", download] => self.downloads.next(number(download)?).await,
+            ["within", seconds, ref action @ ..] => Ok(self.act(action, number(seconds)?).await?.to_string().into()),
+            _ => Err(unknown()),
+        }
+    }
+
+    /// Returns the index of a snapshot, the number of a backup, or 0.
+    async fn act(&self, action: &[&str], seconds: u64) -> Result<u64> {
+        info!(self.mailbox.shared.logger, #ALWAYS, "an operator gives an order"; "order" => ?action.join(" "));
+        let mailbox = self.mailbox.with_timeout(Duration::from_secs(seconds));
+        match *action {
+            ["add-voter", id, addr] => mailbox.add_voter(number(id)?, addr).await?,
+            ["add-learner", id, addr] => mailbox.add_learner(number(id)?, addr).await?,
+            ["remove", id] => mailbox.remove(number(id)?).await?,
+            ["replace", old, new] => mailbox.replace(number(old)?, number(new)?).await?,
+            ["promote", id] => mailbox.promote(number(id)?).await?,
+            ["demote", id] => mailbox.demote(number(id)?).await?,
+            ["transfer"] => mailbox.transfer_leadership(None).await?,
+            ["transfer", to] => mailbox.transfer_leadership(number::<NodeId>(to)?).await?,
+            ["address", id, addr] => {
+                mailbox.update_member(number(id)?, Some(addr.into()), None).await?
+            }
+            ["prefer", id, weight] => {
+                mailbox.set_leader_weight(number(id)?, number(weight)?).await?
+            }
+            ["snapshot"] => return mailbox.snapshot_now().await,
+            ["backup"] => return self.downloads.begin(mailbox),
+            _ => return Err(unknown()),
+        }
+        Ok(0)
+    }
+}
+
+fn number<T: FromStr>(word: &str) -> Result<T> {
+    word.parse().map_err(|_| unknown())
+}
+
+fn unknown() -> Error {
+    Error::Invalid(
+        "this node does not understand the order: check it, or use the raftctl of its release"
+            .to_owned(),
+    )
+}
+
+#[async_trait]
+impl Orders for Remote {
+    async fn carry_out(&self, order: &[u8]) -> pb::Response {
+        outcomes::respond(match self.obey(order).await {
+            Ok(reply) => {
+                let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply)) };
+                response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] })
+            }
+            Err(error) => {
+                let code =
+                    if error.outcome_unknown() { Code::UnknownOutcome } else { Code::Invalid };
+                let message = for_operators(&error.to_string());
+                response::Kind::Refused(pb::Refused {
+                    code: code.into(),
+                    message,
+                    ..pb::Refused::default()
+                })
+            }
+        })
+    }
+}

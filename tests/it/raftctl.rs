@@ -1,0 +1,105 @@
+//! The program `raftctl` and the status page, against running nodes.
+
+use std::path::Path;
+use std::process::Stdio;
+
+use raftline::{Config, Raft, StatusPage, offline};
+use serde_json::Value;
+
+use crate::support::{Journal, Put, Running, config, logger};
+
+pub(crate) fn start(
+    id: u64,
+    root: &Path,
+    admin_without_tls: bool,
+    via: Option<&str>,
+) -> (Running, String) {
+    // The default timeouts, so that a busy machine changes no leader.
+    let (data_dir, heartbeat) = (Some(root.join(id.to_string())), Config::default().heartbeat);
+    let config = Config { data_dir, heartbeat, admin_without_tls, ..config() };
+    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config).unwrap();
+    let (addr, mailbox) = (raft.listen_addr().unwrap().to_owned(), raft.mailbox());
+    let task = match via {
+        Some(via) => tokio::spawn(raft.join(id, addr.clone(), None, via.to_owned())),
+        None => tokio::spawn(raft.lead(id)),
+    };
+    (Running { mailbox, task }, addr)
+}
+
+/// Runs it in a directory, checks its exit code, and returns its JSON.
+async fn raftctl(dir: &Path, at: &str, line: &str, code: i32) -> Value {
+    let mut program = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftctl"));
+    program.env_clear().current_dir(dir).stdin(Stdio::null()).args(["--json", "--at", at]);
+    let output = program.args(line.split(' ')).output().await.unwrap();
+    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_tls_a_node_only_shows_its_status() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, at) = start(1, dir.path(), false, None);
+    node.mailbox.put("secret").await;
+    assert_eq!(raftctl(dir.path(), &at, "members", 0).await[0]["addr"], at);
+    for line in ["backup b", "snapshot", "prefer 1 1"] {
+        let refused = raftctl(dir.path(), &at, line, 1).await;
+        assert!(refused["error"].as_str().unwrap().contains("admin_without_tls"), "{refused}");
+    }
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 1, "no part of a backup stays");
+    node.stop().await;
+    assert_eq!(raftctl(dir.path(), &at, "inspect 1", 0).await["node"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_shows_the_view_of_the_leader_and_takes_orders() {
+    let dir = tempfile::tempdir().unwrap();
+    let (first, leader) = start(1, dir.path(), false, None);
+    let (second, at) = start(2, dir.path(), true, Some(&leader));
+    second.voters(2).await;
+    let ctl = |line, code| raftctl(dir.path(), &at, line, code);
+    first.mailbox.put(vec![7; 900_000]).await;
+    assert_eq!(
+        ctl("backup b", 0).await["size"],
+        offline::inspect_backup(dir.path().join("b")).unwrap().size
+    );
+    ctl("backup b", 3).await;
+
+    ctl("add 9 127.0.0.1:9 --learner", 0).await;
+    first.says("node 9").await;
+    let shown = StatusPage::new(second.mailbox.clone()).respond("a=b&json").await.1;
+    for overview in [ctl("status", 3).await, serde_json::from_str(&shown).unwrap()] {
+        assert!(
+            overview["leader"]["health"].to_string().contains("raftctl remove 9"),
+            "{overview}"
+        );
+    }
+    ctl("remove 8 --yes", 1).await;
+    ctl("remove 9", 3).await;
+    assert_eq!(first.mailbox.members().await.unwrap().len(), 3, "it was not confirmed");
+    ctl("remove 9 --yes", 0).await;
+
+    first.mailbox.update_member(2, None, Some(r#"{"zone":1}"#.into())).await.unwrap();
+    ctl("prefer 2 5", 1).await;
+    first.mailbox.update_member(2, None, Some("leader-weight=0\nzone=b".into())).await.unwrap();
+    ctl("prefer 2 5", 0).await;
+    second.mailbox.wait_for(|s| s.leader_id == 2).await.unwrap();
+    assert_eq!(second.mailbox.members().await.unwrap()[1].metadata, "zone=b\nleader-weight=5\n");
+    first.crash().await;
+    second.crash().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_tells_what_only_a_follower_knows() {
+    let dir = tempfile::tempdir().unwrap();
+    let (first, at) = start(1, dir.path(), false, None);
+    let (second, _) = start(2, dir.path(), false, Some(&at));
+    second.voters(2).await;
+    second.mailbox.put("a").await;
+    second.count().await;
+    std::fs::rename(dir.path().join("2/snapshots"), dir.path().join("gone")).unwrap();
+    second.mailbox.snapshot_now().await.unwrap_err();
+    second.says("no snapshot").await;
+    assert_eq!(raftctl(dir.path(), &at, "status", 3).await["others"][0]["status"]["id"], 2);
+    first.crash().await;
+    second.crash().await;
+}
