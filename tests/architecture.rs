@@ -191,7 +191,10 @@ fn every_unit_of_the_table_exists() {
     let sources = library();
     for unit in LAYERS.iter().copied().flatten() {
         let exists = sources.iter().any(|s| s.module.join("::") == *unit);
-        assert!(exists, "the table names {unit}, which is not there");
+        // A program has no module of its own.
+        let is_program =
+            *unit == "bin" && Path::new(env!("CARGO_MANIFEST_DIR")).join("src/bin").is_dir();
+        assert!(is_program || exists, "the table names {unit}, which is not there");
     }
 }
 

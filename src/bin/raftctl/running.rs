@@ -9,9 +9,9 @@ use std::time::{Duration, SystemTime};
 use raftline::{BoxError, NodeId, offline};
 use serde_json::{Value, json};
 
-use crate::at_rest::NOT_WELL;
-use crate::connection::{Connection, Target};
-use crate::tables;
+use super::at_rest::NOT_WELL;
+use super::connection::{Connection, Target};
+use super::tables;
 
 /// The first piece of a backup comes when the node has written a snapshot.
 const PIECE_WITHIN: Duration = Duration::from_secs(24 * 3600);
@@ -107,7 +107,7 @@ pub(crate) async fn run(
         Command::Watch => return watch(target, tell).await,
         Command::Backup { file, .. } => {
             let backup = back_up(&node, &file).await?;
-            tell(&crate::at_rest::of_backup(&backup), backup.to_string())?;
+            tell(&super::at_rest::of_backup(&backup), backup.to_string())?;
             return Ok(0);
         }
         Command::Snapshot => {
