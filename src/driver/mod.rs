@@ -189,7 +189,7 @@ async fn watch(
 }
 
 /// Reports a disk that hangs, because the event loop waits for it and cannot; and a certificate that has to
-/// be renewed. Sets the gauges. Never ends.
+/// be renewed. Also sets the gauges, and removes a partial backup whose sender is silent. Never ends.
 async fn report_disk_and_certificate(
     shared: &Shared,
     log: &LogQueue,

@@ -11,9 +11,9 @@ use crate::error::Result;
 use crate::types::Member;
 
 impl Mailbox {
-    /// The members, at least as new as every change acknowledged before the call. While one data
-    /// directory takes the place of another both are listed, under one node id. Who votes, and how
-    /// each is, stands in [`crate::Status::members`].
+    /// Lists the members. The list holds every change that was acknowledged before the call. While a new data
+    /// directory replaces a lost one, the list has both under one node id. [`crate::Status::members`] says which
+    /// members vote, and whether they keep up.
     ///
     /// ```no_run
     /// # async fn list(mailbox: raftline::Mailbox) -> raftline::Result<()> {

@@ -78,8 +78,8 @@ impl Mailbox {
         if is_well { NULL.to_owned() } else { self.own_view(false) }
     }
 
-    /// All views as JSON, with the words that the reader is to replace. That of the leader is null if there is none,
-    /// or it does not answer.
+    /// Asks the other members for their views, and returns them as JSON with the view of this node. If no leader
+    /// answers, the field `leader` is null. The status page replaces the first text of each pair in `words` by the second.
     pub(crate) async fn overview(&self, words: &[(String, String)]) -> String {
         let (view, leader) = (self.shared.view(), self.shared.leader());
         let own = view.identity.map_or(0, |identity| identity.node_id);

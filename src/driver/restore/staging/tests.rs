@@ -41,7 +41,7 @@ impl Rig {
         Self(Arc::new(shared), vfs)
     }
 
-    /// The first refusal. Empty if there is none.
+    /// Gives the steps to `serve` until it refuses one, and returns its error as text. Returns "" if it takes all.
     async fn take(&self, number: u64, steps: impl IntoIterator<Item = Step>) -> String {
         for step in steps {
             let request = pb::Restore { membership: 5, number, to: 1, step: Some(step) };
