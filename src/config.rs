@@ -64,6 +64,10 @@ pub struct Config {
     pub min_members: usize,
     /// Whether entries are synced before they are acknowledged. Default: they are.
     pub durability: Durability,
+    /// Whether the event loop and the sockets get a thread of their own. Default true. False: they run in the
+    /// runtime that awaits `start`, which answers sooner. But if your code blocks that runtime, heartbeats stop: the
+    /// node warns, and may lose leadership. It never loses data.
+    pub own_thread: bool,
     /// The length of a tick, between a millisecond and an hour. Default 100 ms. Shorter reacts
     /// faster and costs more when idle.
     #[serde(with = "duration")]
@@ -192,6 +196,7 @@ impl Default for Config {
             bootstrap_expect: None,
             min_members: 0,
             durability: Durability::Fsync,
+            own_thread: true,
             heartbeat: Duration::from_millis(100),
             election_tick: 10,
             heartbeat_tick: 1,

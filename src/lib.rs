@@ -67,6 +67,7 @@ mod reply;
 mod rng;
 mod status;
 mod store;
+mod tasks;
 mod types;
 
 mod driver;

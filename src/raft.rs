@@ -20,10 +20,10 @@ use slog::{Logger, error, info, warn};
 
 use crate::config::Config;
 use crate::driver::applier::thread::lend;
+use crate::driver::host::Host;
 use crate::driver::lifecycle::enter::{Entry, enter, unique};
 use crate::driver::lifecycle::join;
 use crate::driver::lifecycle::open::blocking;
-use crate::driver::node_thread::Host;
 use crate::driver::requests::caller::Caller;
 use crate::driver::requests::handler::PeerHandler;
 use crate::driver::shared::{Keeper, Lifetime, Phase, Shared};
@@ -431,7 +431,7 @@ impl<S: Store> Raft<S> {
 }
 
 impl Core {
-    /// Starts the node's thread, which serves peers, if it does not run yet.
+    /// Starts the node's host, which serves peers, if it does not run yet.
     fn serve(&self, name: String) -> Result<Caller> {
         let mut host = lock(&self.host);
         if host.is_none() {

@@ -14,7 +14,7 @@ use scan::{Source, sources};
 /// A unit imports only from units of lower rows; units of one row never import each other.
 const LAYERS: &[&[&str]] = &[
     &["pb", "lock", "logger", "protocol", "rng", "vfs", "zoo"],
-    &["types"],
+    &["tasks", "types"],
     &["error"],
     &["config", "status", "reply"],
     &["store", "log", "snapshot"],

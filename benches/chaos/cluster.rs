@@ -21,6 +21,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// A node that does not tell its status within this is asked again.
 const STATUS: Duration = Duration::from_secs(1);
 
+/// The flag of a node that has no thread of its own.
+const SHARED: &str = "--shared-runtime";
+
 /// The settings of every node: quick elections, and snapshots all the time.
 pub(crate) const SETTINGS: &str = r#"{
     "heartbeat": "50ms", "election_tick": 8, "request_timeout": "1500ms",
@@ -73,7 +76,13 @@ impl Cluster {
         network: Network,
         pids: Pids,
     ) -> Result<Self, Failure> {
-        Self::with_settings(places, program, dir, network, pids, SETTINGS)
+        let mut cluster = Self::with_settings(places, program, dir, network, pids, SETTINGS)?;
+        // The variable is for a run in which no node has a thread of its own. Otherwise every second one has.
+        let all = std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_some();
+        for id in cluster.ids().into_iter().filter(|id| all || id.is_multiple_of(2)) {
+            cluster.equip(id, program, &[SHARED])?;
+        }
+        Ok(cluster)
     }
 
     /// The same with other settings of the library.

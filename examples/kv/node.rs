@@ -58,6 +58,9 @@ pub(crate) struct Flags {
     /// If this node was removed from the cluster, it joins again as a new member.
     #[arg(long)]
     rejoin: bool,
+    /// Runs the node in the runtime of this program, without a thread of its own.
+    #[arg(long)]
+    shared_runtime: bool,
     /// Lets raftctl change the cluster and fetch backups without TLS.
     #[arg(long)]
     admin_without_tls: bool,
@@ -130,6 +133,7 @@ impl Flags {
             max_protocol,
             bootstrap_expect,
             rejoin,
+            own_thread: config.own_thread && !self.shared_runtime,
             admin_without_tls: self.admin_without_tls || config.admin_without_tls,
             ..config
         })

@@ -1,8 +1,6 @@
 //! The event loop: world in, node, world out.
 //!
-//! It runs on a thread of its own with a current-thread runtime that also hosts the tasks of the
-//! transport and the snapshotter, so that neither user code nor another runtime's load can stall
-//! a heartbeat. Invariants:
+//! It takes turns with the tasks of the transport ([`super::host`]). Invariants:
 //! - it awaits the inbox alone, which ends at the tick at the latest (R13), and yields once
 //!   between what it hands to the network and its wake-ups of the log and the Store;
 //! - per turn: completions, messages, requests, and last at most one tick, if due (H15); but for
@@ -19,6 +17,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use slog::warn;
 use tokio::time::Instant;
 
 use super::applier::Applier;
@@ -35,6 +34,7 @@ use crate::node::Node;
 use crate::node::effect::{Committed, Effect};
 use crate::node::event::Event;
 use crate::reply::Reply;
+use crate::tasks;
 use crate::transport::Transport;
 use crate::types::Membership;
 use ticks::Ticks;
@@ -98,6 +98,8 @@ pub(crate) struct EventLoop {
     untouched: bool,
     /// This thread has written the log in the last turn: they were not offered to the Store.
     kept: bool,
+    /// The last turn began without a look at the sockets.
+    hurried: bool,
     /// Something was handed to tasks of this runtime, which wait for this one.
     sent: bool,
 }
@@ -119,6 +121,7 @@ impl EventLoop {
             store_due: None,
             untouched: true,
             kept: false,
+            hurried: false,
             sent: false,
         }
     }
@@ -134,26 +137,18 @@ impl EventLoop {
         }
         // A transfer must not touch the disk once the directory's lock is gone.
         self.ports.snapshotter.close().await;
-        self.shared.staging.close();
+        let shared = self.shared.clone();
+        // If this fails, the next start removes the partial backup.
+        let _ = tasks::blocking(move || shared.staging.close()).await;
     }
 
     /// Turn after turn, until the order to stop was carried out.
     async fn turns(&mut self) -> Result<Stop, Error> {
         self.dispatch()?;
         self.follow_up().await?;
-        let mut timer = Timer::new();
+        let mut timer = Timer::new(self.shared.config.own_thread);
         loop {
-            let tick = self.ticks.timer(self.node.is_leader());
-            let until = self.store_due.into_iter().chain(self.drain_until).fold(tick, Instant::min);
-            // NB: a tick may be due at once; what is in the sockets counts before it (H15).
-            let busy = !self.backlog.is_empty() || until <= Instant::now();
-            let deadline = async {
-                match until < tick {
-                    true => tokio::time::sleep_until(until).await,
-                    false => timer.sleep_until(tick).await,
-                }
-            };
-            self.shared.inbox.turn(deadline, busy).await;
+            self.wait(&mut timer).await;
             self.shared.inbox.take(&mut self.taken);
             match self.taken.stop {
                 Some(Stop::Now) => return Ok(Stop::Now),
@@ -181,18 +176,41 @@ impl EventLoop {
         }
     }
 
+    /// Waits until there is something to do.
+    async fn wait(&mut self, timer: &mut Timer) {
+        let tick = self.ticks.timer(self.node.is_leader());
+        let until = self.store_due.into_iter().chain(self.drain_until).fold(tick, Instant::min);
+        // NB: a tick may be due at once; what is in the sockets counts before it (H15).
+        let now = Instant::now();
+        let busy = !self.backlog.is_empty() || until <= now;
+        // The loop acknowledges its own write at once. It reads the sockets before every second turn at least.
+        self.hurried = self.kept && !busy && !self.hurried;
+        if self.hurried {
+            return;
+        }
+        self.shared.inbox.turn(timer.sleep_until(until), busy).await;
+        let config = &self.shared.config;
+        if !config.own_thread && until.max(now).elapsed() > config.heartbeat {
+            warn!(self.shared.logger, "the runtime was blocked, so this node sent and answered no heartbeats: \
+                move code that blocks to spawn_blocking, or set Config::own_thread";
+                "elapsed" => ?until.max(now).elapsed());
+        }
+    }
+
     /// After a dispatch: the network, then the log, then the Store. A wake-up of another thread
     /// costs as much as sending to all peers; and a leader's own disk is nearer than theirs. What a
     /// follower has written itself is acknowledged first, in the turn that follows at once.
     async fn follow_up(&mut self) -> Result<(), Error> {
         let sent = std::mem::take(&mut self.sent);
         if sent && (self.ports.log.is_asleep() || !self.for_store.is_empty()) {
-            tokio::task::yield_now().await;
+            tasks::give_way().await;
         }
         if self.node.is_leader() || self.kept || self.is_store_due() {
             self.offer_to_store();
         }
-        self.kept = self.ports.log.write_here(!sent && !self.node.leads_others())?;
+        // A thread of the caller's runtime must not wait for a disk.
+        let may_wait = self.shared.config.own_thread && !sent && !self.node.leads_others();
+        self.kept = self.ports.log.write_here(may_wait)?;
         if !self.kept {
             self.ports.log.wake();
             self.offer_to_store();
@@ -363,7 +381,7 @@ impl EventLoop {
         let identity = self.shared.view().identity;
         let me = identity.and_then(|i| i.cluster).map(|(_, me)| me);
         if me.is_some_and(|me| membership.was_removed(me)) {
-            tokio::spawn(leave::depart(self.shared.clone()));
+            tasks::spawn(leave::depart(self.shared.clone()));
         }
         self.shared.update_view(|view| {
             view.said += 1;

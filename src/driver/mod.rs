@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! user's runtime   lead/join future (supervisor)   apply task (owns the Store)
-//! node thread      event loop, transport tasks, snapshot transfers
+//! host             event loop, transport tasks, snapshot transfers
 //! log thread       owns the log and the directory's lock
 //! ```
 //!
@@ -18,11 +18,11 @@ pub(crate) mod addresses;
 pub(crate) mod applier;
 mod event_loop;
 pub(crate) mod fatal;
+pub(crate) mod host;
 pub(crate) mod inbox;
 pub(crate) mod lifecycle;
 mod log_writer;
 pub(crate) mod metrics;
-pub(crate) mod node_thread;
 pub(crate) mod peer_reports;
 pub(crate) mod requests;
 pub(crate) mod restore;
@@ -36,6 +36,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use slog::warn;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -51,10 +52,10 @@ use crate::transport::Transport;
 use addresses::search;
 use applier::Applier;
 use event_loop::{EventLoop, Ports};
+use host::{Host, Order};
 use inbox::Stop;
 use lifecycle::open::{self, Storage};
 use log_writer::LogQueue;
-use node_thread::{Host, Order};
 use requests::forwarder::Forwarder;
 use requests::handler::PeerHandler;
 use shared::{Phase, Shared};
@@ -112,7 +113,7 @@ pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
     }
 }
 
-/// Starts the log thread and the apply task; the order is for the node's thread.
+/// Starts the log thread and the apply task; the order is for the host.
 fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQueue>)> {
     let Start { shared, transport, handler, store, boot, storage, addr: _ } = start;
     let Storage { log, snapshots, dir: _ } = storage;
@@ -149,15 +150,22 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     handler.take_snapshots(snapshotter.clone());
     let forwarder = Forwarder::new(shared.clone(), transport.clone());
     let ports = Ports::new(transport, queue.clone(), apply, forwarder, snapshotter);
-    let main = Box::new(move || main(shared, boot, seed, ports).boxed_local());
+    let main = main(shared, boot, seed, ports);
     Ok((Order { main, log_thread, store_gone }, applying, queue))
 }
 
-/// The event loop, on the node's thread.
-async fn main(shared: Arc<Shared>, boot: Boot, seed: u64, ports: Ports) -> Result<()> {
-    let node = Node::new(&shared.config, boot, seed, &shared.logger)?;
-    EventLoop::new(node, shared, ports).run().await;
-    Ok(())
+/// The event loop. It is boxed here, so that it is compiled with the library and not with each program.
+fn main(
+    shared: Arc<Shared>,
+    boot: Boot,
+    seed: u64,
+    ports: Ports,
+) -> BoxFuture<'static, Result<()>> {
+    Box::pin(async move {
+        let node = Node::new(&shared.config, boot, seed, &shared.logger)?;
+        EventLoop::new(node, shared, ports).run().await;
+        Ok(())
+    })
 }
 
 /// Waits for what ends the node: a failure, or an order.
@@ -176,7 +184,7 @@ async fn watch(
         pace
     };
     let mut whereabouts = pin!(search::keep(shared, addr, pace()));
-    let mut reports = pin!(report_disk_and_certificate(shared, log, transport, pace()));
+    let mut reports = pin!(look_around(shared, log, transport, pace()));
     loop {
         tokio::select! {
             biased;
@@ -190,7 +198,7 @@ async fn watch(
 
 /// Reports a disk that hangs, because the event loop waits for it and cannot; and a certificate that has to
 /// be renewed. Also sets the gauges, and removes a partial backup whose sender is silent. Never ends.
-async fn report_disk_and_certificate(
+async fn look_around(
     shared: &Shared,
     log: &LogQueue,
     transport: &dyn Transport,

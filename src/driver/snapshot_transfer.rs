@@ -22,10 +22,10 @@ use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, stream};
 use slog::{Logger, info, warn};
 use tokio::sync::Semaphore;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
 use super::inbox::Inbox;
 use crate::error::StorageError;
@@ -33,6 +33,7 @@ use crate::lock::lock;
 use crate::node::event::{Event, Transferred};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
+use crate::tasks;
 use crate::transport::{Held, Refusal, SnapshotStream, Transport};
 use crate::types::{Index, Message, NodeId, RaftId, SnapshotMeta};
 use incoming::Incoming;
@@ -108,7 +109,7 @@ impl Snapshotter {
         };
         let mut tasks = lock(&self.tasks);
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(transfer.run(sending, *meta, message));
+        tasks.spawn(transfer.run(sending, *meta, message).boxed());
     }
 
     /// What this node has kept of a peer's file.
@@ -136,7 +137,8 @@ impl Snapshotter {
             return Err(Refusal::Malformed("a snapshot message without a snapshot".to_owned()));
         };
         let receiving = self.incoming.claim(from, message.resume)?;
-        self.expiry.call_once(|| drop(lock(&self.tasks).spawn(self.incoming.clone().expire())));
+        self.expiry
+            .call_once(|| drop(lock(&self.tasks).spawn(self.incoming.clone().expire().boxed())));
         let (position, sender) = (meta.position, node_of(&meta, from));
         let coming = Coming { from, inbox: &self.inbox };
         let offset = message.resume.offset;
@@ -406,7 +408,7 @@ fn body_of(reader: SnapshotReader, chunk: usize, reading: Arc<Reading>) -> Snaps
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, String> {
-    spawn_blocking(work).await.map_err(|e| format!("the disk thread failed: {e}"))
+    tasks::blocking(work).await.map_err(|e| format!("the disk thread failed: {e}"))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::fmt;
 use std::io::{self, Read, Write};
 
 use crate::error::{Error, Result};
+use crate::tasks;
 use crate::types::Index;
 
 /// Any error; `?` turns every error into one.
@@ -144,7 +145,7 @@ impl Snapshot {
         read: impl FnOnce(Body) -> io::Result<(T, Body)> + Send + 'static,
     ) -> Result<T> {
         let body = std::mem::replace(&mut self.body, Box::new(io::empty()));
-        let read = tokio::task::spawn_blocking(move || read(body)).await;
+        let read = tasks::blocking(move || read(body)).await;
         let read = read.unwrap_or_else(|e| Err(io::Error::other(e)));
         let (result, rest) = read.inspect_err(|e| self.fail(e))?;
         self.body = rest;

@@ -180,7 +180,8 @@ pub enum TransportError {
     Refused(#[from] Refusal),
 }
 
-/// Moves messages between nodes. All calls come from the node's own runtime.
+/// Moves messages between nodes. All calls come from the node's runtime. If `Config::own_thread` is false, that
+/// runtime outlives the node, so `close` must end the tasks that the transport has spawned.
 #[async_trait]
 pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// Starts to serve peers; called once, inside the node's runtime, before anything else.

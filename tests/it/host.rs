@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 
-use crate::support::{Journal, config, logger};
+use crate::support::{Journal, config, logger, number};
 
 fn volatile() -> Config {
     Config { durability: Durability::Volatile, ..config() }
@@ -79,8 +79,9 @@ fn a_node_that_is_started_without_timers_says_how_to_build_the_runtime() {
             assert!(error.to_string().contains("enable_all()"), "{error}");
         }
     }
-    let raft = alone(logger());
-    let found = without_timers().block_on(raft.find_leader_info(vec!["n2:1".to_owned()]));
+    let raft = Raft::new("127.0.0.1:0", (), logger(), Config::default()).unwrap();
+    let found = without_timers()
+        .block_on(raft.find_leader_info(vec![raft.listen_addr().unwrap().to_owned()]));
     assert_eq!(found.unwrap(), None, "this one works everywhere");
 }
 
@@ -190,4 +191,48 @@ async fn a_peer_that_is_lost_is_in_the_users_log() {
 async fn end(node: JoinHandle<Result<()>>) {
     node.abort();
     let _ = node.await;
+}
+
+fn without_own_thread(dir: &std::path::Path, logger: Logger) -> Raft<Journal> {
+    let config = Config { own_thread: false, data_dir: Some(dir.to_owned()), ..config() };
+    Raft::new("127.0.0.1:0", Journal::default(), logger, config).unwrap()
+}
+
+#[tokio::test]
+async fn a_node_warns_if_the_callers_runtime_is_blocked_and_leaves_no_task_in_it() {
+    let (dir, (sender, mut lines)) = (tempfile::tempdir().unwrap(), unbounded_channel());
+    let raft = without_own_thread(dir.path(), Logger::root(Lines(sender), o!()));
+    let mailbox = raft.mailbox();
+    let node = tokio::spawn(raft.lead(1));
+    mailbox.add_learner(2, "127.0.0.1:1").await.unwrap();
+    // This blocks the only thread that could answer.
+    let blocked = block_on(mailbox.with_timeout(5 * config().heartbeat).status());
+    assert!(matches!(blocked, Err(Error::Timeout)), "{blocked:?}");
+    line(&mut lines, Level::Warning, "the runtime was blocked").await;
+    mailbox.propose("a").await.unwrap();
+    mailbox.shutdown().await.unwrap();
+    node.await.unwrap().unwrap();
+    assert_eq!(tokio::runtime::Handle::current().metrics().num_alive_tasks(), 0);
+}
+
+#[test]
+fn a_runtime_that_is_dropped_under_its_node_frees_the_directory_and_loses_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    for count in 1..=3 {
+        let runtime = Runtime::new().unwrap();
+        let raft = without_own_thread(dir.path(), logger());
+        let mailbox = raft.mailbox();
+        runtime.spawn(raft.lead(1));
+        assert_eq!(number(&block_on(mailbox.propose("a")).unwrap()), count);
+        drop(runtime);
+        block_on(mailbox.shutdown()).unwrap();
+    }
+}
+
+#[test]
+fn a_node_refuses_to_share_a_runtime_without_sockets() {
+    let dir = tempfile::tempdir().unwrap();
+    let runtime = Builder::new_current_thread().enable_time().build().unwrap();
+    let error = runtime.block_on(without_own_thread(dir.path(), logger()).lead(1)).unwrap_err();
+    assert!(error.to_string().contains("enable_all()"), "{error}");
 }

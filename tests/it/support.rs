@@ -129,9 +129,10 @@ pub(crate) async fn insist<F: Future<Output = Result<()>>>(ask: impl Fn() -> F) 
     tokio::time::timeout(Duration::from_secs(20), asked).await.expect("refused").unwrap();
 }
 
-/// Short ticks, patient calls.
+/// Short ticks, patient calls. If `RAFTLINE_SHARED_RUNTIME` is set, the nodes run in the runtime of the test.
 pub(crate) fn config() -> Config {
     Config {
+        own_thread: std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_none(),
         heartbeat: Duration::from_millis(10),
         request_timeout: Duration::from_secs(20),
         ..Config::default()

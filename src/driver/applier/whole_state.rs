@@ -15,6 +15,7 @@ use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;
 use crate::store::stream::Snapshot;
+use crate::tasks;
 use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
 const RESTORE_REMEDY: &str =
@@ -143,7 +144,7 @@ impl<S: Store> Task<S> {
     ) -> Result<Option<u64>> {
         self.drain_queries().await;
         let dir = self.parts.snapshots.clone();
-        let reader = match tokio::task::spawn_blocking(move || open(&dir)).await {
+        let reader = match tasks::blocking(move || open(&dir)).await {
             Ok(Ok(reader)) => reader,
             Ok(Err(_)) if self.queue.covers(index) => return Ok(None),
             Ok(Err(error)) => return Err(Error::Storage(error)),

@@ -3,22 +3,32 @@
 //! A timer of tokio wakes its thread twice for one heartbeat interval, and once more when it is set. That is a third of
 //! what an idle node costs. So on Linux the kernel keeps this one deadline.
 
-use tokio::time::Instant;
+use std::pin::Pin;
+
+use tokio::time::{Instant, Sleep, sleep_until};
 
 /// See the module documentation.
 #[derive(Debug)]
 pub(super) struct Timer {
-    /// None: the kernel has refused, so tokio's timer serves.
+    /// None: tokio's timer serves.
     #[cfg(all(target_os = "linux", not(test)))]
     kernel: Option<kernel::Timer>,
+    /// It is kept between turns, because most turns have the deadline of the last one.
+    tokio: Pin<Box<Sleep>>,
 }
 
 impl Timer {
-    /// Must be called in the node's runtime.
-    pub(super) fn new() -> Self {
+    /// Must be called in the node's runtime. The kernel serves only the node's own thread: a caller's runtime may
+    /// lack sockets, or have a paused clock.
+    #[cfg_attr(
+        any(not(target_os = "linux"), test),
+        expect(unused_variables, reason = "no kernel timer")
+    )]
+    pub(super) fn new(own_thread: bool) -> Self {
         Self {
             #[cfg(all(target_os = "linux", not(test)))]
-            kernel: kernel::Timer::new().ok(),
+            kernel: own_thread.then(kernel::Timer::new).and_then(Result::ok),
+            tokio: Box::pin(sleep_until(Instant::now())),
         }
     }
 
@@ -31,7 +41,10 @@ impl Timer {
         {
             return;
         }
-        tokio::time::sleep_until(deadline).await;
+        if self.tokio.deadline() != deadline {
+            self.tokio.as_mut().reset(deadline);
+        }
+        self.tokio.as_mut().await;
     }
 }
 

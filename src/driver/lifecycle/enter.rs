@@ -21,6 +21,7 @@ use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared};
 use crate::error::{Error, Result};
 use crate::pb::InfoAnswer;
+use crate::tasks;
 use crate::types::{self, ClusterId, Membership};
 
 /// How long another cluster at a given address is left alone before it is looked for again.
@@ -67,7 +68,7 @@ pub(crate) async fn enter(
 ) -> Result<Opened> {
     let all = unique(entry.given().iter().cloned().chain(known), addr);
     if all.is_empty() && caller.has_common_names() {
-        drop(tokio::spawn(watch_own_name(shared.clone(), caller.clone())));
+        tasks::spawn(watch_own_name(shared.clone(), caller.clone()));
     }
     if let Some((cluster, _)) = opened.identity.cluster {
         return resume(shared, caller, opened, &entry, all, cluster).await;
@@ -170,7 +171,7 @@ async fn resume(
     }
     if !entry.given().is_empty() {
         let asked = unique(entry.given().iter().cloned(), &shared.view().addr);
-        drop(tokio::spawn(warn_of_another(shared.clone(), caller.clone(), asked, cluster)));
+        tasks::spawn(warn_of_another(shared.clone(), caller.clone(), asked, cluster));
     }
     if opened.membership()?.is_none() {
         let membership = join::find_membership(shared, caller, &known, cluster).await;

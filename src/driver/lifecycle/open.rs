@@ -20,6 +20,7 @@ use crate::offline;
 use crate::protocol;
 use crate::snapshot::dir::SnapshotDir;
 use crate::snapshot::dir::reach::{self, Instead, Reach};
+use crate::tasks;
 use crate::types::sessions::{self, Sessions};
 use crate::types::{
     ClusterId, HardState, Identity, Incarnation, Index, Membership, NodeId, Position, RaftId,
@@ -348,10 +349,7 @@ fn ahead(held: Index, last: Index, in_store: bool) -> String {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(e) => Err(Error::Internal { part: "start", reason: e.to_string() }),
-    }
+    tasks::blocking(work).await.map_err(|reason| Error::Internal { part: "start", reason })?
 }
 
 fn holds_data(recovered: &Recovered) -> bool {

@@ -9,24 +9,39 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
-use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 
 use crate::driver::shared::Shared;
 use crate::pb;
 use crate::pb::response::Kind as Answer;
+use crate::tasks::{self, Spawner};
 use crate::transport::{Transport, TransportError};
 use crate::types::ClusterId;
 
 /// Asks nodes by address; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
-    runtime: Handle,
+    group: Spawner,
     transport: Arc<dyn Transport>,
 }
 
 impl Caller {
-    pub(crate) fn new(runtime: Handle, transport: Arc<dyn Transport>) -> Self {
-        Self { runtime, transport }
+    pub(crate) fn new(group: Spawner, transport: Arc<dyn Transport>) -> Self {
+        Self { group, transport }
+    }
+
+    fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (task, result) = tasks::with_result(work);
+        self.group.spawn(task);
+        result
+    }
+
+    /// Starts a task that ends with the node at the latest.
+    pub(crate) fn detach(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.group.spawn(Box::pin(work));
     }
 
     /// See [`Transport::check_addr`].
@@ -43,7 +58,7 @@ impl Caller {
     pub(crate) async fn places(&self, addrs: impl IntoIterator<Item = String>) -> Vec<String> {
         let look_up = |addr: String| {
             let transport = self.transport.clone();
-            let found = self.runtime.spawn({
+            let found = self.spawn({
                 let addr = addr.clone();
                 async move { transport.places(&addr).await }
             });
@@ -60,12 +75,15 @@ impl Caller {
     }
 
     /// Tells the transport who the peers are, as of the moment when it is told: before there is a
-    /// loop that does, and when a peer has said where it is. In the node's own runtime, where the
+    /// loop that does, and when a peer has said where it is. In the node's group of tasks, where the
     /// loop does the same, the newest view is always told last.
     pub(crate) fn set_peers(&self, shared: Arc<Shared>) {
         let transport = self.transport.clone();
-        let tell = async move { shared.view().peers().map(|peers| transport.set_peers(peers)) };
-        drop(self.runtime.spawn(tell));
+        self.detach(async move {
+            if let Some(peers) = shared.view().peers() {
+                transport.set_peers(peers);
+            }
+        });
     }
 
     /// Asks one node.
@@ -85,7 +103,7 @@ impl Caller {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
-        self.runtime.spawn(work).await.ok()
+        self.spawn(work).await.ok()
     }
 
     /// Sends any request to one node.
@@ -100,7 +118,7 @@ impl Caller {
             cluster.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(&id.to_bytes()));
         let request = pb::Request { cluster_id, ..request };
         let (transport, to) = (self.transport.clone(), addr.to_owned());
-        let task = self.runtime.spawn(async move { transport.call(&to, request, timeout).await });
+        let task = self.spawn(async move { transport.call(&to, request, timeout).await });
         match task.await {
             Ok(response) => Ok(response?.kind),
             Err(_) => Err(TransportError::Lost {

@@ -20,6 +20,7 @@ use crate::node::event::{Again, Applied, Change, Changed, Event, Proposal};
 use crate::pb;
 use crate::pb::request::Kind;
 use crate::reply::Reply;
+use crate::tasks;
 use crate::transport::{Transport, TransportError};
 use crate::types::{Membership, NodeId};
 
@@ -48,14 +49,14 @@ impl Forwarder {
                 let most = self.shared.config.message_size().saturating_sub(REQUEST_OVERHEAD);
                 let (numbered, others) = proposals.into_iter().partition(is_numbered);
                 for chunk in split(numbered, most).into_iter().chain(split(others, most)) {
-                    tokio::spawn(this.clone().propose(leader.clone(), chunk));
+                    tasks::spawn(this.clone().propose(leader.clone(), chunk));
                 }
             }
             Forward::Change { change, reply } => {
-                tokio::spawn(this.change(leader, change, reply));
+                tasks::spawn(this.change(leader, change, reply));
             }
             Forward::Transfer { to, reply } => {
-                tokio::spawn(this.transfer(leader, to, reply));
+                tasks::spawn(this.transfer(leader, to, reply));
             }
         }
     }

@@ -15,6 +15,7 @@ use crate::node::event::Event;
 use crate::pb::{self, restore::Step};
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::stream::BoxError;
+use crate::tasks;
 use crate::types::{BackupId, Index, SnapshotMeta};
 
 const SILENCE: Duration = Duration::from_secs(60);
@@ -139,7 +140,7 @@ impl Staging {
         // If the lock is held, a piece is being written.
         let Ok(mut state) = self.state.try_lock() else { return };
         if let Some(partial) = state.partial.take_if(|(.., last)| last.elapsed() > SILENCE) {
-            tokio::task::spawn_blocking(move || drop(partial));
+            drop(tasks::blocking(move || drop(partial)));
         }
     }
 

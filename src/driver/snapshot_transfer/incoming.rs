@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -36,6 +36,8 @@ pub(super) struct Incoming {
     state: Mutex<State>,
     /// Notified whenever a partial file is kept.
     kept: Notify,
+    /// Whether the node has ended. Each step on the disk holds this lock, so that the end waits for the step.
+    ended: RwLock<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -107,8 +109,13 @@ impl Incoming {
     }
 
     /// Removes the partial file, and keeps none from now on.
-    pub(super) async fn close(&self) {
+    pub(super) async fn close(self: &Arc<Self>) {
         lock(&self.state).closed = true;
+        let this = self.clone();
+        // If this fails, the runtime ends and begins no more steps.
+        let _ =
+            blocking(move || *this.ended.write().unwrap_or_else(PoisonError::into_inner) = true)
+                .await;
         self.discard().await;
     }
 
@@ -137,23 +144,36 @@ impl Receiving {
         meta: SnapshotMeta,
         body: impl Stream<Item = io::Result<Bytes>>,
     ) -> Result<SnapshotMeta, Refusal> {
-        self = on_disk(move || self.open(&snapshots, meta)).await?;
+        self = self.on_disk(move |this| this.open(&snapshots, meta)).await?;
         let mut body = pin!(body);
         loop {
             let chunk = match timeout(STALL, body.next()).await {
                 Ok(Some(Ok(chunk))) => chunk,
                 Ok(Some(Err(e))) => {
                     if e.kind() == ErrorKind::InvalidData {
-                        on_disk(move || self.take().map(drop)).await?;
+                        self.on_disk(|mut this| this.take().map(drop)).await?;
                     }
                     return Err(Refusal::Busy(format!("the transfer broke off: {e}")));
                 }
                 Ok(None) => break,
                 Err(_) => return Err(Refusal::Busy(format!("no progress within {STALL:?}"))),
             };
-            self = on_disk(move || self.write(&chunk)).await?;
+            self = self.on_disk(move |this| this.write(&chunk)).await?;
         }
-        on_disk(move || self.take()?.writer.finish().map_err(refusal)).await
+        self.on_disk(|mut this| this.take()?.writer.finish().map_err(refusal)).await
+    }
+
+    /// Does a step on the disk, unless the node has ended.
+    async fn on_disk<T: Send + 'static>(
+        self,
+        step: impl FnOnce(Self) -> Result<T, Refusal> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let incoming = self.incoming.clone();
+        let step = move || {
+            let ended = incoming.ended.read().unwrap_or_else(PoisonError::into_inner);
+            if *ended { Err(Refusal::Busy("this node shuts down".to_owned())) } else { step(self) }
+        };
+        blocking(step).await.map_err(Refusal::Busy)?
     }
 
     fn open(mut self, snapshots: &SnapshotDir, meta: SnapshotMeta) -> Result<Self, Refusal> {
@@ -196,13 +216,6 @@ impl Drop for Receiving {
             runtime.spawn_blocking(move || drop(partial));
         }
     }
-}
-
-/// Does something to the disk for a sender, who gets to know why it failed.
-async fn on_disk<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
-) -> Result<T, Refusal> {
-    blocking(work).await.map_err(Refusal::Busy)?
 }
 
 fn refusal(error: StorageError) -> Refusal {

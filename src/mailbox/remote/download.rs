@@ -14,6 +14,7 @@ use super::Mailbox;
 use crate::driver::lifecycle::open::random_seed;
 use crate::error::{Error, Result};
 use crate::lock::lock;
+use crate::tasks;
 
 const SILENCE: Duration = Duration::from_secs(60);
 /// The most bytes of a piece.
@@ -30,7 +31,7 @@ impl Downloads {
     pub(super) fn begin(&self, mailbox: Mailbox) -> Result<u64> {
         let (number, (asks, askers)) = (random_seed()?, mpsc::channel(1));
         *lock(&self.0) = Some((number, asks));
-        tokio::spawn(serve(mailbox, askers));
+        mailbox.shared.caller().ok_or(Error::ShuttingDown)?.detach(serve(mailbox, askers));
         Ok(number)
     }
 
@@ -48,7 +49,7 @@ impl Downloads {
 
 async fn serve(mailbox: Mailbox, mut askers: mpsc::Receiver<Asker>) {
     let (written, mut pieces) = mpsc::channel(4);
-    let writing = tokio::spawn(async move {
+    let writing = tasks::spawn(async move {
         let end = mailbox.backup(Pipe(written.clone())).await.map(|_| Bytes::new());
         // NB: if nobody asks any more, nobody needs the end.
         let _ = written.send(end).await;

@@ -18,9 +18,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+use futures::future::AbortHandle;
 use futures::{Stream, stream};
 use tokio::sync::{Notify, watch};
-use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use super::dial::{Target, Traffic};
@@ -29,6 +29,7 @@ use super::status::{describe, refusal};
 use super::teller::{End, Teller};
 use super::{GrpcOptions, dial};
 use crate::pb;
+use crate::tasks;
 use crate::transport::{Handler, Peer, Refusal, check_welcome};
 use crate::types::Message;
 
@@ -91,7 +92,7 @@ impl Link {
                 teller: teller.clone(),
                 newest: newest.subscribe(),
             };
-            tokio::spawn(run.forever()).abort_handle()
+            tasks::spawn(run.forever())
         });
         Self { peer, hello, lanes, tasks, newest }
     }

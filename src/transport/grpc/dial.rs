@@ -17,6 +17,7 @@ use super::{GrpcOptions, tls};
 use crate::config::LONGEST_TIMEOUT;
 use crate::lock::lock;
 use crate::pb::raft_client::RaftClient;
+use crate::tasks;
 use crate::types::NodeId;
 
 /// Channels for requests that are kept at most; the least recently used goes first.
@@ -136,6 +137,7 @@ fn endpoint(target: SocketAddr, o: &GrpcOptions, traffic: Traffic) -> Result<End
     let endpoint =
         Endpoint::from_shared(format!("http://{target}")).map_err(|error| chain(&error))?;
     Ok(endpoint
+        .executor(Nearby)
         .initial_stream_window_size(super::STREAM_WINDOW)
         .initial_connection_window_size(super::CONNECTION_WINDOW)
         .max_frame_size(super::MAX_FRAME)
@@ -143,6 +145,15 @@ fn endpoint(target: SocketAddr, o: &GrpcOptions, traffic: Traffic) -> Result<End
         .http2_keep_alive_interval(o.keepalive_interval.min(LONGEST_TIMEOUT))
         .keep_alive_timeout(o.keepalive_timeout.saturating_mul(patience).min(LONGEST_TIMEOUT))
         .keep_alive_while_idle(true))
+}
+
+/// Runs the tasks of a connection in the group of the task that makes it.
+struct Nearby;
+
+impl hyper::rt::Executor<tasks::Task> for Nearby {
+    fn execute(&self, task: tasks::Task) {
+        tasks::spawn(task);
+    }
 }
 
 /// Channels for requests, by address: one each, whoever asks and however many do. Invariants:
@@ -253,11 +264,11 @@ impl Kept {
 /// then sees to it that the channel is closed when nobody uses it any more.
 fn begin(addr: &str, options: &Arc<GrpcOptions>, kept: Arc<Mutex<Kept>>, number: u64) -> Attempt {
     let (addr, options) = (addr.to_owned(), options.clone());
-    let connecting = tokio::spawn(async move {
+    let (task, connecting) = tasks::with_result(async move {
         let to = Target { addr: &addr, node: None, traffic: Traffic::Light };
         match connect_somewhere(to, &options).await {
             Ok((channel, at)) => {
-                tokio::spawn(watch_over(addr, Arc::downgrade(&kept), number, at));
+                tasks::spawn(watch_over(addr, Arc::downgrade(&kept), number, at));
                 Ok(channel)
             }
             Err(reason) => {
@@ -266,8 +277,11 @@ fn begin(addr: &str, options: &Arc<GrpcOptions>, kept: Arc<Mutex<Kept>>, number:
             }
         }
     });
-    // An error means that the runtime ends.
-    connecting.map(|done| done.unwrap_or_else(|e| Err(e.to_string()))).boxed().shared()
+    tasks::spawn(task);
+    connecting
+        .map(|done| done.unwrap_or_else(|_| Err("this node is shutting down".to_owned())))
+        .boxed()
+        .shared()
 }
 
 /// Forgets a channel once it was not used for [`MAX_IDLE`], or once the name that it was made for leads

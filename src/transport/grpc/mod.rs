@@ -44,7 +44,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::task::JoinHandle;
+use futures::future::AbortHandle;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Server};
@@ -62,6 +63,7 @@ use crate::lock::lock;
 use crate::logger;
 use crate::pb;
 use crate::pb::raft_server::RaftServer;
+use crate::tasks;
 use crate::transport::{Handler, Held, Peer, Peers, SnapshotStream, Transport, TransportError};
 use crate::types::{Message, RaftId};
 
@@ -106,7 +108,7 @@ pub struct GrpcTransport {
     channels: Channels,
     closer: Closer,
     closing: Closing,
-    serving: Mutex<Option<JoinHandle<()>>>,
+    serving: Mutex<Option<(AbortHandle, oneshot::Receiver<()>)>>,
 }
 
 #[derive(Default)]
@@ -218,8 +220,8 @@ impl GrpcTransport {
                 self.closing.clone().closed(),
             );
         // The loop ends when the transport closes; it has no other end, and no error.
-        let serving = tokio::spawn(async move { drop(server.await) });
-        *lock(&self.serving) = Some(serving);
+        let (serving, ended) = tasks::with_result(async move { drop(server.await) });
+        *lock(&self.serving) = Some((tasks::spawn(serving), ended));
         Ok(())
     }
 
@@ -279,7 +281,7 @@ impl Transport for GrpcTransport {
         drop(links);
         if !self.options.security.is_off() {
             let (keep, closed) = (self.options.security.clone().keep(), self.closing.clone());
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 tokio::select! { () = keep => {}, () = closed.closed() => {} }
             });
         }
@@ -417,8 +419,8 @@ impl Transport for GrpcTransport {
         self.channels.clear();
         drop(lock(&self.listener).take());
         let serving = lock(&self.serving).take();
-        if let Some(mut serving) = serving
-            && timeout(CLOSE_TIMEOUT, &mut serving).await.is_err()
+        if let Some((serving, ended)) = serving
+            && timeout(CLOSE_TIMEOUT, ended).await.is_err()
         {
             serving.abort();
         }

@@ -11,7 +11,6 @@ use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 const SETTINGS: &str = "/etc/resolv.conf";
@@ -26,7 +25,7 @@ const MAX_TARGETS: usize = 256;
 /// # Errors
 /// In words: the name has no such records, or no server answers.
 pub(super) async fn look_up(name: &str) -> Result<Vec<String>, String> {
-    let read = spawn_blocking(|| std::fs::read(SETTINGS)).await.map_err(io::Error::other);
+    let read = crate::tasks::blocking(|| std::fs::read(SETTINGS)).await.map_err(io::Error::other);
     let text = read.and_then(|read| read).map_err(|e| format!("{SETTINGS}: {e}"))?;
     // The system's resolver skips unknown lines, too.
     let (settings, _) = resolv_conf::Config::parse_with_errors(&text);

@@ -31,6 +31,7 @@ use super::socket;
 use crate::config::Tls;
 use crate::error::{Error, Result};
 use crate::lock::lock;
+use crate::tasks;
 use crate::transport::Refusal;
 use crate::types::NodeId;
 use files::{Loaded, Names};
@@ -260,7 +261,7 @@ impl Security {
         loop {
             sleep(REREAD).await;
             let (tls, before) = (tls.clone(), self.loaded().ok());
-            let read = tokio::task::spawn_blocking(move || files::load(&tls, before.as_deref()));
+            let read = tasks::blocking(move || files::load(&tls, before.as_deref()));
             // An error means that the runtime ends.
             if let Ok(read) = read.await {
                 self.take(read);

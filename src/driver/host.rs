@@ -1,0 +1,215 @@
+//! Runs the event loop and the transport's tasks: on a thread of their own, or as one task of the caller's runtime.
+//!
+//! It serves peers before there is a node, so that others get an answer while this one still looks for its
+//! cluster. A panic is caught and reported; it never reaches the host program.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, mpsc};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+use super::requests::caller::Caller;
+use super::shared::{Lifetime, Phase, Shared};
+use crate::error::{Error, Result};
+use crate::store::panic_text;
+use crate::tasks::Group;
+use crate::transport::{Handler, Transport};
+
+/// How long the transport may take to close its connections.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What runs once there is a node.
+pub(crate) struct Order {
+    /// Makes and runs the event loop.
+    pub(crate) main: BoxFuture<'static, Result<()>>,
+    /// The log thread, waited for at the end.
+    pub(crate) log_thread: JoinHandle<()>,
+    /// Disconnected once the apply task and its Store are gone; waited for last of all.
+    pub(crate) store_gone: mpsc::Receiver<()>,
+}
+
+/// The thread or the task. Dropping it without an order ends it.
+pub(crate) struct Host {
+    order: oneshot::Sender<Order>,
+    ended: oneshot::Receiver<()>,
+}
+
+impl Host {
+    /// Serves peers from now on.
+    ///
+    /// # Errors
+    /// If there is no thread or runtime, or the transport cannot serve.
+    pub(crate) fn start(
+        name: String,
+        shared: &Arc<Shared>,
+        transport: Arc<dyn Transport>,
+        handler: Arc<dyn Handler>,
+        lifetime: Arc<Lifetime>,
+    ) -> Result<Self> {
+        let (order, orders) = oneshot::channel();
+        let (end, ended) = oneshot::channel();
+        let life = Life {
+            shared: shared.clone(),
+            transport,
+            orders,
+            parts: None,
+            end,
+            _lifetime: lifetime,
+        };
+        match shared.config.own_thread {
+            true => life.on_thread(name, handler)?,
+            false => life.in_runtime(handler)?,
+        }
+        Ok(Self { order, ended })
+    }
+
+    /// Hands the node over; the receiver hears when loop, transport and log have ended.
+    pub(crate) fn run(self, order: Order) -> oneshot::Receiver<()> {
+        // NB: a host that is gone has reported why; `ended` says so at once.
+        let _ = self.order.send(order);
+        self.ended
+    }
+
+    /// Ends the host without a node, and waits until it has ended.
+    pub(crate) async fn cancel(self) -> Result<()> {
+        drop(self.order);
+        // NB: a host that is gone already is as good.
+        let _ = self.ended.await;
+        Ok(())
+    }
+}
+
+fn internal(reason: impl ToString) -> Error {
+    Error::Internal { part: "node thread", reason: reason.to_string() }
+}
+
+fn needs_runtime(found: &str) -> Error {
+    let reason = format!(
+        "without its own thread, a node needs a tokio runtime that was built with enable_all() and outlives it: {found}"
+    );
+    Error::Config { field: "own_thread", reason }
+}
+
+/// What a host owns.
+struct Life {
+    shared: Arc<Shared>,
+    transport: Arc<dyn Transport>,
+    orders: oneshot::Receiver<Order>,
+    /// `log_thread` and `store_gone` of the order.
+    parts: Option<(JoinHandle<()>, mpsc::Receiver<()>)>,
+    end: oneshot::Sender<()>,
+    _lifetime: Arc<Lifetime>,
+}
+
+impl Life {
+    fn on_thread(mut self, name: String, handler: Arc<dyn Handler>) -> Result<()> {
+        let (failed, failure) = mpsc::channel();
+        let run = move || {
+            let runtime = match Builder::new_current_thread().enable_all().build() {
+                Ok(runtime) => runtime,
+                Err(error) => return drop(failed.send(internal(error))),
+            };
+            let inside = runtime.enter();
+            let group = match self.serve(handler) {
+                Ok(group) => group,
+                Err(error) => return drop(failed.send(error)),
+            };
+            drop((failed, inside));
+            runtime.block_on(group.run(self.run().boxed()));
+            runtime.shutdown_timeout(CLOSE_TIMEOUT);
+            self.wait_for_parts();
+        };
+        std::thread::Builder::new().name(name).spawn(run).map_err(internal)?;
+        failure.recv().map_or(Ok(()), Err)
+    }
+
+    fn in_runtime(self, handler: Arc<dyn Handler>) -> Result<()> {
+        let runtime = Handle::try_current().map_err(|_| needs_runtime("there is none here"))?;
+        let group = self.serve(handler)?;
+        let mut guest = Guest(Some(self));
+        let task = async move {
+            if let Some(life) = &mut guest.0 {
+                group.run(life.run().boxed()).await;
+            }
+            drop(guest);
+        };
+        runtime.spawn(task.boxed());
+        Ok(())
+    }
+
+    fn serve(&self, handler: Arc<dyn Handler>) -> Result<Group> {
+        let group = Group::new();
+        let start = || group.spawner().enter(|| self.transport.start(handler));
+        match catch_unwind(AssertUnwindSafe(start)) {
+            Ok(started) => started.map_err(internal)?,
+            Err(panic) if self.shared.config.own_thread => {
+                return Err(internal(panic_text(&*panic)));
+            }
+            Err(panic) => return Err(needs_runtime(&panic_text(&*panic))),
+        }
+        self.shared.set_caller(Some(Caller::new(group.spawner().clone(), self.transport.clone())));
+        Ok(group)
+    }
+
+    async fn run(&mut self) {
+        if let Ok(order) = (&mut self.orders).await {
+            self.parts = Some((order.log_thread, order.store_gone));
+            contain(&self.shared, "event loop", order.main).await;
+        }
+        self.shared.enter(Phase::Stopping);
+        self.shared.inbox.close();
+        self.shared.set_caller(None);
+        let transport = &self.transport;
+        let close = async {
+            // NB: what is not closed by then is dropped with the group.
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, transport.close()).await;
+            Ok(())
+        };
+        contain(&self.shared, "transport", close.boxed()).await;
+    }
+
+    /// Blocks until the log thread and the Store are gone.
+    fn wait_for_parts(mut self) {
+        // The caller's runtime may end before the order was taken.
+        let untaken = self.orders.try_recv().ok().map(|order| (order.log_thread, order.store_gone));
+        drop(self.transport);
+        let Some((log_thread, store_gone)) = self.parts.or(untaken) else { return };
+        // The log thread holds the directory's lock. It reports its own panic.
+        let _ = log_thread.join();
+        drop(self.end);
+        // NB: nothing is ever sent; a Store that hangs is left behind.
+        let _ = store_gone.recv_timeout(super::patience(&self.shared));
+    }
+}
+
+/// Reports the failure or the panic of a part.
+async fn contain(shared: &Shared, part: &'static str, work: BoxFuture<'_, Result<()>>) {
+    match AssertUnwindSafe(work).catch_unwind().await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => shared.fatal.report(error),
+        Err(panic) => shared.fatal.report(Error::Internal { part, reason: panic_text(&*panic) }),
+    }
+}
+
+/// A host in the caller's runtime. That runtime may drop it at any moment, and must not wait for a disk.
+struct Guest(Option<Life>);
+
+impl Drop for Guest {
+    fn drop(&mut self) {
+        let Some(life) = self.0.take() else { return };
+        let shared = life.shared.clone();
+        if shared.caller().is_some() {
+            shared.set_caller(None);
+            shared.fatal.report(needs_runtime("it was shut down"));
+        }
+        let thread = std::thread::Builder::new().name("raftline-end".to_owned());
+        if let Err(error) = thread.spawn(move || life.wait_for_parts()) {
+            shared.fatal.report(internal(error));
+        }
+    }
+}
