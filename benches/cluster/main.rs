@@ -71,6 +71,9 @@ enum What {
         /// With certificates between the nodes.
         #[arg(long)]
         tls: bool,
+        /// The nodes have no thread of their own.
+        #[arg(long)]
+        shared_runtime: bool,
         /// For how long.
         #[arg(long, default_value_t = 20)]
         seconds: u64,
@@ -122,7 +125,9 @@ fn main() {
     match Args::parse().what {
         What::Load(args) => scenarios::load(&args),
         What::Failover { kills } => scenarios::failover(kills),
-        What::Idle { seconds, tls } => scenarios::idle(seconds, tls),
+        What::Idle { seconds, tls, shared_runtime } => {
+            scenarios::idle(seconds, tls, shared_runtime)
+        }
         What::Join => scenarios::join(),
         What::BigProposal => scenarios::big_proposal(),
         What::Steady { seconds } => stress::steady(seconds),

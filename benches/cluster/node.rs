@@ -2,8 +2,10 @@
 
 use std::collections::HashMap;
 use std::io::Write;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::{Config, Durability, Mailbox, Raft, Result, Store, Tls, async_trait};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -35,6 +37,10 @@ pub(crate) struct NodeArgs {
     metrics: bool,
     #[arg(long)]
     single_thread: bool,
+    #[arg(long)]
+    shared_runtime: bool,
+    #[arg(long)]
+    grpc_lanes: bool,
     /// Takes no snapshot, so that a restart has all of the log before it.
     #[arg(long)]
     keep_log: bool,
@@ -149,6 +155,7 @@ async fn serve(args: NodeArgs, store: impl Store) {
         tls,
         data_dir: Some(args.dir.into()),
         durability,
+        own_thread: !args.shared_runtime,
         snapshot_rate: args.snapshot_rate,
         request_timeout: Duration::from_secs(30),
         ..Config::default()
@@ -158,7 +165,10 @@ async fn serve(args: NodeArgs, store: impl Store) {
         false => config,
     };
     let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let raft = Raft::new(args.addr.as_str(), store, logger, config).unwrap();
+    let mut options = GrpcOptions::from(&config);
+    options.bare_lanes = !args.grpc_lanes;
+    let transport = Arc::new(GrpcTransport::bind(args.addr.parse().unwrap(), options).unwrap());
+    let raft = Raft::with_transport(transport, &args.addr, store, logger, config).unwrap();
     let mailbox = raft.mailbox();
     let ended = match args.via {
         Some(via) => {

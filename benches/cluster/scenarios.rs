@@ -51,9 +51,34 @@ pub(crate) struct LoadArgs {
     /// Clients and Store on a current-thread runtime.
     #[arg(long)]
     single_thread: bool,
+    /// The nodes have no thread of their own.
+    #[arg(long)]
+    shared_runtime: bool,
+    /// Raft messages go over gRPC, not in bare frames.
+    #[arg(long)]
+    grpc_lanes: bool,
     /// Whom the clients ask.
     #[arg(long, value_parser = ["leader", "follower"], default_value = "leader")]
     on: String,
+}
+
+impl LoadArgs {
+    /// The flags for the nodes.
+    fn flags(&self) -> Vec<&'static str> {
+        chosen(&[
+            (self.memory, "--memory"),
+            (self.tls, TLS),
+            (self.metrics, "--metrics"),
+            (self.no_store, "--no-store"),
+            (self.single_thread, "--single-thread"),
+            (self.shared_runtime, "--shared-runtime"),
+            (self.grpc_lanes, "--grpc-lanes"),
+        ])
+    }
+}
+
+fn chosen(flags: &[(bool, &'static str)]) -> Vec<&'static str> {
+    flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag).collect()
 }
 
 pub(crate) fn load(args: &LoadArgs) {
@@ -64,13 +89,7 @@ pub(crate) fn load(args: &LoadArgs) {
         "ceilings: fdatasync p50 {sync} us (three files at once); stream round trip p50 {rtt} us \
          in the clients' kind of runtime, {bare} us on bare current-thread runtimes"
     );
-    let mut flags = Vec::new();
-    flags.extend(args.memory.then_some("--memory"));
-    flags.extend(args.tls.then_some(TLS));
-    flags.extend(args.metrics.then_some("--metrics"));
-    flags.extend(args.no_store.then_some("--no-store"));
-    flags.extend(args.single_thread.then_some("--single-thread"));
-    let mut cluster = Cluster::of(args.nodes, &flags);
+    let mut cluster = Cluster::of(args.nodes, &args.flags());
     let leader = cluster.leader();
     let asked = if args.on == "leader" { leader } else { (leader + 1) % cluster.nodes.len() };
     println!(
@@ -159,8 +178,8 @@ pub(crate) fn failover(kills: usize) {
     );
 }
 
-pub(crate) fn idle(seconds: u64, tls: bool) {
-    let flags: Vec<_> = tls.then_some(TLS).into_iter().collect();
+pub(crate) fn idle(seconds: u64, tls: bool, shared_runtime: bool) {
+    let flags = chosen(&[(tls, TLS), (shared_runtime, "--shared-runtime")]);
     let mut cluster = Cluster::start(&flags);
     cluster.leader();
     std::thread::sleep(Duration::from_secs(2));

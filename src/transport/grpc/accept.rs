@@ -18,12 +18,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
-use futures::{FutureExt, Stream, stream};
 use slog::{Logger, warn};
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
@@ -78,29 +78,25 @@ fn hint(error: &io::Error) -> &'static str {
     }
 }
 
-/// The connections of a listener, within the limits. Ends when the transport closes.
-pub(super) fn connections(
+/// Hands on the connections of a listener, within the limits. Ends when the transport closes.
+pub(super) async fn accept_all(
     listener: TcpListener,
     options: Arc<GrpcOptions>,
     closing: Closing,
-) -> impl Stream<Item = io::Result<Connection>> {
+    mut take: impl FnMut(Connection),
+) {
     let permits = Arc::new(Semaphore::new(options.max_connections));
-    let acceptor = Acceptor { listener, logger: options.logger.clone(), told: None };
-    stream::unfold((acceptor, permits), move |(mut acceptor, permits)| {
-        let (options, closing) = (options.clone(), closing.clone());
-        async move {
-            let next = async {
-                let permit = permits.clone().acquire_owned().await.ok()?;
-                let io = acceptor.accept().await;
-                Some(Connection::new(io, &options, closing.clone(), permit))
-            };
-            tokio::select! {
-                biased;
-                () = closing.clone().closed() => None,
-                connection = next => Some((Ok(connection?), (acceptor, permits))),
-            }
+    let mut acceptor = Acceptor { listener, logger: options.logger.clone(), told: None };
+    let accepting = async {
+        while let Ok(permit) = permits.clone().acquire_owned().await {
+            take(Connection::new(acceptor.accept().await, &options, closing.clone(), permit));
         }
-    })
+    };
+    tokio::select! {
+        biased;
+        () = closing.clone().closed() => {}
+        () = accepting => {}
+    }
 }
 
 struct Acceptor {
@@ -198,6 +194,8 @@ impl Drop for Busy {
 /// A connection that closes itself when it is not used.
 pub(super) struct Connection {
     io: Accepted,
+    /// The first byte, while it waits to be read again.
+    first: Option<u8>,
     activity: Activity,
     /// Uses that had begun when the timer was set.
     seen: usize,
@@ -210,7 +208,7 @@ pub(super) struct Connection {
     closed: BoxFuture<'static, ()>,
     /// Nobody needs it any more, which was seen before.
     leaving: bool,
-    _permit: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
 }
 
 impl Connection {
@@ -223,6 +221,7 @@ impl Connection {
         let (io, shown) = options.security.accept(io);
         Self {
             io,
+            first: None,
             activity: Activity { usage: Arc::default(), shown },
             seen: 0,
             timer: Box::pin(sleep(options.handshake_timeout)),
@@ -231,8 +230,19 @@ impl Connection {
             resumed: false,
             closed: closing.closed().boxed(),
             leaving: false,
-            _permit: permit,
+            permit,
         }
+    }
+
+    /// The first byte after the handshake of TLS. The next read returns it again.
+    pub(super) async fn peek(&mut self) -> io::Result<u8> {
+        let first = self.read_u8().await?;
+        Ok(*self.first.insert(first))
+    }
+
+    /// The socket after its first byte, for an owner that keeps the time itself.
+    pub(super) fn into_parts(self) -> (Accepted, Activity, OwnedSemaphorePermit) {
+        (self.io, self.activity, self.permit)
     }
 
     /// Whether it is time to hang up.
@@ -297,6 +307,10 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if let Some(first) = self.first.take_if(|_| buf.remaining() > 0) {
+            buf.put_slice(&[first]);
+            return Poll::Ready(Ok(()));
+        }
         let read = Pin::new(&mut self.io).poll_read(cx, buf);
         // A stranger that always has bytes for us is met here too, once it pauses.
         if read.is_pending()

@@ -3,7 +3,7 @@
 //! A lane is one task. It connects, says hello, waits for the welcome and checks it, and only
 //! then lets the outbox go: nothing is sent to a node that has not said who it is, and nothing is
 //! lost in a stream that is about to be refused. The price is one round trip per connection, not
-//! per message. Invariants:
+//! per message. If the welcome offers bare frames, the lane first does the same on such a connection. Invariants:
 //! - messages leave through one stream at a time, in the order they were queued;
 //! - per outage of a peer `unreachable` is told once, over both lanes;
 //! - a broken connection is made anew with growing, random pauses; a peer that connects to us
@@ -12,18 +12,22 @@
 //!   to us begins anew: the peer may have another IP now, and nobody answers at the old one.
 
 use std::future::pending;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use futures::future::AbortHandle;
-use futures::{Stream, stream};
+use futures::{FutureExt, Stream, stream};
+use slog::info;
 use tokio::sync::{Notify, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Status, Streaming};
 
 use super::dial::{Target, Traffic};
+use super::frames::{self, Frames};
 use super::outbox::{Outbox, Push, Session};
 use super::status::{describe, refusal};
 use super::teller::{End, Teller};
@@ -32,6 +36,9 @@ use crate::pb;
 use crate::tasks;
 use crate::transport::{Handler, Peer, Refusal, check_welcome};
 use crate::types::Message;
+
+/// How long a lane waits for the welcome in bare frames, beyond twice the time of the one over gRPC.
+const FRAMES_WITHIN: Duration = Duration::from_millis(500);
 
 /// Everything towards one peer. Dropping it closes the connections.
 #[derive(Debug)]
@@ -59,7 +66,7 @@ impl std::fmt::Debug for Lane {
 }
 
 impl End {
-    fn of(status: &tonic::Status) -> Self {
+    fn of(status: &Status) -> Self {
         refusal(status).map_or_else(|| Self::Lost(describe(status)), Self::Refused)
     }
 }
@@ -91,6 +98,7 @@ impl Link {
                 options: options.clone(),
                 teller: teller.clone(),
                 newest: newest.subscribe(),
+                frames_failed: AtomicBool::new(false),
             };
             tasks::spawn(run.forever())
         });
@@ -138,6 +146,8 @@ struct Run {
     options: Arc<GrpcOptions>,
     teller: Arc<Teller>,
     newest: watch::Receiver<u64>,
+    /// The last connection could not change to bare frames.
+    frames_failed: AtomicBool,
 }
 
 impl Run {
@@ -192,51 +202,103 @@ impl Run {
     }
 
     async fn session(&self) -> End {
-        let channel = match dial::connect(self.target(), &self.options).await {
-            Ok(channel) => channel,
+        let began = Instant::now();
+        let (channel, at) = match dial::connect_somewhere(self.target(), &self.options).await {
+            Ok(made) => made,
             Err(reason) => return End::Lost(reason),
         };
-        // Each stream has its number on the wire.
-        let (number, waits) = match self.traffic {
-            Traffic::Bulk => (1, true),
-            Traffic::Light => (2, false),
-        };
-        let mut broke = pin!(self.teller.broke.notified());
-        let session =
-            self.lane.outbox.begin(self.hello.clone(), number, self.options.batch_limits());
-        let oversized = session.oversized();
+        let broke = self.teller.broke.notified();
+        let session = self.begin();
+        let mut oversized = session.oversized();
         let mut client = dial::client(channel, &self.options);
         let welcome = async {
-            let mut answers = client.exchange(batches(session)).await?.into_inner();
-            Ok::<_, tonic::Status>((answers.message().await?, answers))
+            let (metadata, mut answers, _) = client.exchange(batches(session)).await?.into_parts();
+            Ok::<_, Status>((
+                answers.message().await?,
+                answers,
+                metadata.contains_key(frames::OFFER),
+            ))
         };
-        let mut answers = match timeout(self.options.handshake_timeout, welcome).await {
-            Ok(Ok((welcome, answers))) => {
-                if let Err(refusal) = self.check(welcome) {
-                    return End::Refused(refusal);
-                }
-                answers
+        let (welcome, answers, offered) =
+            match timeout(self.options.handshake_timeout, welcome).await {
+                Ok(Ok(welcomed)) => welcomed,
+                Ok(Err(status)) => return End::of(&status),
+                Err(_) => return End::Lost("no welcome in time".to_owned()),
+            };
+        if let Err(refusal) = self.check(welcome) {
+            return End::Refused(refusal);
+        }
+        let bare = if offered { self.dial_frames(at, began.elapsed()).await } else { None };
+        let mut carrying = match bare {
+            Some(frames) => {
+                drop((client, answers));
+                let session = self.begin().without_hello();
+                oversized = session.oversized();
+                carry(frames, session).boxed()
             }
-            Ok(Err(status)) => return End::of(&status),
-            Err(_) => return End::Lost("no welcome in time".to_owned()),
+            None => hear_out(answers).boxed(),
         };
         self.teller.up();
         self.lane.outbox.open();
+        let mut broke = pin!(broke);
         loop {
             tokio::select! {
-                more = answers.message() => match more {
-                    Ok(Some(pb::Welcome { .. })) => {}
-                    Ok(None) => return End::Lost("the peer closed the stream".to_owned()),
-                    Err(status) => return End::of(&status),
+                biased;
+                end = &mut carrying => return match end {
+                    Ok(()) => End::Lost("the peer closed the stream".to_owned()),
+                    Err(status) => End::of(&status),
                 },
                 // A message that can never be sent: raft must know that it is lost.
                 () = oversized.notified() => self.teller.lost_one(),
                 // It waits long for a sign of life, and the other lane has found out.
-                () = &mut broke, if waits => {
+                () = &mut broke, if self.traffic == Traffic::Bulk => {
                     return End::Lost("the peer fell silent".to_owned());
                 }
             }
         }
+    }
+
+    /// The number of this lane on the wire.
+    fn number(&self) -> u32 {
+        match self.traffic {
+            Traffic::Bulk => 1,
+            Traffic::Light => 2,
+        }
+    }
+
+    fn begin(&self) -> Session {
+        self.lane.outbox.begin(self.hello.clone(), self.number(), self.options.batch_limits())
+    }
+
+    /// Connects again to the same machine, for bare frames. `took`: how long the welcome over gRPC has taken.
+    /// None: the lane stays with gRPC, as it must behind a proxy that passes nothing else.
+    async fn dial_frames(&self, at: SocketAddr, took: Duration) -> Option<Frames> {
+        // A try that fails here may still end the stream at the peer. So the next connection makes no try.
+        if !self.options.bare_lanes || self.frames_failed.swap(false, Ordering::Relaxed) {
+            return None;
+        }
+        let dial = async {
+            let Target { addr, node, traffic } = self.target();
+            let io = self.options.security.dial(at, addr, node).await?;
+            let mut frames = Frames::dialled(Box::new(io), traffic.keepalive(&self.options));
+            frames.push(&pb::Batch {
+                hello: Some(self.hello.clone()),
+                messages: Vec::new(),
+                lane: self.number(),
+            });
+            let welcome = frames.receive().await.map_err(|status| describe(&status))?;
+            self.check(Some(welcome)).map_err(|refusal| refusal.to_string())?;
+            Ok(frames)
+        };
+        let reason: String = match timeout(2 * took + FRAMES_WITHIN, dial).await {
+            Ok(Ok(frames)) => return Some(frames),
+            Ok(Err(reason)) => reason,
+            Err(_) => "no welcome in time".to_owned(),
+        };
+        info!(self.options.logger, "bare frames do not reach this peer, so gRPC carries the messages";
+            "peer" => self.peer.node_id, "reason" => reason);
+        self.frames_failed.store(true, Ordering::Relaxed);
+        None
     }
 
     /// Whether the one who welcomes us is the peer that we meant.
@@ -248,6 +310,27 @@ impl Run {
         self.lane.start.fetch_max(hello.from_boot, Ordering::Relaxed);
         Ok(())
     }
+}
+
+/// Sends the batches of a session in bare frames, until the connection ends.
+async fn carry(mut frames: Frames, mut session: Session) -> Result<(), Status> {
+    loop {
+        tokio::select! {
+            biased;
+            batch = session.batch() => match batch {
+                Some(batch) => frames.push(&batch),
+                None => return Ok(()),
+            },
+            more = frames.receive::<pb::Welcome>() => drop(more?),
+        }
+        frames.flush().await?;
+    }
+}
+
+/// Waits for the end of a gRPC stream, whose connection pulls the batches itself.
+async fn hear_out(mut answers: Streaming<pb::Welcome>) -> Result<(), Status> {
+    while answers.message().await?.is_some() {}
+    Ok(())
 }
 
 /// How long to wait before each attempt. Random: those who lost the same peer at the same moment must

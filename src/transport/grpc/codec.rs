@@ -7,6 +7,7 @@
 
 use std::marker::PhantomData;
 
+use bytes::Buf;
 use tonic::Status;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
@@ -74,11 +75,8 @@ impl<T, U: Shaped> Decoder for Codec<T, U> {
     type Error = Status;
 
     fn decode(&mut self, buf: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        use bytes::Buf;
-        if buf.chunk().len() != buf.remaining() {
-            return Err(Status::internal("invariant: a message is decoded from one buffer"));
-        }
-        decode(buf).map(Some).map_err(refuse)
+        // This shares the buffer. Each type of buffer would make the compiler build all decoders again.
+        decode(&mut buf.copy_to_bytes(buf.remaining())).map(Some).map_err(refuse)
     }
 
     fn buffer_settings(&self) -> BufferSettings {
@@ -90,7 +88,7 @@ impl<T, U: Shaped> Decoder for Codec<T, U> {
 ///
 /// # Errors
 /// `Malformed`, with what is wrong.
-pub(crate) fn decode<U: Shaped>(wire: &mut impl bytes::Buf) -> Result<U, Refusal> {
+pub(crate) fn decode<U: Shaped>(wire: &mut impl Buf) -> Result<U, Refusal> {
     check(wire.chunk(), U::SHAPE).map_err(Refusal::Malformed)?;
     U::decode(wire).map_err(|e| Refusal::Malformed(e.to_string()))
 }

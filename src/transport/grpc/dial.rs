@@ -43,6 +43,15 @@ pub(super) enum Traffic {
     Bulk,
 }
 
+impl Traffic {
+    /// How long the far end may be silent before a ping, and after it.
+    pub(super) fn keepalive(self, o: &GrpcOptions) -> (Duration, Duration) {
+        let after =
+            o.keepalive_timeout.saturating_mul(if self == Self::Bulk { PATIENCE } else { 1 });
+        (o.keepalive_interval.min(LONGEST_TIMEOUT), after.min(LONGEST_TIMEOUT))
+    }
+}
+
 /// To whom a connection is made, and what for.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Target<'a> {
@@ -61,7 +70,7 @@ pub(super) async fn connect(to: Target<'_>, options: &GrpcOptions) -> Result<Cha
 }
 
 /// The same, and with which of the machines behind the address.
-async fn connect_somewhere(
+pub(super) async fn connect_somewhere(
     to: Target<'_>,
     options: &GrpcOptions,
 ) -> Result<(Channel, SocketAddr), String> {
@@ -133,7 +142,7 @@ pub(super) fn client(channel: Channel, options: &GrpcOptions) -> RaftClient<Chan
 }
 
 fn endpoint(target: SocketAddr, o: &GrpcOptions, traffic: Traffic) -> Result<Endpoint, String> {
-    let patience = if traffic == Traffic::Bulk { PATIENCE } else { 1 };
+    let (before_ping, after_ping) = traffic.keepalive(o);
     let endpoint =
         Endpoint::from_shared(format!("http://{target}")).map_err(|error| chain(&error))?;
     Ok(endpoint
@@ -142,8 +151,8 @@ fn endpoint(target: SocketAddr, o: &GrpcOptions, traffic: Traffic) -> Result<End
         .initial_connection_window_size(super::CONNECTION_WINDOW)
         .max_frame_size(super::MAX_FRAME)
         .http2_max_header_list_size(super::MAX_HEADERS)
-        .http2_keep_alive_interval(o.keepalive_interval.min(LONGEST_TIMEOUT))
-        .keep_alive_timeout(o.keepalive_timeout.saturating_mul(patience).min(LONGEST_TIMEOUT))
+        .http2_keep_alive_interval(before_ping)
+        .keep_alive_timeout(after_ping)
         .keep_alive_while_idle(true))
 }
 

@@ -4,6 +4,8 @@
 //! send -> Link (peer) -> Lane (bulk, fast) -> Outbox -> Exchange ==> RaftService -> Handler
 //! ```
 //!
+//! If both ends can, a lane changes from `Exchange` to bare frames on the same port.
+//!
 //! It moves messages and never looks into them. Invariants:
 //! - per peer and lane one ordered stream, on a connection of its own: a large append never
 //!   delays a heartbeat, neither in a queue of ours nor in the window of a connection;
@@ -17,6 +19,7 @@ mod client;
 mod closing;
 pub(crate) mod codec;
 mod dial;
+mod frames;
 mod names;
 mod options;
 mod outbox;
@@ -45,7 +48,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::AbortHandle;
-use tokio::sync::oneshot;
+use futures::{StreamExt, stream};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Server};
@@ -89,6 +93,12 @@ impl GrpcOptions {
         let logger = logger::harmless(self.logger.clone());
         let security = Arc::new(Security::new(self.tls.clone(), logger.clone()));
         Self { logger, security, ..self }
+    }
+
+    /// How long the far end of an accepted connection may be silent before a ping, and after it.
+    fn accepted_keepalive(&self) -> (Duration, Duration) {
+        let before = self.keepalive_interval.saturating_mul(ACCEPTED_KEEPALIVE);
+        (before.min(LONGEST_TIMEOUT), self.keepalive_timeout.min(LONGEST_TIMEOUT))
     }
 
     /// How many bytes of messages go into a batch: several together, and one alone.
@@ -202,9 +212,15 @@ impl GrpcTransport {
 
     fn serve(&self, listener: std::net::TcpListener) -> std::io::Result<()> {
         let o = &self.options;
-        let keepalive = o.keepalive_interval.saturating_mul(ACCEPTED_KEEPALIVE);
+        let (before_ping, after_ping) = o.accepted_keepalive();
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        let connections = accept::connections(listener, o.clone(), self.closing.clone());
+        let (for_grpc, mut sorted) = mpsc::unbounded_channel();
+        let service = self.service.clone();
+        let sort = move |connection| {
+            drop(tasks::spawn(service.clone().sort(connection, for_grpc.clone())))
+        };
+        let accepting = accept::accept_all(listener, o.clone(), self.closing.clone(), sort);
+        let connections = stream::poll_fn(move |cx| sorted.poll_recv(cx)).map(std::io::Result::Ok);
         let judge = self.service.clone();
         let server = Server::builder()
             .initial_stream_window_size(STREAM_WINDOW)
@@ -212,15 +228,16 @@ impl GrpcTransport {
             .max_frame_size(MAX_FRAME)
             .max_concurrent_streams(o.max_streams)
             .http2_max_header_list_size(MAX_HEADERS)
-            .http2_keepalive_interval(Some(keepalive.min(LONGEST_TIMEOUT)))
-            .http2_keepalive_timeout(Some(o.keepalive_timeout.min(LONGEST_TIMEOUT)))
+            .http2_keepalive_interval(Some(before_ping))
+            .http2_keepalive_timeout(Some(after_ping))
             .serve_with_incoming_shutdown(
                 InterceptedService::new(self.service(), move |asked| judge.intercept(asked)),
                 connections,
                 self.closing.clone().closed(),
             );
         // The loop ends when the transport closes; it has no other end, and no error.
-        let (serving, ended) = tasks::with_result(async move { drop(server.await) });
+        let (serving, ended) =
+            tasks::with_result(async move { drop(tokio::join!(accepting, server)) });
         *lock(&self.serving) = Some((tasks::spawn(serving), ended));
         Ok(())
     }

@@ -51,6 +51,9 @@ pub struct GrpcOptions {
     pub backoff_min: Duration,
     /// The longest; up to as much again is added at random. Default 500 ms.
     pub backoff_max: Duration,
+    /// Whether Raft messages go in bare frames in place of a gRPC stream, if the other end can do that, too.
+    /// Default true.
+    pub bare_lanes: bool,
     /// Where outages, refusals and their ends are logged. Default: nowhere.
     pub logger: slog::Logger,
     /// TLS on every connection. Default: none.
@@ -88,6 +91,7 @@ impl From<&Config> for GrpcOptions {
             backoff_min: Duration::from_millis(50),
             backoff_max: Duration::from_millis(500),
             logger: slog::Logger::root(slog::Discard, slog::o!()),
+            bare_lanes: true,
             tls: c.tls.clone(),
             security: Arc::default(),
         }

@@ -8,8 +8,9 @@
 //! - only the newest session takes messages: the stream of a broken connection, which the HTTP
 //!   stack may keep a little longer, gets nothing.
 
+use std::collections::VecDeque;
+use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::{mem, vec};
 
 use prost::Message as _;
 use tokio::sync::Notify;
@@ -24,6 +25,8 @@ use crate::types::Message;
 const BATCH_TARGET: usize = 1 << 20;
 /// Most messages of one batch, far below what the receiver's codec admits.
 const BATCH_MESSAGES: usize = 16 << 10;
+/// An empty queue keeps room for so many messages.
+const KEPT_PLACES: usize = 64;
 /// Tags and lengths around a message of a batch.
 const FRAMING: usize = 16;
 
@@ -44,7 +47,7 @@ pub(super) struct Outbox {
 
 #[derive(Debug, Default)]
 struct Queue {
-    messages: Vec<Message>,
+    messages: VecDeque<Message>,
     bytes: usize,
     overflowing: bool,
     /// The peer has welcomed the newest session.
@@ -67,7 +70,7 @@ impl Outbox {
             return Push::Dropped { first };
         }
         q.bytes += size;
-        q.messages.push(message);
+        q.messages.push_back(message);
         if q.open && q.messages.len() == 1 {
             q.wake.notify_one();
         }
@@ -89,7 +92,7 @@ impl Outbox {
             first: Some(pb::Batch { hello: Some(hello), messages: Vec::new(), lane }),
             outbox: self.clone(),
             wake,
-            pending: Vec::new().into_iter(),
+            pending: VecDeque::new(),
             next: None,
             together: limits.0.min(BATCH_TARGET),
             limit: limits.1,
@@ -117,15 +120,18 @@ impl Outbox {
         dropped.wake.notify_one();
     }
 
-    fn take(&self, session: &Session) -> Taken {
+    /// Swaps what waits with the emptied queue of a session.
+    fn take(&self, wake: &Arc<Notify>, emptied: &mut VecDeque<Message>) -> Taken {
+        emptied.shrink_to(KEPT_PLACES);
         let mut q = self.lock();
-        if !Arc::ptr_eq(&q.wake, &session.wake) {
+        if !Arc::ptr_eq(&q.wake, wake) {
             return Taken::Ended;
         }
         if !q.open || q.messages.is_empty() {
             return Taken::Nothing;
         }
-        Taken::Messages(mem::take(&mut q.messages))
+        mem::swap(&mut q.messages, emptied);
+        Taken::Messages
     }
 
     fn release(&self, session: &Session, bytes: usize) {
@@ -142,7 +148,7 @@ impl Outbox {
 }
 
 enum Taken {
-    Messages(Vec<Message>),
+    Messages,
     Nothing,
     Ended,
 }
@@ -153,7 +159,7 @@ pub(super) struct Session {
     first: Option<pb::Batch>,
     outbox: Arc<Outbox>,
     wake: Arc<Notify>,
-    pending: vec::IntoIter<Message>,
+    pending: VecDeque<Message>,
     /// Did not fit into the last batch; its cost in the queue and its wire form.
     next: Option<(usize, pb::Message)>,
     /// Bytes of several messages in one batch, at most.
@@ -164,6 +170,11 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// For a connection that has said its hello already.
+    pub(super) fn without_hello(self) -> Self {
+        Self { first: None, ..self }
+    }
+
     /// Told when a message was dropped because no batch can hold it.
     pub(super) fn oversized(&self) -> Arc<Notify> {
         self.oversized.clone()
@@ -181,8 +192,8 @@ impl Session {
             if let Some(messages) = self.fill() {
                 return Some(pb::Batch { messages, ..pb::Batch::default() });
             }
-            match self.outbox.take(self) {
-                Taken::Messages(messages) => self.pending = messages.into_iter(),
+            match self.outbox.take(&self.wake, &mut self.pending) {
+                Taken::Messages => {}
                 Taken::Ended => return None,
                 Taken::Nothing => self.wake.notified().await,
             }
@@ -191,11 +202,14 @@ impl Session {
 
     /// As many pending messages as go into one batch; None when there are none.
     fn fill(&mut self) -> Option<Vec<pb::Message>> {
-        let mut messages = Vec::new();
+        if self.next.is_none() && self.pending.is_empty() {
+            return None;
+        }
+        let mut messages = Vec::with_capacity(self.pending.len().min(KEPT_PLACES));
         let (mut size, mut released) = (0, 0);
         while messages.len() < BATCH_MESSAGES {
             let next = self.next.take().or_else(|| {
-                let message = self.pending.next()?;
+                let message = self.pending.pop_front()?;
                 Some((message.size(), convert::to_wire(message)))
             });
             let Some((cost, message)) = next else { break };

@@ -21,12 +21,14 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use pb::chunk::Part;
 use pb::request::Kind;
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::accept::{Activity, Busy, HangUp};
+use super::accept::{Activity, Busy, Connection, HangUp};
 use super::closing::Closing;
+use super::frames::{self, Frames};
 use super::status::refuse;
 use super::{GrpcOptions, resume, snapshot};
 use crate::lock::lock;
@@ -104,9 +106,12 @@ impl RaftService {
         handler.clone().ok_or_else(|| refuse(Refusal::Busy("the node is not running".to_owned())))
     }
 
-    async fn first<T>(&self, stream: &mut Streaming<T>) -> Result<T, Status> {
+    async fn first<T>(
+        &self,
+        next: impl Future<Output = Result<Option<T>, Status>>,
+    ) -> Result<T, Status> {
         let limit = self.shared.options.handshake_timeout;
-        let first = timeout(limit, stream.message()).await;
+        let first = timeout(limit, next).await;
         first
             .map_err(|_| malformed(format!("no hello within {limit:?}")))??
             .ok_or_else(|| malformed("a stream without a hello"))
@@ -146,19 +151,13 @@ impl RaftService {
         (self.shared.heard)(hello);
         Ok((handler, ours))
     }
-}
 
-#[async_trait]
-impl pb::raft_server::Raft for RaftService {
-    type ExchangeStream = BoxStream<'static, Result<pb::Welcome, Status>>;
-
-    async fn exchange(
+    /// Admits a lane by its first batch, and ends the older one of the same peer and number.
+    fn open_lane(
         &self,
-        request: Request<Streaming<pb::Batch>>,
-    ) -> Result<Response<Self::ExchangeStream>, Status> {
-        let activity = request.extensions().get::<Activity>().cloned();
-        let mut batches = request.into_inner();
-        let first = self.first(&mut batches).await?;
+        first: pb::Batch,
+        activity: Option<Activity>,
+    ) -> Result<(Lane, pb::Welcome), Status> {
         // NB: before it is judged, so that no change of the peers is missed.
         let judged = self.shared.judged.subscribe();
         let (handler, ours) = self.admit(first.hello.as_ref(), activity.as_ref())?;
@@ -172,7 +171,6 @@ impl pb::raft_server::Raft for RaftService {
             hello,
             judged,
             number: first.lane,
-            batches,
             handler,
             shared: self.shared.clone(),
             replaced,
@@ -180,14 +178,66 @@ impl pb::raft_server::Raft for RaftService {
             activity,
         };
         lane.deliver(first.messages)?;
-        let welcome = stream::iter([Ok(pb::Welcome { hello: Some(ours) })]);
+        Ok((lane, pb::Welcome { hello: Some(ours) }))
+    }
+
+    /// Serves a connection of bare frames, and passes any other one on. `max_connections` bounds that channel.
+    pub(super) async fn sort(
+        self,
+        mut connection: Connection,
+        for_grpc: UnboundedSender<Connection>,
+    ) {
+        let options = &self.shared.options;
+        let Ok(first) = connection.peek().await else { return };
+        if first != frames::OPENING || !options.bare_lanes {
+            return drop(for_grpc.send(connection));
+        }
+        let (io, activity, _permit) = connection.into_parts();
+        let mut frames = Box::new(Frames::accepted(Box::new(io), options.accepted_keepalive()));
+        let opening = async {
+            self.allow(Some(&activity), None)?;
+            let first = self.first(async { frames.receive().await.map(Some) }).await?;
+            self.open_lane(first, Some(activity))
+        };
+        match opening.await {
+            Ok((lane, welcome)) => {
+                frames.allow(options.message_size);
+                frames.push(&welcome);
+                lane.run(Source::Frames(frames)).await;
+            }
+            Err(status) => frames.close(&status).await,
+        }
+    }
+}
+
+#[async_trait]
+impl pb::raft_server::Raft for RaftService {
+    type ExchangeStream = BoxStream<'static, Result<pb::Welcome, Status>>;
+
+    async fn exchange(
+        &self,
+        request: Request<Streaming<pb::Batch>>,
+    ) -> Result<Response<Self::ExchangeStream>, Status> {
+        let activity = request.extensions().get::<Activity>().cloned();
+        let mut batches = request.into_inner();
+        let first = self.first(batches.message()).await?;
+        // Only a connection of this node's own listener has an activity.
+        let offers = activity.is_some() && self.shared.options.bare_lanes;
+        let (lane, welcome) = self.open_lane(first, activity)?;
+        let welcome = stream::iter([Ok(welcome)]);
         // NB: kept until the answers are dropped, when the far end's status is on its way.
         let mut kept = None;
-        let rest = stream::once(lane.run()).map(move |(status, hang_up)| {
-            drop(mem::replace(&mut kept, hang_up));
-            Err(status)
-        });
-        Ok(Response::new(welcome.chain(rest).boxed()))
+        let rest = stream::once(lane.run(Source::Stream(Box::new(batches)))).map(
+            move |(status, hang_up)| {
+                drop(mem::replace(&mut kept, hang_up));
+                Err(status)
+            },
+        );
+        let mut response = Response::new(welcome.chain(rest).boxed());
+        if offers {
+            response.metadata_mut().insert(frames::OFFER, 1u16.into());
+        }
+        Ok(response)
     }
 
     async fn snapshot(
@@ -197,7 +247,7 @@ impl pb::raft_server::Raft for RaftService {
         let activity = request.extensions().get::<Activity>().cloned();
         let resume = resume::read(request.metadata()).map_err(refuse)?;
         let mut chunks = request.into_inner();
-        let Some(Part::Start(start)) = self.first(&mut chunks).await?.part else {
+        let Some(Part::Start(start)) = self.first(chunks.message()).await?.part else {
             return Err(malformed("a snapshot without a start"));
         };
         let (handler, _) = self.admit(start.hello.as_ref(), activity.as_ref())?;
@@ -241,12 +291,26 @@ impl pb::raft_server::Raft for RaftService {
     }
 }
 
+/// Where the batches of a lane come from.
+enum Source {
+    Stream(Box<Streaming<pb::Batch>>),
+    Frames(Box<Frames>),
+}
+
+impl Source {
+    async fn next(&mut self) -> Result<Option<pb::Batch>, Status> {
+        match self {
+            Self::Stream(batches) => batches.message().await,
+            Self::Frames(frames) => frames.receive().await.map(Some),
+        }
+    }
+}
+
 /// An admitted stream.
 struct Lane {
     hello: pb::Hello,
     judged: watch::Receiver<()>,
     number: u32,
-    batches: Streaming<pb::Batch>,
     handler: Arc<dyn Handler>,
     shared: Arc<Shared>,
     replaced: Arc<Notify>,
@@ -257,35 +321,38 @@ struct Lane {
 
 impl Lane {
     /// Hands messages on until the stream ends; why it did, and what ends its connection too.
-    async fn run(mut self) -> (Status, Option<HangUp>) {
-        let mut closing = std::pin::pin!(self.shared.closing.clone().closed());
-        let replaced = self.replaced.clone();
-        loop {
-            let batch = tokio::select! {
-                biased;
-                () = &mut closing => return (closed(), None),
-                () = replaced.notified() => {
-                    let status = Status::aborted("a newer stream took over");
-                    return (status, self.activity.take().map(HangUp));
-                }
-                Ok(()) = self.judged.changed() => {
-                    match self.handler.admit(&self.hello) {
-                        Ok(_) => continue,
-                        Err(refusal) => return (refuse(refusal), None),
-                    }
-                }
-                batch = self.batches.message() => batch,
-            };
-            let result = match batch {
-                Ok(Some(batch)) if batch.hello.is_some() => Err(malformed("a second hello")),
-                Ok(Some(batch)) => self.deliver(batch.messages),
-                Ok(None) => Err(Status::cancelled("the peer closed the stream")),
-                Err(status) => Err(status),
-            };
-            if let Err(status) = result {
-                return (status, None);
+    async fn run(self, mut source: Source) -> (Status, Option<HangUp>) {
+        let end = tokio::select! {
+            biased;
+            () = self.shared.closing.clone().closed() => (closed(), None),
+            () = self.replaced.notified() => {
+                (Status::aborted("a newer stream took over"), self.activity.clone().map(HangUp))
             }
+            Err(refusal) = self.judge_each() => (refuse(refusal), None),
+            Err(status) = self.deliver_all(&mut source) => (status, None),
+        };
+        if let Source::Frames(frames) = &mut source {
+            frames.close(&end.0).await;
         }
+        end
+    }
+
+    async fn judge_each(&self) -> Result<(), Refusal> {
+        let mut changes = self.judged.clone();
+        while changes.changed().await.is_ok() {
+            self.handler.admit(&self.hello)?;
+        }
+        Ok(())
+    }
+
+    async fn deliver_all(&self, source: &mut Source) -> Result<(), Status> {
+        while let Some(batch) = source.next().await? {
+            if batch.hello.is_some() {
+                return Err(malformed("a second hello"));
+            }
+            self.deliver(batch.messages)?;
+        }
+        Err(Status::cancelled("the peer closed the stream"))
     }
 
     fn deliver(&self, wire: Vec<pb::Message>) -> Result<(), Status> {

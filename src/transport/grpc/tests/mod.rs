@@ -1,5 +1,6 @@
 //! The gRPC transport over real sockets on the loopback.
 
+mod bare;
 mod hostile;
 mod requests;
 mod resume;

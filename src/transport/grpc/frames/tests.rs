@@ -1,0 +1,103 @@
+use futures::FutureExt;
+use proptest::prelude::*;
+use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
+
+use super::*;
+use crate::pb;
+
+const SECOND: Duration = Duration::from_secs(1);
+const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(4));
+
+/// An end, and the far end of its pipe, which holds so many bytes.
+fn end(pipe: usize) -> (Frames, DuplexStream) {
+    let (near, far) = duplex(pipe);
+    (Frames::accepted(Box::new(near), KEEPALIVE), far)
+}
+
+fn ends(pipe: usize) -> (Frames, Frames) {
+    let (near, far) = end(pipe);
+    let mut far = Frames::accepted(Box::new(far), KEEPALIVE);
+    far.allow(1 << 20);
+    (near, far)
+}
+
+fn chunk(size: usize) -> pb::Batch {
+    let context = (0..size).map(|n| (n % 251) as u8).collect();
+    pb::Batch {
+        messages: vec![pb::Message { context, ..Default::default() }],
+        ..Default::default()
+    }
+}
+
+fn run(test: impl Future<Output = ()>) {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap()
+        .block_on(test);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn messages_arrive_whole_however_they_are_cut(
+        sizes in prop::collection::vec(prop_oneof![0..300usize, 32_750..32_780usize, 0..70_000usize], 1..30),
+        pipe in prop_oneof![300..900usize, 900..200_000usize],
+    ) {
+        run(async {
+            let (mut near, mut far) = ends(pipe);
+            sizes.iter().for_each(|size| near.push(&chunk(*size)));
+            let receive = async {
+                for size in &sizes {
+                    assert!(far.receive::<pb::Batch>().await.unwrap() == chunk(*size));
+                }
+            };
+            tokio::join!(near.flush(), receive).0.unwrap();
+        });
+    }
+
+    #[test]
+    fn any_bytes_end_in_an_error(bytes in prop::collection::vec(prop_oneof![4 => Just(0u8), 2 => 0..6u8, 1 => any::<u8>()], 0..200)) {
+        run(async {
+            let (mut near, mut far) = end(1000);
+            far.write_all(&bytes).await.unwrap();
+            while near.receive::<pb::Batch>().await.is_ok() {}
+        });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_end_is_given_up_and_an_idle_one_is_not() {
+    let (mut near, mut far) = ends(100);
+    let both = async { tokio::try_join!(near.receive::<pb::Batch>(), far.receive::<pb::Batch>()) };
+    timeout(100 * SECOND, both).await.unwrap_err();
+    near.push(&chunk(1000));
+    let ended = timeout(KEEPALIVE.0 + KEEPALIVE.1, near.flush()).await.unwrap();
+    assert_eq!(ended.unwrap_err().message(), "the peer fell silent");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_frame_may_take_longer_than_the_keepalive() {
+    let (mut near, mut far) = ends(100);
+    near.push(&chunk(10_000));
+    // It never pings, and reads 100 bytes a second.
+    far.keepalive.0 = 1000 * SECOND;
+    let slowly = async {
+        while far.receive::<pb::Batch>().now_or_never().is_none() {
+            sleep(SECOND).await;
+        }
+        Ok(())
+    };
+    tokio::try_join!(near.flush(), slowly).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stranger_gets_no_memory_for_large_frames_or_unread_answers() {
+    let (mut near, mut far) = end(100);
+    let bytes = [[PING, 0, 0, 0, 0].repeat(10_000), vec![MESSAGE, 1, 0, 1, 0]].concat();
+    let (ended, _) = tokio::join!(near.receive::<pb::Batch>(), far.write_all(&bytes));
+    assert_eq!(ended.unwrap_err().code(), Code::OutOfRange);
+    assert!(near.output.len() <= input::HEADER);
+}
