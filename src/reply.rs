@@ -10,11 +10,13 @@
 
 pub(crate) mod clock;
 
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::task::coop::cooperative;
 
 use crate::error::{Error, Result};
 use crate::lock::lock;
@@ -31,155 +33,155 @@ const APPLIED: u8 = 4;
 /// The end that sends the answer.
 #[derive(Debug)]
 pub(crate) struct Reply<T> {
-    ways: Option<Ways<T>>,
-    fate: Arc<AtomicU8>,
-}
-
-#[derive(Debug)]
-enum Ways<T> {
-    One(Way<T>),
-    /// Twins share the way.
-    Shared(Arc<SharedWay<T>>),
-}
-
-#[derive(Debug)]
-struct Way<T> {
-    sender: oneshot::Sender<Result<T>>,
-    permit: Option<Permit>,
-}
-
-#[derive(Debug)]
-struct SharedWay<T> {
-    way: Mutex<Option<Way<T>>>,
-    fate: Arc<AtomicU8>,
+    /// None: it goes to nobody, or has answered.
+    call: Option<Arc<Call<T>>>,
+    is_twin: bool,
 }
 
 /// The end that waits for the answer.
 #[derive(Debug)]
 pub(crate) struct Waiter<T> {
-    receiver: oneshot::Receiver<Result<T>>,
-    fate: Arc<AtomicU8>,
+    call: Arc<Call<T>>,
+}
+
+/// What the ends share, in one allocation.
+#[derive(Debug)]
+struct Call<T> {
+    fate: AtomicU8,
+    /// The caller has gone away or has its answer.
+    closed: AtomicBool,
+    slot: Mutex<Slot<T>>,
+}
+
+#[derive(Debug)]
+struct Slot<T> {
+    /// The replies that may still answer. 0: one has answered.
+    replies: usize,
+    answer: Option<Result<T>>,
+    waker: Option<Waker>,
+    permit: Option<Permit>,
 }
 
 /// Creates both ends. The permit, if any, is returned when the answer is sent.
 pub(crate) fn reply<T>(permit: Option<Permit>) -> (Reply<T>, Waiter<T>) {
-    let (sender, receiver) = oneshot::channel();
-    let fate = Arc::new(AtomicU8::new(WAITING));
-    let ways = Some(Ways::One(Way { sender, permit }));
-    (Reply { ways, fate: fate.clone() }, Waiter { receiver, fate })
+    let slot = Mutex::new(Slot { replies: 1, answer: None, waker: None, permit });
+    let call = Arc::new(Call { fate: WAITING.into(), closed: false.into(), slot });
+    (Reply { call: Some(call.clone()), is_twin: false }, Waiter { call })
 }
 
-impl<T> Way<T> {
-    fn send(self, answer: Result<T>) {
-        drop(self.permit);
-        let _ = self.sender.send(answer);
+impl<T> Call<T> {
+    /// A reply ends, with an answer or without one.
+    fn end(&self, answer: Option<Result<T>>) {
+        let mut slot = lock(&self.slot);
+        if slot.replies == 0 {
+            return;
+        }
+        slot.replies -= 1;
+        if slot.replies > 0 && answer.is_none() {
+            return;
+        }
+        (slot.replies, slot.permit) = (0, None);
+        slot.answer = answer.or_else(|| Some(Err(unanswered(self.fate.load(Ordering::Acquire)))));
+        self.closed.store(true, Ordering::Release);
+        let waker = slot.waker.take();
+        drop(slot);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 
-    /// Nobody has answered, and nobody will.
-    fn end(self, fate: &AtomicU8) {
-        self.send(Err(match fate.load(Ordering::Acquire) {
-            APPENDED => Error::unknown("the node stopped before the entry was decided"),
-            IN_DOUBT => Error::unknown("no node could tell what became of the command"),
-            APPLIED => Error::ReplyLost,
-            _ => Error::ShuttingDown,
-        }));
+    /// Changes the fate if it is `from`. Returns what it was.
+    fn change(&self, from: u8, to: u8) -> u8 {
+        self.fate
+            .compare_exchange(from, to, Ordering::AcqRel, Ordering::Acquire)
+            .unwrap_or_else(|found| found)
+    }
+}
+
+/// Nobody has answered, and nobody will.
+fn unanswered(fate: u8) -> Error {
+    match fate {
+        APPENDED => Error::unknown("the node stopped before the entry was decided"),
+        IN_DOUBT => Error::unknown("no node could tell what became of the command"),
+        APPLIED => Error::ReplyLost,
+        _ => Error::ShuttingDown,
     }
 }
 
 impl<T> Reply<T> {
     /// A reply to nobody.
     pub(crate) fn to_nobody() -> Self {
-        Self { ways: None, fate: Arc::new(AtomicU8::new(ABANDONED)) }
+        Self { call: None, is_twin: true }
     }
 
     /// Sends the answer, unless a twin has answered.
     pub(crate) fn send(mut self, answer: Result<T>) {
-        match self.ways.take() {
-            Some(Ways::One(way)) => way.send(answer),
-            Some(Ways::Shared(shared)) => {
-                let way = lock(&shared.way).take();
-                if let Some(way) = way {
-                    way.send(answer);
-                }
-            }
-            None => {}
+        if let Some(call) = self.call.take() {
+            call.end(Some(answer));
         }
     }
 
     /// Another reply to the same caller. Only the first answer counts.
     pub(crate) fn twin(&mut self) -> Self {
-        let fate = self.fate.clone();
-        let shared = match self.ways.take() {
-            Some(Ways::One(way)) => {
-                Arc::new(SharedWay { way: Mutex::new(Some(way)), fate: fate.clone() })
-            }
-            Some(Ways::Shared(shared)) => shared,
-            None => return Self::to_nobody(),
-        };
-        self.ways = Some(Ways::Shared(shared.clone()));
-        Self { ways: Some(Ways::Shared(shared)), fate }
+        if let Some(call) = &self.call {
+            let mut slot = lock(&call.slot);
+            slot.replies += usize::from(slot.replies > 0);
+        }
+        self.is_twin = true;
+        Self { call: self.call.clone(), is_twin: true }
     }
 
     /// Whether somebody else may answer as well.
     pub(crate) fn is_twin(&self) -> bool {
-        !matches!(self.ways, Some(Ways::One(_)))
+        self.is_twin
     }
 
     /// Must be called before the request is appended or forwarded. Returns false if the caller has
     /// given up; the request must then be dropped.
     pub(crate) fn begin(&self) -> bool {
-        match self.fate.compare_exchange(WAITING, APPENDED, Ordering::AcqRel, Ordering::Acquire) {
-            Ok(_) => true,
-            Err(found) => found != ABANDONED,
-        }
+        self.change(WAITING, APPENDED) != ABANDONED
     }
 
     /// Undoes [`Reply::begin`]: the append was refused, and nothing happened.
     pub(crate) fn retract(&self) {
-        let _ = self.fate.compare_exchange(APPENDED, WAITING, Ordering::AcqRel, Ordering::Acquire);
+        self.change(APPENDED, WAITING);
     }
 
     /// The request was sent, and nobody knows what became of it. Nothing makes it certain again that it did
     /// nothing.
     pub(crate) fn doubt(&self) {
-        let _ = self.fate.compare_exchange(APPENDED, IN_DOUBT, Ordering::AcqRel, Ordering::Acquire);
+        self.change(APPENDED, IN_DOUBT);
     }
 
     /// Whether [`Reply::doubt`] was called.
     pub(crate) fn is_in_doubt(&self) -> bool {
-        matches!(self.fate.load(Ordering::Acquire), IN_DOUBT | APPLIED)
+        self.call
+            .as_ref()
+            .is_some_and(|call| matches!(call.fate.load(Ordering::Acquire), IN_DOUBT | APPLIED))
     }
 
     /// The command was applied, and only a twin may know the answer.
     pub(crate) fn leave_to_twin(self) {
-        self.fate.store(APPLIED, Ordering::Release);
+        if let Some(call) = &self.call {
+            call.fate.store(APPLIED, Ordering::Release);
+        }
     }
 
     /// Whether the caller has gone away or has its answer.
     pub(crate) fn is_closed(&self) -> bool {
-        match &self.ways {
-            Some(Ways::One(way)) => way.sender.is_closed(),
-            Some(Ways::Shared(shared)) => {
-                lock(&shared.way).as_ref().is_none_or(|way| way.sender.is_closed())
-            }
-            None => true,
-        }
+        self.call.as_ref().is_none_or(|call| call.closed.load(Ordering::Acquire))
+    }
+
+    fn change(&self, from: u8, to: u8) -> u8 {
+        self.call.as_ref().map_or(ABANDONED, |call| call.change(from, to))
     }
 }
 
 impl<T> Drop for Reply<T> {
     fn drop(&mut self) {
-        if let Some(Ways::One(way)) = self.ways.take() {
-            way.end(&self.fate);
+        if let Some(call) = &self.call {
+            call.end(None);
         }
-    }
-}
-
-/// The last twin is gone.
-impl<T> Drop for SharedWay<T> {
-    fn drop(&mut self) {
-        let way = lock(&self.way).take();
-        way.into_iter().for_each(|way| way.end(&self.fate));
     }
 }
 
@@ -192,39 +194,44 @@ impl<T> Waiter<T> {
     ///
     /// # Cancel safety
     /// Dropping the future drops the answer. The command may still be applied.
-    pub(crate) async fn wait(mut self, timeout: Duration) -> Result<T> {
-        match clock::timeout(timeout, &mut self.receiver).await {
-            Some(Ok(answer)) => answer,
-            Some(Err(_)) => Err(Error::unknown("the answer was lost")),
+    pub(crate) async fn wait(self, timeout: Duration) -> Result<T> {
+        let answer = poll_fn(|context| {
+            let mut slot = lock(&self.call.slot);
+            if let Some(answer) = slot.answer.take() {
+                return Poll::Ready(answer);
+            }
+            let before = slot.waker.replace(context.waker().clone());
+            drop((slot, before));
+            Poll::Pending
+        });
+        // A caller that is refused at once, again and again, must not keep its thread for ever.
+        match cooperative(clock::timeout(timeout, answer)).await {
+            Some(answer) => answer,
             None => self.give_up(timeout),
         }
     }
 
-    /// The answer, if it has arrived. For callers that measure time themselves.
-    #[cfg(any(test, feature = "testing"))]
+    /// Takes the answer, if it has arrived.
     pub(crate) fn answer(&mut self) -> Option<Result<T>> {
-        match self.receiver.try_recv() {
-            Ok(answer) => Some(answer),
-            Err(oneshot::error::TryRecvError::Empty) => None,
-            Err(oneshot::error::TryRecvError::Closed) => {
-                Some(Err(Error::unknown("the answer was lost")))
-            }
-        }
+        lock(&self.call.slot).answer.take()
     }
 
     /// The result after the time has passed: the answer if it has just arrived, otherwise an error.
     pub(crate) fn give_up(mut self, timeout: Duration) -> Result<T> {
-        let claimed =
-            self.fate.compare_exchange(WAITING, ABANDONED, Ordering::AcqRel, Ordering::Acquire);
-        if claimed.is_ok() || zoo::has(Bug::TimeoutMeansNever) {
+        if self.call.change(WAITING, ABANDONED) == WAITING || zoo::has(Bug::TimeoutMeansNever) {
             return Err(Error::Timeout);
         }
-        self.receiver.close();
-        match self.receiver.try_recv() {
-            Ok(answer) => answer,
-            Err(_) if self.fate.load(Ordering::Acquire) == APPLIED => Err(Error::ReplyLost),
-            Err(_) => Err(Error::unknown(format!("no answer within {timeout:?}"))),
+        match self.answer() {
+            Some(answer) => answer,
+            None if self.call.fate.load(Ordering::Acquire) == APPLIED => Err(Error::ReplyLost),
+            None => Err(Error::unknown(format!("no answer within {timeout:?}"))),
         }
+    }
+}
+
+impl<T> Drop for Waiter<T> {
+    fn drop(&mut self) {
+        self.call.closed.store(true, Ordering::Release);
     }
 }
 

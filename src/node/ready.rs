@@ -206,21 +206,26 @@ impl Node {
 
     /// Sends messages. Snapshots go on a stream of their own. A leader whose disk is stalled sends
     /// no appends, heartbeats or snapshots (R12).
-    fn route(&mut self, messages: Vec<Message>) {
+    fn route(&mut self, mut messages: Vec<Message>) {
         use eraftpb::MessageType as T;
-        let silent = self.is_leader() && self.stalled() && !zoo::has(Bug::SendWhileStalled);
-        let mut send = Vec::with_capacity(messages.len());
-        for mut message in messages {
-            self.add_aside(&mut message);
-            match message.inner.get_msg_type() {
-                T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => {}
-                T::MsgSnapshot => self.send_snapshot(message),
-                // All other types are small protocol messages.
-                _ => send.push(message),
-            }
+        if messages.is_empty() {
+            return;
         }
-        if !send.is_empty() {
-            self.out.push(Effect::Send(send));
+        let silent = self.is_leader() && self.stalled() && !zoo::has(Bug::SendWhileStalled);
+        messages.retain_mut(|message| {
+            self.add_aside(message);
+            match message.inner.get_msg_type() {
+                T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
+                T::MsgSnapshot => {
+                    self.send_snapshot(message.clone());
+                    false
+                }
+                // All other types are small protocol messages.
+                _ => true,
+            }
+        });
+        if !messages.is_empty() {
+            self.out.push(Effect::Send(messages));
         }
     }
 
