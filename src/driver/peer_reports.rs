@@ -1,10 +1,10 @@
 //! Why peers do not answer this node: what they said when they turned it away, and why no connection to
 //! them could be made. For its log and its status.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use tokio::time::Instant;
 
 use super::shared::View;
@@ -19,9 +19,9 @@ const REFUSED_LATELY: Duration = Duration::from_secs(5);
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct PeerReports {
-    refusals: BTreeMap<RaftId, Told>,
+    refusals: LiteMap<RaftId, Told>,
     /// Why the last attempt to connect failed.
-    failures: BTreeMap<RaftId, String>,
+    failures: LiteMap<RaftId, String>,
     /// The last member of another cluster that called, and when.
     foreign: Option<(Instant, Foreign)>,
 }

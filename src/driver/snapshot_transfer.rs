@@ -15,7 +15,6 @@
 mod incoming;
 mod pace;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Once};
@@ -23,6 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, stream};
+use litemap::LiteMap;
 use slog::{Logger, info, warn};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -62,7 +62,7 @@ pub(crate) struct Snapshotter {
 }
 
 /// How many transfers need the file at an index.
-type InUse = BTreeMap<Index, usize>;
+type InUse = LiteMap<Index, usize>;
 
 impl Snapshotter {
     pub(crate) fn new(

@@ -10,8 +10,9 @@
 //!   started. So the size of any range is one subtraction.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use litemap::LiteMap;
 use raft_rs::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use crate::types::{
@@ -32,7 +33,7 @@ pub(crate) struct LogCache {
     /// Whether the file of `snapshot` is unreadable. Then it is not given to any follower.
     snapshot_lost: bool,
     /// The snapshots of which peers have received a part (R24).
-    pinned: BTreeMap<RaftId, SnapshotMeta>,
+    pinned: LiteMap<RaftId, SnapshotMeta>,
     wanted: Cell<bool>,
 }
 
@@ -55,7 +56,7 @@ impl LogCache {
             initial: RaftState::new(hs, conf_state.into()),
             snapshot,
             snapshot_lost: false,
-            pinned: BTreeMap::new(),
+            pinned: LiteMap::new(),
             wanted: Cell::new(false),
         };
         cache.append(entries.into_iter().map(Into::into).collect());

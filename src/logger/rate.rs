@@ -1,6 +1,7 @@
 //! Limits how often one place in the code may write a line, so that a fault does not flood the log of the program.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
+
 use std::time::{Duration, Instant};
 
 /// So many lines of one place pass in one period.
@@ -9,7 +10,7 @@ const PERIOD: Duration = Duration::from_secs(10);
 
 /// For each file and line, when its period began, and how many lines it has had since.
 #[derive(Debug, Default)]
-pub(super) struct Rate(BTreeMap<(&'static str, u32), (Instant, u64)>);
+pub(super) struct Rate(LiteMap<(&'static str, u32), (Instant, u64)>);
 
 impl Rate {
     /// If the line may pass, how many were left out before it.

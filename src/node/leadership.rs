@@ -1,8 +1,7 @@
 //! Elections and transfers: the seeded election timeout, the last contact with each member, and
 //! handing over leadership.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use raft_rs::{ProgressState, StateRole};
 
 use super::Node;
@@ -27,7 +26,7 @@ pub(super) struct Leadership {
     rng: Rng,
     timeout: usize,
     seen: (Term, StateRole, RaftId),
-    heard: BTreeMap<RaftId, u64>,
+    heard: LiteMap<RaftId, u64>,
     /// The tick at which this node last became leader.
     led_since: u64,
     /// The tick since which the present leader has been known, or none.
@@ -63,7 +62,7 @@ impl Leadership {
             rng: Rng::new(seed),
             timeout: 0,
             seen: (0, StateRole::Follower, 0),
-            heard: BTreeMap::new(),
+            heard: LiteMap::new(),
             led_since: 0,
             known_since: 0,
             transfer: None,

@@ -18,9 +18,10 @@ mod replacement;
 mod rounds;
 pub(crate) mod versions;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use super::event::{Change, Changed};
 use super::reads::RoundTimeout;
@@ -55,7 +56,7 @@ pub(super) struct Changes {
     /// How often this leader has tried to hand over before it leaves the present joint configuration.
     handovers: u32,
     /// When data directories were admitted, in ticks, while this node leads.
-    admitted: BTreeMap<RaftId, u64>,
+    admitted: LiteMap<RaftId, u64>,
     versions: versions::Versions,
     replacements: replacement::Replacements,
 }

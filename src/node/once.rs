@@ -4,9 +4,8 @@
 //! how they were there stands in the membership record. For that, this module remembers them at some indices,
 //! and the log is compacted only up to one of these.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use super::event::{Applied, Proposal};
 use super::{Limits, Node, conf_change, envelope};
@@ -28,7 +27,7 @@ const SLOW_CLOCK: u64 = 5000;
 pub(super) struct Once {
     sessions: Sessions,
     /// How they were at some indices. Blank before the first of these.
-    remembered: BTreeMap<Index, Sessions>,
+    remembered: LiteMap<Index, Sessions>,
     /// The distance between two of them, in entries and in bytes.
     step: (u64, u64),
     /// The size of the entries since the last one.
@@ -55,7 +54,7 @@ impl Once {
         let kept = limits.snapshot_entries.saturating_add(limits.snapshot_trailing_entries);
         let mut once = Self {
             sessions: Sessions::default(),
-            remembered: BTreeMap::new(),
+            remembered: LiteMap::new(),
             step: ((kept / REMEMBERED).max(1), limits.snapshot_trailing_bytes / 4),
             bytes: 0,
             snapshot: snapshot.map_or(0, |meta| meta.position.index),
@@ -85,7 +84,7 @@ impl Once {
     /// Everything up to `index` was handled.
     fn pass(&mut self, index: Index, bytes: u64) {
         self.bytes += bytes;
-        let last = self.remembered.last_key_value().map(|(last, _)| *last);
+        let last = self.remembered.last().map(|(last, _)| *last);
         let due = last.is_none_or(|last| index >= last.saturating_add(self.step.0))
             || self.bytes > self.step.1;
         if due || index == self.snapshot {
@@ -102,7 +101,7 @@ impl Once {
 
     /// The last index up to `wanted` at which the sessions are known.
     fn floor(&self, wanted: Index) -> Index {
-        self.remembered.range(..=wanted).next_back().map_or(wanted, |(index, _)| *index)
+        self.remembered.keys().copied().rfind(|index| *index <= wanted).unwrap_or(wanted)
     }
 
     fn at(&self, index: Index) -> Sessions {
@@ -137,7 +136,7 @@ impl Node {
 
     /// The log was compacted.
     pub(super) fn forget_sessions_below(&mut self, begin: Index) {
-        self.once.remembered = self.once.remembered.split_off(&begin);
+        self.once.remembered.retain(|index, _| *index >= begin);
     }
 
     /// A snapshot is taken at this index, up to which everything was handled.

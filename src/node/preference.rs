@@ -3,7 +3,7 @@
 //! Weights play no part in elections, so they never delay one. A leader hands over only to a voter of a higher weight
 //! that has kept up for a while. That while doubles with each try, because a node may fail only when it leads.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
 use super::Node;
 use crate::types::{Member, RaftId};
@@ -19,7 +19,7 @@ const CALM_TIMEOUTS: u64 = 1000;
 #[derive(Debug, Default)]
 pub(super) struct Preferred {
     /// For each voter that could take over, the tick since which that is so.
-    since: BTreeMap<RaftId, u64>,
+    since: LiteMap<RaftId, u64>,
     /// To whom this node has handed over last, how often in a row, and at which tick.
     tried: (RaftId, u32, u64),
 }

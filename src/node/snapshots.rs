@@ -9,8 +9,7 @@
 //!   if need be at the same index. Until that one is durable and recorded, the old file, its record
 //!   and the log above it stay.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use raft_rs::{ProgressState, SnapshotStatus};
 
 use super::Node;
@@ -52,11 +51,11 @@ pub(super) struct Snapshots {
     /// Its size. A large state is captured again only after the log has grown by as much.
     newest_size: u64,
     /// The snapshots that are being sent, by receiver.
-    transfers: BTreeMap<RaftId, Sending>,
+    transfers: LiteMap<RaftId, Sending>,
     /// The snapshots that are kept for peers, by receiver.
-    pub(super) pins: BTreeMap<RaftId, Pin>,
+    pub(super) pins: LiteMap<RaftId, Pin>,
     /// Peers to which the last transfer of a snapshot failed.
-    pauses: BTreeMap<RaftId, Pause>,
+    pauses: LiteMap<RaftId, Pause>,
     /// How many snapshots have been the newest so far. The position does not identify a snapshot,
     /// because the replacement for a lost one may have the same position.
     taken: u64,

@@ -8,7 +8,9 @@
 //! This code never touches a Store and never ends a call of one. If the leader's Store does not keep up,
 //! the leader hands over to a voter whose Store does. If there is no such voter, it stays leader.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+
+use litemap::LiteMap;
 
 use super::Node;
 use crate::status::{Level, StoreState};
@@ -40,11 +42,11 @@ pub(super) struct Storing {
     /// The state of the Store, and the tick at which it entered that state.
     state: (StoreState, u64),
     /// The applied index of each other Store, as reported to this leader.
-    others: BTreeMap<RaftId, Index>,
+    others: LiteMap<RaftId, Index>,
     /// The members that have reported to this leader that their disk is nearly full.
     full: BTreeSet<RaftId>,
     /// The last index that each member has acknowledged to this leader, and the tick at which it last grew.
-    acknowledged: BTreeMap<RaftId, (Index, u64)>,
+    acknowledged: LiteMap<RaftId, (Index, u64)>,
     /// The leader's commit index in its last append.
     ahead: Index,
     /// How healthy the leader of a term finds the cluster, from its heartbeats.

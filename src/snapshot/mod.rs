@@ -242,7 +242,7 @@ fn decode_head(head: &[u8], path: &Path) -> Result<SnapshotMeta, StorageError> {
         .get(PREFIX..)
         .and_then(|rest| rest.get(..header_len))
         .ok_or_else(|| corrupt(path, 16, "the header is longer than the head"))?;
-    let header = pb::SnapshotHeader::decode(header);
+    let header = pb::SnapshotHeader::decode(Bytes::copy_from_slice(header));
     if !(OLDEST..=NEWEST).contains(&version) {
         let release = Release(header.map_or(0, |h| h.release));
         let reason = protocol::too_new(version, NEWEST, release);

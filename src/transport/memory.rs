@@ -11,13 +11,13 @@
 mod flight;
 mod hub;
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
+use litemap::LiteMap;
 use tokio::time::{sleep, timeout};
 
 use crate::lock::lock;
@@ -34,7 +34,7 @@ impl MemoryNetwork {
     /// A transport at this address. An address serves one started transport at a time; after it
     /// was closed, another can start there.
     pub fn endpoint(&self, addr: impl Into<String>) -> MemoryTransport {
-        let local = Local { handler: None, peers: None, links: BTreeMap::new() };
+        let local = Local { handler: None, peers: None, links: LiteMap::new() };
         MemoryTransport {
             network: self.clone(),
             addr: addr.into(),
@@ -53,7 +53,7 @@ pub struct MemoryTransport {
 struct Local {
     handler: Option<Served>,
     peers: Option<Peers>,
-    links: BTreeMap<RaftId, Link>,
+    links: LiteMap<RaftId, Link>,
 }
 
 /// What a node remembers of its way to one peer.
@@ -233,7 +233,7 @@ impl Transport for MemoryTransport {
     }
 
     fn send(&self, messages: Vec<Message>) {
-        let mut by_peer = BTreeMap::<RaftId, Vec<Message>>::new();
+        let mut by_peer = LiteMap::<RaftId, Vec<Message>>::new();
         for message in messages {
             by_peer.entry(message.to()).or_default().push(message);
         }

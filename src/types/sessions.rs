@@ -9,11 +9,10 @@
 //!   member are refused, too.
 //! - A number below `settled` is never sent again, so it needs no note.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::Range;
 
 use bytes::Bytes;
+use litemap::{Entry, LiteMap};
 use prost::Message as _;
 
 use super::{Index, Membership, RaftId};
@@ -75,7 +74,7 @@ struct Session {
 /// See the module documentation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sessions {
-    by_origin: BTreeMap<RaftId, Session>,
+    by_origin: LiteMap<RaftId, Session>,
     /// In milliseconds since 1970.
     time: u64,
     /// Every member runs this version of the user's program, or a newer one.
@@ -213,9 +212,9 @@ impl Sessions {
     /// Converts from the protobuf form.
     ///
     /// # Errors
-    /// If the numbers of a session are not in order.
+    /// If the sessions, or the numbers of one, are not in order.
     pub(crate) fn from_pb(p: pb::Sessions) -> Result<Self, String> {
-        let mut by_origin = BTreeMap::new();
+        let mut by_origin = LiteMap::new();
         for s in p.sessions {
             let damaged = || format!("the session of raft id {} is damaged", s.origin);
             let mut applied: Vec<Range<u64>> = Vec::with_capacity(s.applied.len() / 2);
@@ -226,7 +225,9 @@ impl Sessions {
                 applied.push(start..end.filter(|end| *end < u64::MAX).ok_or_else(damaged)?);
             }
             let session = Session { start: s.start, token: s.token, settled: s.settled, applied };
-            by_origin.insert(s.origin, session);
+            if by_origin.try_append(s.origin, session).is_some() {
+                return Err(damaged());
+            }
         }
         let last_command = p.commands.checked_sub(1);
         Ok(Self { by_origin, time: p.time, program: p.program, keyed: p.keyed, last_command })

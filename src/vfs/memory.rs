@@ -2,10 +2,12 @@
 //!
 //! Clones share their files. So a test can drop a node and start it again on a clone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use litemap::LiteMap;
 
 use super::{OpenMode, Vfs, VfsFile, VfsLock};
 
@@ -19,7 +21,7 @@ pub struct MemVfs {
 
 #[derive(Debug, Default)]
 struct Tree {
-    files: BTreeMap<PathBuf, Bytes>,
+    files: LiteMap<PathBuf, Bytes>,
     directories: BTreeSet<PathBuf>,
     locks: BTreeSet<PathBuf>,
 }

@@ -1,7 +1,7 @@
 //! Which start of each data directory was heard of last, and where it said that it is: an older copy
 //! of a directory has a lower boot counter, a copy that runs beside it is elsewhere.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
 use crate::transport::Refusal;
 use crate::types::{Membership, RaftId};
@@ -13,7 +13,7 @@ pub(crate) const MAX_SENDERS: usize = 4096;
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct BootCounters {
-    by_raft: BTreeMap<RaftId, (u64, String)>,
+    by_raft: LiteMap<RaftId, (u64, String)>,
 }
 
 impl BootCounters {

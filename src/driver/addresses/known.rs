@@ -17,8 +17,10 @@
 //! - of ids that the membership does not know, at most [`MAX_UNKNOWN`], the lowest ones: ids are
 //!   handed out one after the other.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem;
+
+use litemap::LiteMap;
 
 use crate::error::Leader;
 use crate::transport::Peer;
@@ -37,9 +39,9 @@ struct Found {
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KnownAddresses {
-    by_raft: BTreeMap<RaftId, Peer>,
+    by_raft: LiteMap<RaftId, Peer>,
     /// Where members have answered when all places were asked who is there.
-    found: BTreeMap<RaftId, Found>,
+    found: LiteMap<RaftId, Found>,
 }
 
 impl KnownAddresses {

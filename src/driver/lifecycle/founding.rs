@@ -324,7 +324,7 @@ impl Founding<'_> {
         if !listed && !me.terms.fit(&me.addr, &from.terms, &from.addr) {
             return None;
         }
-        let answers = Answers::from([(from.addr.clone(), Answer::Empty(from.clone()))]);
+        let answers = Answers::from_iter([(from.addr.clone(), Answer::Empty(from.clone()))]);
         check(me, &answers).err()
     }
 

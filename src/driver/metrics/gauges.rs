@@ -3,8 +3,7 @@
 //! Invariant: no gauge goes on saying what is no longer known. Those about members are 0 unless this node leads them.
 //! When the node ends, it is unavailable, and the other gauges here are 0.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use metrics::Gauge;
 
 use super::Metrics;
@@ -45,7 +44,7 @@ pub(crate) struct Gauges {
     of_status: [Gauge; OF_STATUS.len()],
     requests: Gauge,
     bytes: Gauge,
-    members: BTreeMap<NodeId, OfMember>,
+    members: LiteMap<NodeId, OfMember>,
 }
 
 #[derive(Debug)]
@@ -62,7 +61,7 @@ impl Gauges {
             of_status: OF_STATUS.map(|(name, help, _)| l.gauge(name, help)),
             requests: l.gauge("raftline_pending_requests", "Calls that wait for their answer"),
             bytes: l.gauge("raftline_pending_bytes", "The size of these calls"),
-            members: BTreeMap::new(),
+            members: LiteMap::new(),
         }
     }
 

@@ -1,10 +1,11 @@
 //! Counts and times what passes through the event loop, because the node has no clock. It changes nothing.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 use metrics::{Counter, Gauge, Histogram};
 
 use super::{History, Labels, Metrics};
@@ -58,7 +59,7 @@ pub(crate) struct Observer {
     /// The last index of each batch that this leader has appended, and when it did.
     appended: VecDeque<(Index, Instant)>,
     /// For each peer, the context of the heartbeat that is being timed, and when it left.
-    heartbeats: BTreeMap<RaftId, (Bytes, Instant)>,
+    heartbeats: LiteMap<RaftId, (Bytes, Instant)>,
     term: Term,
     /// The last leader that was known.
     leader: NodeId,

@@ -180,7 +180,7 @@ impl PeerHandler {
             let run = |first| pb::Run { origin, start, token, settled, first, count: 1 };
             propose.numbers.iter().all(|n| *n == 0 || sessions::is_possible(&run(*n)))
         });
-        let keyed: BTreeSet<u32> = propose.keyed.into_iter().collect();
+        let keyed: BTreeSet<u64> = propose.keyed.into_iter().map(u64::from).collect();
         let waiters: Vec<Result<Waiter<Applied>>> = (0..)
             .zip(propose.commands)
             .zip(numbers)

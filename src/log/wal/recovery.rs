@@ -10,10 +10,10 @@
 //!   `pending`, and must be written again elsewhere. It is not part of `state` and `entries`.
 //! - The same files always give the same result.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use super::frame::Salt;
 use super::record::{Record, State};
@@ -115,7 +115,7 @@ impl Recovery<'_> {
             listed.push(self.inspect(path)?);
         }
         let protocol = listed.iter().filter_map(|file| file.header).map(|(h, _)| h.protocol).max();
-        let mut generations: BTreeMap<u64, Listed> = BTreeMap::new();
+        let mut generations: LiteMap<u64, Listed> = LiteMap::new();
         let mut off_chain = Vec::new();
         for file in listed {
             let Some((header, _)) = file.header else {
@@ -133,7 +133,7 @@ impl Recovery<'_> {
             Some((scan, _)) => self.chain(scan, &mut generations)?,
             None => Vec::new(),
         };
-        off_chain.extend(generations.into_values());
+        off_chain.extend(generations.into_iter().map(|(_, file)| file));
         let found = self.finish(newest, chain, off_chain, &torn)?;
         Ok(Found { protocol: protocol.unwrap_or(protocol::OLDEST), ..found })
     }
@@ -189,10 +189,12 @@ impl Recovery<'_> {
     /// the newer segments, whose first write is torn.
     fn newest(
         &self,
-        generations: &mut BTreeMap<u64, Listed>,
+        generations: &mut LiteMap<u64, Listed>,
     ) -> Result<(Option<Newest>, Vec<Listed>), StorageError> {
         let mut torn = Vec::new();
-        while let Some((_, file)) = generations.pop_last() {
+        while let Some((&newest, _)) = generations.last()
+            && let Some(file) = generations.remove(&newest)
+        {
             let Some((header, checksum)) = file.header else { continue };
             let bytes = self.read(&file.path)?;
             let scan = Scan::read(file.path.clone(), &bytes, header, checksum, self.salt)?;
@@ -230,7 +232,7 @@ impl Recovery<'_> {
     fn chain(
         &self,
         newest: &Scan,
-        generations: &mut BTreeMap<u64, Listed>,
+        generations: &mut LiteMap<u64, Listed>,
     ) -> Result<Vec<(Listed, Link)>, StorageError> {
         let mut oldest = newest.header.oldest;
         let mut proven = oldest;
@@ -268,7 +270,7 @@ impl Recovery<'_> {
         }
         if newest.header.write >= last {
             // Not even the first write of this segment is proven to be synced.
-            generations.values_mut().for_each(|file| file.held = true);
+            generations.iter_mut().for_each(|(_, file)| file.held = true);
         }
         chain.reverse();
         Ok(chain)

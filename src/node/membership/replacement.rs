@@ -6,9 +6,8 @@
 //! - The entry counts as a change of the membership. So no second entry names the same file.
 //! - A file is removed only when no entry of the durable log names it, and none can be appended that does.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use super::super::effect::Effect;
 use super::super::event::{Again, Applied, Proposal};
@@ -23,7 +22,7 @@ use crate::zoo::{self, Bug};
 #[derive(Debug, Default)]
 pub(super) struct Replacements {
     /// The committed entries in the log that name a file.
-    entries: BTreeMap<Index, BackupId>,
+    entries: LiteMap<Index, BackupId>,
     /// The removal of the files for memberships below this index was ordered.
     dropped_below: Index,
 }
@@ -64,7 +63,13 @@ impl Node {
 
     /// The index of the last entry in the log that has replaced the state, up to `limit`. 0: none.
     pub(in crate::node) fn last_replacement(&self, limit: Index) -> Index {
-        self.changes.replacements.entries.range(..=limit).next_back().map_or(0, |(index, _)| *index)
+        self.changes
+            .replacements
+            .entries
+            .keys()
+            .copied()
+            .rfind(|index| *index <= limit)
+            .unwrap_or(0)
     }
 
     /// Removes the files that no Store can be given any more.

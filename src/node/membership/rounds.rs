@@ -2,8 +2,9 @@
 //! majority may need. Also makes the changes that a leader makes without a request: it promotes learners
 //! that have caught up and, if configured to, removes voters that have been silent for long.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use raft_rs::ProgressState;
 
 use super::super::Node;
@@ -14,7 +15,7 @@ use crate::zoo::{self, Bug};
 
 /// The progress of each member in rounds (for learners: Raft thesis, section 4.2.1).
 #[derive(Debug, Default)]
-pub(super) struct Rounds(BTreeMap<RaftId, Round>);
+pub(super) struct Rounds(LiteMap<RaftId, Round>);
 
 #[derive(Clone, Copy, Debug)]
 struct Round {

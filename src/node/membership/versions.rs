@@ -9,7 +9,7 @@
 //!   version stands above that entry in the log.
 //! - The version of the program rises in the same way, by an entry without commands.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
 use super::super::effect::Effect;
 use super::super::envelope::{NOTED, Packer};
@@ -24,9 +24,9 @@ use crate::zoo::{self, Bug};
 #[derive(Debug, Default)]
 pub(super) struct Versions {
     /// The newest version that each member reads, as it has told this leader.
-    read: BTreeMap<RaftId, u32>,
+    read: LiteMap<RaftId, u32>,
     /// The version of the user's program that each member runs.
-    programs: BTreeMap<RaftId, u32>,
+    programs: LiteMap<RaftId, u32>,
     /// The version of the program that this leader has proposed.
     proposed: u32,
     /// The version that the log knows.

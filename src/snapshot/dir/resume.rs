@@ -4,8 +4,9 @@
 //! record ends with its own CRC-32, every order has the same checksum. So a file gets a random number when
 //! it is first sent. The numbers are never written to disk.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
+
+use litemap::LiteMap;
 
 use super::{SnapshotDir, SnapshotWriter};
 use crate::error::StorageError;
@@ -16,7 +17,7 @@ use crate::types::{Index, Position, SnapshotMeta, Term};
 /// The numbers of the files that were sent. The lock is held while a file is opened or replaced, so
 /// that a new file never gets the number of the old one.
 #[derive(Debug, Default)]
-pub(super) struct Numbers(Mutex<BTreeMap<(Index, Term), u64>>);
+pub(super) struct Numbers(Mutex<LiteMap<(Index, Term), u64>>);
 
 impl Numbers {
     /// Forgets the number at a position, while `rename` puts another file there.

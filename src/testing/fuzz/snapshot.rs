@@ -72,7 +72,7 @@ fn chunks(input: &mut Input<'_>) -> Vec<Result<pb::Chunk, Status>> {
             4..=6 => {
                 // Bytes from the wire, decoded like the codec does it.
                 let frame = Bytes::copy_from_slice(input.blob());
-                let chunk = decode::<pb::Chunk>(&mut frame.clone());
+                let chunk = decode::<pb::Chunk>(frame.clone());
                 out.push(chunk.map_err(|e| Status::invalid_argument(e.to_string())));
                 continue;
             }

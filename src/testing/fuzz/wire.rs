@@ -45,13 +45,10 @@ pub fn wire(data: &[u8]) {
 }
 
 /// Decodes like the codec of a connection. The result must stay the same after encoding.
-fn frame_of<M: Shaped + Clone + PartialEq + std::fmt::Debug>(
-    mut frame: Bytes,
-    then: impl FnOnce(M),
-) {
-    let Ok(first) = decode::<M>(&mut frame) else { return };
+fn frame_of<M: Shaped + Clone + PartialEq + std::fmt::Debug>(frame: Bytes, then: impl FnOnce(M)) {
+    let Ok(first) = decode::<M>(frame) else { return };
     let bytes = Bytes::from(first.encode_to_vec());
-    let again = decode::<M>(&mut bytes.clone());
+    let again = decode::<M>(bytes.clone());
     let again = again.unwrap_or_else(|e| panic!("what was decoded does not decode again: {e}"));
     assert!(again == first, "changed on its way: {first:?} then {again:?}");
     assert_eq!(again.encode_to_vec(), bytes, "encoded in two ways");
@@ -117,8 +114,8 @@ fn answer(role: Role, request: pb::Request) {
     let _context = runtime().enter();
     let Some(response) = handler.call(request).now_or_never() else { return };
     assert!(response.kind.is_some(), "an empty answer");
-    let mut bytes = Bytes::from(response.encode_to_vec());
-    let again = decode::<pb::Response>(&mut bytes);
+    let bytes = Bytes::from(response.encode_to_vec());
+    let again = decode::<pb::Response>(bytes);
     assert!(again.is_ok_and(|r| r == response), "an answer that cannot be read");
 }
 

@@ -7,7 +7,7 @@
 
 use std::marker::PhantomData;
 
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use tonic::Status;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
@@ -76,7 +76,7 @@ impl<T, U: Shaped> Decoder for Codec<T, U> {
 
     fn decode(&mut self, buf: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
         // This shares the buffer. Each type of buffer would make the compiler build all decoders again.
-        decode(&mut buf.copy_to_bytes(buf.remaining())).map(Some).map_err(refuse)
+        decode(buf.copy_to_bytes(buf.remaining())).map(Some).map_err(refuse)
     }
 
     fn buffer_settings(&self) -> BufferSettings {
@@ -84,12 +84,12 @@ impl<T, U: Shaped> Decoder for Codec<T, U> {
     }
 }
 
-/// The message in one contiguous buffer, within its bound.
+/// The message in these bytes, within its bound.
 ///
 /// # Errors
 /// `Malformed`, with what is wrong.
-pub(crate) fn decode<U: Shaped>(wire: &mut impl Buf) -> Result<U, Refusal> {
-    check(wire.chunk(), U::SHAPE).map_err(Refusal::Malformed)?;
+pub(crate) fn decode<U: Shaped>(wire: Bytes) -> Result<U, Refusal> {
+    check(&wire, U::SHAPE).map_err(Refusal::Malformed)?;
     U::decode(wire).map_err(|e| Refusal::Malformed(e.to_string()))
 }
 

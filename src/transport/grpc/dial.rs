@@ -1,12 +1,12 @@
 //! Connections to other nodes: resolve, connect, and keep a few for requests.
 
-use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use litemap::LiteMap;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::transport::{Channel, Endpoint};
 
@@ -183,7 +183,7 @@ type Attempt = Shared<BoxFuture<'static, Result<Channel, String>>>;
 
 #[derive(Debug, Default)]
 struct Kept {
-    by_addr: HashMap<String, One>,
+    by_addr: LiteMap<String, One>,
     /// The number of the last one.
     last: u64,
 }

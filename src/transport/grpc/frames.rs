@@ -128,8 +128,8 @@ impl Frames {
     /// # Errors
     /// Why the connection has ended.
     pub(super) async fn receive<T: Shaped>(&mut self) -> Result<T, Status> {
-        let mut body = poll_fn(|cx| self.poll_message(cx)).await?;
-        codec::decode(&mut body).map_err(refuse)
+        let body = poll_fn(|cx| self.poll_message(cx)).await?;
+        codec::decode(body).map_err(refuse)
     }
 
     /// Tells the far end why the connection ends.

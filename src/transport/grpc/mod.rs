@@ -40,7 +40,6 @@ mod tls;
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -49,6 +48,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::AbortHandle;
 use futures::{StreamExt, stream};
+use litemap::LiteMap;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::service::interceptor::InterceptedService;
@@ -125,7 +125,7 @@ pub struct GrpcTransport {
 struct Links {
     peers: Option<Peers>,
     handler: Option<Arc<dyn Handler>>,
-    by_raft: BTreeMap<RaftId, Link>,
+    by_raft: LiteMap<RaftId, Link>,
 }
 
 impl fmt::Debug for GrpcTransport {

@@ -12,13 +12,13 @@
 //!   abandoned connection never arrives behind newer messages; and with the stream its connection,
 //!   where the listener is ours: a far end that vanished would never close it.
 
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::{fmt, mem};
 
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use litemap::LiteMap;
 use pb::chunk::Part;
 use pb::request::Kind;
 use tokio::sync::mpsc::UnboundedSender;
@@ -58,13 +58,13 @@ struct Shared {
     calls: Semaphore,
     snapshots: Semaphore,
     /// The newest stream of each peer and lane, and how to end it.
-    newest: Mutex<HashMap<(RaftId, u32), Arc<Notify>>>,
+    newest: Mutex<LiteMap<(RaftId, u32), Arc<Notify>>>,
     /// Changes whenever open streams are to be judged again.
     judged: watch::Sender<()>,
 }
 
 impl Shared {
-    fn newest(&self) -> MutexGuard<'_, HashMap<(RaftId, u32), Arc<Notify>>> {
+    fn newest(&self) -> MutexGuard<'_, LiteMap<(RaftId, u32), Arc<Notify>>> {
         lock(&self.newest)
     }
 }

@@ -1,10 +1,12 @@
 //! What connects the ends of a memory network: who serves where, which links are cut, and what
 //! befalls a message.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
+
+use litemap::LiteMap;
 
 use super::lock;
 use crate::rng::Rng;
@@ -41,8 +43,8 @@ pub(super) struct Hub {
     /// Directed: from, to.
     cuts: BTreeSet<(String, String)>,
     /// How often each link was cut: what was sent before the last time is lost.
-    cut_times: BTreeMap<(String, String), u64>,
-    pub(super) served: BTreeMap<String, Served>,
+    cut_times: LiteMap<(String, String), u64>,
+    pub(super) served: LiteMap<String, Served>,
     pub(super) runs: u64,
 }
 
@@ -82,8 +84,8 @@ impl MemoryNetwork {
             random: Rng::new(seed),
             faults: Faults::default(),
             cuts: BTreeSet::new(),
-            cut_times: BTreeMap::new(),
-            served: BTreeMap::new(),
+            cut_times: LiteMap::new(),
+            served: LiteMap::new(),
             runs: 0,
         };
         Self { hub: Arc::new(Mutex::new(hub)) }

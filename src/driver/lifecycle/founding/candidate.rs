@@ -1,6 +1,6 @@
 //! The nodes that found a cluster together, and what they answer each other.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
 use super::terms::Terms;
 use crate::types::{ClusterId, Incarnation, Member, Membership, NodeId};
@@ -33,7 +33,7 @@ pub(crate) enum Answer {
 }
 
 /// The answers of one round, by address. An address that did not answer is missing.
-pub(crate) type Answers = BTreeMap<String, Answer>;
+pub(crate) type Answers = LiteMap<String, Answer>;
 
 /// Who proposed a record: the founding member with the lowest node id.
 pub(crate) fn proposer(record: &Membership) -> Option<&Member> {

@@ -9,9 +9,10 @@
 //! - a node agrees to one record at a time, and to records of other founding members only once
 //!   the earlier one can never take effect.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 
 use super::candidate::{Answer, Answers, Candidate, candidates, proposer};
 use super::words;
@@ -233,7 +234,7 @@ fn is_dead(agreed: &Membership, me: &Candidate, answers: &Answers) -> bool {
 /// # Errors
 /// `Config`, with the remedy.
 pub(crate) fn check(me: &Candidate, answers: &Answers) -> Result<(), Error> {
-    let mut seen: BTreeMap<Incarnation, &str> = BTreeMap::new();
+    let mut seen: LiteMap<Incarnation, &str> = LiteMap::new();
     for (addr, answer) in answers {
         let Answer::Empty(other) = answer else { continue };
         if other.incarnation == me.incarnation {

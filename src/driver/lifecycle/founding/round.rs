@@ -1,11 +1,12 @@
 //! One round of questions: every machine behind the known addresses is asked, all at once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
+use litemap::LiteMap;
 
 use super::candidate::{Answer, Answers, Candidate, proposer};
 use super::decide::says_enough;
@@ -46,7 +47,7 @@ pub(super) async fn ask(
     };
     let places = join_all(addrs.iter().cloned().map(|addr| caller.places([addr]))).await;
     let mut silent: BTreeSet<String> = places.concat().into_iter().collect();
-    let places: BTreeMap<String, Vec<String>> = addrs.iter().cloned().zip(places).collect();
+    let places: LiteMap<String, Vec<String>> = addrs.iter().cloned().zip(places).collect();
     let common = me.terms.common_name(&me.addr);
     let mut round = Round::default();
     for name in addrs.difference(&silent).filter(|_| common.is_none()) {

@@ -1,7 +1,7 @@
 //! What a node that founds together with others says to people: for whom it waits, and why it
 //! will not go on.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
 use super::candidate::{Answer, Answers, Candidate, candidates, proposer};
 use crate::error::Error;
@@ -9,7 +9,7 @@ use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Membership, NodeId};
 
 /// By address, why there was no answer, where more is known than that nobody is there.
-pub(super) type Failures = BTreeMap<String, String>;
+pub(super) type Failures = LiteMap<String, String>;
 
 /// Why nobody is expected at an address itself.
 pub(super) const COMMON: &str = "this name leads to several machines, which is enough to join a cluster; to \

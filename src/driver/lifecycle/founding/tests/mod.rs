@@ -130,7 +130,7 @@ fn what_was_agreed_to_is_settled_before_another_cluster_is_joined() {
     let (first, second, third) = (node(1), node(2), node(3));
     let agreed = of(5, &[&first, &second, &third]);
     let me = Candidate { agreed: Some(agreed.clone()), ..node(2) };
-    let mut seen = Answers::from([(addr(3), member(6, None))]);
+    let mut seen = Answers::from_iter([(addr(3), member(6, None))]);
     let words = waits(decide(&me, &seen, FRESH));
     assert!(words.contains("waiting for that node to say whether it did"), "{words}");
     seen.insert(addr(1), Answer::Empty(Candidate { agreed: Some(agreed), ..node(1) }));
