@@ -118,6 +118,7 @@ bugs! {
     TransferUnreported "transfer-unreported" "H7" Sim(500), "the engine never hears how a snapshot's transfer ended";
     SnapshotWithoutReceiver "snapshot-without-receiver" "H13" Sim(500), "a snapshot is sent whose membership lacks its receiver";
     ResumedUnchecked "resumed-unchecked" "R24" Sim(500), "a sender that resumes forgets the checksum of the bytes before";
+    UnloadUnapplied "unload-unapplied" "R28" Sim(500), "an entry leaves the memory before the Store was given it";
     StoreUnsynced "store-unsynced" "R26" Sim(500), "the log is compacted behind a Store that was not synced";
     BackupForOthers "backup-for-others" "R27" Lean(500, "restore=2000 join=3000 spares=3"), "the state is replaced although the members changed after the backup was sent";
     BackupDroppedEarly "backup-dropped-early" "R27" Lean(500, "restore=2000 power=3000 disk_us=30000"), "a backup is removed while the log still holds its entry";

@@ -6,7 +6,8 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use raftline::{BoxError, Capture, Command, Durable, DurableStore, Mark, Snapshot};
 use redb::{ReadableTable, TableDefinition};
@@ -21,6 +22,9 @@ const CACHE: usize = 16 << 20;
 /// The size of a generated row in bytes: it fills a page.
 const ROW: usize = 4000;
 const ROWS_PER_MB: u64 = 250;
+
+/// The longest `apply` since this was last reset, in microseconds. The library cannot answer a write sooner.
+pub(crate) static SLOWEST_APPLY_US: AtomicU64 = AtomicU64::new(0);
 
 /// The database, and its file.
 pub(crate) struct Database(redb::Database, File);
@@ -51,6 +55,7 @@ impl DurableStore for Database {
         batch: &[Command<'_>],
         mark: Mark,
     ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
+        let began = Instant::now();
         let tx = self.0.begin_write()?;
         let mut values = tx.open_table(VALUES)?;
         for command in batch {
@@ -66,6 +71,7 @@ impl DurableStore for Database {
         drop(values);
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
         tx.commit()?;
+        SLOWEST_APPLY_US.fetch_max(began.elapsed().as_micros() as u64, Ordering::Relaxed);
         Ok(vec![Ok(Vec::new()); batch.len()])
     }
 

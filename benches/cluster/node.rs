@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::io::Write;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
@@ -10,7 +11,7 @@ use raftline::{Config, Durability, Mailbox, Raft, Result, Store, Tls, async_trai
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::database::Database;
+use crate::database::{Database, SLOWEST_APPLY_US};
 use crate::load;
 use crate::writers::Writers;
 
@@ -73,6 +74,8 @@ pub(crate) enum Command {
     },
     /// Answers the latencies of these clients since the last lap.
     Lap,
+    /// Answers the longest `apply` of the database since it was last asked, in milliseconds.
+    SlowestApply,
     /// One proposal of this size; answers what came of it.
     Big {
         size: usize,
@@ -203,6 +206,7 @@ async fn obey(mailbox: &Mailbox, writers: &Writers, command: Command) -> serde_j
             serde_json::Value::Null
         }
         Command::Lap => serde_json::to_value(writers.lap()).unwrap(),
+        Command::SlowestApply => (SLOWEST_APPLY_US.swap(0, Relaxed) / 1000).into(),
         Command::Probe => probe(mailbox).await,
         Command::Fill { count, size, batch } => fill(mailbox, count, size, batch).await,
         Command::Big { size } => {

@@ -49,7 +49,9 @@ pub(crate) fn run(args: &TransferArgs) {
     let mb = ((args.gb * 1e3) as u64).max(1);
     let mut run = Run::start(args, mb);
     let term = run.cluster.nodes[0].status()["term"].as_u64().unwrap();
-    println!("phase        seconds  writes/s   p99 ms  slowest ms  errors  MiB above the baseline");
+    println!(
+        "phase        seconds  writes/s   p99 ms  slowest ms  in redb  errors  MiB above the baseline"
+    );
     let end = Instant::now() + Duration::from_secs(args.seconds);
     let before = run.phase("before", |_| Instant::now() >= end);
 
@@ -98,6 +100,7 @@ impl Run {
         cluster.nodes[0].ask(&Command::Write { clients: args.clients });
         std::thread::sleep(Duration::from_secs(2));
         cluster.nodes[0].ask(&Command::Lap);
+        cluster.nodes[0].ask(&Command::SlowestApply);
         let baseline: Vec<f64> = cluster.nodes.iter().map(Proc::resident_mib).collect();
         let seconds = filled["seconds"].as_f64().unwrap();
         println!("filled {mb} MB in {seconds:.0} s");
@@ -124,9 +127,9 @@ impl Run {
         let seconds =
             std::mem::replace(&mut self.lap_began, Instant::now()).elapsed().as_secs_f64();
         let (rate, p99, slowest) = (lap.ops as f64 / seconds, ms(lap.p99_us), ms(lap.max_us));
-        let errors = lap.errors;
+        let (errors, redb) = (lap.errors, nodes[0].ask(&Command::SlowestApply).to_string());
         println!(
-            "{name:<10}{seconds:>10.1}{rate:>10.0}{p99:>9.1}{slowest:>12.1}{errors:>8}  {above:.0?}"
+            "{name:<10}{seconds:>10.1}{rate:>10.0}{p99:>9.1}{slowest:>12.1}{redb:>9}{errors:>8}  {above:.0?}"
         );
         self.slowest_us = self.slowest_us.max(lap.max_us);
         self.peak = above.into_iter().fold(self.peak, f64::max);

@@ -342,6 +342,7 @@ impl EventLoop {
             }
             Effect::Persist { number, batch } => ports.log.append(number, batch),
             Effect::UseProtocol(version) => ports.log.use_protocol(version),
+            Effect::ReadLog { from } => ports.log.read(from),
             Effect::Apply(entries) => self.for_store.push(Job::Apply(entries)),
             Effect::Query(reads) => self.for_store.push(Job::Query(reads)),
             Effect::Capture { position, membership } => {

@@ -31,7 +31,7 @@ use crate::lock::lock;
 use crate::log::{LogBatch, LogStorage, MUCH_TO_WRITE, Room};
 use crate::node::event::Event;
 use crate::store::panic_text;
-use crate::types::Position;
+use crate::types::{Index, Position};
 
 /// Work for the log.
 #[derive(Debug)]
@@ -39,6 +39,7 @@ enum Job {
     Append { number: u64, batch: LogBatch },
     Compact(Position),
     UseProtocol(u32),
+    Read(Index),
 }
 
 /// How the log ends.
@@ -180,6 +181,11 @@ impl LogQueue {
     /// Queues a compaction, which waits for [`LogQueue::wake`], too.
     pub(crate) fn compact(&self, through: Position) {
         self.push(Job::Compact(through), MUCH);
+    }
+
+    /// Queues a read of entries; `LogRead` follows.
+    pub(crate) fn read(&self, from: Index) {
+        self.push(Job::Read(from), MUCH);
     }
 
     /// Whether something was queued that the log thread has not been woken for.
@@ -364,6 +370,7 @@ impl Writer {
                     wrote |= self.flush(last.take())?;
                     self.log.compact(through)?;
                 }
+                Job::Read(from) => self.read(from),
                 Job::UseProtocol(version) => {
                     wrote |= self.flush(last.take())?;
                     self.log.use_protocol(version);
@@ -372,6 +379,19 @@ impl Writer {
         }
         wrote |= self.flush(last)?;
         Ok(wrote.then(|| start.elapsed()))
+    }
+
+    /// Reads on another thread, so that no write waits for it.
+    fn read(&mut self, from: Index) {
+        let (read, inbox) = (self.log.read_back(from), self.inbox.clone());
+        let work = move || {
+            let entries = read.map_or(Ok(Vec::new()), contained);
+            inbox.complete(Event::LogRead(entries.map_err(|error| error.to_string())));
+        };
+        if let Err(error) = std::thread::Builder::new().name("raftline-read".to_owned()).spawn(work)
+        {
+            self.inbox.complete(Event::LogRead(Err(error.to_string())));
+        }
     }
 
     /// Whether there was anything to write.

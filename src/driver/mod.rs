@@ -64,6 +64,9 @@ use snapshot_transfer::Snapshotter;
 /// How long a part that hangs may delay the end, beyond `Config::request_timeout`.
 const GRACE: Duration = Duration::from_secs(5);
 
+/// At least so many bytes of applied entries stay in memory, for peers that lag a little (R28).
+const WINDOW: u64 = 16 << 20;
+
 /// Ends every part when the supervisor goes away, however it does.
 #[derive(Debug)]
 pub(crate) struct AbortOnDrop(pub(crate) Arc<Shared>);
@@ -121,6 +124,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
         Some(seed) => seed,
         None => open::random_seed()?,
     };
+    let window = log.reads_back().then_some(WINDOW.max(shared.config.snapshot_trailing_bytes));
     let queue = LogQueue::new(log, shared.inbox.clone()).with_reserve(shared.config.disk_reserve);
     let queue = Arc::new(queue.timed(shared.metrics().log_write.clone()));
     let log_thread = log_writer::spawn(queue.clone(), shared.clone())
@@ -150,7 +154,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     handler.take_snapshots(snapshotter.clone());
     let forwarder = Forwarder::new(shared.clone(), transport.clone());
     let ports = Ports::new(transport, queue.clone(), apply, forwarder, snapshotter);
-    let main = main(shared, boot, seed, ports);
+    let main = main(shared, boot, seed, window, ports);
     Ok((Order { main, log_thread, store_gone }, applying, queue))
 }
 
@@ -159,10 +163,11 @@ fn main(
     shared: Arc<Shared>,
     boot: Boot,
     seed: u64,
+    window: Option<u64>,
     ports: Ports,
 ) -> BoxFuture<'static, Result<()>> {
     Box::pin(async move {
-        let node = Node::new(&shared.config, boot, seed, &shared.logger)?;
+        let node = Node::new(&shared.config, boot, seed, &shared.logger)?.with_window(window);
         EventLoop::new(node, shared, ports).run().await;
         Ok(())
     })

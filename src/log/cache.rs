@@ -1,13 +1,16 @@
-//! The part of the log that raft-rs reads: every entry above the compaction point, in memory.
+//! The part of the log that raft-rs reads: every entry above the compaction point, in memory unless it
+//! is [`unloaded`].
 //!
 //! raft-rs panics on nearly every error of its storage (H12). This storage never touches a disk, so
 //! it cannot fail. Its size is limited by compaction and by `max_apply_lag`. It changes only
 //! between calls of `RawNode` (R9).
 //!
 //! Invariants:
-//! - `entries[i].index == compacted.index + 1 + i`, and terms never decrease.
-//! - `ends[i]` is the size of all entries up to and including `entries[i]`, counted since the node
+//! - `entries[i].index == unloaded_through() + 1 + i`, and terms never decrease.
+//! - `ends[i]` is the size of all entries up to and including index `compacted.index + 1 + i`, counted since the node
 //!   started. So the size of any range is one subtraction.
+
+mod unloaded;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -24,6 +27,7 @@ use crate::zoo::{self, Bug};
 #[derive(Debug)]
 pub(crate) struct LogCache {
     compacted: Position,
+    unloaded: unloaded::Unloaded,
     entries: VecDeque<eraftpb::Entry>,
     ends: VecDeque<u64>,
     /// The size of all entries that have been appended and compacted so far, in bytes.
@@ -50,6 +54,7 @@ impl LogCache {
         let hs = eraftpb::HardState { term, vote, commit, ..eraftpb::HardState::default() };
         let mut cache = Self {
             compacted,
+            unloaded: Default::default(),
             entries: VecDeque::new(),
             ends: VecDeque::new(),
             base: 0,
@@ -70,7 +75,7 @@ impl LogCache {
 
     /// The index of the last entry.
     pub(crate) fn last(&self) -> Index {
-        self.compacted.index + self.entries.len() as u64
+        self.compacted.index + self.ends.len() as u64
     }
 
     /// The term of an entry. None below the compaction point and above the last entry.
@@ -78,18 +83,19 @@ impl LogCache {
         if index == self.compacted.index {
             return Some(self.compacted.term);
         }
-        Some(self.entries.get(self.offset(index)?)?.term)
+        let (at, terms) = (self.offset(index)?, &self.unloaded.terms);
+        terms.get(at).copied().or_else(|| Some(self.entries.get(at - terms.len())?.term))
     }
 
     /// Appends contiguous entries. Entries at and above the first new index are replaced.
     pub(crate) fn append(&mut self, entries: Vec<eraftpb::Entry>) {
         let Some(first) = entries.first() else { return };
         assert!(
-            first.index > self.compacted.index && first.index <= self.last() + 1,
+            first.index > self.unloaded_through() && first.index <= self.last() + 1,
             "invariant: entries join the log"
         );
         let keep = (first.index - self.compacted.index - 1) as usize;
-        self.entries.truncate(keep);
+        self.entries.truncate(keep - self.unloaded.terms.len());
         self.ends.truncate(keep);
         let mut end = self.end_of(self.last());
         for entry in entries {
@@ -102,6 +108,7 @@ impl LogCache {
     /// Drops every entry. The log continues above `to`.
     pub(crate) fn reset(&mut self, to: Position) {
         self.base = self.end_of(self.last());
+        self.unloaded = Default::default();
         self.entries.clear();
         self.ends.clear();
         self.compacted = to;
@@ -114,10 +121,13 @@ impl LogCache {
             (index.checked_sub(self.compacted.index), self.term_at(index))
         {
             self.base = self.end_of(index);
-            self.entries.drain(..count as usize);
+            let unloaded = self.unloaded.terms.len().min(count as usize);
+            self.unloaded.terms.drain(..unloaded);
+            self.unloaded.terms.shrink_to_fit();
+            self.entries.drain(..count as usize - unloaded);
             self.ends.drain(..count as usize);
             self.compacted = Position { index, term };
-            if self.entries.capacity() > 1024 && self.entries.len() * 4 < self.entries.capacity() {
+            if self.ends.capacity() > 1024 && self.ends.len() * 4 < self.ends.capacity() {
                 self.entries.shrink_to(self.entries.len() * 2);
                 self.ends.shrink_to(self.ends.len() * 2);
             }
@@ -214,7 +224,7 @@ impl Storage for LogCache {
         max_size: impl Into<Option<u64>>,
         _context: GetEntriesContext,
     ) -> raft_rs::Result<Vec<eraftpb::Entry>> {
-        let Some(from) = self.offset(low) else {
+        let Some(from) = self.offset(low).filter(|_| low > self.unloaded.lost) else {
             return Err(StorageError::Compacted.into());
         };
         if high > self.last() + 1 || low > high {
@@ -226,7 +236,11 @@ impl Storage for LogCache {
         // At least one entry, then as many as fit, like `limit_size` of raft-rs.
         let fit = self.ends.range(from..to).take_while(|&&end| end - start <= max).count();
         let count = fit.max(1).min(to - from);
-        Ok(self.entries.range(from..from + count).cloned().collect())
+        Ok(match from.checked_sub(self.unloaded.terms.len()) {
+            Some(from) => self.entries.range(from..from + count).cloned().collect(),
+            // Only an append to a peer asks for these. If none was read back, the engine sends an empty append.
+            None => self.read_from(low).iter().take(count).cloned().collect(),
+        })
     }
 
     fn term(&self, index: u64) -> raft_rs::Result<u64> {
@@ -251,7 +265,7 @@ impl Storage for LogCache {
         let fits = |m: &&SnapshotMeta| {
             (m.membership.conf_state.contains(to) || zoo::has(Bug::SnapshotWithoutReceiver))
                 && m.position.index >= request_index
-                && m.position.index >= self.compacted.index
+                && m.position.index >= self.gone_through()
         };
         match self.snapshots_for(to).find(fits) {
             Some(meta) => Ok(header(meta)),

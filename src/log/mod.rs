@@ -110,6 +110,9 @@ pub struct Recovered {
     pub dropped_tail: Option<String>,
 }
 
+/// A read that [`LogStorage::read_back`] has prepared. It runs on another thread, while the log goes on.
+pub type ReadBack = Box<dyn FnOnce() -> Result<Vec<Entry>, StorageError> + Send>;
+
 /// Durable storage of one node's log. Calls never overlap. Once the node runs, they all come from
 /// one thread, unless [`LogStorage::is_local`] allows another.
 ///
@@ -170,6 +173,18 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     /// deleted. The node then stops.
     fn room(&mut self) -> Result<Option<u64>, StorageError> {
         Ok(None)
+    }
+
+    /// Whether this log implements [`LogStorage::read_back`]. If not, which is the default, the node keeps all
+    /// entries of the log in memory.
+    fn reads_back(&self) -> bool {
+        false
+    }
+
+    /// Prepares to read some megabytes of contiguous entries, beginning at this index. The node asks only for an
+    /// entry that is durable and committed. If the read fails or finds nothing, a peer gets a snapshot instead.
+    fn read_back(&mut self, _from: Index) -> Option<ReadBack> {
+        None
     }
 
     /// Seals the log. If anything is missing when it is opened again, that is an error.

@@ -21,6 +21,8 @@ pub(crate) enum Effect {
     Persist { number: u64, batch: LogBatch },
     /// The log may hold what was written with this protocol version, from the next batch on.
     UseProtocol(u32),
+    /// Read entries of the log back, from this index on. Then report `LogRead`.
+    ReadLog { from: Index },
     /// Apply these entries to the Store in order, answer their proposers, then report `Applied`.
     Apply(Vec<Committed>),
     /// Answer these reads from the Store, after all earlier `Apply` effects.

@@ -9,8 +9,8 @@ use crate::reply::Reply;
 use crate::status::Status;
 use crate::types::sessions::Sender;
 use crate::types::{
-    BackupId, Incarnation, Index, MemberRole, Membership, Message, NodeId, Position, Progress,
-    RaftId, SnapshotMeta,
+    BackupId, Entry, Incarnation, Index, MemberRole, Membership, Message, NodeId, Position,
+    Progress, RaftId, SnapshotMeta,
 };
 
 /// Something that happened, reported to a [`super::Node`].
@@ -48,6 +48,8 @@ pub(crate) enum Event {
     SyncDeclined,
     /// Replace the state of all members by a backup that each of them holds.
     ReplaceState { backup: BackupId, reply: Reply<Applied> },
+    /// The entries that were read back from the log, or why there are none.
+    LogRead(Result<Vec<Entry>, String>),
     /// The free space on the log's disk.
     Room(Room),
     /// A transfer of a snapshot ended.

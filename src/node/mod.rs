@@ -36,6 +36,7 @@ mod storing;
 mod syncing;
 #[cfg(test)]
 mod tests;
+mod unloading;
 
 use raft_rs::RawNode;
 
@@ -128,6 +129,7 @@ pub(crate) struct Node {
     reads: reads::Reads,
     changes: membership::Changes,
     snapshots: snapshots::Snapshots,
+    unloading: unloading::Unloading,
     leadership: leadership::Leadership,
     /// The last index given to the Store's queue, or known to be in the Store.
     emitted: Index,
@@ -210,6 +212,7 @@ impl Node {
             Event::SnapshotFailed { reason } => self.snapshot_failed(reason),
             Event::Synced { position } => self.on_synced(position),
             Event::SyncDeclined => self.sync_declined(),
+            Event::LogRead(read) => self.on_log_read(read),
             Event::Room(room) => self.on_room(room),
             Event::SnapshotSent { to, how } => self.snapshot_sent(to, how),
             Event::SnapshotProgress { to, percent } => self.snapshot_progress(to, percent),
@@ -254,6 +257,7 @@ impl Node {
             self.drain();
             self.finish_sync();
             self.compact();
+            self.read_back();
             self.drop_backups();
             self.answer_spread();
             self.serve_reads();
@@ -308,6 +312,7 @@ impl Node {
         self.begin_asked();
         self.forget_silent_leader();
         self.watch_transfers();
+        self.unload();
         self.tend_members();
         self.watch_store();
         self.follow_weights();

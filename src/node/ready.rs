@@ -216,6 +216,7 @@ impl Node {
             self.add_aside(message);
             match message.inner.get_msg_type() {
                 T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
+                T::MsgAppend => !self.holds_back(message.to()),
                 T::MsgSnapshot => {
                     self.send_snapshot(message.clone());
                     false

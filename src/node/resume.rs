@@ -4,7 +4,7 @@
 //! snapshot: it offers the peer this one even if there is a newer one. A pin ends when one of these holds:
 //! - The peer has the snapshot, and the entries that were committed during the transfer.
 //! - The log above the snapshot is larger than the snapshot. Then a new snapshot costs less.
-//! - That log, which is in memory, is larger than `Config::max_apply_lag`.
+//! - That log is larger than `Config::max_apply_lag`, or [`UNLOADED`] times as much if it is not in memory (R28).
 //! - Nothing is being sent to the peer, no transfer has come further for [`RESUME_WITHIN`], and the peer is silent
 //!   or lacks the snapshot.
 //! - The file is unreadable, the disk will soon lack room for the next snapshot, the peer was removed, or
@@ -19,6 +19,9 @@ use crate::types::{Index, RaftId};
 
 /// How long both ends wait for a transfer that broke off. After that, the next one begins at the first byte.
 pub(crate) const RESUME_WITHIN: Duration = Duration::from_secs(300);
+
+/// A log that is unloaded still has a limit, because a start reads all of it into memory.
+const UNLOADED: u64 = 4;
 
 /// A snapshot that is pinned for a peer.
 #[derive(Clone, Copy, Debug)]
@@ -67,10 +70,62 @@ impl Node {
 
     /// Ends the pins that serve no more.
     pub(super) fn review_pins(&mut self) {
+        let lagging: Vec<RaftId> = self
+            .snapshots
+            .pins
+            .keys()
+            .copied()
+            .filter(|to| self.is_far_behind(*to) || self.holds_back(*to))
+            .collect();
+        for (_, pin) in self.snapshots.pins.iter_mut().filter(|(to, _)| lagging.contains(to)) {
+            pin.goal = self.emitted;
+        }
         let over = self.snapshots.pins.iter().filter(|(to, pin)| !self.pin_serves(**to, pin));
         for to in over.map(|(to, _)| *to).collect::<Vec<_>>() {
             self.unpin(to);
         }
+    }
+
+    /// Whether a peer lacks entries that are unloaded.
+    fn is_far_behind(&self, to: RaftId) -> bool {
+        self.window().is_some()
+            && self
+                .raw
+                .raft
+                .prs()
+                .get(to)
+                .is_some_and(|p| p.matched < self.cache().unloaded_through())
+    }
+
+    /// Whether this leader sends a learner no entries, because they would only wait in its memory for its Store
+    /// (R28). A voter always gets them, because a majority may need it. So does a learner whose pin could soon end.
+    pub(super) fn holds_back(&self, to: RaftId) -> bool {
+        let (Some(pin), Some(window)) = (self.snapshots.pins.get(&to), self.window()) else {
+            return false;
+        };
+        let is_learner =
+            self.membership.as_ref().is_some_and(|m| m.conf_state.learners.contains(&to));
+        let matched = self.raw.raft.prs().get(to).map_or(0, |p| p.matched.min(self.emitted));
+        let cache = self.cache();
+        let waiting = self
+            .applied_by(to)
+            .map_or(0, |applied| cache.bytes_between(applied.max(pin.index), matched));
+        is_learner
+            && waiting > window
+            && cache.bytes_between(pin.index, self.emitted) <= self.most_kept(pin) / 2
+    }
+
+    /// Whether a peer is known to restore its pinned snapshot still, and this leader can keep the log for it on disk.
+    /// Such a learner is not promoted yet, because it would then be sent everything.
+    pub(super) fn waits_for_restore(&self, to: RaftId) -> bool {
+        let Some(pin) = self.snapshots.pins.get(&to) else { return false };
+        self.window().is_some() && self.applied_by(to).is_some_and(|applied| applied < pin.index)
+    }
+
+    /// How many bytes of log a pin may keep.
+    fn most_kept(&self, pin: &Pin) -> u64 {
+        let times = if self.window().is_some() { UNLOADED } else { 1 };
+        pin.size.min(self.limits.max_apply_lag.saturating_mul(times))
     }
 
     fn pin_serves(&self, to: RaftId, pin: &Pin) -> bool {
@@ -79,9 +134,11 @@ impl Node {
         let recent = self.limits.heartbeat.saturating_mul(ticks) < RESUME_WITHIN;
         // A Store can take much longer to restore a snapshot than the transfer took.
         let restores = progress.matched >= pin.index && self.is_heard(to);
-        let behind = (recent || restores) && progress.matched < pin.goal;
+        let needs =
+            progress.matched < pin.goal || self.waits_for_restore(to) || self.holds_back(to);
+        let behind = (recent || restores) && needs;
         let kept = self.cache().bytes_between(pin.index, self.emitted);
-        let pays = kept <= pin.size.min(self.limits.max_apply_lag);
+        let pays = kept <= self.most_kept(pin) && pin.index >= self.cache().gone_through();
         // If the log took the room of the next snapshot, it could never be compacted.
         let next = if self.may_sync() { 0 } else { pin.size };
         let needed = next.saturating_add(kept).saturating_add(self.room.reserve);

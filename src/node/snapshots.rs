@@ -220,7 +220,7 @@ impl Node {
     /// Whether the log above the snapshot at `newest` is long enough for a periodic snapshot.
     fn has_grown_enough(&self, newest: Index) -> bool {
         let bytes = match self.may_sync() {
-            // A sync costs little, and the log is in memory, too.
+            // A sync costs little.
             true => self.limits.snapshot_bytes / 4,
             false => self.limits.snapshot_bytes.max(self.snapshots.newest_size),
         };

@@ -165,6 +165,7 @@ impl Node {
             changes: super::membership::Changes::default(),
             snapshots: Snapshots::after(meta.as_ref(), boot.store_applied.is_some()),
             leadership: super::leadership::Leadership::new(seed),
+            unloading: Default::default(),
             emitted: applied,
             store_floor,
             store_applied: if install.is_some() { 0 } else { store_floor },

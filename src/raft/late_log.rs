@@ -13,10 +13,10 @@ use std::sync::Arc;
 
 use crate::error::StorageError;
 use crate::log::wal::{Wal, WalOptions, examine};
-use crate::log::{LogBatch, LogStorage, Recovered};
+use crate::log::{LogBatch, LogStorage, ReadBack, Recovered};
 use crate::protocol;
 use crate::snapshot::dir::{SnapshotDir, reach};
-use crate::types::{Identity, Membership, NodeId, Position};
+use crate::types::{Identity, Index, Membership, NodeId, Position};
 use crate::vfs::{Vfs, VfsLock};
 
 /// See the module.
@@ -123,6 +123,14 @@ impl LogStorage for LateLog {
 
     fn compact(&mut self, through: Position) -> Result<(), StorageError> {
         self.wal()?.compact(through)
+    }
+
+    fn reads_back(&self) -> bool {
+        true
+    }
+
+    fn read_back(&mut self, from: Index) -> Option<ReadBack> {
+        self.wal.as_mut()?.read_back(from)
     }
 
     fn room(&mut self) -> Result<Option<u64>, StorageError> {

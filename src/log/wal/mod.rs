@@ -19,6 +19,7 @@ mod identity;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod newer;
 mod pool;
+mod read_back;
 mod record;
 mod recovery;
 mod replay;
@@ -38,10 +39,10 @@ use self::door::Door;
 pub use self::examine::SegmentFile;
 use self::identity::Stored;
 use self::writer::Writer;
-use super::{LogBatch, LogStorage, Recovered};
+use super::{LogBatch, LogStorage, ReadBack, Recovered};
 use crate::error::StorageError;
 use crate::protocol::{NEWEST, OLDEST};
-use crate::types::{Identity, Position};
+use crate::types::{Identity, Index, Position};
 use crate::vfs::{self, Vfs};
 use crate::zoo::{self, Bug};
 
@@ -341,6 +342,14 @@ impl LogStorage for Wal {
             wal.begin()?;
             wal.writer()?.compact(through)
         })
+    }
+
+    fn reads_back(&self) -> bool {
+        true
+    }
+
+    fn read_back(&mut self, from: Index) -> Option<ReadBack> {
+        self.writer().ok()?.read_back(from)
     }
 
     fn room(&mut self) -> Result<Option<u64>, StorageError> {

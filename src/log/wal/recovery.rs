@@ -174,17 +174,6 @@ impl Recovery<'_> {
         Ok(Listed { path: path.to_path_buf(), length, header, held: false })
     }
 
-    fn read(&self, path: &Path) -> Result<Bytes, StorageError> {
-        let file = self.vfs.open(path, OpenMode::Read).map_err(io_error("open segment", path))?;
-        let length = file.len().map_err(io_error("read segment", path))?;
-        let length = usize::try_from(length)
-            .map_err(|_| corrupt(path, 0, "it is larger than this machine can address"))?;
-        let mut bytes = vec![0u8; length];
-        let n = read_full(&*file, &mut bytes, 0).map_err(io_error("read segment", path))?;
-        bytes.truncate(n);
-        Ok(bytes.into())
-    }
-
     /// Takes the newest segment whose first write is complete out of `generations`. Also returns
     /// the newer segments, whose first write is torn.
     fn newest(
@@ -196,7 +185,7 @@ impl Recovery<'_> {
             && let Some(file) = generations.remove(&newest)
         {
             let Some((header, checksum)) = file.header else { continue };
-            let bytes = self.read(&file.path)?;
+            let bytes = read_segment(self.vfs, &file.path)?;
             let scan = Scan::read(file.path.clone(), &bytes, header, checksum, self.salt)?;
             if scan.has_begun() {
                 return Ok((Some((scan, bytes)), torn));
@@ -284,7 +273,7 @@ impl Recovery<'_> {
         link: Link,
     ) -> Result<(), StorageError> {
         let Some((header, checksum)) = file.header else { return Ok(()) };
-        let mut bytes = self.read(&file.path)?;
+        let mut bytes = read_segment(self.vfs, &file.path)?;
         bytes.truncate(usize::try_from(link.end).unwrap_or(usize::MAX));
         let scan = Scan::read(file.path.clone(), &bytes, header, checksum, self.salt)?;
         if (scan.end as u64, scan.chain) != (link.end, link.chain) {
@@ -369,7 +358,7 @@ impl Recovery<'_> {
         damaged: u64,
         found: &mut Found,
     ) -> Result<(), StorageError> {
-        let bytes = self.read(&file.path)?;
+        let bytes = read_segment(self.vfs, &file.path)?;
         let rest = strays(&bytes, 0, self.salt, newest, damaged);
         if let Some(later) = rest.later {
             let reason = format!(
@@ -481,4 +470,16 @@ pub(super) fn complete(
         return Err(corrupt(dir, 0, reason));
     }
     Ok((replay.state, replay.entries))
+}
+
+/// All bytes of a file.
+pub(super) fn read_segment(vfs: &dyn Vfs, path: &Path) -> Result<Bytes, StorageError> {
+    let file = vfs.open(path, OpenMode::Read).map_err(io_error("open segment", path))?;
+    let length = file.len().map_err(io_error("read segment", path))?;
+    let length = usize::try_from(length)
+        .map_err(|_| corrupt(path, 0, "it is larger than this machine can address"))?;
+    let mut bytes = vec![0u8; length];
+    let n = read_full(&*file, &mut bytes, 0).map_err(io_error("read segment", path))?;
+    bytes.truncate(n);
+    Ok(bytes.into())
 }

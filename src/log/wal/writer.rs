@@ -19,9 +19,9 @@ use super::pool::{Fresh, Pool};
 use super::record::{Compaction, Frame, State};
 use super::recovery::Closed;
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader};
-use super::{WalOptions, contract, io_error};
+use super::{WalOptions, contract, io_error, read_back};
 use crate::error::StorageError;
-use crate::log::LogBatch;
+use crate::log::{LogBatch, ReadBack};
 use crate::protocol::OLDEST;
 use crate::types::{Incarnation, Index, Position};
 use crate::vfs::{Vfs, VfsFile};
@@ -221,6 +221,16 @@ impl Writer {
             }
         }
         Ok(())
+    }
+
+    /// Prepares to read the segment that holds this entry.
+    pub(super) fn read_back(&self, from: Index) -> Option<ReadBack> {
+        let closed = self.closed.iter().map(|s| (&s.path, s.max));
+        let (path, max) = closed
+            .chain(self.current.iter().map(|c| (&c.path, c.max)))
+            .find(|(_, max)| *max >= from)?;
+        let (vfs, path, salt) = (self.vfs.clone(), path.clone(), self.salt);
+        Some(Box::new(move || read_back::entries(&*vfs, path, salt, from..=max)))
     }
 
     /// Seals the log for a clean shutdown.

@@ -278,7 +278,8 @@ impl Node {
 
     /// Whether a learner may become a voter now.
     fn may_vote(&self, learner: &Member) -> bool {
-        learner.has_joined() && self.has_caught_up(learner.raft_id)
+        let id = learner.raft_id;
+        learner.has_joined() && self.has_caught_up(id) && !self.waits_for_restore(id)
     }
 
     fn judge_promote(&self, m: &Membership, node_id: NodeId) -> Result<Verdict, Error> {

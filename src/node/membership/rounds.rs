@@ -132,6 +132,7 @@ impl Node {
                 && m.has_joined()
                 && membership.conf_state.learners.contains(&m.raft_id)
                 && self.has_caught_up(m.raft_id)
+                && !self.waits_for_restore(m.raft_id)
         };
         let Some(member) = membership.members.iter().find(ready) else { return };
         let mut target = Target::of(membership);

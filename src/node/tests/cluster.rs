@@ -65,6 +65,8 @@ pub(super) struct Cluster {
     /// The indices whose entries changed the membership.
     changes: BTreeSet<Index>,
     pub(super) seed: u64,
+    /// See [`Node::with_window`].
+    pub(super) window: Option<u64>,
     pub(super) runtime: tokio::runtime::Runtime,
 }
 
@@ -98,6 +100,7 @@ impl Cluster {
             leaders: BTreeMap::new(),
             changes: BTreeSet::from([1]),
             seed,
+            window: None,
             runtime,
         }
     }
@@ -215,7 +218,7 @@ impl Cluster {
         };
         let seed = seed.wrapping_mul(31) + id * 1000 + d.identity.boot;
         let logger = slog::Logger::root(slog::Discard, slog::o!());
-        m.node = Some(Node::new(&config, boot, seed, &logger)?);
+        self.at(id).node = Some(Node::new(&config, boot, seed, &logger)?.with_window(self.window));
         self.drive(id);
         Ok(())
     }
@@ -294,6 +297,18 @@ impl Cluster {
             }
             Effect::Sync { .. } if self.at(id).store.syncs => self.at(id).fifo.push_back(effect),
             Effect::Sync { .. } => self.tell(id, Event::SyncDeclined),
+            Effect::ReadLog { from } => {
+                let read = self
+                    .at(id)
+                    .disk
+                    .entries
+                    .iter()
+                    .filter(|e| e.index >= from)
+                    .take(5)
+                    .cloned()
+                    .collect();
+                self.tell(id, Event::LogRead(Ok(read)));
+            }
             Effect::Replace { .. } => unreachable!("no script restores a backup"),
             Effect::Publish(_) | Effect::UseProtocol(_) | Effect::DropBackups { .. } => {}
             Effect::Fatal(error) => {

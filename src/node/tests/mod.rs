@@ -23,6 +23,7 @@ mod script;
 mod snapshots;
 mod text;
 mod told;
+mod unloading;
 mod walk;
 mod weights;
 

@@ -68,7 +68,7 @@ fn snapshot_now(c: &mut Cluster) -> Index {
 }
 
 /// Runs the cluster until node 1 sends a snapshot. Returns its index, and does not deliver it.
-fn next_sent(c: &mut Cluster) -> (Index, Packet) {
+pub(super) fn next_sent(c: &mut Cluster) -> (Index, Packet) {
     c.cut.clear();
     for _ in 0..1000 {
         let Some(packet) = c.net.pop_front() else {

@@ -75,6 +75,34 @@ impl World {
         }
     }
 
+    pub(super) fn order_read(&mut self, id: NodeId, epoch: u64, from: Index) {
+        let delay = Self::around(&mut self.chance.disk, self.plan.get(Knob::DiskUs));
+        self.schedule.after(delay, What::Read(id, epoch, from));
+    }
+
+    /// The real log reads entries back. Until the faults are healed, a few reads fail.
+    pub(super) fn read_back(&mut self, id: NodeId, epoch: u64, from: Index) {
+        let fails = !self.healed && self.chance.fault.one_in(16);
+        let Some(r) = self.alive(id, epoch) else { return };
+        let read = match r.log.read_back(from) {
+            _ if fails => Err("the simulator lets this read fail".to_owned()),
+            Some(read) => read().map_err(|error| error.to_string()),
+            None => Ok(Vec::new()),
+        };
+        if let Ok(entries) = &read
+            && from > r.node.probe().compacted
+        {
+            let first = entries.first().map(|entry| (entry.index, Some(entry.term)));
+            assert_eq!(
+                first,
+                Some((from, r.node.term_at(from))),
+                "R28: node {id} reads another entry back"
+            );
+            self.hit(Mark::ReadBack);
+        }
+        self.complete(id, epoch, Event::LogRead(read));
+    }
+
     /// Whether a write has been pending for far longer than a node accepts (R12).
     pub(super) fn is_stalled(&self, id: NodeId) -> bool {
         // A node that was paused has not counted this time.

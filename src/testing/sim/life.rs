@@ -236,6 +236,10 @@ impl World {
         let starts_from = other.map(|(record, _)| record.position);
         let seed = self.plan.seed.wrapping_mul(31) + id * 1000 + boots;
         let node = Node::new(&config_of(&self.plan, id), boot, seed, &self.trace.logger(id))?;
+        // Most nodes whose Store syncs keep only a few entries in memory (R28).
+        let unloads = self.plan.get(Knob::Syncs) > 0 && storage.log.reads_back();
+        let node =
+            node.with_window([None, Some(0), Some(500)][id as usize % 3].filter(|_| unloads));
         let seeds = self.churn.seeds(id);
         Ok(Running {
             node,

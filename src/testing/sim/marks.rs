@@ -130,6 +130,7 @@ marks! {
     OldStops "a node that went back to the old release stops at the entry that raises the protocol version";
     VersionRaised "the protocol version rises while the cluster runs";
     PausedLeader "a leader is paused for longer than an election takes";
+    ReadBack "a leader reads entries back from its log for a peer";
 }
 
 /// How often each situation occurred.

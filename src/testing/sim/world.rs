@@ -38,6 +38,8 @@ pub(super) enum What {
     Tick(NodeId, u64),
     /// The log thread has finished its jobs.
     Written(NodeId, u64),
+    /// Entries of the log are read back from this index on.
+    Read(NodeId, u64, u64),
     /// The Store has finished its first job.
     Stored(NodeId, u64),
     /// A view of the Store is written to disk.
@@ -166,6 +168,7 @@ impl World {
             What::Captured(id, epoch, position, membership, capture) => {
                 self.captured(id, epoch, position, *membership, capture);
             }
+            What::Read(id, epoch, from) => self.read_back(id, epoch, from),
             What::Retain(id, epoch, keep) => self.retain(id, epoch, keep),
             What::Replace(backup) => self.ask_to_replace(backup),
             What::Packet(packet) => self.arrive(packet),
@@ -325,6 +328,7 @@ impl World {
             Effect::Persist { number, batch } => {
                 self.log_job(id, LogJob::Append { number, batch });
             }
+            Effect::ReadLog { from } => self.order_read(id, epoch, from),
             Effect::UseProtocol(version) => {
                 if let Some(r) = self.alive(id, epoch) {
                     r.log.use_protocol(version);

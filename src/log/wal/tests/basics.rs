@@ -218,3 +218,29 @@ fn every_fill_of_a_segment_leaves_room_for_the_seal() {
         assert_eq!(recovered.entries.len(), 1);
     }
 }
+
+#[test]
+fn each_entry_is_read_back_as_it_was_written_last() {
+    let vfs = FaultyVfs::new();
+    let mut held = Recovered::default();
+    // Entries are replaced within a segment, across segments, and after a start.
+    for writes in
+        [[(1, 4), (3, 9), (10, 20)], [(21, 25), (8, 12), (12, 30)], [(31, 31), (29, 33), (34, 35)]]
+    {
+        let (mut wal, ..) = load(&vfs).unwrap();
+        wal.identify(&identity(1)).unwrap();
+        for (from, to) in writes {
+            let batch = entries(from, to, held.entries.last().map_or(1, |last| last.term + 1), 100);
+            wal.append(std::slice::from_ref(&batch)).unwrap();
+            apply(&mut held, &batch);
+            for (at, entry) in held.entries.iter().enumerate() {
+                let read = wal.read_back(entry.index).unwrap()().unwrap();
+                assert!(
+                    !read.is_empty() && held.entries[at..].starts_with(&read),
+                    "entry {}",
+                    entry.index
+                );
+            }
+        }
+    }
+}

@@ -75,7 +75,8 @@ impl Cluster {
         assert_eq!(Some(membership.index), last, "index and membership are one cut");
         let m = self.at(id);
         let body = m.store.state.clone();
-        let meta = SnapshotMeta { position, membership, size: body.len() as u64, crc32: 0 };
+        let meta =
+            SnapshotMeta { position, membership, size: body.concat().len() as u64, crc32: 0 };
         m.disk.files.insert(position.index, File { meta: meta.clone(), body, damaged: false });
         self.tell(id, Event::SnapshotBuilt { meta });
     }

@@ -235,6 +235,7 @@ impl World {
             | Effect::SetPeers(_)
             | Effect::Publish(_)
             | Effect::DropBackups { .. }
+            | Effect::ReadLog { .. }
             | Effect::UseProtocol(_) => {}
             Effect::Fatal(error) => self.end(&error),
         }

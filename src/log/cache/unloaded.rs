@@ -1,0 +1,100 @@
+//! The oldest entries of the cache, of which only term and size stay in memory (R28).
+//!
+//! Invariant: an entry that was read back is used only if its index, term and size are the ones noted here. Then it
+//! is the same entry (Raft paper, section 5.3), whatever has happened to the files meanwhile.
+
+use std::collections::VecDeque;
+
+use litemap::LiteMap;
+
+use super::{LogCache, size_of};
+use crate::types::{Entry, Index, RaftId, Term, eraftpb};
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub(super) struct Unloaded {
+    /// The terms of the entries above the compaction point.
+    pub(super) terms: VecDeque<Term>,
+    /// Contiguous entries that were read back, by the peer that needs them.
+    read: LiteMap<RaftId, Vec<eraftpb::Entry>>,
+    /// An entry up to this index could not be read back. For peers, the log begins above it.
+    pub(super) lost: Index,
+}
+
+impl LogCache {
+    /// All entries above this index are in memory.
+    pub(crate) fn unloaded_through(&self) -> Index {
+        self.compacted.index + self.unloaded.terms.len() as u64
+    }
+
+    /// A peer that lacks the entry at this index needs a snapshot.
+    pub(crate) fn gone_through(&self) -> Index {
+        self.compacted.index.max(self.unloaded.lost)
+    }
+
+    /// Frees the entries up to `through`, except the newest `kept` bytes of them.
+    pub(crate) fn unload(&mut self, through: Index, kept: u64) {
+        while self.bytes_between(self.unloaded_through(), through) > kept
+            && let Some(entry) = self.entries.pop_front()
+        {
+            self.unloaded.terms.push_back(entry.term);
+        }
+    }
+
+    /// Whether this entry must be read back before it can be sent.
+    pub(crate) fn must_read(&self, index: Index) -> bool {
+        index > self.gone_through()
+            && index <= self.unloaded_through()
+            && self.read_from(index).is_empty()
+    }
+
+    /// Keeps entries for a peer, in place of earlier ones. They begin at `from`, and those up to `commit` count.
+    /// Returns whether the first one is right.
+    pub(crate) fn reload(
+        &mut self,
+        peer: RaftId,
+        from: Index,
+        entries: Vec<Entry>,
+        commit: Index,
+    ) -> bool {
+        let mut right = Vec::new();
+        for (index, entry) in (from..=commit).zip(entries) {
+            let entry = eraftpb::Entry::from(entry);
+            let noted = (index, self.term_at(index), self.bytes_between(index - 1, index));
+            if (entry.index, Some(entry.term), size_of(&entry)) != noted {
+                break;
+            }
+            right.push(entry);
+        }
+        self.unloaded.read.insert(peer, right);
+        !self.read_from(from).is_empty()
+    }
+
+    /// The entries that are unloaded now are not sent any more.
+    pub(crate) fn lose_unloaded(&mut self) {
+        self.unloaded.lost = self.unloaded_through();
+    }
+
+    /// The peers for which entries are kept, each with the index of the last one.
+    pub(crate) fn reloaded(&self) -> Vec<(RaftId, Index)> {
+        self.unloaded
+            .read
+            .iter()
+            .map(|(peer, read)| (*peer, read.last().map_or(0, |e| e.index)))
+            .collect()
+    }
+
+    pub(crate) fn release(&mut self, peer: RaftId) {
+        self.unloaded.read.remove(&peer);
+    }
+
+    /// The entries from this index on that were read back.
+    pub(super) fn read_from(&self, index: Index) -> &[eraftpb::Entry] {
+        let mut rests = self
+            .unloaded
+            .read
+            .values()
+            .filter_map(|read| read.get(index.checked_sub(read.first()?.index)? as usize..));
+        rests.find(|rest| !rest.is_empty()).unwrap_or_default()
+    }
+}

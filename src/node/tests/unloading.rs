@@ -1,0 +1,79 @@
+//! A leader keeps the log for a restoring learner on its disk, and neither of them keeps it in memory.
+
+use super::cluster::{Cluster, addr, incarnation};
+use super::snapshots::next_sent;
+use crate::node::event::{Change, Event};
+use crate::types::{Index, NodeId};
+
+const WINDOW: u64 = 300;
+/// Commands before the learner joins, and while it restores.
+const WRITES: (usize, usize) = (30, 40);
+
+fn write(c: &mut Cluster, command: &str, count: usize) {
+    for _ in 0..count {
+        c.propose(1, command);
+        c.drive(1);
+        c.stabilize();
+        c.tick_all(1);
+    }
+}
+
+fn in_memory(c: &mut Cluster, id: NodeId) -> u64 {
+    let cache = c.node(id).cache();
+    cache.bytes_between(cache.unloaded_through(), cache.last())
+}
+
+/// The Store of node 4 restores the snapshot at the returned index, and the log has grown meanwhile.
+fn restoring() -> (Cluster, Index) {
+    let mut c = Cluster::new(1);
+    (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
+    (c.config.max_size_per_msg, c.window) = (100, Some(WINDOW));
+    c.found(3, true);
+    (1..=3).for_each(|id| c.at(id).store.syncs = true);
+    let _ = c.node(1).raw.campaign();
+    c.tick_all(3);
+    write(&mut c, &"a".repeat(1000), WRITES.0);
+    let incarnation = incarnation(4, 0);
+    c.change(
+        1,
+        Change::Join { node_id: 4, incarnation, addr: addr(4), voter: true },
+        "join".to_owned(),
+    );
+    c.tick_all(2);
+    c.add(4, 4, incarnation, true);
+    c.at(4).store_held = true;
+    let (index, packet) = next_sent(&mut c);
+    c.event(1, Event::SnapshotProgress { to: 4, percent: 50 });
+    c.net.push_back(packet);
+    write(&mut c, "b", WRITES.1);
+    (c, index)
+}
+
+/// Lets the learner go on under load. Returns the index of the last snapshot that it has got.
+fn catch_up(c: &mut Cluster) -> Index {
+    c.at(4).store_held = false;
+    c.node(4).limits.snapshot_entries = u64::MAX;
+    write(c, "c", 30);
+    c.tick_all(100);
+    assert_eq!(c.at(4).store.state.len(), WRITES.0 + WRITES.1 + 30);
+    assert!(c.node(1).voters().contains(&4) && c.node(1).pinned().is_none());
+    assert_eq!(c.node(1).cache().reloaded(), []);
+    c.node(4).store_floor
+}
+
+#[test]
+fn r28_a_learner_catches_up_from_the_leaders_disk() {
+    let (mut c, index) = restoring();
+    assert!(c.node(1).log_bytes() > 5 * WINDOW);
+    let kept = [1, 4].map(|id| in_memory(&mut c, id));
+    assert!(kept.iter().all(|bytes| *bytes < 2 * WINDOW), "{kept:?}");
+    assert!(c.node(4).apply_lag() < 2 * WINDOW);
+    assert_eq!(catch_up(&mut c), index, "one snapshot is enough");
+}
+
+#[test]
+fn r28_entries_that_come_back_wrong_are_replaced_by_a_snapshot() {
+    let (mut c, index) = restoring();
+    c.at(1).disk.entries.iter_mut().for_each(|entry| entry.data.truncate(9));
+    assert!(catch_up(&mut c) > index);
+}
