@@ -132,7 +132,7 @@ pub struct MemberStatus {
     /// only while it is in [`Replication::Snapshot`].
     pub snapshot_percent: Option<u8>,
     /// Milliseconds since the last message from it; None: none yet, or it is this node. Followers
-    /// hear from each other in elections only.
+    /// hear from each other in elections only, so it is also None if a member fell silent while both followed.
     pub last_contact_ms: Option<u64>,
     /// Whether it can be reached: on the leader, whether it was heard within an election timeout;
     /// on a follower known of the leader only; without a leader, whether it answered in the last

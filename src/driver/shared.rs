@@ -211,7 +211,7 @@ impl Shared {
         for Moved { node_id, current, .. } in moved {
             let Some(member) = membership.and_then(|m| m.by_node(node_id)) else { continue };
             info!(self.logger, "a member is reached where it was noted";
-                "node" => node_id, "recorded" => &member.addr, "addr" => &current);
+                "peer" => node_id, "recorded" => &member.addr, "addr" => &current);
             let Member { raft_id, incarnation, .. } = *member;
             let peer = Peer { raft_id, node_id, incarnation, addr: current };
             self.update_view(|view| {

@@ -31,6 +31,8 @@ pub(super) struct Leadership {
     led_since: u64,
     /// The tick since which the present leader has been known, or none.
     known_since: u64,
+    /// The last other node that this one followed, and the tick at which that ended.
+    followed: (RaftId, u64),
     transfer: Option<Transfer>,
     asked: Vec<Asked>,
     /// Whether the Stores keep up. A leader whose Store does not hands over.
@@ -65,6 +67,7 @@ impl Leadership {
             heard: LiteMap::new(),
             led_since: 0,
             known_since: 0,
+            followed: (0, 0),
             transfer: None,
             asked: Vec::new(),
             storing: Storing::default(),
@@ -118,6 +121,9 @@ impl Node {
                 "leader" => self.node_of(now.2));
         }
         if before.2 != now.2 {
+            if before.2 != 0 && before.2 != self.raft_id {
+                self.leadership.followed = (before.2, self.tick);
+            }
             self.leadership.known_since = self.tick;
             self.leadership.storing.leader_changed();
         }
@@ -143,6 +149,15 @@ impl Node {
     /// How many ticks ago the last message of a peer arrived.
     pub(super) fn silent_ticks(&self, id: RaftId) -> Option<u64> {
         self.leadership.heard.get(&id).map(|at| self.tick - at)
+    }
+
+    /// The same, if it says how long the peer is silent. While both followed a third node, it had nothing to say.
+    pub(super) fn last_contact(&self, id: RaftId) -> Option<u64> {
+        let (leader, until) = self.leadership.followed;
+        let tells = id == leader
+            || self.heard_at(id) >= Some(until)
+            || self.is_reachable(id) != Some(false);
+        self.silent_ticks(id).filter(|_| tells)
     }
 
     /// The tick at which the last message of a peer arrived.

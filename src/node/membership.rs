@@ -407,7 +407,7 @@ impl Node {
                 if let Some(old) = m.by_node(new.node_id) {
                     slog::warn!(self.logger, "a data directory is silent; another one has asked for \
                         its place and gets it, as a learner until it has caught up";
-                        "node" => new.node_id, "addr" => &new.addr,
+                        "peer" => new.node_id, "addr" => &new.addr,
                         "old_addr" => &old.addr);
                 }
             }

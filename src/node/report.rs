@@ -123,7 +123,7 @@ impl Node {
             disk_short: self.is_leader() && self.disk_is_short(id),
             replication,
             snapshot_percent: sent.filter(|_| replication == Some(Replication::Snapshot)),
-            last_contact_ms: self.silent_ticks(id).map(|ticks| self.ms(ticks)),
+            last_contact_ms: self.last_contact(id).map(|ticks| self.ms(ticks)),
             reachable: self.is_reachable(id),
             acknowledges: self.acknowledges_yet(id),
             protocol: self.reads_version(id),

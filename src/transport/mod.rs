@@ -91,8 +91,8 @@ pub(crate) fn check_welcome(ours: &pb::Hello, theirs: &pb::Hello) -> Result<(), 
     }
     if theirs.from != ours.to || theirs.from_incarnation != ours.to_incarnation {
         return Err(Refusal::Receiver(format!(
-            "expected the data directory with raft id {}, found node {} with raft id {}",
-            ours.to, theirs.from_node, theirs.from
+            "node {} with another data directory than the expected one",
+            theirs.from_node
         )));
     }
     Ok(())

@@ -100,7 +100,7 @@ impl PeerHandler {
         if !news {
             return;
         }
-        info!(self.shared.logger, "a peer says where it is reached"; "node" => hello.from_node,
+        info!(self.shared.logger, "a peer says where it is reached"; "peer" => hello.from_node,
             "addr" => &hello.from_addr);
         if let Some(caller) = self.shared.caller() {
             caller.set_peers(self.shared.clone());
@@ -309,10 +309,11 @@ impl Handler for PeerHandler {
         let view = self.shared.view();
         let Refusal::Removed(_) = refusal else {
             let news = self.shared.reports().refused(&view, peer, &refusal);
-            if news {
-                let member = view.membership.as_ref().and_then(|m| m.by_raft(peer));
+            let member = view.membership.as_ref().and_then(|m| m.by_raft(peer));
+            // This node itself answers at the address of its lost data directory.
+            if news && member.map(|m| m.node_id) != view.identity.map(|own| own.node_id) {
                 warn!(self.shared.logger, "a peer turns this node away";
-                    "node" => member.map_or(0, |m| m.node_id),
+                    "peer" => member.map_or(0, |m| m.node_id),
                     "reason" => %refusal);
             }
             self.unreachable(peer);
@@ -411,7 +412,7 @@ fn judge(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refus
     let receiver = Incarnation::from_slice(&hello.to_incarnation);
     if hello.to != raft_id || receiver != Some(identity.incarnation) {
         return Err(Refusal::Receiver(format!(
-            "node {} with raft id {raft_id}, incarnation {}",
+            "node {} with incarnation {}",
             identity.node_id, identity.incarnation
         )));
     }
@@ -450,7 +451,7 @@ pub(crate) fn check_sender(
     from: &Peer,
 ) -> std::result::Result<(), Refusal> {
     if from.raft_id == me {
-        return Err(Refusal::Sender(format!("raft id {me} is this node's own")));
+        return Err(Refusal::Sender("its data directory is a copy of this node's own".to_owned()));
     }
     // A joiner without a membership yet, and one that lags, cannot know every member.
     let Some(membership) = membership else { return Ok(()) };
@@ -464,9 +465,9 @@ pub(crate) fn check_sender(
     let joined = member.has_joined() || zoo::has(Bug::ExpectedRefused);
     if member.node_id != from.node_id || (joined && member.incarnation != from.incarnation) {
         return Err(Refusal::Sender(format!(
-            "raft id {} is node {} with incarnation {} here: its data directory is another one's. \
+            "this member is node {} with incarnation {} here: its data directory is another one's. \
              Let it join with an empty directory",
-            from.raft_id, member.node_id, member.incarnation
+            member.node_id, member.incarnation
         )));
     }
     Ok(())

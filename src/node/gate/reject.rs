@@ -61,7 +61,7 @@ pub(crate) enum Reject {
     RewritesOwnTerm { index: Index, term: Term },
     /// Rule 5.
     #[error(
-        "the leader (raft id {from}) has seen this node acknowledge index {commit}, but its log \
+        "the leader has seen this node acknowledge index {commit}, but its log \
          ends at {last_index}: acknowledged entries are lost, as after putting an older copy of a \
          data directory back; empty the directory and start this node again"
     )]

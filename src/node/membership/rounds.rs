@@ -165,7 +165,7 @@ impl Node {
         let Ok(Verdict::Append(plan)) = self.judge_target(membership, target) else { return };
         match self.append_own(plan) {
             Ok(()) => slog::warn!(self.logger, "removes a voter that has been silent for too long";
-                "node" => member.node_id, "addr" => member.addr,
+                "peer" => member.node_id, "addr" => member.addr,
                 "ticks" => self.tick - self.last_sign(member.raft_id)),
             Err(error) => {
                 slog::warn!(self.logger, "cannot remove a silent voter yet"; "reason" => %error);

@@ -91,3 +91,26 @@ fn a_leader_tells_how_much_of_a_snapshot_has_left() {
     assert_eq!((after.replication, after.snapshot_percent), (Some(Replication::Replicate), None));
     assert_eq!(after.lag, Some(0));
 }
+
+#[test]
+fn the_time_in_which_both_followed_does_not_count_as_silence() {
+    let mut c = Cluster::new(1);
+    c.found(3, false);
+    for id in [2, 1] {
+        let _ = c.node(id).raw.campaign();
+        c.tick_all(3);
+        c.node(2).raw.transfer_leader(id);
+    }
+    c.tick_all(400);
+    assert_eq!((c.leader(), c.node(2).heard_at(3).is_some()), (Some(1), true));
+    c.crash(1);
+    c.crash(3);
+    c.tick_all(70);
+    let status = c.node(2).status();
+    assert_eq!(
+        (status.members[2].reachable, status.members[2].last_contact_ms),
+        (Some(false), None)
+    );
+    assert!(status.members[0].last_contact_ms.is_some_and(|ms| (7000..7200).contains(&ms)));
+    assert!(status.health.contains("since this node lost its leader, for 5."), "{}", status.health);
+}

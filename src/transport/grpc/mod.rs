@@ -256,7 +256,7 @@ impl GrpcTransport {
     fn member(&self, id: RaftId) -> Result<(Peer, pb::Hello), TransportError> {
         let found = self.links().by_raft.get(&id).map(|l| (l.peer.clone(), l.hello.clone()));
         found.ok_or_else(|| TransportError::Unreachable {
-            addr: format!("raft id {id}"),
+            addr: "a former member".to_owned(),
             reason: "it is no member".to_owned(),
         })
     }
