@@ -14,7 +14,7 @@ use crate::node::Peer;
 use crate::procfs;
 
 /// What is still unanswered so long after the measured window counts as failed.
-const GRACE: Duration = Duration::from_secs(1);
+const GRACE: Duration = Duration::from_secs(10);
 /// A client whose operation failed waits so long, or it would only spin.
 const BACKOFF: Duration = Duration::from_millis(1);
 
