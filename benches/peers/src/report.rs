@@ -112,11 +112,14 @@ fn heading(clients: &[usize]) -> Vec<String> {
 }
 
 /// What is compared with what, and how it is called.
-const PAIRS: [(Variant, Variant, Op, &str); 6] = [
+const PAIRS: [(Variant, Variant, Op, &str); 9] = [
     (Variant::RaftlineDurable, Variant::Rmqtt, Op::Put, "our log *durable*"),
     (Variant::RaftlineMemory, Variant::Rmqtt, Op::Put, "our log in memory"),
     (Variant::RaftlineMemory, Variant::Openraft, Op::Put, "our log in memory"),
     (Variant::RaftlineMemory, Variant::Omnipaxos, Op::Put, "our log in memory"),
+    (Variant::RaftlineMemory, Variant::Sorock, Op::Put, "our log in memory"),
+    (Variant::RaftlineShared, Variant::Openraft, Op::Put, "our log in memory, caller's runtime"),
+    (Variant::RaftlineShared, Variant::Omnipaxos, Op::Put, "our log in memory, caller's runtime"),
     (Variant::RaftlineDurable, Variant::Etcd, Op::Put, "our log durable"),
     (Variant::RaftlineMemory, Variant::Openraft, Op::Get, "linearizable reads"),
 ];
@@ -130,6 +133,7 @@ pub fn table(clients: &[usize], found: &Found) -> String {
     let mut lines = heading(clients);
     let ours = [
         (Variant::RaftlineMemory, Op::Put, "memory log, writes/s"),
+        (Variant::RaftlineShared, Op::Put, "memory log, caller's runtime, writes/s"),
         (Variant::RaftlineDurable, Op::Put, "durable (fsync), writes/s"),
         (Variant::RaftlineDurable, Op::Get, "linearizable reads/s"),
     ];

@@ -1,90 +1,84 @@
-//! A transport for the peers that bring none: frames over one TCP connection per direction.
+//! A transport for the peers that bring none: frames over TCP.
 //!
-//! A frame is `number u64 | kind u8 | length u32 | body`, in little endian. What is queued goes out in one
-//! write. An answer has the number of its request.
+//! A frame is `length u32 | body`, in little endian. What is queued goes out in one write. Frames
+//! of one connection arrive in order.
 
-use std::collections::HashMap;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::tcp::OwnedWriteHalf;
+use futures::stream::{self, BoxStream, StreamExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Mutex, mpsc};
 
-const HEAD: usize = 8 + 1 + 4;
 const BUFFER: usize = 64 << 10;
 /// Frames that are put into one write at most.
 const GATHER: usize = 256;
 
-/// A message on its way.
-pub struct Frame {
-    number: u64,
-    kind: u8,
-    body: Vec<u8>,
+/// One end of a connection. Dropping it closes the connection after the queued frames.
+pub struct Connection {
+    /// Takes the bodies to send.
+    pub outgoing: mpsc::UnboundedSender<Vec<u8>>,
+    /// Yields the bodies that arrive, and ends with the connection.
+    pub incoming: BoxStream<'static, Vec<u8>>,
 }
 
-async fn read<R: AsyncRead + Unpin>(from: &mut R) -> io::Result<Frame> {
-    let number = from.read_u64_le().await?;
-    let kind = from.read_u8().await?;
-    let mut body = vec![0; from.read_u32_le().await? as usize];
-    from.read_exact(&mut body).await?;
-    Ok(Frame { number, kind, body })
+/// Sends to one address. It connects when it is first used, and again after a connection broke.
+pub struct Caller {
+    addr: String,
+    outgoing: Mutex<Option<mpsc::UnboundedSender<Vec<u8>>>>,
 }
 
-/// Writes until the sender or the connection is gone.
-async fn write(mut to: OwnedWriteHalf, mut queue: mpsc::UnboundedReceiver<Frame>) {
-    let (mut frames, mut bytes) = (Vec::new(), Vec::new());
-    while queue.recv_many(&mut frames, GATHER).await > 0 {
-        bytes.clear();
-        for Frame { number, kind, body } in frames.drain(..) {
-            bytes.reserve(HEAD + body.len());
-            bytes.extend_from_slice(&number.to_le_bytes());
-            bytes.push(kind);
-            bytes.extend_from_slice(&(body.len() as u32).to_le_bytes());
-            bytes.extend_from_slice(&body);
-        }
-        if to.write_all(&bytes).await.is_err() {
-            return;
-        }
+impl Connection {
+    /// Connects to this address.
+    pub async fn open(addr: &str) -> io::Result<Self> {
+        Self::new(TcpStream::connect(addr).await?)
+    }
+
+    fn new(stream: TcpStream) -> io::Result<Self> {
+        stream.set_nodelay(true)?;
+        let (from, to) = stream.into_split();
+        let (outgoing, queue) = mpsc::unbounded_channel();
+        tokio::spawn(write(to, queue));
+        let from = BufReader::with_capacity(BUFFER, from);
+        let incoming =
+            stream::unfold(from, |mut from| async { Some((read(&mut from).await.ok()?, from)) });
+        Ok(Self { outgoing, incoming: incoming.fuse().boxed() })
     }
 }
 
-/// Calls `connected` for each connection that is made to this address.
-async fn accept<F: Fn(TcpStream) + Send + 'static>(addr: &str, connected: F) -> io::Result<()> {
+impl Caller {
+    /// Of this address.
+    pub fn new(addr: impl Into<String>) -> Self {
+        Self { addr: addr.into(), outgoing: Mutex::new(None) }
+    }
+
+    /// Sends, and expects nothing.
+    pub async fn post(&self, body: Vec<u8>) -> io::Result<()> {
+        let mut held = self.outgoing.lock().await;
+        let outgoing = match held.take().filter(|outgoing| !outgoing.is_closed()) {
+            Some(outgoing) => outgoing,
+            None => Connection::open(&self.addr).await?.outgoing,
+        };
+        held.insert(outgoing).send(body).map_err(|_| broken())
+    }
+}
+
+/// Runs the handler in a task of its own for each connection that is made to this address.
+pub async fn accept<H, F>(addr: &str, handler: H) -> io::Result<()>
+where
+    H: Fn(Connection) -> F + Send + 'static,
+    F: Future<Output: Send> + Send + 'static,
+{
     let listener = TcpListener::bind(addr).await?;
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let _ = stream.set_nodelay(true);
-            connected(stream);
+            if let Ok(connection) = Connection::new(stream) {
+                tokio::spawn(handler(connection));
+            }
         }
     });
     Ok(())
-}
-
-/// Answers every frame with what the handler makes of kind and body, each in a task of its own.
-pub async fn answer<H, F>(addr: &str, handler: H) -> io::Result<()>
-where
-    H: Fn(u8, Vec<u8>) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Vec<u8>> + Send + 'static,
-{
-    accept(addr, move |stream| {
-        let handler = handler.clone();
-        tokio::spawn(async move {
-            let (from, to) = stream.into_split();
-            let mut from = BufReader::with_capacity(BUFFER, from);
-            let (answers, queue) = mpsc::unbounded_channel();
-            tokio::spawn(write(to, queue));
-            while let Ok(Frame { number, kind, body }) = read(&mut from).await {
-                let (answering, answers) = (handler(kind, body), answers.clone());
-                tokio::spawn(async move {
-                    let _ = answers.send(Frame { number, kind, body: answering.await });
-                });
-            }
-        });
-    })
-    .await
 }
 
 /// Hands over the body of every frame, in order; nothing is answered.
@@ -92,100 +86,39 @@ pub async fn take<H>(addr: &str, handler: H) -> io::Result<()>
 where
     H: Fn(Vec<u8>) + Clone + Send + 'static,
 {
-    accept(addr, move |stream| {
+    accept(addr, move |mut connection| {
         let handler = handler.clone();
-        tokio::spawn(async move {
-            let mut from = BufReader::with_capacity(BUFFER, stream);
-            while let Ok(frame) = read(&mut from).await {
-                handler(frame.body);
+        async move {
+            while let Some(body) = connection.incoming.next().await {
+                handler(body);
             }
-        });
+        }
     })
     .await
 }
 
-/// Who waits for which number; None once the connection is gone.
-type Waiting = Arc<Mutex<Option<HashMap<u64, oneshot::Sender<Vec<u8>>>>>>;
-
-struct Connection {
-    queue: mpsc::UnboundedSender<Frame>,
-    waiting: Waiting,
-}
-
-/// The other end: connects when it is first used, and again after a connection broke.
-pub struct Caller {
-    addr: String,
-    next: AtomicU64,
-    connection: tokio::sync::Mutex<Option<Arc<Connection>>>,
-}
-
-fn broken() -> io::Error {
+/// The error of a connection that has ended.
+pub fn broken() -> io::Error {
     io::Error::new(io::ErrorKind::BrokenPipe, "the connection is lost")
 }
 
-impl Connection {
-    async fn open(addr: &str) -> io::Result<Self> {
-        let stream = TcpStream::connect(addr).await?;
-        stream.set_nodelay(true)?;
-        let (from, to) = stream.into_split();
-        let (queue, frames) = mpsc::unbounded_channel();
-        tokio::spawn(write(to, frames));
-        let waiting: Waiting = Arc::new(Mutex::new(Some(HashMap::new())));
-        let answered = waiting.clone();
-        tokio::spawn(async move {
-            let mut from = BufReader::with_capacity(BUFFER, from);
-            while let Ok(Frame { number, body, .. }) = read(&mut from).await {
-                let mut waiting = answered.lock().unwrap_or_else(PoisonError::into_inner);
-                let waiter = waiting.as_mut().and_then(|waiting| waiting.remove(&number));
-                drop(waiting);
-                if let Some(waiter) = waiter {
-                    let _ = waiter.send(body);
-                }
-            }
-            *answered.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        });
-        Ok(Self { queue, waiting })
-    }
-
-    fn is_open(&self) -> bool {
-        let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        waiting.is_some() && !self.queue.is_closed()
-    }
+async fn read(from: &mut BufReader<OwnedReadHalf>) -> io::Result<Vec<u8>> {
+    let mut body = vec![0; from.read_u32_le().await? as usize];
+    from.read_exact(&mut body).await?;
+    Ok(body)
 }
 
-impl Caller {
-    /// Of this address.
-    pub fn new(addr: impl Into<String>) -> Self {
-        let connection = tokio::sync::Mutex::new(None);
-        Self { addr: addr.into(), next: AtomicU64::new(1), connection }
-    }
-
-    async fn connection(&self) -> io::Result<Arc<Connection>> {
-        let mut held = self.connection.lock().await;
-        if let Some(connection) = held.as_ref().filter(|connection| connection.is_open()) {
-            return Ok(connection.clone());
+/// Writes until the sender or the connection is gone.
+async fn write(mut to: OwnedWriteHalf, mut queue: mpsc::UnboundedReceiver<Vec<u8>>) {
+    let (mut bodies, mut bytes) = (Vec::new(), Vec::new());
+    while queue.recv_many(&mut bodies, GATHER).await > 0 {
+        bytes.clear();
+        for body in bodies.drain(..) {
+            bytes.extend_from_slice(&(body.len() as u32).to_le_bytes());
+            bytes.extend_from_slice(&body);
         }
-        let connection = Arc::new(Connection::open(&self.addr).await?);
-        *held = Some(connection.clone());
-        Ok(connection)
-    }
-
-    /// Asks, and waits for the answer.
-    pub async fn call(&self, kind: u8, body: Vec<u8>) -> io::Result<Vec<u8>> {
-        let connection = self.connection().await?;
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let (waiter, answer) = oneshot::channel();
-        match connection.waiting.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
-            Some(waiting) => waiting.insert(number, waiter),
-            None => return Err(broken()),
-        };
-        connection.queue.send(Frame { number, kind, body }).map_err(|_| broken())?;
-        answer.await.map_err(|_| broken())
-    }
-
-    /// Sends, and expects nothing.
-    pub async fn post(&self, body: Vec<u8>) -> io::Result<()> {
-        let connection = self.connection().await?;
-        connection.queue.send(Frame { number: 0, kind: 0, body }).map_err(|_| broken())
+        if to.write_all(&bytes).await.is_err() {
+            return;
+        }
     }
 }

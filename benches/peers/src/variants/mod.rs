@@ -5,6 +5,7 @@ mod omnipaxos;
 mod openraft;
 mod raftline;
 mod rmqtt;
+mod sorock;
 
 use std::fmt;
 
@@ -20,12 +21,16 @@ pub enum Variant {
     RaftlineDurable,
     /// The log in memory.
     RaftlineMemory,
+    /// The log in memory, and the node in the caller's runtime.
+    RaftlineShared,
     /// rmqtt-raft; its log is always in memory.
     Rmqtt,
     /// openraft with a log in memory, over bare TCP.
     Openraft,
     /// omnipaxos with its memory storage, over bare TCP.
     Omnipaxos,
+    /// sorock with its log in redb's in-memory backend.
+    Sorock,
     /// Three etcd servers, from a client process beside them.
     Etcd,
 }
@@ -35,9 +40,11 @@ impl fmt::Display for Variant {
         f.write_str(match self {
             Self::RaftlineDurable => "raftline-durable",
             Self::RaftlineMemory => "raftline-memory",
+            Self::RaftlineShared => "raftline-shared",
             Self::Rmqtt => "rmqtt",
             Self::Openraft => "openraft",
             Self::Omnipaxos => "omnipaxos",
+            Self::Sorock => "sorock",
             Self::Etcd => "etcd",
         })
     }
@@ -57,9 +64,13 @@ impl Variant {
         Ok(match self {
             Self::RaftlineDurable => format!("raftline {}, fdatasync", locked("raftline")),
             Self::RaftlineMemory => format!("raftline {}, RAM", locked("raftline")),
+            Self::RaftlineShared => {
+                format!("raftline {}, RAM, caller's runtime", locked("raftline"))
+            }
             Self::Rmqtt => format!("rmqtt-raft {}, RAM", locked("rmqtt-raft")),
             Self::Openraft => format!("openraft {}, RAM, bare TCP", locked("openraft")),
             Self::Omnipaxos => format!("omnipaxos {}, RAM, bare TCP", locked("omnipaxos")),
+            Self::Sorock => format!("sorock {}, redb in RAM", locked("sorock")),
             Self::Etcd => format!("etcd {}, fdatasync", etcd::version()?),
         })
     }
@@ -67,8 +78,12 @@ impl Variant {
     /// Whether it has linearizable reads that are measured.
     pub fn reads(self) -> bool {
         match self {
-            Self::RaftlineDurable | Self::RaftlineMemory | Self::Openraft | Self::Etcd => true,
-            Self::Rmqtt | Self::Omnipaxos => false,
+            Self::RaftlineDurable
+            | Self::RaftlineMemory
+            | Self::RaftlineShared
+            | Self::Openraft
+            | Self::Etcd => true,
+            Self::Rmqtt | Self::Omnipaxos | Self::Sorock => false,
         }
     }
 
@@ -81,10 +96,13 @@ impl Variant {
 /// Starts a node of it and obeys.
 pub async fn run(setup: Setup) -> Result<()> {
     match setup.variant {
-        Variant::RaftlineDurable | Variant::RaftlineMemory => serve(raftline::start(&setup)?).await,
+        Variant::RaftlineDurable | Variant::RaftlineMemory | Variant::RaftlineShared => {
+            serve(raftline::start(&setup)?).await
+        }
         Variant::Rmqtt => serve(rmqtt::start(&setup)?).await,
         Variant::Openraft => serve(openraft::start(&setup).await?).await,
         Variant::Omnipaxos => serve(omnipaxos::start(&setup).await?).await,
+        Variant::Sorock => serve(sorock::start(&setup).await?).await,
         Variant::Etcd => serve(etcd::start(&setup).await?).await,
     }
 }

@@ -37,7 +37,7 @@ pub struct Node(Mailbox);
 
 pub fn start(setup: &Setup) -> Result<Node> {
     let durability = match setup.variant {
-        Variant::RaftlineMemory => Durability::Volatile,
+        Variant::RaftlineMemory | Variant::RaftlineShared => Durability::Volatile,
         _ => Durability::Fsync,
     };
     let config = Config {

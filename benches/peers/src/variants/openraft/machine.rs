@@ -1,25 +1,23 @@
 //! The state machine that openraft is given.
 
-use std::io::Cursor;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use openraft::storage::{RaftStateMachine, Snapshot};
-use openraft::{
-    BasicNode, Entry, EntryPayload, LogId, OptionalSend, RaftSnapshotBuilder, SnapshotMeta,
-    StorageError, StoredMembership,
-};
+use futures::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
+use openraft::{EntryPayload, RaftSnapshotBuilder, SnapshotMeta, StoredMembership};
 
-use super::Types;
+use super::{Snapshot, Types};
 use crate::kv::Kv;
 
-type Stored<T> = Result<T, StorageError<u64>>;
-type Meta = SnapshotMeta<u64, BasicNode>;
+type Meta = SnapshotMetaOf<Types>;
 
 #[derive(Default)]
 struct Applied {
-    last: Option<LogId<u64>>,
-    membership: StoredMembership<u64, BasicNode>,
-    snapshot: Option<(Meta, Vec<u8>)>,
+    last: Option<LogIdOf<Types>>,
+    membership: StoredMembershipOf<Types>,
+    snapshot: Option<Snapshot>,
 }
 
 /// Clones share it, as openraft's snapshot builder needs.
@@ -27,10 +25,6 @@ struct Applied {
 pub struct Machine {
     kv: Kv,
     applied: Arc<Mutex<Applied>>,
-}
-
-fn boxed((meta, bytes): (Meta, Vec<u8>)) -> Snapshot<Types> {
-    Snapshot { meta, snapshot: Box::new(Cursor::new(bytes)) }
 }
 
 impl Machine {
@@ -45,37 +39,35 @@ impl Machine {
 }
 
 impl RaftSnapshotBuilder<Types> for Machine {
-    async fn build_snapshot(&mut self) -> Stored<Snapshot<Types>> {
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let mut applied = self.applied();
-        let meta = SnapshotMeta {
-            last_log_id: applied.last,
-            last_membership: applied.membership.clone(),
-            snapshot_id: applied.last.map_or(0, |last| last.index).to_string(),
-        };
-        let made = (meta, self.kv.snapshot());
+        let meta =
+            SnapshotMeta { last_log_id: applied.last, last_membership: applied.membership.clone() };
+        let made = Snapshot { meta, snapshot: self.kv.snapshot() };
         applied.snapshot = Some(made.clone());
-        Ok(boxed(made))
+        Ok(made)
     }
 }
 
 impl RaftStateMachine<Types> for Machine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = Self;
 
     async fn applied_state(
         &mut self,
-    ) -> Stored<(Option<LogId<u64>>, StoredMembership<u64, BasicNode>)> {
+    ) -> io::Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)> {
         let applied = self.applied();
         Ok((applied.last, applied.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Stored<Vec<()>>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
-        let mut applied = self.applied();
-        let mut answers = Vec::new();
-        for entry in entries {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let mut applied = self.applied();
             applied.last = Some(entry.log_id);
             match entry.payload {
                 EntryPayload::Normal(command) => self.kv.apply(&command.0),
@@ -84,34 +76,27 @@ impl RaftStateMachine<Types> for Machine {
                 }
                 EntryPayload::Blank => {}
             }
-            answers.push(());
+            if let Some(responder) = responder {
+                responder.send(());
+            }
         }
-        Ok(answers)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Stored<Box<Cursor<Vec<u8>>>> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &Meta,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Stored<()> {
-        let bytes = snapshot.into_inner();
-        self.kv.restore(&bytes);
+    async fn install_snapshot(&mut self, meta: &Meta, snapshot: Vec<u8>) -> io::Result<()> {
+        self.kv.restore(&snapshot);
         let mut applied = self.applied();
         applied.last = meta.last_log_id;
         applied.membership = meta.last_membership.clone();
-        applied.snapshot = Some((meta.clone(), bytes));
+        applied.snapshot = Some(Snapshot { meta: meta.clone(), snapshot });
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Stored<Option<Snapshot<Types>>> {
-        Ok(self.applied().snapshot.clone().map(boxed))
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        Ok(self.applied().snapshot.clone())
     }
 }

@@ -5,39 +5,39 @@
 //! copy the whole map each time.
 
 mod machine;
+mod network;
 mod store;
 
 use std::collections::BTreeMap;
-use std::io::Cursor;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::error::{
-    InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable,
-};
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
-};
-use openraft::{BasicNode, Config, Raft, SnapshotPolicy};
+use openraft::async_runtime::WatchReceiver;
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{BasicNode, Config, ReadPolicy, SnapshotPolicy};
 use peers::Result;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use crate::kv::Kv;
 use crate::node::{Peer, Setup, View};
-use crate::wire::{self, Caller};
+use crate::wire;
 use machine::Machine;
+use network::Network;
 use store::Log;
 
-const APPEND: u8 = 1;
-const VOTE: u8 = 2;
-const SNAPSHOT: u8 = 3;
+type Raft = openraft::Raft<Types, Machine>;
+type Snapshot = SnapshotOf<Types, Vec<u8>>;
 
 /// What is replicated.
-#[derive(Clone, Debug, Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Command(#[serde(with = "serde_bytes")] Vec<u8>);
+
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.0.len())
+    }
+}
 
 openraft::declare_raft_types!(
     /// The types that openraft is generic in.
@@ -46,100 +46,20 @@ openraft::declare_raft_types!(
         R = (),
         NodeId = u64,
         Node = BasicNode,
-        SnapshotData = Cursor<Vec<u8>>,
 );
-
-struct Network;
-
-struct Link {
-    target: u64,
-    caller: Caller,
-}
-
-type Failed<E> = RPCError<u64, BasicNode, E>;
-
-impl RaftNetworkFactory<Types> for Network {
-    type Network = Link;
-
-    async fn new_client(&mut self, target: u64, node: &BasicNode) -> Link {
-        Link { target, caller: Caller::new(&node.addr) }
-    }
-}
-
-impl Link {
-    async fn call<Q, A, E>(&self, kind: u8, request: Q) -> std::result::Result<A, Failed<E>>
-    where
-        Q: Serialize,
-        A: DeserializeOwned,
-        E: DeserializeOwned + std::error::Error,
-    {
-        let unsent = |e: postcard::Error| RPCError::Network(NetworkError::new(&e));
-        let bytes = postcard::to_stdvec(&request).map_err(unsent)?;
-        let answer = self.caller.call(kind, bytes).await;
-        let answer = answer.map_err(|e| RPCError::Unreachable(Unreachable::new(&e)))?;
-        let outcome: std::result::Result<A, E> = postcard::from_bytes(&answer).map_err(unsent)?;
-        outcome.map_err(|e| RPCError::RemoteError(RemoteError::new(self.target, e)))
-    }
-}
-
-impl RaftNetwork<Types> for Link {
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<Types>,
-        _: RPCOption,
-    ) -> std::result::Result<AppendEntriesResponse<u64>, Failed<RaftError<u64>>> {
-        self.call(APPEND, request).await
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        request: InstallSnapshotRequest<Types>,
-        _: RPCOption,
-    ) -> std::result::Result<
-        InstallSnapshotResponse<u64>,
-        Failed<RaftError<u64, InstallSnapshotError>>,
-    > {
-        self.call(SNAPSHOT, request).await
-    }
-
-    async fn vote(
-        &mut self,
-        request: VoteRequest<u64>,
-        _: RPCOption,
-    ) -> std::result::Result<VoteResponse<u64>, Failed<RaftError<u64>>> {
-        self.call(VOTE, request).await
-    }
-}
-
-/// What a node answers to its peers' frames; nothing to bytes that make no sense.
-async fn handle(raft: Raft<Types>, kind: u8, body: Vec<u8>) -> Vec<u8> {
-    let answer = match kind {
-        APPEND => match postcard::from_bytes(&body) {
-            Ok(request) => postcard::to_stdvec(&raft.append_entries(request).await),
-            Err(e) => Err(e),
-        },
-        VOTE => match postcard::from_bytes(&body) {
-            Ok(request) => postcard::to_stdvec(&raft.vote(request).await),
-            Err(e) => Err(e),
-        },
-        _ => match postcard::from_bytes(&body) {
-            Ok(request) => postcard::to_stdvec(&raft.install_snapshot(request).await),
-            Err(e) => Err(e),
-        },
-    };
-    answer.unwrap_or_default()
-}
 
 #[derive(Clone)]
 pub struct Node {
     id: u64,
     kv: Kv,
-    raft: Raft<Types>,
+    raft: Raft,
 }
 
 pub async fn start(setup: &Setup) -> Result<Node> {
     let config = Config {
         heartbeat_interval: 100,
+        // While a follower answers appends, the leader sends it no periodic heartbeat.
+        heartbeat_min_interval: Some(100),
         election_timeout_min: 1000,
         election_timeout_max: 2000,
         snapshot_policy: SnapshotPolicy::Never,
@@ -149,7 +69,8 @@ pub async fn start(setup: &Setup) -> Result<Node> {
     let machine = Machine::new(kv.clone());
     let raft = Raft::new(setup.id, config, Network, Log::default(), machine).await?;
     let served = raft.clone();
-    wire::answer(setup.addr(), move |kind, body| handle(served.clone(), kind, body)).await?;
+    wire::accept(setup.addr(), move |connection| network::answer(served.clone(), connection))
+        .await?;
     if setup.id == 1 {
         let members: BTreeMap<u64, BasicNode> =
             setup.members().map(|(id, addr)| (id, BasicNode::new(addr))).collect();
@@ -172,12 +93,12 @@ impl Peer for Node {
     }
 
     async fn get(&self, key: u64) -> Result<Vec<u8>> {
-        self.raft.ensure_linearizable().await?;
+        self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
         Ok(self.kv.get(key))
     }
 
     async fn view(&self) -> Result<View> {
-        let metrics = self.raft.metrics().borrow().clone();
+        let metrics = self.raft.metrics().borrow_watched().clone();
         let voters = metrics.membership_config.membership().voter_ids().count();
         let (leader, term) = (metrics.current_leader.unwrap_or(0), metrics.current_term);
         Ok(View { id: self.id, leader, term, voters })

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{Entry, LogId, OptionalSend, RaftLogReader, StorageError, Vote};
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::type_config::alias::{EntryOf, LogIdOf, VoteOf};
+use openraft::{OptionalSend, RaftLogReader};
 
 use super::Types;
 
-type Stored<T> = Result<T, StorageError<u64>>;
-
 #[derive(Default)]
 struct Held {
-    entries: BTreeMap<u64, Entry<Types>>,
-    purged: Option<LogId<u64>>,
-    vote: Option<Vote<u64>>,
+    entries: BTreeMap<u64, EntryOf<Types>>,
+    purged: Option<LogIdOf<Types>>,
+    vote: Option<VoteOf<Types>>,
 }
 
 /// Clones share it, as openraft's reader needs.
@@ -33,15 +33,19 @@ impl RaftLogReader<Types> for Log {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: R,
-    ) -> Stored<Vec<Entry<Types>>> {
+    ) -> io::Result<Vec<EntryOf<Types>>> {
         Ok(self.held().entries.range(range).map(|(_, entry)| entry.clone()).collect())
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
+        Ok(self.held().vote)
     }
 }
 
 impl RaftLogStorage<Types> for Log {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Stored<LogState<Types>> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let held = self.held();
         let last = held.entries.last_key_value().map(|(_, entry)| entry.log_id);
         Ok(LogState { last_purged_log_id: held.purged, last_log_id: last.or(held.purged) })
@@ -51,31 +55,27 @@ impl RaftLogStorage<Types> for Log {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<u64>) -> Stored<()> {
+    async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
         self.held().vote = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Stored<Option<Vote<u64>>> {
-        Ok(self.held().vote)
-    }
-
-    async fn append<I>(&mut self, entries: I, flushed: LogFlushed<Types>) -> Stored<()>
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
+        I: IntoIterator<Item = EntryOf<Types>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         self.held().entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        flushed.log_io_completed(Ok(()));
+        flushed.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, from: LogId<u64>) -> Stored<()> {
-        self.held().entries.split_off(&from.index);
+    async fn truncate_after(&mut self, kept: Option<LogIdOf<Types>>) -> io::Result<()> {
+        self.held().entries.split_off(&kept.map_or(0, |kept| kept.index + 1));
         Ok(())
     }
 
-    async fn purge(&mut self, through: LogId<u64>) -> Stored<()> {
+    async fn purge(&mut self, through: LogIdOf<Types>) -> io::Result<()> {
         let mut held = self.held();
         held.entries = held.entries.split_off(&(through.index + 1));
         held.purged = Some(through);
