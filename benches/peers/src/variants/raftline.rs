@@ -43,6 +43,7 @@ pub fn start(setup: &Setup) -> Result<Node> {
     let config = Config {
         data_dir: Some(setup.dir.join("data")),
         durability,
+        own_thread: setup.variant != Variant::RaftlineShared,
         request_timeout: Duration::from_secs(30),
         ..Config::default()
     };
