@@ -386,11 +386,11 @@ impl Writer {
         let (read, inbox) = (self.log.read_back(from), self.inbox.clone());
         let work = move || {
             let entries = read.map_or(Ok(Vec::new()), contained);
-            inbox.complete(Event::LogRead(entries.map_err(|error| error.to_string())));
+            inbox.complete(Event::LogRead(from, entries.map_err(|error| error.to_string())));
         };
         if let Err(error) = std::thread::Builder::new().name("raftline-read".to_owned()).spawn(work)
         {
-            self.inbox.complete(Event::LogRead(Err(error.to_string())));
+            self.inbox.complete(Event::LogRead(from, Err(error.to_string())));
         }
     }
 

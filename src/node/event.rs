@@ -48,8 +48,8 @@ pub(crate) enum Event {
     SyncDeclined,
     /// Replace the state of all members by a backup that each of them holds.
     ReplaceState { backup: BackupId, reply: Reply<Applied> },
-    /// The entries that were read back from the log, or why there are none.
-    LogRead(Result<Vec<Entry>, String>),
+    /// The entries that were read back from this index on, or why there are none.
+    LogRead(Index, Result<Vec<Entry>, String>),
     /// The free space on the log's disk.
     Room(Room),
     /// A transfer of a snapshot ended.

@@ -212,7 +212,7 @@ impl Node {
             Event::SnapshotFailed { reason } => self.snapshot_failed(reason),
             Event::Synced { position } => self.on_synced(position),
             Event::SyncDeclined => self.sync_declined(),
-            Event::LogRead(read) => self.on_log_read(read),
+            Event::LogRead(from, read) => self.on_log_read(from, read),
             Event::Room(room) => self.on_room(room),
             Event::SnapshotSent { to, how } => self.snapshot_sent(to, how),
             Event::SnapshotProgress { to, percent } => self.snapshot_progress(to, percent),

@@ -50,7 +50,9 @@ impl Node {
     /// The weights and ids of those that keep up. None if this node cannot hand over now.
     fn heavier_voters(&self) -> Option<Vec<(u32, RaftId)>> {
         let calm = self.is_leader() && !self.hands_over() && !self.stopping;
-        let m = self.membership.as_ref().filter(|m| calm && !m.is_joint())?;
+        // Another leader would send a snapshot that is under way from its first byte again.
+        let sends = self.snapshots.pins.keys().any(|to| self.is_heard(*to));
+        let m = self.membership.as_ref().filter(|m| calm && !sends && !m.is_joint())?;
         let own = m.by_raft(self.raft_id)?.leader_weight();
         let fit = |id: RaftId| {
             let keeps_up = self.acknowledges(id) && !self.store_lags(id) && !self.disk_is_short(id);

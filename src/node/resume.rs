@@ -34,18 +34,27 @@ pub(super) struct Pin {
     percent: u8,
     /// The tick at which that was.
     since: u64,
+    /// The peer has restored the snapshot. The pin keeps only the log now, and `index` follows the peer (R28).
+    restored: bool,
 }
 
 impl Node {
     /// The index of the oldest snapshot that is pinned.
     pub(super) fn pinned(&self) -> Option<Index> {
+        self.snapshots.pins.values().filter(|pin| !pin.restored).map(|pin| pin.index).min()
+    }
+
+    /// The pins keep the log above this index.
+    pub(super) fn pinned_log(&self) -> Option<Index> {
         self.snapshots.pins.values().map(|pin| pin.index).min()
     }
 
     /// A transfer of the snapshot at `index` has come so far.
     pub(super) fn pin(&mut self, to: RaftId, index: Index, percent: u8) {
         let since = self.tick;
-        if let Some(pin) = self.snapshots.pins.get_mut(&to).filter(|pin| pin.index == index) {
+        if let Some(pin) =
+            self.snapshots.pins.get_mut(&to).filter(|pin| pin.index == index && !pin.restored)
+        {
             if percent != pin.percent {
                 (pin.percent, pin.since) = (percent, since);
             }
@@ -54,7 +63,9 @@ impl Node {
         // Only the newest can be pinned: the removal of an older one may have been ordered.
         let newest = self.cache().snapshot_meta().filter(|m| m.position.index == index);
         let Some(size) = newest.map(|meta| meta.size) else { return };
-        self.snapshots.pins.insert(to, Pin { index, size, goal: index, percent, since });
+        self.snapshots
+            .pins
+            .insert(to, Pin { index, size, goal: index, percent, since, restored: false });
         self.raw.mut_store().pin_snapshot(to);
     }
 
@@ -70,31 +81,34 @@ impl Node {
 
     /// Ends the pins that serve no more.
     pub(super) fn review_pins(&mut self) {
-        let lagging: Vec<RaftId> = self
-            .snapshots
-            .pins
-            .keys()
-            .copied()
-            .filter(|to| self.is_far_behind(*to) || self.holds_back(*to))
-            .collect();
-        for (_, pin) in self.snapshots.pins.iter_mut().filter(|(to, _)| lagging.contains(to)) {
-            pin.goal = self.emitted;
-        }
-        let over = self.snapshots.pins.iter().filter(|(to, pin)| !self.pin_serves(**to, pin));
-        for to in over.map(|(to, _)| *to).collect::<Vec<_>>() {
-            self.unpin(to);
+        for to in self.snapshots.pins.keys().copied().collect::<Vec<_>>() {
+            self.follow_peer(to);
+            if self.snapshots.pins.get(&to).is_some_and(|pin| !self.pin_serves(to, pin)) {
+                self.unpin(to);
+            }
         }
     }
 
-    /// Whether a peer lacks entries that are unloaded.
-    fn is_far_behind(&self, to: RaftId) -> bool {
-        self.window().is_some()
-            && self
-                .raw
-                .raft
-                .prs()
-                .get(to)
-                .is_some_and(|p| p.matched < self.cache().unloaded_through())
+    /// Moves a pin along with its peer, until the entries that a compaction leaves are enough for the peer.
+    fn follow_peer(&mut self, to: RaftId) {
+        let Some(matched) = self.window().and(self.raw.raft.prs().get(to)).map(|p| p.matched)
+        else {
+            return;
+        };
+        let is_far = self.emitted.saturating_sub(matched) > self.limits.snapshot_trailing_entries
+            || self.cache().bytes_between(matched, self.emitted)
+                > self.limits.snapshot_trailing_bytes
+            || self.holds_back(to);
+        let applied =
+            self.applied_by(to).filter(|_| !self.snapshots.sends_to(to)).unwrap_or(0).min(matched);
+        let Some(pin) = self.snapshots.pins.get_mut(&to) else { return };
+        if is_far {
+            pin.goal = self.emitted;
+        }
+        if applied >= pin.index {
+            (pin.index, pin.restored) = (applied, true);
+            self.raw.mut_store().unpin_snapshot(to);
+        }
     }
 
     /// Whether this leader sends a learner no entries, because they would only wait in its memory for its Store
@@ -119,7 +133,9 @@ impl Node {
     /// Such a learner is not promoted yet, because it would then be sent everything.
     pub(super) fn waits_for_restore(&self, to: RaftId) -> bool {
         let Some(pin) = self.snapshots.pins.get(&to) else { return false };
-        self.window().is_some() && self.applied_by(to).is_some_and(|applied| applied < pin.index)
+        !pin.restored
+            && self.window().is_some()
+            && self.applied_by(to).is_some_and(|applied| applied < pin.index)
     }
 
     /// How many bytes of log a pin may keep.
@@ -148,6 +164,13 @@ impl Node {
 
     fn unpin(&mut self, to: RaftId) {
         let Some(pin) = self.snapshots.pins.remove(&to) else { return };
+        if self.is_leader()
+            && self.cache().bytes_between(pin.index, self.emitted)
+                > self.most_kept(&pin).max(self.limits.max_apply_lag)
+        {
+            slog::warn!(self.logger, "so much was written during a transfer that the peer may need another snapshot: if that \
+                happens, raise Config::max_apply_lag"; "peer" => self.node_of(to));
+        }
         // The pin may have held a compaction back.
         let has_newer = pin.index < self.snapshots.newest() && !self.cache().snapshot_is_lost();
         self.snapshots.recorded |= has_newer && self.is_leader();

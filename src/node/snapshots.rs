@@ -338,7 +338,7 @@ impl Node {
         if cache.bytes_between(sending, snapshot) <= self.limits.snapshot_bytes {
             through = through.min(sending);
         }
-        self.pinned().map_or(through, |pinned| through.min(pinned))
+        self.pinned_log().map_or(through, |pinned| through.min(pinned))
     }
 
     /// Sends a `MsgSnapshot` together with the file of its snapshot, on a stream of its own.

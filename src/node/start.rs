@@ -140,12 +140,9 @@ impl Node {
             boot.membership.as_ref().map_or_else(ConfState::default, |m| m.conf_state.clone());
         let meta = boot.snapshot.as_ref().map(|(_, meta)| meta.clone());
         let cache = LogCache::new(boot.compacted, boot.entries, hs, &conf_state, meta.clone());
-        let raw = RawNode::new(
-            &engine_config(config, raft_id, applied),
-            cache,
-            &crate::logger::for_engine(logger),
-        )
-        .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })?;
+        let settings = engine_config(config, raft_id, applied);
+        let raw = RawNode::new(&settings, cache, &crate::logger::for_engine(logger))
+            .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })?;
         let limits = Limits::new(config, boot.speaks);
         let session = once::session(&boot.identity, seed);
         let mut node = Self {

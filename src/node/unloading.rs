@@ -4,7 +4,7 @@
 //! Invariants:
 //! - Only entries that are durable here and were given to the Store are unloaded.
 //! - One read runs at a time. A peer gets the next one when it has acknowledged most of the last.
-//! - If a read fails, the peer gets a newer snapshot. The node goes on.
+//! - If an entry is damaged, or reads fail or hang for a while, the peer gets a newer snapshot. The node goes on.
 
 use raft_rs::ProgressState;
 
@@ -13,13 +13,26 @@ use super::effect::Effect;
 use crate::types::{Entry, Index, RaftId};
 use crate::zoo::{self, Bug};
 
+/// How long reads may fail or hang, in election timeouts.
+const PATIENCE_TIMEOUTS: u64 = 10;
+
 /// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct Unloading {
     /// So many bytes of applied entries stay in memory. None: all, because the log cannot read them back.
     window: Option<u64>,
-    /// The peer for which a read runs, and the first index of the read.
-    reading: Option<(RaftId, Index)>,
+    reading: Option<Reading>,
+}
+
+/// A read that has not succeeded yet.
+#[derive(Debug)]
+struct Reading {
+    peer: RaftId,
+    from: Index,
+    /// The tick of the first try.
+    since: u64,
+    /// Why the last try has failed. None: it runs.
+    failure: Option<String>,
 }
 
 impl Node {
@@ -36,6 +49,7 @@ impl Node {
 
     /// Called on each tick: frees old entries, and those that were read back and have served.
     pub(super) fn unload(&mut self) {
+        self.watch_read();
         if let Some(window) = self.window() {
             let log = &self.raw.raft.raft_log;
             let through = if zoo::has(Bug::UnloadUnapplied) {
@@ -80,7 +94,7 @@ impl Node {
             && self.is_heard(peer)
             && !self.holds_back(peer)
         {
-            self.unloading.reading = Some((peer, from));
+            self.unloading.reading = Some(Reading { peer, from, since: self.tick, failure: None });
             self.out.push(Effect::ReadLog { from });
         }
         // The engine pauses a probe only after it has sent entries.
@@ -89,23 +103,42 @@ impl Node {
         }
     }
 
-    pub(super) fn on_log_read(&mut self, read: Result<Vec<Entry>, String>) {
-        let Some((peer, from)) = self.unloading.reading.take() else { return };
+    /// Repeats a read that has failed, because the cause may pass, as a lack of file descriptors does.
+    fn watch_read(&mut self) {
+        let Some(mut reading) = self.unloading.reading.take() else { return };
+        let (from, failure) = (reading.from, reading.failure.take());
         if !self.is_leader() || !self.cache().must_read(from) {
             return;
         }
-        let emitted = self.emitted;
-        let reloaded =
-            read.map(|entries| self.raw.mut_store().reload(peer, from, entries, emitted));
-        if reloaded != Ok(true) {
-            slog::warn!(self.logger, "entries of the log cannot be read back, so a peer gets a snapshot: check the disk";
-                "peer" => self.node_of(peer), "index" => from,
-                "reason" => reloaded.err().unwrap_or_else(|| "the entry is damaged or missing".to_owned()));
-            self.raw.mut_store().lose_unloaded();
+        if self.tick - reading.since > PATIENCE_TIMEOUTS * self.limits.election_tick {
+            return self.give_up_read(&reading, failure.as_deref().unwrap_or("the read hangs"));
         }
-        if let Some(p) = self.raw.raft.mut_prs().get_mut(peer) {
-            p.resume();
-            self.raw.raft.send_append(peer);
+        self.out.extend(failure.map(|_| Effect::ReadLog { from }));
+        self.unloading.reading = Some(reading);
+    }
+
+    pub(super) fn on_log_read(&mut self, from: Index, read: Result<Vec<Entry>, String>) {
+        let Some(reading) = self.unloading.reading.take_if(|r| r.from == from) else { return };
+        if !self.is_leader() || !self.cache().must_read(from) {
+            return;
         }
+        let (peer, emitted) = (reading.peer, self.emitted);
+        match read.map(|entries| self.raw.mut_store().reload(peer, from, entries, emitted)) {
+            Ok(true) => {
+                let Some(progress) = self.raw.raft.mut_prs().get_mut(peer) else { return };
+                progress.resume();
+                self.raw.raft.send_append(peer);
+            }
+            Ok(false) => self.give_up_read(&reading, "the entry is damaged or missing"),
+            Err(reason) => {
+                self.unloading.reading = Some(Reading { failure: Some(reason), ..reading })
+            }
+        }
+    }
+
+    fn give_up_read(&mut self, reading: &Reading, reason: &str) {
+        slog::warn!(self.logger, "entries of the log cannot be read back, so a peer gets a snapshot: check the disk";
+            "peer" => self.node_of(reading.peer), "index" => reading.from, "reason" => reason);
+        self.raw.mut_store().lose_unloaded();
     }
 }

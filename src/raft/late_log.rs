@@ -126,7 +126,7 @@ impl LogStorage for LateLog {
     }
 
     fn reads_back(&self) -> bool {
-        true
+        self.options.reads_back()
     }
 
     fn read_back(&mut self, from: Index) -> Option<ReadBack> {

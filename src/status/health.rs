@@ -325,7 +325,7 @@ fn silence(s: &Status, m: &MemberStatus) -> String {
             format!("since this node leads, for {}", time(s.leader_ms))
         }
         None if s.leader_id == 0 && s.leader_ms < s.up_ms => {
-            format!("since this node lost its leader, for {}", time(s.leader_ms))
+            format!("for at least {}", time(s.leader_ms))
         }
         None => format!("since this node started, for {}", time(s.up_ms)),
     };

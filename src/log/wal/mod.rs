@@ -101,6 +101,13 @@ pub struct WalOptions {
     pub prepare_ahead: bool,
 }
 
+impl WalOptions {
+    /// A read takes a whole segment into memory, so with large segments it would save none.
+    pub(crate) fn reads_back(self) -> bool {
+        self.segment_size <= 64 << 20
+    }
+}
+
 impl Default for WalOptions {
     fn default() -> Self {
         Self { segment_size: 16 << 20, prepare_ahead: true }
@@ -345,7 +352,7 @@ impl LogStorage for Wal {
     }
 
     fn reads_back(&self) -> bool {
-        true
+        self.options.reads_back()
     }
 
     fn read_back(&mut self, from: Index) -> Option<ReadBack> {

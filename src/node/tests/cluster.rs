@@ -67,6 +67,8 @@ pub(super) struct Cluster {
     pub(super) seed: u64,
     /// See [`Node::with_window`].
     pub(super) window: Option<u64>,
+    /// So many reads of the log fail next.
+    pub(super) failing_reads: usize,
     pub(super) runtime: tokio::runtime::Runtime,
 }
 
@@ -101,6 +103,7 @@ impl Cluster {
             changes: BTreeSet::from([1]),
             seed,
             window: None,
+            failing_reads: 0,
             runtime,
         }
     }
@@ -297,6 +300,10 @@ impl Cluster {
             }
             Effect::Sync { .. } if self.at(id).store.syncs => self.at(id).fifo.push_back(effect),
             Effect::Sync { .. } => self.tell(id, Event::SyncDeclined),
+            Effect::ReadLog { from } if self.failing_reads > 0 => {
+                self.failing_reads -= 1;
+                self.tell(id, Event::LogRead(from, Err("as asked".to_owned())));
+            }
             Effect::ReadLog { from } => {
                 let read = self
                     .at(id)
@@ -307,7 +314,7 @@ impl Cluster {
                     .take(5)
                     .cloned()
                     .collect();
-                self.tell(id, Event::LogRead(Ok(read)));
+                self.tell(id, Event::LogRead(from, Ok(read)));
             }
             Effect::Replace { .. } => unreachable!("no script restores a backup"),
             Effect::Publish(_) | Effect::UseProtocol(_) | Effect::DropBackups { .. } => {}

@@ -112,5 +112,5 @@ fn the_time_in_which_both_followed_does_not_count_as_silence() {
         (Some(false), None)
     );
     assert!(status.members[0].last_contact_ms.is_some_and(|ms| (7000..7200).contains(&ms)));
-    assert!(status.health.contains("since this node lost its leader, for 5."), "{}", status.health);
+    assert!(status.health.contains("for at least 5."), "{}", status.health);
 }

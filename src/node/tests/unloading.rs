@@ -54,9 +54,9 @@ fn catch_up(c: &mut Cluster) -> Index {
     c.at(4).store_held = false;
     c.node(4).limits.snapshot_entries = u64::MAX;
     write(c, "c", 30);
-    c.tick_all(100);
+    c.tick_all(200);
     assert_eq!(c.at(4).store.state.len(), WRITES.0 + WRITES.1 + 30);
-    assert!(c.node(1).voters().contains(&4) && c.node(1).pinned().is_none());
+    assert!(c.node(1).voters().contains(&4) && c.node(1).pinned_log().is_none());
     assert_eq!(c.node(1).cache().reloaded(), []);
     c.node(4).store_floor
 }
@@ -76,4 +76,22 @@ fn r28_entries_that_come_back_wrong_are_replaced_by_a_snapshot() {
     let (mut c, index) = restoring();
     c.at(1).disk.entries.iter_mut().for_each(|entry| entry.data.truncate(9));
     assert!(catch_up(&mut c) > index);
+}
+
+#[test]
+fn r28_a_read_that_fails_is_repeated_for_a_while() {
+    for (failures, needs_another) in [(20, false), (usize::MAX, true)] {
+        let (mut c, index) = restoring();
+        c.failing_reads = failures;
+        assert_eq!(catch_up(&mut c) > index, needs_another);
+    }
+}
+
+#[test]
+fn r28_a_learner_catches_up_under_the_next_leader() {
+    let (mut c, _) = restoring();
+    c.node(1).raw.transfer_leader(2);
+    c.tick_all(3);
+    assert_eq!(c.leader(), Some(2));
+    catch_up(&mut c);
 }

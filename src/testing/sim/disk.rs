@@ -82,17 +82,20 @@ impl World {
 
     /// The real log reads entries back. Until the faults are healed, a few reads fail.
     pub(super) fn read_back(&mut self, id: NodeId, epoch: u64, from: Index) {
-        let fails = !self.healed && self.chance.fault.one_in(16);
+        if !self.healed && self.chance.fault.one_in(16) {
+            let damaged = self.chance.fault.one_in(2);
+            let read = if damaged {
+                Ok(Vec::new())
+            } else {
+                Err("the simulator lets this read fail".to_owned())
+            };
+            return self.complete(id, epoch, Event::LogRead(from, read));
+        }
         let Some(r) = self.alive(id, epoch) else { return };
-        let read = match r.log.read_back(from) {
-            _ if fails => Err("the simulator lets this read fail".to_owned()),
-            Some(read) => read().map_err(|error| error.to_string()),
-            None => Ok(Vec::new()),
-        };
-        if let Ok(entries) = &read
-            && from > r.node.probe().compacted
-        {
-            let first = entries.first().map(|entry| (entry.index, Some(entry.term)));
+        let read = r.log.read_back(from).map_or(Ok(Vec::new()), |read| read());
+        // The file layer may have been told to fail.
+        if from > r.node.probe().compacted && !matches!(read, Err(StorageError::Io { .. })) {
+            let first = read.iter().flatten().next().map(|entry| (entry.index, Some(entry.term)));
             assert_eq!(
                 first,
                 Some((from, r.node.term_at(from))),
@@ -100,7 +103,7 @@ impl World {
             );
             self.hit(Mark::ReadBack);
         }
-        self.complete(id, epoch, Event::LogRead(read));
+        self.complete(id, epoch, Event::LogRead(from, read.map_err(|error| error.to_string())));
     }
 
     /// Whether a write has been pending for far longer than a node accepts (R12).
