@@ -66,7 +66,8 @@ pub struct Config {
     pub durability: Durability,
     /// Whether the event loop and the sockets get a thread of their own. Default true. False: they run in the
     /// runtime that awaits `start`, which answers sooner. But if your code blocks that runtime, heartbeats stop: the
-    /// node warns, and may lose leadership. It never loses data.
+    /// node warns, and may lose leadership. It never loses data. If you call `find_leader_info`, call it in the same
+    /// runtime, because the node stays where it first served peers.
     pub own_thread: bool,
     /// The length of a tick, between a millisecond and an hour. Default 100 ms. Shorter reacts
     /// faster and costs more when idle.

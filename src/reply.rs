@@ -205,7 +205,7 @@ impl<T> Waiter<T> {
             Poll::Pending
         });
         // A caller that is refused at once, again and again, must not keep its thread for ever.
-        match cooperative(clock::timeout(timeout, answer)).await {
+        match clock::timeout(timeout, cooperative(answer)).await {
             Some(answer) => answer,
             None => self.give_up(timeout),
         }

@@ -3,29 +3,35 @@
 //! So they take turns on one thread in any runtime, wake each other without a system call, and end together.
 //! Invariants:
 //! - The main future is polled after the tasks that were woken: what it has queued leaves before its next turn.
+//! - Tasks run in the order in which they were woken. They share tokio's budget for one task, so if one uses it up,
+//!   the next ones are the first in the next turn. The main future needs no budget.
 //! - If a task panics, only that task ends.
 //! - After [`ROUNDS`] rounds, the other tasks of the runtime get their turn.
 //!
 //! All work is boxed before it is spawned, because the compiler builds tokio's whole task code once for each type.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::{fmt, mem};
 
+use futures::FutureExt;
 use futures::future::{AbortHandle, BoxFuture, abortable};
-use futures::stream::FuturesUnordered;
 use futures::task::AtomicWaker;
-use futures::{FutureExt, StreamExt};
+use slab::Slab;
 use tokio::sync::oneshot;
+use tokio::task::coop::{has_budget_remaining, unconstrained};
 
 use crate::lock::lock;
 
 /// How often the futures of a group are polled in one turn of the runtime, at most.
 const ROUNDS: usize = 16;
+/// So many tasks are polled in one round, at most.
+const TASKS_PER_ROUND: usize = 64;
 
 // The bits of `State::due`.
 const POLLING: u8 = 1;
@@ -101,6 +107,8 @@ struct State {
     runtime: AtomicWaker,
     /// Tasks that the group has not taken yet. None: the group has ended.
     spawned: Mutex<Option<Vec<Task>>>,
+    /// The keys of the tasks that were woken.
+    woken: Mutex<VecDeque<usize>>,
 }
 
 impl fmt::Debug for Spawner {
@@ -146,51 +154,60 @@ impl Drop for Outer {
     }
 }
 
-/// Marks a part of a group as due.
-struct Bell(Spawner, u8);
+/// Wakes the main future.
+impl Wake for Spawner {
+    fn wake(self: Arc<Self>) {
+        self.mark(MAIN);
+    }
+}
+
+/// Wakes a task.
+struct Bell {
+    group: Spawner,
+    key: usize,
+    is_queued: AtomicBool,
+}
 
 impl Wake for Bell {
     fn wake(self: Arc<Self>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        self.0.mark(self.1);
+        if !self.is_queued.swap(true, Ordering::AcqRel) {
+            lock(&self.group.0.woken).push_back(self.key);
+            self.group.mark(OTHERS);
+        }
     }
 }
 
 /// See the module documentation. Dropping it drops its tasks.
-pub(crate) struct Group(Spawner);
+pub(crate) struct Group {
+    spawner: Spawner,
+    tasks: Slab<(Task, Arc<Bell>, Waker)>,
+}
 
 impl Group {
     pub(crate) fn new() -> Self {
-        let spawned = Mutex::new(Some(Vec::new()));
-        Self(Spawner(Arc::new(State { due: MAIN.into(), runtime: AtomicWaker::new(), spawned })))
+        let (spawned, woken) = (Mutex::new(Some(Vec::new())), Mutex::default());
+        let state = State { due: MAIN.into(), runtime: AtomicWaker::new(), spawned, woken };
+        Self { spawner: Spawner(Arc::new(state)), tasks: Slab::new() }
     }
 
     pub(crate) fn spawner(&self) -> &Spawner {
-        &self.0
+        &self.spawner
     }
 
     /// Runs `main` to its end, and the tasks beside it.
-    pub(crate) async fn run(self, mut main: BoxFuture<'_, ()>) {
-        let (group, state) = (&self.0, &self.0.0);
-        let [for_others, for_main] =
-            [OTHERS, MAIN].map(|bit| Waker::from(Arc::new(Bell(group.clone(), bit))));
-        let mut others = FuturesUnordered::new();
+    pub(crate) async fn run(mut self, main: BoxFuture<'_, ()>) {
+        let group = self.spawner.clone();
+        let (state, for_main) = (&group.0, Waker::from(Arc::new(group.clone())));
+        let mut main = unconstrained(main);
         let mut rounds = |context: &mut Context<'_>| {
             state.runtime.register(context.waker());
             state.due.fetch_or(POLLING, Ordering::AcqRel);
             for _ in 0..ROUNDS {
-                let has_new = group.take(SPAWNED);
-                if has_new {
-                    let new = lock(&state.spawned).as_mut().map(mem::take).unwrap_or_default();
-                    others
-                        .extend(new.into_iter().map(|task| AssertUnwindSafe(task).catch_unwind()));
+                if group.take(SPAWNED) {
+                    self.adopt();
                 }
-                if group.take(OTHERS) || has_new {
-                    let context = &mut Context::from_waker(&for_others);
-                    while let Poll::Ready(Some(_)) = others.poll_next_unpin(context) {}
+                if group.take(OTHERS) {
+                    self.poll_tasks();
                 }
                 if group.take(MAIN)
                     && main.poll_unpin(&mut Context::from_waker(&for_main)).is_ready()
@@ -204,19 +221,52 @@ impl Group {
                 {
                     return Poll::Pending;
                 }
+                if !has_budget_remaining() {
+                    break;
+                }
             }
             context.waker().wake_by_ref();
             Poll::Pending
         };
         poll_fn(|context| group.enter(|| rounds(context))).await;
     }
+
+    fn adopt(&mut self) {
+        let spawned = lock(&self.spawner.0.spawned).as_mut().map(mem::take);
+        for task in spawned.into_iter().flatten() {
+            let (group, key) = (self.spawner.clone(), self.tasks.vacant_key());
+            let bell = Arc::new(Bell { group, key, is_queued: false.into() });
+            self.tasks.insert((task, bell.clone(), bell.clone().into()));
+            bell.wake();
+        }
+    }
+
+    fn poll_tasks(&mut self) {
+        for _ in (0..TASKS_PER_ROUND).take_while(|_| has_budget_remaining()) {
+            let Some(key) = lock(&self.spawner.0.woken).pop_front() else { return };
+            let Some((task, bell, waker)) = self.tasks.get_mut(key) else { continue };
+            bell.is_queued.swap(false, Ordering::AcqRel);
+            let polled =
+                catch_unwind(AssertUnwindSafe(|| task.poll_unpin(&mut Context::from_waker(waker))));
+            if !matches!(polled, Ok(Poll::Pending)) {
+                end(self.tasks.remove(key).0);
+            }
+        }
+        self.spawner.mark(OTHERS);
+    }
+}
+
+/// If the drop of a task panics, the panic hook has reported it, and the group goes on.
+fn end(task: Task) {
+    let _ = catch_unwind(AssertUnwindSafe(|| drop(task)));
 }
 
 impl Drop for Group {
     fn drop(&mut self) {
         // The tasks are dropped outside the lock, because their drop may spawn.
-        let waiting = lock(&self.0.0.spawned).take();
-        drop(waiting);
+        let waiting = lock(&self.spawner.0.spawned).take();
+        waiting.into_iter().flatten().for_each(end);
+        self.tasks.drain().for_each(|(task, ..)| end(task));
     }
 }
 
@@ -254,6 +304,25 @@ mod tests {
                 give_way().await;
             }
             assert!(outside.is_finished());
+        };
+        Group::new().run(main.boxed()).await;
+    }
+
+    #[tokio::test]
+    async fn tasks_that_use_up_the_budget_starve_nobody() {
+        let work = |amount| async move {
+            for _ in 0..amount {
+                tokio::task::coop::consume_budget().await;
+            }
+        };
+        let main = async {
+            let [mut greedy, modest, _] = [100_000, 1000, 100_000].map(|amount| {
+                let (task, done) = with_result(work(amount));
+                spawn(task);
+                done
+            });
+            assert_eq!(modest.await, Ok(()));
+            assert_eq!(greedy.try_recv(), Err(oneshot::error::TryRecvError::Empty));
         };
         Group::new().run(main.boxed()).await;
     }

@@ -130,16 +130,15 @@ impl EventLoop {
     pub(crate) async fn run(mut self) {
         let end = self.turns().await;
         self.wake_store();
-        match end {
-            Ok(Stop::Drain) => self.ports.log.close(Close::Seal),
-            Ok(Stop::Now) => {}
-            Err(error) => self.shared.fatal.report(error),
-        }
+        let end = end.map_err(|error| self.shared.fatal.report(error));
         // A transfer must not touch the disk once the directory's lock is gone.
         self.ports.snapshotter.close().await;
         let shared = self.shared.clone();
         // If this fails, the next start removes the partial backup.
         let _ = tasks::blocking(move || shared.staging.close()).await;
+        if end == Ok(Stop::Drain) {
+            self.ports.log.close(Close::Seal);
+        }
     }
 
     /// Turn after turn, until the order to stop was carried out.
@@ -188,12 +187,18 @@ impl EventLoop {
         if self.hurried {
             return;
         }
+        let is_crowded = self.shared.admission.in_flight().0 > 1;
         self.shared.inbox.turn(timer.sleep_until(until), busy).await;
-        let config = &self.shared.config;
-        if !config.own_thread && until.max(now).elapsed() > config.heartbeat {
+        if self.shared.config.own_thread {
+            return;
+        }
+        if is_crowded {
+            self.shared.inbox.gather().await;
+        }
+        let late = until.max(now).elapsed();
+        if late > self.shared.config.election_timeout() / 4 {
             warn!(self.shared.logger, "the runtime was blocked, so this node sent and answered no heartbeats: \
-                move code that blocks to spawn_blocking, or set Config::own_thread";
-                "elapsed" => ?until.max(now).elapsed());
+                move code that blocks to spawn_blocking, or set Config::own_thread"; "elapsed" => ?late);
         }
     }
 

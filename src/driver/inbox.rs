@@ -18,6 +18,9 @@ use crate::types::{Index, Message, RaftId};
 /// Bytes of peers' messages that may wait for the loop.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
+/// How often the loop lets callers go first before a turn, at most.
+const GATHERINGS: usize = 4;
+
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
     classes: Mutex<Classes>,
@@ -109,6 +112,19 @@ impl Inbox {
             biased;
             () = self.wait() => {}
             () = deadline => {}
+        }
+    }
+
+    /// Lets the other tasks of the runtime run while they bring more requests. tokio runs a task right after the one
+    /// that has woken it, so without this each batch would hold one request.
+    pub(crate) async fn gather(&self) {
+        let mut seen = 0;
+        for _ in 0..GATHERINGS {
+            let count = self.lock().requests.len();
+            if mem::replace(&mut seen, count) == count {
+                return;
+            }
+            tokio::task::yield_now().await;
         }
     }
 

@@ -6,6 +6,7 @@ use std::process::Stdio;
 use raftline::{Config, Raft, StatusPage, offline};
 use serde_json::Value;
 
+use crate::certificates::certificates;
 use crate::support::{Journal, Put, Running, config, logger};
 
 pub(crate) fn start(
@@ -102,4 +103,22 @@ async fn the_status_tells_what_only_a_follower_knows() {
     assert_eq!(raftctl(dir.path(), &at, "status", 3).await["others"][0]["status"]["id"], 2);
     first.crash().await;
     second.crash().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_tls_only_a_certificate_of_the_ca_gives_orders() {
+    let dir = tempfile::tempdir().unwrap();
+    let [tls, _] = ["own", "other"].map(|ca| certificates(&dir.path().join(ca), "127.0.0.1"));
+    let config = Config { tls: Some(tls), ..config() };
+    let node = crate::synced::alone(&dir.path().join("data"), Journal::default(), config);
+    node.mailbox.put("a").await;
+    let at = node.voters(1).await.leader_addr;
+    let line = |ca| format!("--cert {ca}/cert.pem --key {ca}/key.pem --ca own/ca.pem snapshot");
+    for refused in ["snapshot".to_owned(), line("other")] {
+        raftctl(dir.path(), &at, &refused, 1).await;
+    }
+    assert_eq!(node.mailbox.status().await.unwrap().snapshot, 0);
+    raftctl(dir.path(), &at, &line("own"), 0).await;
+    node.mailbox.wait_for(|s| s.snapshot > 0).await.unwrap();
+    node.stop().await;
 }

@@ -37,7 +37,7 @@ use crate::tasks;
 use crate::transport::{Handler, Peer, Refusal, check_welcome};
 use crate::types::Message;
 
-/// How long a lane waits for the welcome in bare frames, beyond twice the time of the one over gRPC.
+/// How long a lane waits for the welcome in bare frames, beyond three round trips.
 const FRAMES_WITHIN: Duration = Duration::from_millis(500);
 
 /// Everything towards one peer. Dropping it closes the connections.
@@ -202,12 +202,11 @@ impl Run {
     }
 
     async fn session(&self) -> End {
-        let began = Instant::now();
         let (channel, at) = match dial::connect_somewhere(self.target(), &self.options).await {
             Ok(made) => made,
             Err(reason) => return End::Lost(reason),
         };
-        let broke = self.teller.broke.notified();
+        let (began, broke) = (Instant::now(), self.teller.broke.notified());
         let session = self.begin();
         let mut oversized = session.oversized();
         let mut client = dial::client(channel, &self.options);
@@ -290,7 +289,7 @@ impl Run {
             self.check(Some(welcome)).map_err(|refusal| refusal.to_string())?;
             Ok(frames)
         };
-        let reason: String = match timeout(2 * took + FRAMES_WITHIN, dial).await {
+        let reason: String = match timeout(3 * took + FRAMES_WITHIN, dial).await {
             Ok(Ok(frames)) => return Some(frames),
             Ok(Err(reason)) => reason,
             Err(_) => "no welcome in time".to_owned(),

@@ -199,7 +199,11 @@ impl RaftService {
             let first = self.first(async { frames.receive().await.map(Some) }).await?;
             self.open_lane(first, Some(activity))
         };
-        match opening.await {
+        let opened = tokio::select! {
+            opened = opening => opened,
+            () = self.shared.closing.clone().closed() => return,
+        };
+        match opened {
             Ok((lane, welcome)) => {
                 frames.allow(options.message_size);
                 frames.push(&welcome);
@@ -366,7 +370,14 @@ impl Lane {
         if messages.iter().any(|m| m.snapshot.is_some()) {
             return Err(malformed("a snapshot without its body"));
         }
-        self.handler.messages(self.hello.from, messages);
+        // On another thread, a newer stream may have begun meanwhile.
+        let newest = self.shared.newest();
+        if newest
+            .get(&(self.hello.from, self.number))
+            .is_some_and(|n| Arc::ptr_eq(n, &self.replaced))
+        {
+            self.handler.messages(self.hello.from, messages);
+        }
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use super::super::frames::{Frames, OPENING};
 use super::super::status::refusal;
 use super::*;
 use crate::pb;
-use crate::transport::recorder::{append, arrived};
+use crate::transport::recorder::{append, arrived, until};
 use crate::transport::{Refusal, convert};
 
 /// What a proxy does with bare frames.
@@ -18,6 +18,8 @@ enum Way {
     Passes,
     HangsUp,
     Swallows,
+    /// The hello arrives, and ends the gRPC stream. No answer comes back.
+    DropsAnswers,
 }
 
 /// Its address, and how many bytes of bare frames it has passed on.
@@ -45,11 +47,13 @@ async fn relay(
     match (is_bare, way) {
         (true, Way::HangsUp) => return Ok(()),
         (true, Way::Swallows) => return std::future::pending().await,
-        (true, Way::Passes) | (false, _) => {}
+        (true, Way::Passes | Way::DropsAnswers) | (false, _) => {}
     }
     let (mut from, mut back) = near.into_split();
     let (mut answers, mut far) = TcpStream::connect(to).await?.into_split();
-    tokio::spawn(async move { tokio::io::copy(&mut answers, &mut back).await });
+    if !(is_bare && matches!(way, Way::DropsAnswers)) {
+        tokio::spawn(async move { tokio::io::copy(&mut answers, &mut back).await });
+    }
     while let count @ 1.. = from.read(&mut bytes).await? {
         bare.fetch_add(if is_bare { count } else { 0 }, Ordering::SeqCst);
         far.write_all(&bytes[..count]).await?;
@@ -109,4 +113,19 @@ async fn a_bare_lane_refuses_what_a_stream_refuses() {
             "{status}"
         );
     }
+}
+
+#[tokio::test]
+async fn if_a_try_ends_the_stream_the_next_connection_makes_none() {
+    let (mut one, mut two) = (node(1), node(2));
+    let (addr, _) = proxy(two.addr.clone(), Way::DropsAnswers).await;
+    one.transport.set_peers(peers(1, &[(2, &addr)]));
+    for _ in 0..10 {
+        one.transport.send(vec![append(1, 2, 7, 1)]);
+        tokio::select! {
+            _ = arrived(&mut two.events, 1) => return,
+            () = until(&mut one.events, |t| matches!(t, Told::Unreachable(_)).then_some(())) => {}
+        }
+    }
+    panic!("every connection breaks");
 }

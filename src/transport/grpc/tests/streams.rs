@@ -30,6 +30,13 @@ fn refused(told: Told) -> Option<(RaftId, Refusal)> {
     }
 }
 
+/// Waits until both lanes of a peer have connected. Each says hello twice at most.
+async fn both_lanes(node: &mut Node) {
+    for _ in 0..3 {
+        until(&mut node.events, admitted).await;
+    }
+}
+
 fn admitted(told: Told) -> Option<RaftId> {
     match told {
         Told::Admitted(peer) => Some(peer),
@@ -80,8 +87,7 @@ async fn an_outage_is_told_once_and_order_holds_behind_it() {
 
     let mut back = node_at(&two.addr, 2, GrpcOptions::default(), |_| {});
     // Both lanes are there again; what was sent before may have been dropped.
-    until(&mut back.events, admitted).await;
-    until(&mut back.events, admitted).await;
+    both_lanes(&mut back).await;
     one.transport.send((21..=1020).map(|i| append(1, 2, i, 1)).collect());
     let mut seen = Vec::new();
     while seen.last() != Some(&1020) {
@@ -284,8 +290,8 @@ async fn nothing_is_sent_to_an_impostor() {
 async fn unchanged_peers_keep_their_connections() {
     let (one, mut two) = pair();
     let mut three = node(3);
-    until(&mut two.events, admitted).await;
-    until(&mut two.events, admitted).await;
+    one.transport.send(vec![append(1, 2, 0, 1), heartbeat(1, 2, 0)]);
+    arrived(&mut two.events, 2).await;
     one.knows(1, &[&two, &three]);
     one.transport.send(vec![append(1, 2, 1, 1), append(1, 3, 2, 1)]);
     assert_eq!(arrived(&mut three.events, 1).await, [2]);
@@ -425,13 +431,12 @@ async fn a_peer_that_falls_silent_is_noticed_and_found_again() {
     let mut two = node(2);
     let (addr, freeze) = freezer(two.addr.clone()).await;
     one.transport.set_peers(peers(1, &[(2, &addr)]));
-    one.transport.send(vec![append(1, 2, 1, 1)]);
-    assert_eq!(arrived(&mut two.events, 1).await, [1]);
+    one.transport.send(vec![append(1, 2, 1, 1), heartbeat(1, 2, 0)]);
+    arrived(&mut two.events, 2).await;
     freeze.send_replace(true);
     assert_eq!(until(&mut one.events, unreachable).await, 2);
     freeze.send_replace(false);
-    until(&mut two.events, admitted).await;
-    until(&mut two.events, admitted).await;
+    both_lanes(&mut two).await;
     one.transport.send(vec![append(1, 2, 2, 1)]);
     assert_eq!(arrived(&mut two.events, 1).await.last(), Some(&2));
 }

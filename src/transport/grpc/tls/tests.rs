@@ -10,6 +10,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::pb;
+use crate::transport::Transport;
+use crate::transport::grpc::frames::Frames;
+use crate::transport::grpc::{GrpcOptions, GrpcTransport, status};
+use crate::transport::recorder::{peers, recorder};
 
 /// A CA in a folder of its own.
 struct Ca {
@@ -217,5 +222,30 @@ fn files_that_cannot_be_used_are_named() {
         let security = Security::new(Some(tls), Logger::root(slog::Discard, slog::o!()));
         let error = security.check().unwrap_err().to_string();
         assert!(error.starts_with("config: tls: ") && error.contains(words), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn bare_frames_need_the_certificate_of_the_member() {
+    let ca = Ca::new();
+    let tls = Some(Tls { names: [(1, "kv-1".to_owned())].into(), ..ca.node() });
+    let options = GrpcOptions { tls, ..GrpcOptions::default() };
+    let two = GrpcTransport::bind("127.0.0.1:0".parse().unwrap(), options.clone()).unwrap();
+    let (at, (handler, _events)) = (two.local_addr().unwrap(), recorder(2));
+    two.start(handler.arc()).unwrap();
+    let peers = peers(1, &[(2, "localhost:1")]);
+    let hello = pb::Hello { from_node: 1, ..peers.hello(&peers.others[0]) };
+    for (name, words) in
+        [(None, "requires TLS"), (Some("kv-9"), "must show"), (Some("kv-1"), "welcome")]
+    {
+        let caller = with(name.map(|name| ca.issue("caller", &[name], 3000)));
+        let io = caller.dial(at, "localhost:1", Some(2)).await.unwrap();
+        let mut frames = Frames::dialled(Box::new(io), options.accepted_keepalive());
+        frames.push(&pb::Batch { hello: Some(hello.clone()), ..Default::default() });
+        let said = match frames.receive::<pb::Welcome>().await {
+            Ok(_) => "welcome".to_owned(),
+            Err(end) => status::refusal(&end).unwrap().to_string(),
+        };
+        assert!(said.contains(words), "{said}");
     }
 }
