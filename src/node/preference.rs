@@ -50,8 +50,7 @@ impl Node {
     /// The weights and ids of those that keep up. None if this node cannot hand over now.
     fn heavier_voters(&self) -> Option<Vec<(u32, RaftId)>> {
         let calm = self.is_leader() && !self.hands_over() && !self.stopping;
-        // Another leader would send a snapshot that is under way from its first byte again.
-        let sends = self.snapshots.pins.keys().any(|to| self.is_heard(*to));
+        let sends = self.stays_for_transfer();
         let m = self.membership.as_ref().filter(|m| calm && !sends && !m.is_joint())?;
         let own = m.by_raft(self.raft_id)?.leader_weight();
         let fit = |id: RaftId| {

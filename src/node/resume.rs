@@ -2,7 +2,8 @@
 //!
 //! The peer can resume only the same file, and needs the log above it afterwards. So the leader *pins* the
 //! snapshot: it offers the peer this one even if there is a newer one. A pin ends when one of these holds:
-//! - The peer has the snapshot, and the entries that were committed during the transfer.
+//! - The peer has the snapshot, and the entries that were committed during the transfer. If the log is unloaded, the
+//!   peer must also have restored it, and have come near the end of the log.
 //! - The log above the snapshot is larger than the snapshot. Then a new snapshot costs less.
 //! - That log is larger than `Config::max_apply_lag`, or [`UNLOADED`] times as much if it is not in memory (R28).
 //! - Nothing is being sent to the peer, no transfer has come further for [`RESUME_WITHIN`], and the peer is silent
@@ -23,6 +24,9 @@ pub(crate) const RESUME_WITHIN: Duration = Duration::from_secs(300);
 /// A log that is unloaded still has a limit, because a start reads all of it into memory.
 const UNLOADED: u64 = 4;
 
+/// How long a pin keeps a leader from following the weights of the members.
+const STAY_AT_MOST: Duration = Duration::from_secs(3600);
+
 /// A snapshot that is pinned for a peer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pin {
@@ -34,6 +38,8 @@ pub(super) struct Pin {
     percent: u8,
     /// The tick at which that was.
     since: u64,
+    /// The tick at which the pin was made.
+    began: u64,
     /// The peer has restored the snapshot. The pin keeps only the log now, and `index` follows the peer (R28).
     restored: bool,
 }
@@ -47,6 +53,18 @@ impl Node {
     /// The pins keep the log above this index.
     pub(super) fn pinned_log(&self) -> Option<Index> {
         self.snapshots.pins.values().map(|pin| pin.index).min()
+    }
+
+    /// Whether this node should go on leading, because the next leader would send a snapshot all over again.
+    pub(super) fn stays_for_transfer(&self) -> bool {
+        self.snapshots
+            .pins
+            .iter()
+            .any(|(to, pin)| self.is_heard(*to) && self.time_since(pin.began) < STAY_AT_MOST)
+    }
+
+    pub(super) fn time_since(&self, tick: u64) -> Duration {
+        self.limits.heartbeat.saturating_mul(u32::try_from(self.tick - tick).unwrap_or(u32::MAX))
     }
 
     /// A transfer of the snapshot at `index` has come so far.
@@ -63,9 +81,10 @@ impl Node {
         // Only the newest can be pinned: the removal of an older one may have been ordered.
         let newest = self.cache().snapshot_meta().filter(|m| m.position.index == index);
         let Some(size) = newest.map(|meta| meta.size) else { return };
-        self.snapshots
-            .pins
-            .insert(to, Pin { index, size, goal: index, percent, since, restored: false });
+        self.snapshots.pins.insert(
+            to,
+            Pin { index, size, goal: index, percent, since, began: since, restored: false },
+        );
         self.raw.mut_store().pin_snapshot(to);
     }
 
@@ -146,8 +165,7 @@ impl Node {
 
     fn pin_serves(&self, to: RaftId, pin: &Pin) -> bool {
         let Some(progress) = self.raw.raft.prs().get(to) else { return false };
-        let ticks = u32::try_from(self.tick - pin.since).unwrap_or(u32::MAX);
-        let recent = self.limits.heartbeat.saturating_mul(ticks) < RESUME_WITHIN;
+        let recent = self.time_since(pin.since) < RESUME_WITHIN;
         // A Store can take much longer to restore a snapshot than the transfer took.
         let restores = progress.matched >= pin.index && self.is_heard(to);
         let needs =
@@ -164,10 +182,9 @@ impl Node {
 
     fn unpin(&mut self, to: RaftId) {
         let Some(pin) = self.snapshots.pins.remove(&to) else { return };
-        if self.is_leader()
-            && self.cache().bytes_between(pin.index, self.emitted)
-                > self.most_kept(&pin).max(self.limits.max_apply_lag)
-        {
+        let (kept, most) =
+            (self.cache().bytes_between(pin.index, self.emitted), self.most_kept(&pin));
+        if self.is_leader() && kept > most && most < pin.size {
             slog::warn!(self.logger, "so much was written during a transfer that the peer may need another snapshot: if that \
                 happens, raise Config::max_apply_lag"; "peer" => self.node_of(to));
         }

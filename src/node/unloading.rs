@@ -3,8 +3,10 @@
 //! A node whose Store syncs *unloads* old entries. A leader reads them back from its log for a peer that needs them.
 //! Invariants:
 //! - Only entries that are durable here and were given to the Store are unloaded.
-//! - One read runs at a time. A peer gets the next one when it has acknowledged most of the last.
+//! - The node waits for one read at a time. A peer gets the next one when it has acknowledged most of the last.
 //! - If an entry is damaged, or reads fail or hang for a while, the peer gets a newer snapshot. The node goes on.
+
+use std::time::Duration;
 
 use raft_rs::ProgressState;
 
@@ -13,8 +15,8 @@ use super::effect::Effect;
 use crate::types::{Entry, Index, RaftId};
 use crate::zoo::{self, Bug};
 
-/// How long reads may fail or hang, in election timeouts.
-const PATIENCE_TIMEOUTS: u64 = 10;
+/// How long reads may fail or hang.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// See the module documentation.
 #[derive(Debug, Default)]
@@ -107,10 +109,10 @@ impl Node {
     fn watch_read(&mut self) {
         let Some(mut reading) = self.unloading.reading.take() else { return };
         let (from, failure) = (reading.from, reading.failure.take());
-        if !self.is_leader() || !self.cache().must_read(from) {
+        if !self.is_leader() || !self.cache().must_read(from) || !self.is_heard(reading.peer) {
             return;
         }
-        if self.tick - reading.since > PATIENCE_TIMEOUTS * self.limits.election_tick {
+        if self.time_since(reading.since) > PATIENCE {
             return self.give_up_read(&reading, failure.as_deref().unwrap_or("the read hangs"));
         }
         self.out.extend(failure.map(|_| Effect::ReadLog { from }));
