@@ -16,10 +16,9 @@ use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use tokio::task::coop::cooperative;
-
 use crate::error::{Error, Result};
 use crate::lock::lock;
+use crate::tasks;
 use crate::zoo::{self, Bug};
 
 const WAITING: u8 = 0;
@@ -204,11 +203,14 @@ impl<T> Waiter<T> {
             drop((slot, before));
             Poll::Pending
         });
-        // A caller that is refused at once, again and again, must not keep its thread for ever.
-        match clock::timeout(timeout, cooperative(answer)).await {
-            Some(answer) => answer,
-            None => self.give_up(timeout),
+        let Some(answer) = clock::timeout(timeout, answer).await else {
+            return self.give_up(timeout);
+        };
+        // A caller that asks an ended node again and again must not keep its thread for ever.
+        if matches!(answer, Err(Error::ShuttingDown)) {
+            tasks::give_way().await;
         }
+        answer
     }
 
     /// Takes the answer, if it has arrived.

@@ -2,7 +2,7 @@
 //!
 //! So they take turns on one thread in any runtime, wake each other without a system call, and end together.
 //! Invariants:
-//! - The main future is polled after the tasks that were woken: what it has queued leaves before its next turn.
+//! - The main future is polled after the tasks that were woken, as far as budget and [`TASKS_PER_ROUND`] reach.
 //! - Tasks run in the order in which they were woken. They share tokio's budget for one task, so if one uses it up,
 //!   the next ones are the first in the next turn. The main future needs no budget.
 //! - If a task panics, only that task ends.
@@ -85,7 +85,7 @@ pub(crate) fn blocking<T: Send + 'static>(
     }
 }
 
-/// For the main future: lets the tasks run that it has woken. Unlike tokio's `yield_now`, it makes no system call.
+/// Lets the tasks run that were woken, on any executor. Unlike tokio's `yield_now`, it makes no system call.
 pub(crate) async fn give_way() {
     let mut given = false;
     let once = |context: &mut Context<'_>| {

@@ -192,13 +192,13 @@ impl EventLoop {
         if self.shared.config.own_thread {
             return;
         }
-        if is_crowded {
+        if is_crowded && !busy {
             self.shared.inbox.gather().await;
         }
         let late = until.max(now).elapsed();
         if late > self.shared.config.election_timeout() / 4 {
-            warn!(self.shared.logger, "the runtime was blocked, so this node sent and answered no heartbeats: \
-                move code that blocks to spawn_blocking, or set Config::own_thread"; "elapsed" => ?late);
+            warn!(self.shared.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
+                code that blocks to spawn_blocking, or set Config::own_thread to true"; "elapsed" => ?late);
         }
     }
 

@@ -8,6 +8,7 @@
 
 use std::mem;
 use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
@@ -20,6 +21,8 @@ const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 /// How often the loop lets callers go first before a turn, at most.
 const GATHERINGS: usize = 4;
+/// After this time it does not do so again, because messages and ticks wait meanwhile.
+const GATHER_FOR: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
@@ -118,10 +121,10 @@ impl Inbox {
     /// Lets the other tasks of the runtime run while they bring more requests. tokio runs a task right after the one
     /// that has woken it, so without this each batch would hold one request.
     pub(crate) async fn gather(&self) {
-        let mut seen = 0;
+        let (mut seen, began) = (0, Instant::now());
         for _ in 0..GATHERINGS {
             let count = self.lock().requests.len();
-            if mem::replace(&mut seen, count) == count {
+            if mem::replace(&mut seen, count) == count || began.elapsed() > GATHER_FOR {
                 return;
             }
             tokio::task::yield_now().await;

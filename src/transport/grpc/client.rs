@@ -37,9 +37,6 @@ use crate::tasks;
 use crate::transport::{Handler, Peer, Refusal, check_welcome};
 use crate::types::Message;
 
-/// How long a lane waits for the welcome in bare frames, beyond three round trips.
-const FRAMES_WITHIN: Duration = Duration::from_millis(500);
-
 /// Everything towards one peer. Dropping it closes the connections.
 #[derive(Debug)]
 pub(super) struct Link {
@@ -289,7 +286,7 @@ impl Run {
             self.check(Some(welcome)).map_err(|refusal| refusal.to_string())?;
             Ok(frames)
         };
-        let reason: String = match timeout(3 * took + FRAMES_WITHIN, dial).await {
+        let reason: String = match timeout(3 * took + self.options.frames_within, dial).await {
             Ok(Ok(frames)) => return Some(frames),
             Ok(Err(reason)) => reason,
             Err(_) => "no welcome in time".to_owned(),

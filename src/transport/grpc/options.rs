@@ -58,6 +58,8 @@ pub struct GrpcOptions {
     pub logger: slog::Logger,
     /// TLS on every connection. Default: none.
     pub tls: Option<Tls>,
+    /// How long a lane waits for the welcome in bare frames, beyond three round trips.
+    pub(super) frames_within: Duration,
     /// What the files of `tls` hold; the transport reads them.
     pub(super) security: Arc<Security>,
 }
@@ -92,6 +94,7 @@ impl From<&Config> for GrpcOptions {
             backoff_max: Duration::from_millis(500),
             logger: slog::Logger::root(slog::Discard, slog::o!()),
             bare_lanes: true,
+            frames_within: Duration::from_millis(500),
             tls: c.tls.clone(),
             security: Arc::default(),
         }

@@ -63,7 +63,6 @@ async fn relay(
 
 #[tokio::test]
 async fn a_lane_is_bare_only_if_both_ends_and_the_way_allow_it() {
-    let options = |bare_lanes| GrpcOptions { bare_lanes, ..GrpcOptions::default() };
     for (sender, receiver, way, expected) in [
         (true, true, Way::Passes, true),
         (false, true, Way::Passes, false),
@@ -71,6 +70,8 @@ async fn a_lane_is_bare_only_if_both_ends_and_the_way_allow_it() {
         (true, true, Way::HangsUp, false),
         (true, true, Way::Swallows, false),
     ] {
+        let base = if expected { patient() } else { GrpcOptions::default() };
+        let options = |bare_lanes| GrpcOptions { bare_lanes, ..base.clone() };
         let one = node_with(1, options(sender), |_| {});
         let mut two = node_with(2, options(receiver), |_| {});
         let (addr, bare) = proxy(two.addr.clone(), way).await;
@@ -117,7 +118,7 @@ async fn a_bare_lane_refuses_what_a_stream_refuses() {
 
 #[tokio::test]
 async fn if_a_try_ends_the_stream_the_next_connection_makes_none() {
-    let (mut one, mut two) = (node(1), node(2));
+    let (mut one, mut two) = (node_with(1, GrpcOptions::default(), |_| {}), node(2));
     let (addr, _) = proxy(two.addr.clone(), Way::DropsAnswers).await;
     one.transport.set_peers(peers(1, &[(2, &addr)]));
     for _ in 0..10 {

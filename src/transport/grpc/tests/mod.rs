@@ -24,7 +24,12 @@ struct Node {
 }
 
 fn node(raft_id: RaftId) -> Node {
-    node_with(raft_id, GrpcOptions::default(), |_| {})
+    node_with(raft_id, patient(), |_| {})
+}
+
+/// With these options, a lane changes to bare frames on a busy machine, too.
+fn patient() -> GrpcOptions {
+    GrpcOptions { frames_within: std::time::Duration::from_secs(60), ..GrpcOptions::default() }
 }
 
 fn node_with(raft_id: RaftId, options: GrpcOptions, adjust: impl FnOnce(&mut Recorder)) -> Node {

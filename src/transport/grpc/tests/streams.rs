@@ -426,7 +426,7 @@ async fn a_keepalive_without_end_stops_nobody() {
 async fn a_peer_that_falls_silent_is_noticed_and_found_again() {
     let (keepalive_interval, keepalive_timeout) =
         (Duration::from_millis(300), Duration::from_millis(700));
-    let options = GrpcOptions { keepalive_interval, keepalive_timeout, ..GrpcOptions::default() };
+    let options = GrpcOptions { keepalive_interval, keepalive_timeout, ..patient() };
     let mut one = node_with(1, options, |_| {});
     let mut two = node(2);
     let (addr, freeze) = freezer(two.addr.clone()).await;
