@@ -60,9 +60,10 @@ impl Drain for Quieter {
     type Ok = ();
     type Err = Never;
 
-    fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
+    fn log(&self, record: &Record<'_>, _: &OwnedKVList) -> Result<(), Never> {
         if record.level().is_at_least(Level::Warning) {
-            let _ = Drain::log(&self.0, record, values);
+            // The engine's own value, its raft id, is left out: a reader would take it for a node id.
+            Logger::log(&self.0, record);
         }
         Ok(())
     }

@@ -213,10 +213,10 @@ fn majority_missing(lacking: i64) -> Problem {
 /// Too few answer when this node asks for votes. That is no proof: who hears a leader does not answer.
 fn unanswered(lacking: i64) -> Problem {
     let what = format!(
-        "too few voters answer this node, by {lacking}: they are down, cannot be reached, or follow \
+        "too few voters answer this node, {lacking} more must: they are down, cannot be reached, or follow \
          a leader that this node cannot hear"
     );
-    let remedy = "ask one of the others for its status. If they lead each other, mend the network to \
+    let remedy = "ask one of the others for its status. If they have a leader, mend the network to \
         this node; if they are down, start them; if they run at new addresses that nobody here knows, \
         tell where: raftline::offline::set_addresses; only if a majority is lost for good, stop all \
         and recover: raftline::offline::recover, docs/recovery.md";
@@ -315,6 +315,9 @@ fn silence(s: &Status, m: &MemberStatus) -> String {
     if refuses(s, m) {
         return format!("this node is turned away where it looks for node {id}: {refusal}");
     }
+    if m.reachable != Some(false) {
+        return format!("node {id} at {addr} cannot be reached: {}", m.unreachable);
+    }
     let reason = match m.unreachable.as_str() {
         "" => String::new(),
         reason => format!(": {reason}"),
@@ -403,8 +406,9 @@ fn leaderless(s: &Status) -> Health {
         let remedy = "should it stay so, see whether the voters reach each other".to_owned();
         Problem { node: 0, what, remedy }
     });
-    let silent =
-        s.members.iter().filter(|m| m.voter && m.reachable == Some(false) || refuses(s, m));
+    let silent = s.members.iter().filter(|m| {
+        m.voter && (m.reachable == Some(false) || !m.unreachable.is_empty()) || refuses(s, m)
+    });
     health.problems.extend(silent.map(|m| Problem {
         node: m.id,
         what: silence(s, m),

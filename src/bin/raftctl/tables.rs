@@ -86,7 +86,8 @@ pub(crate) fn members(overview: &Value) -> String {
             &m["addr"],
             role,
             &heard,
-            &m["lag"],
+            // A leader does not know the lag of a member that has never answered it.
+            if m["matched"] == 0 && m["reachable"] == false { &Value::Null } else { &m["lag"] },
             &view["weights"][text(&m["id"])],
             &m["protocol"],
         ]

@@ -12,6 +12,7 @@ use std::time::Duration;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
+use litemap::LiteMap;
 use slog::{info, warn};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -200,7 +201,7 @@ pub(crate) async fn join(
         program: shared.config.program_version,
     });
     let request = (identity.cluster.map(|(cluster, _)| cluster), request);
-    let mut judge = Judge { shared, refused_since: None };
+    let mut judge = Judge { shared, refused_since: None, logged: LiteMap::new() };
     let mut pauses = Pauses::default();
     let mut asked = FuturesUnordered::new();
     let mut silent: BTreeSet<String> = BTreeSet::new();
@@ -237,6 +238,11 @@ async fn follow(shared: &Shared, caller: &Caller, first: String, request: Reques
     let mut target = first.clone();
     for _ in 0..MAX_HOPS {
         match attempt(shared, caller, &target, request.clone()).await {
+            Ok(Attempt::Hint(next)) if next == shared.view().addr => {
+                let reason =
+                    "its leader ran at the address of this node: wait until it has elected another";
+                return (first, target, Ok(Attempt::Later(reason.to_owned())));
+            }
             Ok(Attempt::Hint(next)) if next != target => target = next,
             answer => return (first, target, answer),
         }
@@ -250,10 +256,12 @@ struct Judge<'a> {
     shared: &'a Shared,
     /// Since when the cluster does not want it.
     refused_since: Option<Instant>,
+    /// The reason that was logged last, by the address that was asked first.
+    logged: LiteMap<String, String>,
 }
 
 impl Judge<'_> {
-    fn hear(&mut self, (_, target, answer): Told) -> Result<Option<Joined>> {
+    fn hear(&mut self, (first, target, answer): Told) -> Result<Option<Joined>> {
         let shared = self.shared;
         let reason = match answer {
             Ok(Attempt::Joined(joined)) => {
@@ -273,7 +281,9 @@ impl Judge<'_> {
             }
             Err(e) => return Err(e),
         };
-        warn!(shared.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
+        if self.logged.insert(first, reason.clone()).as_ref() != Some(&reason) {
+            warn!(shared.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
+        }
         shared.say_waiting(&format!("cannot join through {target} yet: {reason}"));
         Ok(None)
     }

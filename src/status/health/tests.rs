@@ -208,7 +208,7 @@ fn without_a_leader_it_says_who_is_missing() {
         judged(&knows_none(vec![member(1), silent(2, 9_000), silent(3, 60_000)]));
     assert_eq!(level, Level::Unavailable);
     assert!(words.starts_with("unavailable: no leader is known for 8.0 s;"), "{words}");
-    assert!(words.contains("too few voters answer this node, by 1"), "{words}");
+    assert!(words.contains("too few voters answer this node, 1 more must"), "{words}");
     assert!(words.contains("a leader that this node cannot hear"), "it cannot tell: {words}");
     assert!(words.contains("not heard from node 2 at n2:1 for 9.0 s"), "{words}");
     assert!(words.contains("not heard from node 3 at n3:1 for 60 s"), "{words}");

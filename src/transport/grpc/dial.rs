@@ -128,7 +128,7 @@ async fn first_of(
         failure = match timeout(share, attempt).await {
             Ok(Ok(channel)) => return Ok((channel, *target)),
             Ok(Err(reason)) => reason,
-            Err(_) => format!("no connection to {target} within {share:?}"),
+            Err(_) => format!("no connection to {target} within {share:.1?}"),
         };
     }
     Err(failure)

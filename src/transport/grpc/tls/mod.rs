@@ -15,6 +15,7 @@ mod words;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
@@ -211,6 +212,13 @@ impl Security {
 
     /// A connection that was accepted broke while TLS began: logged, at a bounded rate.
     fn failed(&self, from: Option<SocketAddr>, error: &std::io::Error) {
+        // A peer hangs up in the middle whenever its members or its protocol version change.
+        if matches!(
+            error.kind(),
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
+        ) {
+            return;
+        }
         let mut failures = lock(&self.failures);
         if failures.0.is_some_and(|last| last.elapsed() < PAUSE) {
             failures.1 += 1;
@@ -221,7 +229,7 @@ impl Security {
         drop(failures);
         warn!(self.log, "a connection was refused: TLS failed";
             "from" => from.map(|from| from.to_string()), "reason" => words::accepted(error),
-            "unsaid" => unsaid);
+            "left_out_before" => unsaid);
     }
 
     /// What is wrong with the certificate of this node, or will be soon; None: nothing. `own`: which node

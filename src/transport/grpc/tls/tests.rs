@@ -249,3 +249,19 @@ async fn bare_frames_need_the_certificate_of_the_member() {
         assert!(said.contains(words), "{said}");
     }
 }
+
+#[tokio::test]
+async fn a_peer_that_hangs_up_during_the_handshake_is_no_failure() {
+    let security = with(Some(Ca::new().node()));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    for (bytes, is_logged) in [(&[0x16, 3, 1][..], false), (&[0x16; 100], true)] {
+        TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap()
+            .write_all(bytes)
+            .await
+            .unwrap();
+        security.accept(listener.accept().await.unwrap().0).0.read_u8().await.unwrap_err();
+        assert_eq!(lock(&security.failures).0.is_some(), is_logged);
+    }
+}
