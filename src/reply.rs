@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use crate::error::{Error, Result};
 use crate::lock::lock;
-use crate::tasks;
 use crate::zoo::{self, Bug};
 
 const WAITING: u8 = 0;
@@ -208,7 +207,7 @@ impl<T> Waiter<T> {
         };
         // A caller that asks an ended node again and again must not keep its thread for ever.
         if matches!(answer, Err(Error::ShuttingDown)) {
-            tasks::give_way().await;
+            clock::timeout(timeout, tokio::task::coop::consume_budget()).await;
         }
         answer
     }

@@ -85,7 +85,7 @@ pub(crate) fn blocking<T: Send + 'static>(
     }
 }
 
-/// Lets the tasks run that were woken, on any executor. Unlike tokio's `yield_now`, it makes no system call.
+/// For the main future: lets the tasks run that it has woken. Unlike tokio's `yield_now`, it makes no system call.
 pub(crate) async fn give_way() {
     let mut given = false;
     let once = |context: &mut Context<'_>| {
