@@ -222,7 +222,7 @@ impl Storage for LogCache {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        _context: GetEntriesContext,
+        context: GetEntriesContext,
     ) -> raft_rs::Result<Vec<eraftpb::Entry>> {
         let Some(from) = self.offset(low).filter(|_| low > self.unloaded.lost) else {
             return Err(StorageError::Compacted.into());
@@ -238,7 +238,9 @@ impl Storage for LogCache {
         let count = fit.max(1).min(to - from);
         Ok(match from.checked_sub(self.unloaded.terms.len()) {
             Some(from) => self.entries.range(from..from + count).cloned().collect(),
-            // Only an append to a peer asks for these. If none was read back, the engine sends an empty append.
+            // Only an append to a peer may ask for these. Any other caller would ask again for ever.
+            None if !context.can_async() => return Err(StorageError::Compacted.into()),
+            // If none was read back, the engine sends an empty append.
             None => self.read_from(low).iter().take(count).cloned().collect(),
         })
     }
