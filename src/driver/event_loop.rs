@@ -179,7 +179,7 @@ impl EventLoop {
     async fn wait(&mut self, timer: &mut Timer) {
         let tick = self.ticks.timer(self.node.is_leader());
         let until = self.store_due.into_iter().chain(self.drain_until).fold(tick, Instant::min);
-        // NB: a tick may be due at once; what is in the sockets counts before it (H15).
+        // If a tick is due already, the loop first yields, so that the transport reads its sockets (H15).
         let now = Instant::now();
         let busy = !self.backlog.is_empty() || until <= now;
         // The loop acknowledges its own write at once. It reads the sockets before every second turn at least.

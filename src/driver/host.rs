@@ -166,7 +166,7 @@ impl Life {
         self.shared.set_caller(None);
         let transport = &self.transport;
         let close = async {
-            // NB: what is not closed by then is dropped with the group.
+            // If the transport does not close in time, the group drops the tasks that still run in it.
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, transport.close()).await;
             Ok(())
         };

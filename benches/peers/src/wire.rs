@@ -1,6 +1,6 @@
 //! A transport for the peers that bring none: frames over TCP.
 //!
-//! A frame is `length u32 | body`, in little endian. What is queued goes out in one write. Frames
+//! A frame is `length u32 | body`, in little endian. The sender writes all queued frames at once. Frames
 //! of one connection arrive in order.
 
 use std::io;
