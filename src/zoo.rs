@@ -80,6 +80,7 @@ bugs! {
     SessionsLeftOut "sessions-left-out" "R23" Sim(1000), "snapshots and logs do not say which commands they hold";
     ForgottenTooEarly "forgotten-too-early" "R23" Sim(1000), "a replica forgets a command that may come again";
     AnswersLeftOut "answers-left-out" "R23" Sim(1000), "a snapshot does not hold the answers to commands with a key";
+    TokenFromSeed "token-from-seed" "R23" Lean(5000, "rollback=3000 kill_leader=4000 think_ms=50 reads=10"), "a start from a copy of the directory takes the commands of the lost start for its own";
     SessionGoesOn "session-goes-on" "R23" Sim(500), "the commands of a new start are taken for those of the one before";
 
     // Membership.

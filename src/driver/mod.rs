@@ -122,7 +122,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     let Storage { log, snapshots, dir: _ } = storage;
     let seed = match shared.config.seed {
         Some(seed) => seed,
-        None => open::random_seed()?,
+        None => open::random_number()?,
     };
     let window = log.reads_back().then_some(WINDOW.max(shared.config.snapshot_trailing_bytes));
     let queue = LogQueue::new(log, shared.inbox.clone()).with_reserve(shared.config.disk_reserve);

@@ -13,7 +13,7 @@ use futures::future::join_all;
 use slog::{info, warn};
 use tokio::time::{Instant, sleep};
 
-use super::lifecycle::open::{blocking, random_seed};
+use super::lifecycle::open::{blocking, random_number};
 use super::requests::caller::Caller;
 use super::requests::outcomes;
 use super::shared::Shared;
@@ -58,7 +58,7 @@ impl Restore {
                 "every member needs the backup, and node {node_id} has not joined: start it or remove it"
             )));
         }
-        Ok(Self { shared, caller, membership, number: random_seed()?.max(1) })
+        Ok(Self { shared, caller, membership, number: random_number()?.max(1) })
     }
 
     /// Returns the index of the entry when that is committed. If `given_up` says so before the leader is asked,

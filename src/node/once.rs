@@ -38,9 +38,9 @@ pub(super) struct Once {
 }
 
 /// The session of this start.
-pub(super) fn session(identity: &Identity, seed: u64) -> SessionId {
+pub(super) fn session(identity: &Identity, token: u64) -> SessionId {
     let origin = identity.cluster.map_or(0, |(_, raft_id)| raft_id);
-    SessionId { origin, start: identity.boot, token: seed }
+    SessionId { origin, start: identity.boot, token }
 }
 
 impl Once {

@@ -41,6 +41,9 @@ pub(crate) struct Boot {
     /// The newest protocol version that this program reads. Only tests have another one than
     /// [`protocol::NEWEST`].
     pub(crate) speaks: u32,
+    /// Random, and new at each start. A directory that was put back from a copy counts a start twice, and
+    /// `Config::seed` may be the same each time. So only this tells two starts apart (R23, H3).
+    pub(crate) token: u64,
 }
 
 impl Boot {
@@ -107,10 +110,10 @@ impl Boot {
 }
 
 /// A number that no other start of any data directory uses.
-fn nonce(identity: &Identity) -> u64 {
+fn nonce(identity: &Identity, token: u64) -> u64 {
     let bytes = identity.incarnation.to_bytes();
     let incarnation = u64::from_le_bytes(bytes.first_chunk::<8>().copied().unwrap_or_default());
-    incarnation ^ identity.boot.rotate_left(32)
+    incarnation ^ identity.boot.rotate_left(32) ^ token
 }
 
 impl Node {
@@ -144,12 +147,13 @@ impl Node {
         let raw = RawNode::new(&settings, cache, &crate::logger::for_engine(logger))
             .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })?;
         let limits = Limits::new(config, boot.speaks);
-        let session = once::session(&boot.identity, seed);
+        let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
+        let (session, nonce) = (once::session(&boot.identity, token), nonce(&boot.identity, token));
         let mut node = Self {
             raw,
             once: Once::new(boot.sessions, applied, meta.as_ref(), &limits),
             logger: logger.clone(),
-            reads: super::reads::Reads::new(raft_id, nonce(&boot.identity), limits.round_timeout()),
+            reads: super::reads::Reads::new(raft_id, nonce, limits.round_timeout()),
             limits,
             identity: boot.identity,
             raft_id,

@@ -305,6 +305,7 @@ impl Opened {
             dropped_tail: r.dropped_tail,
             sessions,
             speaks: protocol::NEWEST,
+            token: random_number()?,
         };
         Ok((boot, self.storage))
     }
@@ -367,11 +368,11 @@ pub(crate) fn random_failed(e: std::io::Error) -> Error {
     Error::Internal { part: "random generator", reason: e.to_string() }
 }
 
-/// A seed for the election timeouts.
+/// A number from the random generator of the operating system.
 ///
 /// # Errors
 /// When the operating system's random generator fails.
-pub(crate) fn random_seed() -> Result<u64> {
+pub(crate) fn random_number() -> Result<u64> {
     let bytes = Incarnation::random().map_err(random_failed)?.to_bytes();
     Ok(bytes.into_iter().take(8).fold(0, |seed, b| seed << 8 | u64::from(b)))
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Mailbox;
-use crate::driver::lifecycle::open::random_seed;
+use crate::driver::lifecycle::open::random_number;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::tasks;
@@ -29,7 +29,7 @@ pub(super) struct Downloads(Mutex<Option<(u64, mpsc::Sender<Asker>)>>);
 impl Downloads {
     /// Returns the number of the download.
     pub(super) fn begin(&self, mailbox: Mailbox) -> Result<u64> {
-        let (number, (asks, askers)) = (random_seed()?, mpsc::channel(1));
+        let (number, (asks, askers)) = (random_number()?, mpsc::channel(1));
         *lock(&self.0) = Some((number, asks));
         mailbox.shared.caller().ok_or(Error::ShuttingDown)?.detach(serve(mailbox, askers));
         Ok(number)

@@ -206,6 +206,7 @@ impl Cluster {
         let m = self.at(id);
         m.disk.identity.boot += 1;
         let d = &m.disk;
+        let seed = seed.wrapping_mul(31) + id * 1000 + d.identity.boot;
         let boot = Boot {
             identity: d.identity,
             hard_state: d.hard_state,
@@ -218,8 +219,8 @@ impl Cluster {
             dropped_tail: None,
             sessions: d.sessions(),
             speaks: crate::protocol::NEWEST,
+            token: seed,
         };
-        let seed = seed.wrapping_mul(31) + id * 1000 + d.identity.boot;
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         self.at(id).node = Some(Node::new(&config, boot, seed, &logger)?.with_window(self.window));
         self.drive(id);

@@ -229,12 +229,13 @@ impl World {
         let in_store = |record| opened.storage.snapshots.is_in_store(record);
         self.marks.hit_if(Mark::StartsFromStore, opened.recovered.snapshot.is_some_and(in_store));
         let (boot, storage) = opened.into_boot(applied)?;
-        let boot = Boot { speaks: self.at(id).speaks, ..boot };
+        let seed = self.plan.seed.wrapping_mul(31) + id * 1000 + boots;
+        // No two processes of a machine have the same epoch.
+        let boot = Boot { speaks: self.at(id).speaks, token: seed ^ self.at(id).epoch, ..boot };
         let applied = boot.store_applied;
         self.marks.hit_if(Mark::StartsWithout, boot.snapshot_lost);
         let other = boot.snapshot.as_ref().filter(|_| boot.snapshot_lost);
         let starts_from = other.map(|(record, _)| record.position);
-        let seed = self.plan.seed.wrapping_mul(31) + id * 1000 + boots;
         let node = Node::new(&config_of(&self.plan, id), boot, seed, &self.trace.logger(id))?;
         // Most nodes whose Store syncs keep only a few entries in memory (R28).
         let unloads = self.plan.get(Knob::Syncs) > 0 && storage.log.reads_back();

@@ -193,3 +193,15 @@ fn a_store_that_has_applied_more_than_the_log_holds_does_not_belong_to_it() {
     let error = World::new(1).start(Some(11)).unwrap_err().to_string();
     assert!(error.contains("ends at index 10") && error.contains("up to index 11"), "{error}");
 }
+
+#[test]
+fn r23_two_starts_with_the_same_count_have_different_tokens() {
+    let world = World::new(1);
+    let identity = world.opened().identity;
+    let [one, other] = [(); 2].map(|()| {
+        world.log.clone().identify(&identity).unwrap();
+        world.opened().into_boot(None).unwrap().0
+    });
+    assert_eq!(one.identity, other.identity);
+    assert_ne!(one.token, other.token);
+}

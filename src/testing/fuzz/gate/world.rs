@@ -103,6 +103,7 @@ impl World {
             dropped_tail: None,
             sessions: d.sessions(),
             speaks: crate::protocol::NEWEST,
+            token: self.seed + d.identity.boot,
         };
         self.store_applied = self.store_applied.max(d.compacted.index.min(1));
         let logger = slog::Logger::root(slog::Discard, slog::o!());

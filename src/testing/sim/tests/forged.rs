@@ -79,6 +79,7 @@ fn node(raft_id: RaftId, term: Term, entries: &[Entry], voters: &[RaftId]) -> No
         dropped_tail: None,
         sessions: Default::default(),
         speaks: crate::protocol::NEWEST,
+        token: 1,
     };
     let logger = slog::Logger::root(slog::Discard, slog::o!());
     Node::new(&Config::default(), boot, 1, &logger).expect("a node starts")
