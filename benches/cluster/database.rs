@@ -3,15 +3,15 @@
 //! The first eight bytes of a command are its key. A command that has nothing else makes the Store generate
 //! a megabyte. So a large state needs no large log, which would stay in the memory that is measured.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use raftline::{BoxError, Capture, Command, Durable, DurableStore, Mark, Snapshot};
 use redb::{ReadableTable, TableDefinition};
 
+use crate::jobs::smooth::{Smooth, swap_in};
 use crate::load::KEYS;
 
 const VALUES: TableDefinition<u64, &[u8]> = TableDefinition::new("values");
@@ -26,17 +26,16 @@ const ROWS_PER_MB: u64 = 250;
 /// The longest `apply` since this was last reset, in microseconds. The library cannot answer a write sooner.
 pub(crate) static SLOWEST_APPLY_US: AtomicU64 = AtomicU64::new(0);
 
-/// The database, and its file.
-pub(crate) struct Database(redb::Database, File);
+pub(crate) struct Database(Smooth);
 
 impl Database {
     pub(crate) fn open(dir: &Path) -> Result<Durable<Self>, BoxError> {
         std::fs::create_dir_all(dir)?;
-        let db = redb::Database::builder().set_cache_size(CACHE).create(dir.join("state.redb"))?;
+        let db = Smooth::open(&dir.join("state.redb"), CACHE)?;
         let tx = db.begin_write()?;
         drop((tx.open_table(VALUES)?, tx.open_table(MARK)?));
         tx.commit()?;
-        Ok(Durable::new(Self(db, File::open(dir.join("state.redb"))?))?)
+        Ok(Durable::new(Self(db))?)
     }
 }
 
@@ -70,7 +69,7 @@ impl DurableStore for Database {
         }
         drop(values);
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
-        tx.commit()?;
+        self.0.commit(tx)?;
         SLOWEST_APPLY_US.fetch_max(began.elapsed().as_micros() as u64, Ordering::Relaxed);
         Ok(vec![Ok(Vec::new()); batch.len()])
     }
@@ -81,15 +80,14 @@ impl DurableStore for Database {
     }
 
     fn capture(&self) -> Result<Capture, BoxError> {
-        let view = self.0.begin_read()?;
-        Ok(Capture::new(move |out| {
+        self.0.capture(|view, out| {
             for row in view.open_table(VALUES)?.iter()? {
                 let (_, value) = row?;
                 out.write_all(&(value.value().len() as u32).to_le_bytes())?;
                 out.write_all(value.value())?;
             }
             Ok(())
-        }))
+        })
     }
 
     /// redb syncs each commit. So the library needs no periodic copy of the database.
@@ -97,33 +95,21 @@ impl DurableStore for Database {
         self.apply(&[], mark).map(|_| true)
     }
 
-    /// Syncs the file all the while: one sync of gigabytes would hold up the other nodes, which share the disk here.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
-        std::thread::scope(|scope| {
-            let loading = scope.spawn(|| self.load(snapshot, mark));
-            while !loading.is_finished() {
-                self.1.sync_data()?;
-                std::thread::sleep(Duration::from_millis(10));
-            }
-            loading.join().unwrap()
-        })
-    }
-}
-
-impl Database {
-    fn load(&self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
-        let tx = self.0.begin_write()?;
-        tx.delete_table(VALUES)?;
-        let mut values = tx.open_table(VALUES)?;
         let (mut rows, mut len, mut value) = (BufReader::new(snapshot), [0; 4], Vec::new());
-        while !rows.fill_buf()?.is_empty() {
+        self.0.stage(VALUES, |values| {
+            if rows.fill_buf()?.is_empty() {
+                return Ok(false);
+            }
             rows.read_exact(&mut len)?;
             value.resize(u32::from_le_bytes(len) as usize, 0);
             rows.read_exact(&mut value)?;
             values.insert(key(&value)?, value.as_slice())?;
-        }
-        drop(values);
+            Ok(true)
+        })?;
+        let tx = self.0.begin_write()?;
+        swap_in(&tx, VALUES)?;
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
-        Ok(tx.commit()?)
+        self.0.commit(tx)
     }
 }

@@ -16,6 +16,7 @@
 //! cargo bench --bench cluster -- restart                  # with 1,000,000 commands
 //! cargo bench --bench cluster -- state --mb 1,100
 //! cargo bench --bench cluster -- transfer --gb 5          # a wiped node, a state in redb
+//! cargo bench --bench cluster -- transfer --gb 0.8 --jobs # the same with the Store of examples/jobs
 //! cargo bench --bench cluster -- guard                    # counters within their bounds?
 //! ```
 //!
@@ -32,6 +33,7 @@ mod control;
 mod database;
 mod echo;
 mod guard;
+mod jobs;
 mod load;
 #[path = "../../examples/kv/metrics.rs"]
 #[expect(dead_code, reason = "nobody scrapes a benchmark")]

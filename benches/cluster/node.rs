@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::database::{Database, SLOWEST_APPLY_US};
+use crate::jobs::{self, Jobs};
 use crate::load;
 use crate::writers::Writers;
 
@@ -48,6 +49,9 @@ pub(crate) struct NodeArgs {
     /// The state is in redb.
     #[arg(long)]
     database: bool,
+    /// The Store is that of `examples/jobs`, and each write is a new job.
+    #[arg(long)]
+    jobs: bool,
     #[arg(long, default_value_t = 0)]
     snapshot_rate: u64,
     /// Where the others reach a node that joins, if not where it listens.
@@ -74,7 +78,7 @@ pub(crate) enum Command {
     },
     /// Answers the latencies of these clients since the last lap.
     Lap,
-    /// Answers the longest `apply` of the database since it was last asked, in milliseconds.
+    /// Answers the longest `apply` of the database since it was last asked, in milliseconds, as text. `-`: none was timed.
     SlowestApply,
     /// One proposal of this size; answers what came of it.
     Big {
@@ -139,15 +143,21 @@ pub(crate) fn run(args: NodeArgs) {
     if args.metrics {
         runtime.block_on(async { crate::metrics::install() }).unwrap();
     }
+    let folder = std::path::Path::new(&args.dir).join("database");
     if args.database {
-        let store = Database::open(&std::path::Path::new(&args.dir).join("database")).unwrap();
-        return runtime.block_on(serve(args, store));
+        return runtime.block_on(serve(args, Database::open(&folder).unwrap(), load::command));
+    }
+    if args.jobs {
+        return runtime.block_on(serve(args, Jobs::open(&folder).unwrap(), jobs::enqueue));
     }
     let kv = Kv { keeps_nothing: args.no_store, ..Kv::default() };
-    runtime.block_on(serve(args, kv));
+    runtime.block_on(serve(args, kv, load::command));
 }
 
-async fn serve(args: NodeArgs, store: impl Store) {
+/// Makes the command that writes so many bytes under a key.
+pub(crate) type Writing = fn(u64, usize) -> Vec<u8>;
+
+async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {
     let durability = if args.memory { Durability::Volatile } else { Durability::Fsync };
     let file = |dir: &std::path::PathBuf, name| dir.join(name);
     let tls = args
@@ -188,13 +198,18 @@ async fn serve(args: NodeArgs, store: impl Store) {
     let writers = Writers::default();
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        let answer = obey(&mailbox, &writers, serde_json::from_str(&line).unwrap()).await;
+        let answer = obey(&mailbox, &writers, writing, serde_json::from_str(&line).unwrap()).await;
         let mut out = std::io::stdout().lock();
         writeln!(out, "{answer}").and_then(|()| out.flush()).unwrap();
     }
 }
 
-async fn obey(mailbox: &Mailbox, writers: &Writers, command: Command) -> serde_json::Value {
+async fn obey(
+    mailbox: &Mailbox,
+    writers: &Writers,
+    writing: Writing,
+    command: Command,
+) -> serde_json::Value {
     match command {
         Command::Status => match mailbox.status().await {
             Ok(status) => serde_json::to_value(status).unwrap(),
@@ -202,13 +217,16 @@ async fn obey(mailbox: &Mailbox, writers: &Writers, command: Command) -> serde_j
         },
         Command::Load(cell) => serde_json::to_value(load::run(mailbox, &cell).await).unwrap(),
         Command::Write { clients } => {
-            writers.start(mailbox, clients);
+            writers.start(mailbox, clients, writing);
             serde_json::Value::Null
         }
         Command::Lap => serde_json::to_value(writers.lap()).unwrap(),
-        Command::SlowestApply => (SLOWEST_APPLY_US.swap(0, Relaxed) / 1000).into(),
+        Command::SlowestApply => match SLOWEST_APPLY_US.swap(0, Relaxed) {
+            0 => "-".into(),
+            micros => (micros / 1000).to_string().into(),
+        },
         Command::Probe => probe(mailbox).await,
-        Command::Fill { count, size, batch } => fill(mailbox, count, size, batch).await,
+        Command::Fill { count, size, batch } => fill(mailbox, count, size, batch, writing).await,
         Command::Big { size } => {
             let outcome = mailbox.propose(vec![7u8; size]).await;
             serde_json::json!({ "outcome": match outcome {
@@ -231,16 +249,23 @@ async fn probe(mailbox: &Mailbox) -> serde_json::Value {
     serde_json::Value::Null
 }
 
-async fn fill(mailbox: &Mailbox, count: u64, size: usize, batch: usize) -> serde_json::Value {
+async fn fill(
+    mailbox: &Mailbox,
+    count: u64,
+    size: usize,
+    batch: usize,
+    writing: Writing,
+) -> serde_json::Value {
     let begin = Instant::now();
-    let mut next = 0;
+    let (mut next, mut slowest) = (0, Duration::ZERO);
     while next < count {
         let end = (next + batch as u64).min(count);
-        let calls = (next..end).map(|key| load::command(key, size.max(8)));
+        let calls = (next..end).map(|key| writing(key, size.max(8)));
+        let called = Instant::now();
         for outcome in mailbox.propose_many(calls).await {
             outcome.unwrap();
         }
-        next = end;
+        (next, slowest) = (end, slowest.max(called.elapsed()));
     }
-    serde_json::json!({ "seconds": begin.elapsed().as_secs_f64() })
+    serde_json::json!({ "seconds": begin.elapsed().as_secs_f64(), "slowest_ms": slowest.as_secs_f64() * 1e3 })
 }

@@ -13,6 +13,8 @@ use crate::node::Command;
 use crate::relay::Relay;
 
 const CUTS: u64 = 2;
+/// The size of the jobs that fill the queue, in bytes.
+const JOB: usize = 1000;
 /// How often status and memory are read.
 const POLL: Duration = Duration::from_millis(20);
 /// If a phase takes longer, the run fails.
@@ -23,6 +25,9 @@ pub(crate) struct TransferArgs {
     /// GB of state. The disk needs up to ten times as much.
     #[arg(long, default_value_t = 1.0)]
     gb: f64,
+    /// The Store is the queue of `examples/jobs`, and each write adds a job.
+    #[arg(long)]
+    jobs: bool,
     /// Clients that write.
     #[arg(long, default_value_t = 64)]
     clients: u64,
@@ -61,11 +66,13 @@ pub(crate) fn run(args: &TransferArgs) {
     let empty = run.cluster.spawn_with(id, addr, Some(via), &["--advertise", &relay.addr]);
     run.cluster.nodes.push(empty);
     let has_it = |all: &[Value]| all[2]["snapshot"].as_u64() > Some(0);
+    let slowest_before = std::mem::take(&mut run.slowest_us);
     run.phase("taking", |all| all[2]["receives_percent"].is_u64() || has_it(all));
     let sending = run.phase("sending", has_it);
     run.phase("restoring", |all| all[2]["role"] == "follower" && all[2]["store"] == "current");
     let dirs = [1, 2, 3].map(|id| run.cluster.dir.path().join(format!("{id}/snapshots")));
     run.phase("removing", |_| !dirs.iter().any(|dir| has_snapshot(dir)));
+    // A file has no name any more while its blocks are freed, so this phase belongs to the transfer.
     let end = Instant::now() + Duration::from_secs(args.seconds);
     run.phase("after", |_| Instant::now() >= end);
 
@@ -73,7 +80,8 @@ pub(crate) fn run(args: &TransferArgs) {
     let carried = relay.carried.load(Relaxed) as f64 / 1e6;
     let elections = run.cluster.nodes[0].status()["term"].as_u64().unwrap() - term;
     println!("node {id} votes again: {cuts} cuts, {carried:.0} MB sent for {mb} MB of state");
-    println!("slowest write: {:.1} ms; elections: {elections}", ms(run.slowest_us));
+    let [calm, slowest] = [slowest_before, run.slowest_us].map(ms);
+    println!("slowest write: {calm:.1} ms before, {slowest:.1} ms since; elections: {elections}");
     println!("p99: {before:.1} ms before, {sending:.1} ms while sending");
     println!("peak memory above the baseline: {:.0} MiB", run.peak);
     assert_eq!(cuts, CUTS, "the transfer was not cut");
@@ -91,8 +99,15 @@ fn ms(micros: u32) -> f64 {
 impl Run {
     fn start(args: &TransferArgs, mb: u64) -> Self {
         let rate = (args.rate_mib << 20).to_string();
-        let mut cluster = Cluster::start(&["--database", "--snapshot-rate", &rate]);
-        let filled = cluster.nodes[0].ask(&Command::Fill { count: mb, size: 8, batch: 4 });
+        let (store, fill) = match args.jobs {
+            true => (
+                "--jobs",
+                Command::Fill { count: mb * 1_000_000 / JOB as u64, size: JOB, batch: 64 },
+            ),
+            false => ("--database", Command::Fill { count: mb, size: 8, batch: 4 }),
+        };
+        let mut cluster = Cluster::start(&[store, "--snapshot-rate", &rate]);
+        let filled = cluster.nodes[0].ask(&fill);
         let commit = cluster.nodes[0].status()["commit"].as_u64();
         cluster.wait("every database is filled", |s| s["applied"].as_u64() >= commit);
         let leader = cluster.leader();
@@ -102,8 +117,8 @@ impl Run {
         cluster.nodes[0].ask(&Command::Lap);
         cluster.nodes[0].ask(&Command::SlowestApply);
         let baseline: Vec<f64> = cluster.nodes.iter().map(Proc::resident_mib).collect();
-        let seconds = filled["seconds"].as_f64().unwrap();
-        println!("filled {mb} MB in {seconds:.0} s");
+        let [seconds, slowest] = ["seconds", "slowest_ms"].map(|key| filled[key].as_f64().unwrap());
+        println!("filled {mb} MB in {seconds:.0} s; slowest call: {slowest:.1} ms");
         println!("baseline of the leader, the follower and the node to wipe: {baseline:.0?} MiB");
         Self { cluster, lap_began: Instant::now(), baseline, peak: 0.0, slowest_us: 0 }
     }
@@ -127,7 +142,8 @@ impl Run {
         let seconds =
             std::mem::replace(&mut self.lap_began, Instant::now()).elapsed().as_secs_f64();
         let (rate, p99, slowest) = (lap.ops as f64 / seconds, ms(lap.p99_us), ms(lap.max_us));
-        let (errors, redb) = (lap.errors, nodes[0].ask(&Command::SlowestApply).to_string());
+        let (errors, redb) = (lap.errors, nodes[0].ask(&Command::SlowestApply));
+        let redb = redb.as_str().unwrap();
         println!(
             "{name:<10}{seconds:>10.1}{rate:>10.0}{p99:>9.1}{slowest:>12.1}{redb:>9}{errors:>8}  {above:.0?}"
         );

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use raftline::Mailbox;
 
-use crate::load::{Outcome, command, quantile};
+use crate::load::{Outcome, quantile};
+use crate::node::Writing;
 
 const PAYLOAD: usize = 128;
 
@@ -21,13 +22,13 @@ pub(crate) struct Writers(Arc<Mutex<Lap>>);
 
 impl Writers {
     /// Each client writes its own key again and again.
-    pub(crate) fn start(&self, mailbox: &Mailbox, clients: u64) {
+    pub(crate) fn start(&self, mailbox: &Mailbox, clients: u64, writing: Writing) {
         for key in 0..clients {
             let (mailbox, lap) = (mailbox.clone(), self.0.clone());
             tokio::spawn(async move {
                 loop {
                     let begin = Instant::now();
-                    let failed = mailbox.propose(command(key, PAYLOAD)).await.is_err();
+                    let failed = mailbox.propose(writing(key, PAYLOAD)).await.is_err();
                     lap.lock().unwrap().latencies.push(begin.elapsed().as_micros() as u32);
                     if failed {
                         lap.lock().unwrap().errors += 1;

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::time::SystemTime;
 
 use raftline::{BoxError, Command};
-use redb::{ReadTransaction, ReadableTable, Table, TableDefinition, WriteTransaction};
+use redb::{ReadTransaction, ReadableTable, Table, TableDefinition};
 use serde::Deserialize;
 use serde_json::Deserializer;
 use serde_json::de::IoRead;
@@ -51,16 +51,13 @@ pub(crate) fn save(view: &ReadTransaction, out: &mut dyn Write) -> Result<(), Bo
     Ok(writeln!(out, "null")?)
 }
 
-/// Replaces all answers by what [`save`] has written.
-pub(crate) fn load<R: Read>(
-    tx: &WriteTransaction,
+/// Reads the next answer that [`save`] has written. Returns false if there is no more.
+pub(crate) fn load_one<R: Read>(
+    answers: &mut Table<'_, (u64, &[u8]), &[u8]>,
     json: &mut Deserializer<IoRead<R>>,
-) -> Result<(), BoxError> {
+) -> Result<bool, BoxError> {
     type Row = ((u64, Vec<u8>), Vec<u8>);
-    tx.delete_table(ANSWERS)?;
-    let mut answers = tx.open_table(ANSWERS)?;
-    while let Some(((day, key), answer)) = Option::<Row>::deserialize(&mut *json)? {
-        answers.insert((day, key.as_slice()), answer.as_slice())?;
-    }
-    Ok(())
+    let Some(((day, key), answer)) = Option::<Row>::deserialize(json)? else { return Ok(false) };
+    answers.insert((day, key.as_slice()), answer.as_slice())?;
+    Ok(true)
 }

@@ -1,14 +1,15 @@
-//! The state: jobs in a database (redb). Copy this file to begin a Store that is larger than the memory.
+//! The state: jobs in a database (redb). Copy this file and `smooth.rs` to begin a Store that is larger than the memory.
 
 use std::io::BufReader;
 use std::path::Path;
 
 use raftline::{BoxError, Capture, Durable, DurableStore, Mark, Snapshot};
-use redb::{Database, ReadableTable, TableDefinition};
+use redb::{ReadableTable, TableDefinition};
 use serde::Deserialize;
 
-use crate::once::{self, once};
-use crate::queue::{Job, put, run};
+use super::once::{self, once};
+use super::queue::{Job, put, run};
+use super::smooth::{Smooth, swap_in};
 
 /// Jobs as JSON, by their ids.
 const JOBS: TableDefinition<u64, &[u8]> = TableDefinition::new("jobs");
@@ -22,13 +23,13 @@ const CACHE: usize = 64 << 20;
 /// A query returns so many jobs at most.
 const PAGE: usize = 100;
 
-pub(crate) struct Jobs(Database);
+pub(crate) struct Jobs(Smooth);
 
 impl Jobs {
     /// Opens the database in a directory, or creates it.
     pub(crate) fn open(dir: &Path) -> Result<Durable<Self>, BoxError> {
         std::fs::create_dir_all(dir)?;
-        let db = Database::builder().set_cache_size(CACHE).create(dir.join("jobs.redb"))?;
+        let db = Smooth::open(&dir.join("jobs.redb"), CACHE)?;
         let tx = db.begin_write()?;
         drop((
             tx.open_table(JOBS)?,
@@ -59,7 +60,7 @@ impl DurableStore for Jobs {
         let answers = answers.collect::<Result<_, _>>()?;
         drop((jobs, next, kept));
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
-        tx.commit()?;
+        self.0.commit(tx)?;
         Ok(answers)
     }
 
@@ -78,15 +79,14 @@ impl DurableStore for Jobs {
 
     /// The id of the next job, the answers to commands with a key, null, and every job.
     fn capture(&self) -> Result<Capture, BoxError> {
-        let view = self.0.begin_read()?;
-        Ok(Capture::new(move |out| {
+        self.0.capture(|view, out| {
             writeln!(out, "{}", view.open_table(NEXT)?.get(())?.map_or(1, |next| next.value()))?;
-            once::save(&view, out)?;
+            once::save(view, out)?;
             for job in view.open_table(JOBS)?.iter()? {
                 out.write_all(job?.1.value())?;
             }
             Ok(())
-        }))
+        })
     }
 
     /// redb syncs each commit. So the library needs no periodic copy of the database.
@@ -95,15 +95,20 @@ impl DurableStore for Jobs {
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
-        let tx = self.0.begin_write()?;
-        tx.delete_table(JOBS)?;
         let mut json = serde_json::Deserializer::from_reader(BufReader::new(snapshot));
-        tx.open_table(NEXT)?.insert((), u64::deserialize(&mut json)?)?;
-        once::load(&tx, &mut json)?;
-        for job in json.into_iter::<Job>() {
-            put(&mut tx.open_table(JOBS)?, &job?)?;
-        }
+        let next = u64::deserialize(&mut json)?;
+        self.0.stage(once::ANSWERS, |answers| once::load_one(answers, &mut json))?;
+        let mut rows = json.into_iter::<Job>();
+        self.0.stage(JOBS, |jobs| match rows.next() {
+            Some(job) => put(jobs, &job?).map(|()| true),
+            None => Ok(false),
+        })?;
+        // The state and its mark change together.
+        let tx = self.0.begin_write()?;
+        swap_in(&tx, once::ANSWERS)?;
+        swap_in(&tx, JOBS)?;
+        tx.open_table(NEXT)?.insert((), next)?;
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
-        Ok(tx.commit()?)
+        self.0.commit(tx)
     }
 }

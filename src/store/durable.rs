@@ -100,7 +100,8 @@ pub trait DurableStore: Send + Sync + 'static {
     /// Are logged; it is asked again later.
     fn capture(&self) -> Result<Capture, BoxError>;
 
-    /// Replaces the whole state by that of a snapshot, and writes `mark`, in one transaction.
+    /// Replaces the whole state by that of a snapshot, and writes `mark`, in one atomic step. For a large state,
+    /// fill new tables in short transactions, and swap them in with the mark: `examples/jobs` shows how.
     ///
     /// # Errors
     /// Stop this node; the snapshot is restored again on its next start.

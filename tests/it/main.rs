@@ -12,6 +12,7 @@ mod founding;
 mod full_disk;
 mod grpc;
 mod host;
+mod jobs;
 mod limits;
 mod load;
 mod membership;

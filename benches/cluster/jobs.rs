@@ -1,0 +1,17 @@
+//! The Store of `examples/jobs`, and a command for it.
+
+#[path = "../../examples/jobs/once.rs"]
+mod once;
+#[path = "../../examples/jobs/queue.rs"]
+mod queue;
+#[path = "../../examples/jobs/smooth.rs"]
+pub(crate) mod smooth;
+#[path = "../../examples/jobs/store.rs"]
+mod store;
+
+pub(crate) use store::Jobs;
+
+/// Adds a job with a text of so many bytes.
+pub(crate) fn enqueue(_key: u64, size: usize) -> Vec<u8> {
+    serde_json::to_vec(&queue::Command::Enqueue { text: "x".repeat(size) }).unwrap()
+}

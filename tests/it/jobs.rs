@@ -1,0 +1,113 @@
+//! The Store of `examples/jobs`, which users copy.
+
+#[path = "../../examples/jobs/once.rs"]
+mod once;
+#[path = "../../examples/jobs/queue.rs"]
+mod queue;
+#[path = "../../examples/jobs/smooth.rs"]
+mod smooth;
+#[path = "../../examples/jobs/store.rs"]
+mod store;
+
+use std::io::Cursor;
+use std::path::Path;
+use std::time::SystemTime;
+
+use raftline::testing::rng::Rng;
+use raftline::testing::store_suite;
+use raftline::{Context, Durable, Incarnation, Index, Snapshot, Store};
+use redb::{ReadableTable, TableDefinition};
+
+use queue::Command;
+use smooth::{Smooth, swap_in};
+use store::Jobs;
+
+const ROWS: TableDefinition<u64, u64> = TableDefinition::new("rows");
+
+#[test]
+fn the_queue_keeps_the_laws_of_a_durable_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().to_owned();
+    let open = move |replica: usize| Jobs::open(&root.join(replica.to_string())).unwrap();
+    let command = |rng: &mut Rng| {
+        let command = match rng.below(4) {
+            0 => Command::Take { seconds: rng.below(3) },
+            1 => Command::Finish { id: rng.below(9), lease: rng.below(2) },
+            _ => Command::Enqueue { text: rng.below(1000).to_string() },
+        };
+        serde_json::to_vec(&command).unwrap()
+    };
+    store_suite::check_durable(open, command, |rng| rng.below(9).to_string().into(), 0..2);
+}
+
+async fn open(dir: &Path) -> Durable<Jobs> {
+    let mut jobs = Jobs::open(dir).unwrap();
+    jobs.belongs_to(Incarnation::from_u128(1)).await.unwrap();
+    jobs
+}
+
+/// Enqueues a job under its text as the key, and returns the answer.
+async fn enqueue(jobs: &mut Durable<Jobs>, index: Index, text: &str) -> Vec<u8> {
+    let data = serde_json::to_vec(&Command::Enqueue { text: text.to_owned() }).unwrap();
+    let command = raftline::Command::new(&data, Context::new(index, SystemTime::UNIX_EPOCH));
+    jobs.apply_commands(&[command.with_key(text.as_bytes())]).await.remove(0).unwrap()
+}
+
+#[tokio::test]
+async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut from, mut to) = (open(&dir.path().join("a")).await, open(&dir.path().join("b")).await);
+    let (old, new) = (enqueue(&mut to, 2, "old").await, enqueue(&mut from, 7, "new").await);
+    let mut bytes = Vec::new();
+    from.capture().await.unwrap().write_to(&mut bytes).unwrap();
+    let snapshot = |len: usize| Snapshot::new(7, len as u64, Cursor::new(bytes[..len].to_vec()));
+
+    let before = to.query(b"0").await.unwrap();
+    to.restore_from(&mut snapshot(bytes.len() - 1)).await.unwrap_err();
+    drop(to);
+    let mut to = open(&dir.path().join("b")).await;
+    assert_eq!(to.applied(), Some(2));
+    assert_eq!(enqueue(&mut to, 3, "old").await, old);
+    assert_eq!(to.query(b"0").await.unwrap(), before);
+
+    to.restore_from(&mut snapshot(bytes.len())).await.unwrap();
+    assert_eq!(to.applied(), Some(7));
+    assert_eq!(enqueue(&mut to, 8, "new").await, new);
+    assert_eq!(to.query(b"0").await.unwrap(), from.query(b"0").await.unwrap());
+}
+
+#[test]
+fn rows_of_a_restore_that_broke_off_are_no_part_of_the_next_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    for mut keys in [1..4, 8..10] {
+        db.stage(ROWS, |rows| {
+            Ok(keys.next().map(|key| rows.insert(key, 0)).transpose()?.is_some())
+        })
+        .unwrap();
+    }
+    let tx = db.begin_write().unwrap();
+    swap_in(&tx, ROWS).unwrap();
+    let rows = tx.open_table(ROWS).unwrap();
+    let keys: Vec<u64> = rows.iter().unwrap().map(|row| row.unwrap().0.value()).collect();
+    assert_eq!(keys, [8, 9]);
+}
+
+#[test]
+fn the_pages_that_a_view_has_kept_are_freed_in_steps() {
+    // Returns how many pages were in use before.
+    fn commit(db: &mut Smooth) -> u64 {
+        let tx = db.begin_write().unwrap();
+        let pages = tx.stats().unwrap().allocated_pages();
+        tx.open_table(ROWS).unwrap().insert(1, 1).unwrap();
+        db.commit(tx).unwrap();
+        pages
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let view = db.capture(|_, _| Ok(())).unwrap();
+    let kept = (0..160).map(|_| commit(&mut db)).max().unwrap();
+    view.write_to(&mut Vec::new()).unwrap();
+    let pages: Vec<u64> = (0..10).map(|_| commit(&mut db)).collect();
+    assert!(pages[1] > kept / 2 && pages[9] < kept / 4, "{kept}, then {pages:?}");
+}
