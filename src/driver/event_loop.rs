@@ -46,8 +46,9 @@ const REQUESTS_PER_TURN: usize = 8192;
 /// How long a follower may keep what is committed from its Store when nobody asks it: to wake
 /// the Store's runtime costs more than the rest of a small write.
 const UNASKED: Duration = Duration::from_millis(2);
-/// Bytes of entries that it does not keep.
-const MUCH: usize = 64 << 10;
+/// Bytes of entries that it does not keep. The Store applies so few while the leader answers its callers; more would
+/// delay the next acknowledgement.
+const MUCH: usize = 4 << 10;
 
 /// Where effects go. Dropping it ends the log and the apply task: what that was given is applied,
 /// and the log is left unsealed unless it was sealed before.
