@@ -44,9 +44,8 @@ impl Machine {
     pub fn look() -> Self {
         let memory = field("/proc/meminfo", "MemTotal");
         let kib: u64 = memory.split(' ').next().and_then(|n| n.parse().ok()).unwrap_or_default();
-        let mut args = std::env::args();
-        let program = args.next().unwrap_or_default();
-        let name = program.rsplit('/').next().unwrap_or_default().to_owned();
+        // The command ends up in pictures, where no path of this machine belongs.
+        let name = |path: String| path.rsplit('/').next().unwrap_or_default().to_owned();
         Self {
             cores: std::thread::available_parallelism().map_or(0, usize::from),
             cpu: field("/proc/cpuinfo", "model name"),
@@ -55,7 +54,7 @@ impl Machine {
             rustc: env!("RUSTC_VERSION").to_owned(),
             opt_level: env!("BUILT_WITH").to_owned(),
             busy: first_word("/proc/loadavg"),
-            command: [name].into_iter().chain(args).collect::<Vec<_>>().join(" "),
+            command: std::env::args().map(name).collect::<Vec<_>>().join(" "),
         }
     }
 }
