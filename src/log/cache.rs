@@ -147,7 +147,9 @@ impl LogCache {
 
     /// Goes on offering the present snapshot to this peer when there is a newer one.
     pub(crate) fn pin_snapshot(&mut self, to: RaftId) {
-        self.pinned.extend(self.snapshot.clone().map(|meta| (to, meta)));
+        if let Some(meta) = &self.snapshot {
+            self.pinned.insert(to, meta.clone());
+        }
     }
 
     /// Offers the newest snapshot to this peer again.

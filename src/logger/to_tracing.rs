@@ -2,6 +2,7 @@
 //!
 //! `tracing` wants the names of fields at compile time. So those of the library are listed here, and the rest share one.
 
+use std::cell::Cell;
 use std::fmt;
 
 use slog::{Drain, KV, Key, Level, Logger, Never, OwnedKVList, Record, Serializer, o};
@@ -51,32 +52,38 @@ impl Drain for ToTracing {
     }
 }
 
-/// Names and values that no field has taken yet.
+/// The names and values of a line. They are lent, because code to drop fifty values is slow to compile.
 #[derive(Default)]
-struct Fields(Vec<(String, String)>);
+struct Fields(Vec<Field>);
+
+struct Field {
+    name: String,
+    text: String,
+    number: Option<u64>,
+    is_taken: Cell<bool>,
+}
 
 impl Fields {
     /// A number stays a number.
     #[inline(never)]
-    fn take(&mut self, name: &str) -> Option<Box<dyn tracing::Value>> {
-        let (_, value) = self.0.remove(self.0.iter().position(|(key, _)| key == name)?);
-        Some(match value.parse::<u64>() {
-            Ok(number) => Box::new(number),
-            Err(_) => Box::new(value),
-        })
+    fn take(&self, name: &str) -> Option<&dyn tracing::Value> {
+        let field = self.0.iter().find(|field| field.name == name)?;
+        field.is_taken.set(true);
+        Some(field.number.as_ref().map_or(&field.text, |number| number))
     }
 
+    #[inline(never)]
     fn rest(&self) -> Option<String> {
-        self.0
-            .iter()
-            .map(|(key, value)| format!("{key}={value}"))
-            .reduce(|all, next| all + " " + &next)
+        let rest = self.0.iter().filter(|field| !field.is_taken.get());
+        let pairs = rest.map(|Field { name, text, .. }| format!("{name}={text}"));
+        pairs.reduce(|all, next| all + " " + &next)
     }
 }
 
 impl Serializer for Fields {
     fn emit_arguments(&mut self, key: Key, value: &fmt::Arguments<'_>) -> slog::Result {
-        self.0.push((key.to_string(), value.to_string()));
+        let (name, text) = (key.to_string(), value.to_string());
+        self.0.push(Field { name, number: text.parse().ok(), text, is_taken: false.into() });
         Ok(())
     }
 }

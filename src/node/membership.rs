@@ -443,8 +443,9 @@ impl Node {
 
     /// Remembers when new data directories were admitted, because they need time to send a first message.
     fn note_admitted(&mut self, news: Vec<RaftId>) {
-        let tick = self.tick;
-        self.changes.admitted.extend(news.into_iter().map(|id| (id, tick)));
+        for id in news {
+            self.changes.admitted.insert(id, self.tick);
+        }
         if let Some(m) = &self.membership {
             self.changes.admitted.retain(|id, _| m.by_raft(*id).is_some());
         }

@@ -324,7 +324,8 @@ impl Founding<'_> {
         if !listed && !me.terms.fit(&me.addr, &from.terms, &from.addr) {
             return None;
         }
-        let answers = Answers::from_iter([(from.addr.clone(), Answer::Empty(from.clone()))]);
+        let mut answers = Answers::new();
+        answers.insert(from.addr.clone(), Answer::Empty(from.clone()));
         check(me, &answers).err()
     }
 

@@ -122,7 +122,8 @@ async fn first_of(
         let endpoint = endpoint(*target, options, to.traffic)?;
         let attempt = async {
             let io = options.security.dial(*target, to.addr, to.node).await?;
-            let made = endpoint.connect_with_connector(Once::new(io)).await;
+            // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
+            let made = Channel::connect(Once::new(io), endpoint).await;
             made.map_err(|error| tls::ended(&error).unwrap_or_else(|| chain(&error)))
         };
         failure = match timeout(share, attempt).await {
