@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
+use tonic::ConnectError;
 use tonic::codegen::Service;
 use tonic::transport::Uri;
 
@@ -48,15 +49,16 @@ impl Once {
 
 impl Service<Uri> for Once {
     type Response = TokioIo<Io>;
-    type Error = io::Error;
-    type Future = Ready<io::Result<Self::Response>>;
+    /// This type tells the caller that its request was not sent.
+    type Error = ConnectError;
+    type Future = Ready<Result<Self::Response, ConnectError>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectError>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let lost = || io::Error::new(io::ErrorKind::NotConnected, "the connection was lost before");
+        let lost = || ConnectError("the connection was lost before".into());
         ready(self.0.take().map(TokioIo::new).ok_or_else(lost))
     }
 }

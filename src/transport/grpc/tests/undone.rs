@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
 
 use super::*;
 use crate::pb;
@@ -123,5 +124,21 @@ async fn a_request_that_an_end_goes_away_from_is_sent_again_or_unknown() {
             assert_eq!(asked.load(Ordering::Relaxed), 2, "how often it was sent");
         }
         () = far => {}
+    }
+}
+
+#[tokio::test]
+async fn a_request_on_a_kept_connection_that_has_ended_gets_a_new_one() {
+    let (one, listener) = (node(1), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let addr = listener.local_addr().unwrap().to_string();
+    let until = Instant::now() + LONG;
+    let (kept, mut far) = tokio::join!(one.transport.channel(&addr, until), Far::accept(&listener));
+    drop(kept.unwrap());
+    far.0.shutdown().await.unwrap();
+    // The caller closes its end when it has seen that. A reset says the same.
+    let _ = far.0.read_to_end(&mut Vec::new()).await;
+    tokio::select! {
+        answer = one.transport.call(&addr, info(), LONG) => panic!("{answer:?}"),
+        _ = async { Far::accept(&listener).await.request().await } => {}
     }
 }
