@@ -99,13 +99,13 @@ impl DurableStore for Database {
         let (mut rows, mut len, mut value) = (BufReader::new(snapshot), [0; 4], Vec::new());
         self.0.stage(VALUES, |values| {
             if rows.fill_buf()?.is_empty() {
-                return Ok(false);
+                return Ok(None);
             }
             rows.read_exact(&mut len)?;
             value.resize(u32::from_le_bytes(len) as usize, 0);
             rows.read_exact(&mut value)?;
             values.insert(key(&value)?, value.as_slice())?;
-            Ok(true)
+            Ok(Some(value.len()))
         })?;
         let tx = self.0.begin_write()?;
         swap_in(&tx, VALUES)?;

@@ -51,13 +51,13 @@ pub(crate) fn save(view: &ReadTransaction, out: &mut dyn Write) -> Result<(), Bo
     Ok(writeln!(out, "null")?)
 }
 
-/// Reads the next answer that [`save`] has written. Returns false if there is no more.
+/// Reads the next answer that [`save`] has written. Returns its size in bytes, or None at the end.
 pub(crate) fn load_one<R: Read>(
     answers: &mut Table<'_, (u64, &[u8]), &[u8]>,
     json: &mut Deserializer<IoRead<R>>,
-) -> Result<bool, BoxError> {
+) -> Result<Option<usize>, BoxError> {
     type Row = ((u64, Vec<u8>), Vec<u8>);
-    let Some(((day, key), answer)) = Option::<Row>::deserialize(json)? else { return Ok(false) };
+    let Some(((day, key), answer)) = Option::<Row>::deserialize(json)? else { return Ok(None) };
     answers.insert((day, key.as_slice()), answer.as_slice())?;
-    Ok(true)
+    Ok(Some(key.len() + answer.len()))
 }

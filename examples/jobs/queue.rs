@@ -24,10 +24,11 @@ pub(crate) struct Job {
     pub(crate) lease: u64,
 }
 
-/// Writes a job over the one with its id.
-pub(crate) fn put(jobs: &mut Table<'_, u64, &[u8]>, job: &Job) -> Result<(), BoxError> {
-    jobs.insert(job.id, serde_json::to_vec(job)?.as_slice())?;
-    Ok(())
+/// Writes a job over the one with its id. Returns its size in bytes.
+pub(crate) fn put(jobs: &mut Table<'_, u64, &[u8]>, job: &Job) -> Result<usize, BoxError> {
+    let json = serde_json::to_vec(job)?;
+    jobs.insert(job.id, json.as_slice())?;
+    Ok(json.len())
 }
 
 /// An error says that the database failed. What a command cannot do is an answer.
@@ -62,6 +63,8 @@ pub(crate) fn run(
         }
         Err(e) => return Ok(Err(format!("no command: {e}"))),
     };
-    job.iter().try_for_each(|job| put(jobs, job))?;
+    if let Some(job) = &job {
+        put(jobs, job)?;
+    }
     Ok(Ok(serde_json::to_vec(&job)?))
 }

@@ -10,8 +10,7 @@ use std::collections::VecDeque;
 use std::io::Write;
 use std::ops::Deref;
 use std::path::Path;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use raftline::{BoxError, Capture};
 use redb::{
@@ -20,15 +19,17 @@ use redb::{
 
 /// After a view, each commit frees the pages of so many earlier ones.
 const STEP: u64 = 32;
-/// For how long one transaction of a restore takes rows.
-const STAGE_FOR: Duration = Duration::from_millis(20);
+/// A transaction of a restore takes rows until it has so many bytes.
+const STAGE_BYTES: usize = 2 << 20;
+/// The name of a table that a restore fills ends like this.
+const STAGED: &str = ".staged";
 
 pub(crate) struct Smooth {
-    /// Reads that began during a view. Each keeps the pages of the commits after it.
-    steps: VecDeque<ReadTransaction>,
+    /// Reads that began during a view, each with that view. A read keeps the pages of the commits after it.
+    steps: VecDeque<(Weak<()>, ReadTransaction)>,
     commits: u64,
-    /// Each open view has a clone.
-    views: Arc<()>,
+    /// The newest view, which lives as long as it is open. The library writes one at a time.
+    view: Mutex<Weak<()>>,
     db: Database,
 }
 
@@ -36,7 +37,14 @@ impl Smooth {
     /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
     pub(crate) fn open(path: &Path, cache: usize) -> Result<Self, BoxError> {
         let db = Database::builder().set_cache_size(cache).create(path)?;
-        Ok(Self { steps: VecDeque::new(), commits: 0, views: Arc::default(), db })
+        // A restore that broke off has left its rows.
+        let tx = db.begin_write()?;
+        let left: Vec<_> = tx.list_tables()?.filter(|t| t.name().ends_with(STAGED)).collect();
+        for table in left {
+            tx.delete_table(table)?;
+        }
+        tx.commit()?;
+        Ok(Self { steps: VecDeque::new(), commits: 0, view: Mutex::default(), db })
     }
 
     /// A view of the present state, which `write` gets later.
@@ -44,7 +52,8 @@ impl Smooth {
         &self,
         write: impl FnOnce(&ReadTransaction, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Result<Capture, BoxError> {
-        let (view, open) = (self.db.begin_read()?, self.views.clone());
+        let (view, open) = (self.db.begin_read()?, Arc::new(()));
+        *self.view.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&open);
         Ok(Capture::new(move |out| {
             let written = write(&view, out);
             drop((view, open));
@@ -56,33 +65,37 @@ impl Smooth {
     pub(crate) fn commit(&mut self, tx: WriteTransaction) -> Result<(), BoxError> {
         tx.commit()?;
         self.commits += 1;
-        if Arc::strong_count(&self.views) == 1 {
+        if self.steps.front().is_some_and(|(view, _)| view.strong_count() == 0) {
             self.steps.pop_front();
-        } else if self.commits.is_multiple_of(STEP) {
-            self.steps.push_back(self.db.begin_read()?);
+        }
+        let view = self.view.get_mut().unwrap_or_else(PoisonError::into_inner);
+        if view.strong_count() > 0 && self.commits.is_multiple_of(STEP) {
+            self.steps.push_back((view.clone(), self.db.begin_read()?));
         }
         Ok(())
     }
 
-    /// Fills a table that [`swap_in`] puts in the place of `table`. `add` inserts one row, or returns false at the end.
+    /// Fills a table that [`swap_in`] puts in the place of `table`. `add` inserts one row and returns its size in
+    /// bytes, or None at the end.
     pub(crate) fn stage<K: Key + 'static, V: Value + 'static>(
         &mut self,
         table: TableDefinition<'_, K, V>,
-        mut add: impl FnMut(&mut Table<'_, K, V>) -> Result<bool, BoxError>,
+        mut add: impl FnMut(&mut Table<'_, K, V>) -> Result<Option<usize>, BoxError>,
     ) -> Result<(), BoxError> {
         let name = staged(table.name());
         let staged = TableDefinition::<K, V>::new(&name);
         let mut tx = self.db.begin_write()?;
-        // A crash may have left rows there.
         tx.delete_table(staged)?;
         loop {
-            let (mut rows, began, mut more) = (tx.open_table(staged)?, Instant::now(), true);
-            while more && began.elapsed() < STAGE_FOR {
-                more = add(&mut rows)?;
+            let (mut rows, mut bytes) = (tx.open_table(staged)?, 0);
+            while bytes < STAGE_BYTES
+                && let Some(size) = add(&mut rows)?
+            {
+                bytes += size;
             }
             drop(rows);
             self.commit(tx)?;
-            if !more {
+            if bytes < STAGE_BYTES {
                 return Ok(());
             }
             tx = self.db.begin_write()?;
@@ -90,7 +103,8 @@ impl Smooth {
     }
 }
 
-/// Replaces a table by the rows of [`Smooth::stage`]. Until `tx` is committed, the old rows count.
+/// Replaces a table by the rows of [`Smooth::stage`]. Until `tx` is committed, the old rows count. redb
+/// reads all of them to free their pages, so this takes long if they are many.
 pub(crate) fn swap_in<K: Key + 'static, V: Value + 'static>(
     tx: &WriteTransaction,
     table: TableDefinition<'_, K, V>,
@@ -100,7 +114,7 @@ pub(crate) fn swap_in<K: Key + 'static, V: Value + 'static>(
 }
 
 fn staged(table: &str) -> String {
-    format!("{table}.staged")
+    format!("{table}{STAGED}")
 }
 
 impl Deref for Smooth {

@@ -99,10 +99,7 @@ impl DurableStore for Jobs {
         let next = u64::deserialize(&mut json)?;
         self.0.stage(once::ANSWERS, |answers| once::load_one(answers, &mut json))?;
         let mut rows = json.into_iter::<Job>();
-        self.0.stage(JOBS, |jobs| match rows.next() {
-            Some(job) => put(jobs, &job?).map(|()| true),
-            None => Ok(false),
-        })?;
+        self.0.stage(JOBS, |jobs| rows.next().map(|job| put(jobs, &job?)).transpose())?;
         // The state and its mark change together.
         let tx = self.0.begin_write()?;
         swap_in(&tx, once::ANSWERS)?;

@@ -10,13 +10,14 @@ mod smooth;
 mod store;
 
 use std::io::Cursor;
+use std::ops::Range;
 use std::path::Path;
 use std::time::SystemTime;
 
 use raftline::testing::rng::Rng;
 use raftline::testing::store_suite;
 use raftline::{Context, Durable, Incarnation, Index, Snapshot, Store};
-use redb::{ReadableTable, TableDefinition};
+use redb::{ReadableTable, Table, TableDefinition};
 
 use queue::Command;
 use smooth::{Smooth, swap_in};
@@ -76,25 +77,39 @@ async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
     assert_eq!(to.query(b"0").await.unwrap(), from.query(b"0").await.unwrap());
 }
 
+/// Stages rows that count as a mebibyte each, so that they need several transactions.
+fn stage(db: &mut Smooth, mut keys: Range<u64>) {
+    let add = |rows: &mut Table<'_, u64, u64>| {
+        let Some(key) = keys.next() else { return Ok(None) };
+        rows.insert(key, 0)?;
+        Ok(Some(1 << 20))
+    };
+    db.stage(ROWS, add).unwrap();
+}
+
 #[test]
 fn rows_of_a_restore_that_broke_off_are_no_part_of_the_next_one() {
     let dir = tempfile::tempdir().unwrap();
     let mut db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
-    for mut keys in [1..4, 8..10] {
-        db.stage(ROWS, |rows| {
-            Ok(keys.next().map(|key| rows.insert(key, 0)).transpose()?.is_some())
-        })
-        .unwrap();
-    }
+    stage(&mut db, 1..5);
+    stage(&mut db, 10..15);
     let tx = db.begin_write().unwrap();
     swap_in(&tx, ROWS).unwrap();
     let rows = tx.open_table(ROWS).unwrap();
     let keys: Vec<u64> = rows.iter().unwrap().map(|row| row.unwrap().0.value()).collect();
-    assert_eq!(keys, [8, 9]);
+    assert_eq!(keys, [10, 11, 12, 13, 14]);
 }
 
 #[test]
-fn the_pages_that_a_view_has_kept_are_freed_in_steps() {
+fn a_start_removes_the_rows_of_a_restore_that_broke_off() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    stage(&mut open(), 1..5);
+    assert_eq!(open().begin_read().unwrap().list_tables().unwrap().count(), 0);
+}
+
+#[test]
+fn the_pages_that_a_view_has_kept_are_freed_in_steps_also_during_the_next_view() {
     // Returns how many pages were in use before.
     fn commit(db: &mut Smooth) -> u64 {
         let tx = db.begin_write().unwrap();
@@ -108,6 +123,7 @@ fn the_pages_that_a_view_has_kept_are_freed_in_steps() {
     let view = db.capture(|_, _| Ok(())).unwrap();
     let kept = (0..160).map(|_| commit(&mut db)).max().unwrap();
     view.write_to(&mut Vec::new()).unwrap();
+    let _next = db.capture(|_, _| Ok(())).unwrap();
     let pages: Vec<u64> = (0..10).map(|_| commit(&mut db)).collect();
     assert!(pages[1] > kept / 2 && pages[9] < kept / 4, "{kept}, then {pages:?}");
 }
