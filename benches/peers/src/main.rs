@@ -16,6 +16,7 @@ mod kv;
 mod load;
 mod node;
 mod procfs;
+mod profile;
 mod report;
 mod run;
 mod variants;

@@ -11,6 +11,7 @@ use peers::results::{self, Ceilings, Cell, Line, Op};
 use crate::ceilings;
 use crate::cluster::Cluster;
 use crate::load::Load;
+use crate::profile::Profile;
 use crate::report;
 use crate::variants::Variant;
 
@@ -51,6 +52,9 @@ pub struct RunArgs {
     /// Linearizable reads as well, of those that have them, after the writes.
     #[arg(long)]
     reads: bool,
+    /// Says where the time of each cell goes. Needs Linux's perf and root, and lowers the rates.
+    #[arg(long)]
+    profile: bool,
     /// Where results are appended as JSON lines, for `plot`.
     #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/target/peers.jsonl"))]
     out: PathBuf,
@@ -120,8 +124,8 @@ fn measure(args: &RunArgs, variant: Variant, title: &str, found: &mut Found) -> 
     let ops = [Op::Put].into_iter().chain(reads.then_some(Op::Get));
     for (op, &clients) in ops.flat_map(|op| args.amount.clients.iter().map(move |n| (op, n))) {
         match cell(args, variant, title, &mut cluster, op, clients) {
-            Ok(cell) => {
-                println!("{}", report::row(&cell));
+            Ok((cell, profile)) => {
+                print!("{}\n{profile}", report::row(&cell));
                 keep(&args.out, found, cell)?;
             }
             Err(why) => {
@@ -140,6 +144,7 @@ fn keep(out: &Path, found: &mut Found, cell: Cell) -> Result<()> {
     Ok(())
 }
 
+/// The cell, and the lines of its profile.
 fn cell(
     args: &RunArgs,
     variant: Variant,
@@ -147,11 +152,13 @@ fn cell(
     cluster: &mut Cluster,
     op: Op,
     clients: usize,
-) -> Result<Cell> {
+) -> Result<(Cell, String)> {
     let Amount { payload, seconds, .. } = args.amount;
     let (warmup, window) = (Duration::from_secs_f64(args.warmup), Duration::from_secs_f64(seconds));
     let load = Load { op, clients, payload, warmup, window, pids: Vec::new() };
+    let profile = args.profile.then(|| Profile::begin(&load)).transpose()?;
     let (measured, elected) = cluster.load(&load)?;
+    let profile = profile.map(|p| p.end(measured.ops_s)).transpose()?.unwrap_or_default();
     let (variant, title) = (variant.to_string(), title.to_owned());
-    Ok(Cell { variant, title, op, clients, payload, seconds, elected, measured })
+    Ok((Cell { variant, title, op, clients, payload, seconds, elected, measured }, profile))
 }
