@@ -246,6 +246,19 @@ pub enum StorageError {
         /// What to do.
         remedy: &'static str,
     },
+    /// The Store holds the only copy of this node's state, and the log does not reach back to it. Nothing was changed.
+    #[error(
+        "the Store keeps the only copy of this node's state, and its files are lost or too old: they reach to index \
+         {held}, and the log begins above index {compacted}. The file to put back is that of the Store. {remedy}"
+    )]
+    StoreLost {
+        /// The last index that the Store has applied.
+        held: Index,
+        /// The log begins above this index.
+        compacted: Index,
+        /// What to do.
+        remedy: &'static str,
+    },
     /// Another process uses the directory.
     #[error("{} is locked by another process; stop it, or use another directory", .0.display())]
     Locked(PathBuf),

@@ -254,7 +254,10 @@ impl Node {
                 if !zoo::has(Bug::MembershipUnrecorded) {
                     batch.membership = self.membership.as_ref().map(|m| self.record(m));
                 }
-                self.membership_changed(position);
+                if backup.is_none() {
+                    self.log_members(position);
+                }
+                self.membership_changed();
             }
             // An address does not affect votes, so an address change need not wait until others know of it.
             let votes = entry.kind != EntryKind::Normal;
@@ -316,8 +319,8 @@ impl Node {
         }
     }
 
-    fn membership_changed(&mut self, at: Position) {
-        let Some(m) = self.membership.clone() else { return };
+    fn log_members(&self, at: Position) {
+        let Some(m) = &self.membership else { return };
         // The log names members by node id, because operators do not know raft ids.
         let nodes = |ids: &[RaftId]| {
             let mut nodes: Vec<NodeId> = ids.iter().map(|id| self.node_of(*id)).collect();
@@ -326,6 +329,10 @@ impl Node {
         };
         slog::info!(self.logger, "membership changed"; "index" => at.index,
             "voters" => ?nodes(&m.conf_state.voters), "learners" => ?nodes(&m.conf_state.learners));
+    }
+
+    fn membership_changed(&mut self) {
+        let Some(m) = self.membership.clone() else { return };
         // Peers learn the new membership only after it is durable here: a removed node may stop as
         // soon as they know.
         if zoo::has(Bug::TellPeersFirst) {

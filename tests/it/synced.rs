@@ -49,6 +49,7 @@ async fn r26_the_log_is_cut_without_a_copy_and_a_lost_store_is_refused() {
 
     let error = alone(dir.path(), Disk::syncing().open(), short_log()).error().await;
     assert!(error.contains("the Store keeps the only copy"), "{error}");
+    assert!(error.contains("Do NOT empty") && !error.contains("is damaged"), "{error}");
     let node = alone(dir.path(), disk.open(), short_log());
     assert_eq!(node.count().await, 10);
     assert_eq!((disk.captures(), disk.restores()), (0, 0));

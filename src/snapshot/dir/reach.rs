@@ -110,17 +110,13 @@ pub(crate) fn reach(
     if founding {
         return Ok(Reach { snapshot: None, lost });
     }
-    let reason = match in_store {
-        true => format!(
-            "the Store keeps the only copy of this node's state, and its files are lost or too old: they reach to \
-             index {held}, and the log begins above index {from}. The file to put back is that of the Store"
-        ),
-        false => format!("the log begins above index {from}, and no snapshot reaches it"),
-    };
+    if in_store {
+        return Err(StorageError::StoreLost { held, compacted: from, remedy: UNKNOWN });
+    }
     Err(lost.unwrap_or_else(|| StorageError::Corrupt {
         path: snapshots.shared.dir.clone(),
         offset: 0,
-        reason,
+        reason: format!("the log begins above index {from}, and no snapshot reaches it"),
         remedy: UNKNOWN,
     }))
 }
@@ -189,6 +185,9 @@ pub(crate) fn advise(damage: StorageError, remedy: &'static str) -> StorageError
     match damage {
         StorageError::Corrupt { path, offset, reason, .. } => {
             StorageError::Corrupt { path, offset, reason, remedy }
+        }
+        StorageError::StoreLost { held, compacted, .. } => {
+            StorageError::StoreLost { held, compacted, remedy }
         }
         StorageError::Io { path, source, .. } => {
             let reason = match source.kind() {

@@ -131,7 +131,11 @@ impl World {
             Refusal::Files(e) => {
                 let damage = matches!(
                     e,
-                    Error::Storage(StorageError::Corrupt { .. } | StorageError::Foreign { .. })
+                    Error::Storage(
+                        StorageError::Corrupt { .. }
+                            | StorageError::Foreign { .. }
+                            | StorageError::StoreLost { .. }
+                    )
                 );
                 (e.to_string(), damage || matches!(e, Error::DataDir { .. }))
             }
