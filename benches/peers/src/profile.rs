@@ -49,7 +49,7 @@ impl Profile {
         let dir = tempfile::tempdir()?;
         let until = load.warmup + load.window - MARGIN;
         let perf = Command::new("perf")
-            .args(["record", "-q", "-a", "-g", "-e", "cpu-clock", "-F", RATE])
+            .args(["record", "-q", "-a", "-g", "-e", "cpu-clock", "-F", RATE, "-o", "perf.data"])
             .args(["--delay", &load.warmup.as_millis().to_string()])
             .args(["--", "sleep", &until.as_secs_f64().to_string()])
             .current_dir(&dir)
