@@ -80,7 +80,7 @@ bugs! {
     SessionsLeftOut "sessions-left-out" "R23" Sim(1000), "snapshots and logs do not say which commands they hold";
     ForgottenTooEarly "forgotten-too-early" "R23" Sim(1000), "a replica forgets a command that may come again";
     AnswersLeftOut "answers-left-out" "R23" Sim(1000), "a snapshot does not hold the answers to commands with a key";
-    TokenFromSeed "token-from-seed" "R23" Lean(5000, "rollback=3000 kill_leader=4000 think_ms=50 reads=10"), "a start from a copy of the directory takes the commands of the lost start for its own";
+    TokenFromSeed "token-from-seed" "R23" Lean(5000, "nodes=3 rollback=500 kill=2000 think_ms=300 reads=0 snapshot_entries=1000 old=0 cut=0 one_way=0 bridge=0 clog=0 power=0 kill_leader=0 blackout=0 pause=0 stall=0 disk_error=0 disk_full=0 rot=0 wipe=0 store_error=0 store_panic=0 store_hang=0 join=0 remove=0 remove_leader=0 demote=0 replace=0 set=0"), "a start from a copy of the directory takes the commands of the lost start for its own";
     SessionGoesOn "session-goes-on" "R23" Sim(500), "the commands of a new start are taken for those of the one before";
 
     // Membership.

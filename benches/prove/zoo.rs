@@ -253,6 +253,8 @@ fn first_line(report: Report) -> String {
 fn simulate(first: u64, seeds: u64, knobs: &str) -> (u64, String) {
     for seed in first..first + seeds {
         if let Err(failure) = sim::run(&leaning(seed, knobs)) {
+            // For a person who runs `--child`. The parent reads the last line only.
+            println!("{failure}");
             let line = failure.reason.lines().next().unwrap_or("(no text)").to_owned();
             return (seed - first + 1, line);
         }
