@@ -6,6 +6,7 @@ use crate::error::{Error, StorageError};
 use crate::log::cache;
 use crate::protocol::{self, Release};
 use crate::types::eraftpb::{EntryType, MessageType};
+use crate::types::sessions::Sessions;
 use crate::types::{Index, Membership, Message, Position, RaftId, SnapshotMeta, Term};
 use crate::zoo::{self, Bug};
 
@@ -83,6 +84,9 @@ impl Node {
         if let Err(reject) = self.agreed.keeps(&message, |index| self.term_of(index)) {
             return self.refuse(from, &message, reject);
         }
+        if let Err(error) = self.holds_what_counts(&message) {
+            return self.fail(error);
+        }
         self.hear(from);
         let mut snapshot = None;
         match message.inner.get_msg_type() {
@@ -93,6 +97,7 @@ impl Node {
             MessageType::MsgAppend if self.has_no_room(&message) => {
                 return self.refuse_reads_for_room();
             }
+            MessageType::MsgHeartbeat => self.limit_commit(&mut message),
             // H6b: the only voter must not campaign with unsynced entries.
             MessageType::MsgTimeoutNow if !self.may_tick() => return,
             MessageType::MsgSnapshot => {
@@ -113,6 +118,16 @@ impl Node {
             // All other messages need no further check.
             _ => {}
         }
+        self.step(from, message, snapshot);
+    }
+
+    /// Gives a checked message to the engine, and notes what the engine has taken in.
+    fn step(
+        &mut self,
+        from: RaftId,
+        mut message: Message,
+        snapshot: Option<(SnapshotMeta, Sessions)>,
+    ) {
         let told = Agreed::after(&message);
         let (kind, aside) = (message.inner.get_msg_type(), message.aside);
         let (term, commit) = (message.inner.term, message.inner.commit);
@@ -146,6 +161,36 @@ impl Node {
             let before = if self.agreed.term == term { self.agreed.index } else { 0 };
             self.agreed = Agreed { term, index: before.max(end.index) };
         }
+    }
+
+    /// Lets a heartbeat commit only what this node itself knows to equal the leader's log. An older copy of the
+    /// directory may hold entries that were replaced since (H10).
+    fn limit_commit(&mut self, heartbeat: &mut Message) {
+        let (m, last) = (&mut heartbeat.inner, self.last_index());
+        let matched = match self.agreed {
+            _ if self.term_of(last) == Some(m.term) => last,
+            agreed if agreed.is_of(m.term) => agreed.index,
+            _ => 0,
+        };
+        if m.commit > matched && m.term >= self.raw.raft.term {
+            self.counted = Agreed { term: m.term, index: m.commit };
+        }
+        m.commit = m.commit.min(matched);
+    }
+
+    /// H10: fails if the present leader shows another entry than this node holds, at an index that it counts as
+    /// acknowledged. It would never send that entry again.
+    fn holds_what_counts(&self, message: &Message) -> Result<(), Error> {
+        let is_present = self.counted.is_of(self.raw.raft.term);
+        if !is_present || self.counted.keeps(message, |index| self.term_of(index)).is_ok() {
+            return Ok(());
+        }
+        Err(Error::Storage(StorageError::Contract(format!(
+            "the leader has seen this node acknowledge index {}, but its log holds other entries: acknowledged \
+             entries are lost, as after putting an older copy of a data directory back; empty the directory and \
+             start this node again",
+            self.counted.index
+        ))))
     }
 
     /// Refuses a membership that names a protocol version which this program does not read.

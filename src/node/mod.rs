@@ -157,6 +157,8 @@ pub(crate) struct Node {
     failed: bool,
     /// Up to where this log is known to equal the log of the present leader.
     agreed: messages::Agreed,
+    /// Up to where that leader says so.
+    counted: messages::Agreed,
     refused_messages: u64,
     dropped_tail: String,
     status_changed: bool,

@@ -10,7 +10,7 @@ use crate::types::sessions::{self, Sessions};
 use crate::types::{Entry, HardState, Identity, Index, Membership, Position, SnapshotMeta};
 
 /// The state that survives a crash.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Disk {
     /// The index of the last sync of the Store.
     pub(super) synced: Index,
@@ -33,7 +33,7 @@ pub(super) struct File {
     pub(super) damaged: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Write {
     Batch { number: u64, batch: LogBatch },
     Compact { through: Position, keep_snapshot: Index },

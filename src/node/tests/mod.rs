@@ -17,6 +17,7 @@
 
 mod calls;
 mod cluster;
+mod copies;
 mod disk;
 mod repeats;
 mod script;
