@@ -97,7 +97,7 @@ pub struct WalOptions {
     /// segment of its own. The value may change from start to start.
     pub segment_size: u64,
     /// Whether a thread prepares the next segment, so that the first write to it takes no longer
-    /// than any other. Default: true.
+    /// than any other, and removes old segments if there are many. Default: true.
     pub prepare_ahead: bool,
 }
 

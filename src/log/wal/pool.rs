@@ -20,6 +20,9 @@ use crate::zoo::{self, Bug};
 /// The most files that are kept for later use; others are removed. With the default sizes, a
 /// compaction frees that many, so a steady load never has to fill new files with zeros.
 const MAX_SPARES: usize = 4;
+/// If a compaction frees more files, as after a long transfer, a thread removes them. Each takes milliseconds, and
+/// no write must wait for all of them.
+const MAX_AT_ONCE: usize = 2 * MAX_SPARES;
 const ZEROS: usize = 1 << 20;
 
 /// A file that is ready to become a segment.
@@ -56,12 +59,13 @@ pub(super) struct Pool {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     segment_size: u64,
-    /// Whether a thread prepares the next file.
+    /// Whether threads prepare the next file, and remove many.
     ahead: bool,
     /// Files that the log does not need, with their lengths.
     spares: Vec<(PathBuf, u64)>,
     next_slot: u64,
     preparing: Option<JoinHandle<Result<Fresh, StorageError>>>,
+    removing: Option<JoinHandle<Result<(), StorageError>>>,
 }
 
 impl Pool {
@@ -73,7 +77,16 @@ impl Pool {
         next_slot: u64,
     ) -> Self {
         let dir = dir.to_path_buf();
-        Self { vfs, dir, segment_size, ahead, spares: Vec::new(), next_slot, preparing: None }
+        Self {
+            vfs,
+            dir,
+            segment_size,
+            ahead,
+            spares: Vec::new(),
+            next_slot,
+            preparing: None,
+            removing: None,
+        }
     }
 
     fn next_path(&mut self) -> PathBuf {
@@ -180,17 +193,37 @@ impl Pool {
             self.spares.push((path, length));
             return Ok(());
         }
-        // The removal is not synced. If a crash brings the file back, it is still not needed.
-        self.vfs.remove(&path).map_err(io_error("remove segment", &path))
+        remove(&*self.vfs, &path)
+    }
+
+    /// The same for all files that a compaction has freed. If the disk needs their room, they are gone on return.
+    ///
+    /// # Errors
+    /// Also that of the thread of an earlier call.
+    pub(super) fn give_all(&mut self, mut files: Vec<(PathBuf, u64)>) -> Result<(), StorageError> {
+        let ended = self.removing.take_if(|thread| thread.is_finished());
+        ended.and_then(|thread| thread.join().ok()).transpose()?;
+        let size: u64 = files.iter().map(|(_, length)| length).sum();
+        let has_room = || self.vfs.free_space(&self.dir).is_none_or(|free| free > size);
+        if self.ahead && self.removing.is_none() && files.len() > MAX_AT_ONCE && has_room() {
+            let (vfs, rest) = (self.vfs.clone(), files[MAX_SPARES..].to_vec());
+            let work = move || rest.iter().try_for_each(|(path, _)| remove(&*vfs, path));
+            // NB: if the thread cannot be started, the files are removed here.
+            if let Ok(thread) =
+                std::thread::Builder::new().name("raftline-remove".into()).spawn(work)
+            {
+                self.removing = Some(thread);
+                files.truncate(MAX_SPARES);
+            }
+        }
+        files.into_iter().try_for_each(|(path, length)| self.give(path, length))
     }
 
     /// Removes files of unusual length, which were kept only while the disk was full.
     fn drop_odd(&mut self) -> Result<(), StorageError> {
         let size = self.segment_size;
         let mut odd = self.spares.extract_if(.., |(_, length)| *length != size);
-        odd.try_for_each(|(path, _)| {
-            self.vfs.remove(&path).map_err(io_error("remove segment", &path))
-        })
+        odd.try_for_each(|(path, _)| remove(&*self.vfs, &path))
     }
 
     /// Creates a spare file of the size that the log has just freed, if the disk is so full that
@@ -240,7 +273,14 @@ impl Pool {
 impl Drop for Pool {
     fn drop(&mut self) {
         self.settle();
+        // If a file has stayed, the next start removes it.
+        let _ = self.removing.take().map(JoinHandle::join);
     }
+}
+
+/// The removal is not synced. If a crash brings the file back, it is still not needed.
+fn remove(vfs: &dyn Vfs, path: &Path) -> Result<(), StorageError> {
+    vfs.remove(path).map_err(io_error("remove segment", path))
 }
 
 /// Creates a file that is filled with zeros, and makes its data, length and name durable. If that
@@ -291,4 +331,27 @@ fn fill(
         vfs.sync_dir(dir).map_err(io_error("sync directory", dir))?;
     }
     Ok(Fresh { path, file, capacity, is_new: true })
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+    use crate::vfs::RealVfs;
+
+    #[test]
+    fn a_thread_removes_many_files_unless_the_disk_needs_their_room() {
+        for (count, length, in_thread) in [(30, 8, true), (5, 8, false), (30, u64::MAX / 30, false)]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            let mut pool = Pool::new(Arc::new(RealVfs), dir.path(), 8, true, 1);
+            let files: Vec<_> = (0..count).map(|_| (pool.next_path(), length)).collect();
+            files.iter().for_each(|(path, _)| std::fs::write(path, []).unwrap());
+            pool.give_all(files).unwrap();
+            assert_eq!(pool.removing.is_some(), in_thread, "{count} files of {length} bytes");
+            let spares = pool.spares.len();
+            drop(pool);
+            assert_eq!(RealVfs.list(dir.path()).unwrap().len(), spares);
+        }
+    }
 }

@@ -215,12 +215,8 @@ impl Writer {
 
     /// Frees the oldest `count` segments.
     fn free(&mut self, count: usize) -> Result<(), StorageError> {
-        for _ in 0..count {
-            if let Some(segment) = self.closed.pop_front() {
-                self.pool.give(segment.path, segment.length)?;
-            }
-        }
-        Ok(())
+        let freed = self.closed.drain(..count.min(self.closed.len()));
+        self.pool.give_all(freed.map(|segment| (segment.path, segment.length)).collect())
     }
 
     /// Prepares to read the segment that holds this entry.
