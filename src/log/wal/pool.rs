@@ -197,12 +197,8 @@ impl Pool {
     }
 
     /// The same for all files that a compaction has freed. If the disk needs their room, they are gone on return.
-    ///
-    /// # Errors
-    /// Also that of the thread of an earlier call.
     pub(super) fn give_all(&mut self, mut files: Vec<(PathBuf, u64)>) -> Result<(), StorageError> {
-        let ended = self.removing.take_if(|thread| thread.is_finished());
-        ended.and_then(|thread| thread.join().ok()).transpose()?;
+        self.check_removals()?;
         let size: u64 = files.iter().map(|(_, length)| length).sum();
         let has_room = || self.vfs.free_space(&self.dir).is_none_or(|free| free > size);
         if self.ahead && self.removing.is_none() && files.len() > MAX_AT_ONCE && has_room() {
@@ -217,6 +213,12 @@ impl Pool {
             }
         }
         files.into_iter().try_for_each(|(path, length)| self.give(path, length))
+    }
+
+    /// The error of the thread that removes files, once it has ended.
+    pub(super) fn check_removals(&mut self) -> Result<(), StorageError> {
+        let ended = self.removing.take_if(|thread| thread.is_finished());
+        ended.and_then(|thread| thread.join().ok()).unwrap_or(Ok(()))
     }
 
     /// Removes files of unusual length, which were kept only while the disk was full.

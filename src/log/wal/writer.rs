@@ -118,6 +118,7 @@ impl Writer {
             let error = io::Error::new(io::ErrorKind::NotFound, reason);
             return Err(io_error("write segment", &current.path)(error));
         }
+        self.pool.check_removals()?;
         Ok(self.left())
     }
 
