@@ -78,14 +78,16 @@ impl Node {
             self.reads.nonce(),
             limits,
         );
-        if let Err(reject) = gate::admit(&mut message.inner, from, &view) {
-            return self.refuse(from, &message, reject);
-        }
-        if let Err(reject) = self.agreed.keeps(&message, |index| self.term_of(index)) {
-            return self.refuse(from, &message, reject);
-        }
-        if let Err(error) = self.holds_what_counts(&message) {
+        let admitted = gate::admit(&mut message.inner, from, &view)
+            .and_then(|()| self.agreed.keeps(&message, |index| self.term_of(index)));
+        // A start beside a newer database takes the entries of an older copy for committed.
+        if matches!(admitted, Ok(()) | Err(gate::Reject::ContradictsCommitted { .. }))
+            && let Err(error) = self.holds_what_counts(&message)
+        {
             return self.fail(error);
+        }
+        if let Err(reject) = admitted {
+            return self.refuse(from, &message, reject);
         }
         self.hear(from);
         let mut snapshot = None;
@@ -95,6 +97,9 @@ impl Node {
                 return;
             }
             MessageType::MsgAppend if self.has_no_room(&message) => {
+                // Heartbeats may still commit the entries before, so that a compaction can free room.
+                let m = &message.inner;
+                self.agree(Some((m.term, Position { index: m.index, term: m.log_term })));
                 return self.refuse_reads_for_room();
             }
             MessageType::MsgHeartbeat => self.limit_commit(&mut message),

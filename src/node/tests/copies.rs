@@ -1,11 +1,13 @@
 //! A node that runs on an older copy of its data directory.
 
 use super::cluster::Cluster;
+use crate::types::Index;
 
-#[test]
-fn h10_a_heartbeat_commits_no_entry_that_may_have_been_replaced() {
+/// Node 1 runs on a copy that ends with an entry which was replaced since, and has heard the leader. Returns the index
+/// of that entry, too.
+fn on_a_copy(store_is_durable: bool) -> (Cluster, Index) {
     let mut c = Cluster::new(1);
-    c.found(3, false);
+    c.found(3, store_is_durable);
     let _ = c.node(1).raw.campaign();
     c.drive(1);
     c.stabilize();
@@ -23,12 +25,27 @@ fn h10_a_heartbeat_commits_no_entry_that_may_have_been_replaced() {
     c.at(1).disk = copy;
     c.start(1).expect("it starts");
     c.tick_all(5);
-    assert_ne!(c.node(1).raw.raft.leader_id, 0, "it has heard a heartbeat");
-    assert!(c.node(1).emitted < replaced);
+    (c, replaced)
+}
 
+/// Why node 1 has stopped after the next write.
+fn end_after_a_write(mut c: Cluster) -> String {
     let leader = c.node(1).raw.raft.leader_id;
     c.propose(leader, "next");
     c.drive(leader);
     c.tick_all(5);
-    assert!(c.at(1).node.is_none(), "it stops");
+    c.at(1).fatal.take().expect("it stops")
+}
+
+#[test]
+fn h10_a_heartbeat_commits_no_entry_that_may_have_been_replaced() {
+    let (mut c, replaced) = on_a_copy(false);
+    assert!(c.node(1).emitted < replaced);
+    assert!(end_after_a_write(c).contains("its log holds other entries"));
+}
+
+#[test]
+fn h10_a_copy_beside_a_newer_database_stops_when_an_append_contradicts_it() {
+    let (c, _) = on_a_copy(true);
+    assert!(end_after_a_write(c).contains("its log holds other entries"));
 }
