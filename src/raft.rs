@@ -1,4 +1,4 @@
-//! The builder of a node, and the only place that names defaults: log, transport, directory.
+//! The builder of a node. Its modules are the only place that names defaults: log, transport, directory.
 //!
 //! It opens, checks and wires; what runs then is the driver's affair. Nothing here runs before
 //! `find_leader_info`, `start`, `lead` or `join` is polled, except that the listener is bound by
@@ -8,71 +8,39 @@ mod kept_state;
 mod late_log;
 mod opening;
 mod rejoin;
+mod unstarted;
 
 use std::fmt;
 use std::future::Future;
+use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use futures::FutureExt;
-use slog::{Logger, error, info, warn};
+use slog::Logger;
 
 use crate::config::Config;
-use crate::driver::applier::thread::lend;
-use crate::driver::host::Host;
-use crate::driver::lifecycle::enter::{Entry, enter, unique};
-use crate::driver::lifecycle::join;
-use crate::driver::lifecycle::open::blocking;
-use crate::driver::requests::caller::Caller;
-use crate::driver::requests::handler::PeerHandler;
-use crate::driver::shared::{Keeper, Lifetime, Phase, Shared};
-use crate::driver::{self, AbortOnDrop};
-use crate::error::{Error, Result};
-use crate::lock::lock;
+use crate::driver::lifecycle::enter::Entry;
+use crate::error::Result;
 use crate::log::LogStorage;
-use crate::logger;
 use crate::mailbox::Mailbox;
-use crate::mailbox::remote::Remote;
 use crate::pb::raft_server::RaftServer;
-use crate::reply::clock;
 use crate::store::Store;
-use crate::store::answers::Remembering;
 use crate::transport::Transport;
-use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
+use crate::transport::grpc::RaftService;
 use crate::types::NodeId;
 use crate::vfs::Vfs;
-use kept_state::{Start, prepare};
-use opening::{Given, check_id, has_data, open, own_addr, require_runtime, spelled};
+use unstarted::{Program, Unstarted};
 
 /// A node that is about to start: [`Raft::start`], [`Raft::lead`] or [`Raft::join`] runs it.
 pub struct Raft<S: Store> {
-    store: Remembering<S>,
-    core: Core,
-    /// Where the transport is reached when nobody says otherwise; None: unknown.
-    listen: Option<String>,
-    /// Whether others may know its address from an earlier run.
-    is_known: bool,
-    log: Option<(Box<dyn LogStorage>, Arc<dyn Vfs>)>,
-    /// What `find_leader_info` was given; `lead` asks them again before it founds a cluster.
-    asked: Mutex<Vec<String>>,
-}
-
-/// The parts that do not depend on the Store.
-struct Core {
-    shared: Arc<Shared>,
-    transport: Arc<dyn Transport>,
-    handler: Arc<PeerHandler>,
-    lifetime: Arc<Lifetime>,
-    host: Mutex<Option<Host>>,
+    node: Unstarted,
+    store: PhantomData<S>,
 }
 
 impl<S: Store> fmt::Debug for Raft<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Raft")
-            .field("listen", &self.listen)
-            .field("transport", &self.core.transport)
-            .finish_non_exhaustive()
+        self.node.fmt(f)
     }
 }
 
@@ -115,14 +83,8 @@ impl<S: Store> Raft<S> {
         logger: Logger,
         config: Config,
     ) -> Result<Self> {
-        config.validate()?;
-        let mut options = GrpcOptions::from(&config);
-        options.logger = logger.clone();
-        let (transport, is_known) = opening::listen(listen, &options)?;
-        let listen = transport.local_addr().filter(|a| !a.ip().is_unspecified());
-        let listen = listen.map(|a| a.to_string());
-        let raft = Self::build(Arc::new(transport), listen, true, store, logger, config)?;
-        Ok(Self { is_known, ..raft })
+        let addrs = listen.to_socket_addrs().map(Iterator::collect);
+        Unstarted::listening(addrs, Program::new(store, logger, config)).map(Self::of)
     }
 
     /// A node whose gRPC service is carried by the user's own tonic server, which listens where
@@ -136,20 +98,8 @@ impl<S: Store> Raft<S> {
         logger: Logger,
         config: Config,
     ) -> Result<(Self, RaftServer<RaftService>)> {
-        let Some(addr) = config.advertise_addr.clone() else {
-            return Err(Error::Config {
-                field: "advertise_addr",
-                reason: "a mounted node must be told where its server listens".to_owned(),
-            });
-        };
-        config.validate()?;
-        let mut options = GrpcOptions::from(&config);
-        options.logger = logger.clone();
-        let transport = GrpcTransport::mounted(options);
-        transport.check_tls()?;
-        let service = transport.service();
-        let raft = Self::build(Arc::new(transport), Some(addr), false, store, logger, config)?;
-        Ok((Self { is_known: true, ..raft }, service))
+        let (node, service) = Unstarted::mounted(Program::new(store, logger, config))?;
+        Ok((Self::of(node), service))
     }
 
     /// A node over another transport, reached by its peers at `addr`.
@@ -163,56 +113,30 @@ impl<S: Store> Raft<S> {
         logger: Logger,
         config: Config,
     ) -> Result<Self> {
-        config.validate()?;
-        Self::build(transport, Some(addr.into()), false, store, logger, config)
+        Unstarted::over(transport, addr.into(), Program::new(store, logger, config)).map(Self::of)
     }
 
-    fn build(
-        transport: Arc<dyn Transport>,
-        listen: Option<String>,
-        own_listener: bool,
-        store: S,
-        logger: Logger,
-        config: Config,
-    ) -> Result<Self> {
-        let mut shared = Shared::new(config, logger::harmless(logger), S::check);
-        let store = Remembering::new(store, shared.feed.clone());
-        shared.keeper = match (store.applied(), store.remembers_answers()) {
-            (None, _) => Keeper::Library(store.in_memory.clone()),
-            (Some(_), true) => Keeper::Store,
-            (Some(_), false) => Keeper::Nobody,
-        };
-        shared.staging.store_takes_it = store.restores_at_any_index();
-        let shared = Arc::new(shared);
-        let mut handler = PeerHandler::new(shared.clone());
-        handler.orders = Some(Box::new(Remote::new(Mailbox::new(shared.clone()), own_listener)));
-        let core = Core {
-            transport,
-            handler: Arc::new(handler),
-            lifetime: Lifetime::new(shared.clone()),
-            host: Mutex::default(),
-            shared,
-        };
-        Ok(Self { store, core, listen, is_known: false, log: None, asked: Mutex::default() })
+    fn of(node: Unstarted) -> Self {
+        Self { node, store: PhantomData }
     }
 
     /// Keeps the log elsewhere than in the default write-ahead log, and the snapshots in a
     /// directory of this file layer.
     #[must_use]
     pub fn with_log(mut self, log: Box<dyn LogStorage>, vfs: Arc<dyn Vfs>) -> Self {
-        self.log = Some((log, vfs));
+        self.node.log = Some((log, vfs));
         self
     }
 
     /// Where this node is reached when nobody says otherwise, `host:port`; None when it listens on
     /// every interface.
     pub fn listen_addr(&self) -> Option<&str> {
-        self.listen.as_deref()
+        self.node.listen.as_deref()
     }
 
     /// The handle of this node; usable before and after the start.
     pub fn mailbox(&self) -> Mailbox {
-        Mailbox::new(self.core.shared.clone())
+        self.node.mailbox()
     }
 
     /// Asks these addresses, all at once, who leads: the leader's id and address. None when no
@@ -223,12 +147,7 @@ impl<S: Store> Raft<S> {
     /// None that a caller must expect: a cluster that names no leader within
     /// `Config::request_timeout` is told by one of its members instead, which leads a joiner on.
     pub async fn find_leader_info(&self, peers: Vec<String>) -> Result<Option<(u64, String)>> {
-        let caller = self.core.serve("raftline".to_owned())?;
-        lock(&self.asked).extend(peers.iter().cloned());
-        let config = &self.core.shared.config;
-        let (timeout, pause) = (config.request_timeout, config.heartbeat);
-        let asked = join::find_leader(&caller, &peers, timeout, pause, has_data(config));
-        clock::with_timers(asked).await
+        self.node.find_leader(peers).await
     }
 
     /// Runs this node until it is told to stop, leaves or fails: the call that is right on every
@@ -272,7 +191,7 @@ impl<S: Store> Raft<S> {
         peers: impl IntoIterator<Item = A>,
     ) -> impl Future<Output = Result<()>> + Send + 'static {
         let given = peers.into_iter().map(Into::into).collect();
-        self.run(id, None, Entry::Start { given })
+        self.node.run(id, None, Entry::Start { given })
     }
 
     /// Runs this node as [`Raft::start`] does, and your program beside it. When the program has ended, the node shuts
@@ -320,7 +239,7 @@ impl<S: Store> Raft<S> {
     /// # Cancel safety
     /// Dropping the future stops the node as a crash would: nothing acknowledged is lost.
     pub fn lead(self, id: NodeId) -> impl Future<Output = Result<()>> + Send + 'static {
-        self.run(id, None, Entry::Found)
+        self.node.run(id, None, Entry::Found)
     }
 
     /// Runs this node until it is told to stop, leaves or fails. An empty directory enters the
@@ -343,106 +262,6 @@ impl<S: Store> Raft<S> {
     ) -> impl Future<Output = Result<()>> + Send + 'static {
         // The address finds the leader; its id says nothing more.
         let _ = leader_id;
-        self.run(id, Some(addr), Entry::Join { known: vec![leader_addr] })
-    }
-
-    /// Runs the node and logs how it ended: the future is often spawned and looked at late.
-    async fn run(self, id: NodeId, addr: Option<String>, entry: Entry) -> Result<()> {
-        let logger = self.core.shared.logger.clone();
-        let ended = self.run_to_end(id, addr, entry).await;
-        match &ended {
-            Ok(()) => info!(logger, "ended"; "node" => id),
-            Err(e @ Error::Removed { .. }) => {
-                warn!(logger, "ended: no member any more"; "node" => id, "reason" => %e);
-            }
-            Err(e) => error!(logger, "ended by a failure"; "node" => id, "error" => %e),
-        }
-        ended
-    }
-
-    async fn run_to_end(self, id: NodeId, addr: Option<String>, entry: Entry) -> Result<()> {
-        let Self { store, core, listen, is_known, log, asked } = self;
-        let shared = core.shared.clone();
-        let _abort = AbortOnDrop(shared.clone());
-        if shared.phase() >= Phase::Stopping {
-            return Ok(());
-        }
-        shared.enter(Phase::Running);
-        require_runtime()?;
-        check_id(id)?;
-        shared.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
-        let transport = core.transport.clone();
-        let entry = entry.map(|addr| spelled(&*transport, addr));
-        let addr = own_addr(&*transport, &shared.config, (addr, listen), entry.given()).await?;
-        let peers = shared.config.peers.iter().map(|addr| spelled(&*transport, addr.clone()));
-        let peers: Vec<String> = peers.collect();
-        let asked = lock(&asked).iter().map(|addr| spelled(&*transport, addr.clone())).collect();
-        let known = [asked, peers.clone()].concat();
-        let all = entry.given().iter().chain(&known).cloned();
-        let store_applied = store.applied();
-        let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
-        let opening = shared.clone();
-        let opened = blocking(move || open(&opening, log, given)).await?;
-        shared.status.send_modify(|s| s.id = id);
-        shared.update_view(|view| {
-            view.addr.clone_from(&addr);
-            view.is_known = is_known;
-            view.may_rejoin = shared.config.rejoin;
-            view.seeds = [entry.given(), &peers].concat();
-        });
-        shared.know(opened.identity, opened.membership()?);
-        let caller = core.serve(format!("raftline-{id}"))?;
-        let entering = async {
-            let opened = match shared.config.rejoin {
-                true => rejoin::enter_again(&shared, &caller, opened, entry, known, given).await?,
-                false => enter(&shared, &caller, opened, &addr, entry, known).await?,
-            };
-            let directory = opened.known_as();
-            let ready = move || {
-                let (boot, storage) = opened.into_boot(store_applied)?;
-                storage.snapshots.prepare()?;
-                Ok((boot, storage))
-            };
-            let (boot, storage) = blocking(ready).await?;
-            let start = Start::new(&boot, &storage, directory, &shared.logger);
-            let prepared =
-                lend(store, core.lifetime.clone(), |store| prepare(store, start).boxed());
-            let (store, prepared) = prepared.await?;
-            prepared.map(|()| (boot, storage, store))
-        };
-        let entered = tokio::select! {
-            biased;
-            () = shared.reached(Phase::Stopping) => Ok(None),
-            entered = entering => entered.map(Some),
-        };
-        let Some(host) = lock(&core.host).take() else { return Err(Error::ShuttingDown) };
-        let (boot, storage, store) = match entered {
-            Ok(Some(entered)) => entered,
-            Ok(None) => return host.cancel().await,
-            Err(e) => return host.cancel().await.and(Err(e)),
-        };
-        info!(shared.logger, "starts"; "node" => id, "addr" => &addr,
-            "cluster" => boot.identity.cluster.map(|(c, _)| c.to_string()),
-            "boot" => boot.identity.boot);
-        let handler = core.handler.clone();
-        let start = driver::Start { shared, transport, handler, store, boot, storage, addr };
-        driver::run(start, host).await
-    }
-}
-
-impl Core {
-    /// Starts the node's host, which serves peers, if it does not run yet.
-    fn serve(&self, name: String) -> Result<Caller> {
-        let mut host = lock(&self.host);
-        if host.is_none() {
-            *host = Some(Host::start(
-                name,
-                &self.shared,
-                self.transport.clone(),
-                self.handler.clone(),
-                self.lifetime.clone(),
-            )?);
-        }
-        self.shared.caller().ok_or(Error::ShuttingDown)
+        self.node.run(id, Some(addr), Entry::Join { known: vec![leader_addr] })
     }
 }

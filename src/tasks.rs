@@ -17,7 +17,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
-use std::{fmt, mem};
+use std::thread::JoinHandle;
+use std::{fmt, io, mem};
 
 use futures::FutureExt;
 use futures::future::{AbortHandle, BoxFuture, abortable};
@@ -68,6 +69,22 @@ pub(crate) fn with_result<T: Send + 'static>(
     (Box::pin(async move { drop(done.send(work.await)) }), result)
 }
 
+/// Work for a thread, as the one type that all such work has.
+pub(crate) fn boxed<T>(work: impl FnOnce() -> T + Send + 'static) -> Box<dyn FnOnce() -> T + Send> {
+    Box::new(work)
+}
+
+/// Starts a thread with this name.
+///
+/// # Errors
+/// The operating system gives no thread. The work is dropped then.
+pub(crate) fn thread<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<JoinHandle<T>> {
+    std::thread::Builder::new().name(name.to_owned()).spawn(boxed(work))
+}
+
 /// Starts work on a thread that may block. It goes on if the returned future is dropped.
 ///
 /// # Errors
@@ -77,8 +94,7 @@ pub(crate) fn blocking<T: Send + 'static>(
 ) -> impl Future<Output = Result<T, String>> {
     let result = Arc::new(Mutex::new(None));
     let place = result.clone();
-    let work: Box<dyn FnOnce() + Send> = Box::new(move || *lock(&place) = Some(work()));
-    let ended = tokio::task::spawn_blocking(work);
+    let ended = tokio::task::spawn_blocking(boxed(move || *lock(&place) = Some(work())));
     async move {
         ended.await.map_err(|error| error.to_string())?;
         lock(&result).take().ok_or_else(|| "the work has left no result".to_owned())

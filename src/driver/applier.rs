@@ -102,6 +102,7 @@ impl Applier {
             finished: false,
         };
         let blocks = store.blocks();
+        let (fatal, holds) = (parts.fatal.clone(), parts.holds.clone());
         let task = Task {
             store: Arc::new(store),
             blocks,
@@ -117,9 +118,10 @@ impl Applier {
             queue: applier.queue.clone(),
             parts,
         };
+        let task = supervise(task, ending).boxed();
         let handle = match blocks {
-            true => thread::spawn(runtime, task, ending),
-            false => runtime.spawn(supervise(task, ending)),
+            true => thread::spawn(runtime, task, &fatal, holds),
+            false => runtime.spawn(task),
         };
         (applier, handle)
     }

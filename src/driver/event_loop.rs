@@ -388,7 +388,7 @@ impl EventLoop {
         let identity = self.shared.view().identity;
         let me = identity.and_then(|i| i.cluster).map(|(_, me)| me);
         if me.is_some_and(|me| membership.was_removed(me)) {
-            tasks::spawn(leave::depart(self.shared.clone()));
+            leave::depart(self.shared.clone());
         }
         self.shared.update_view(|view| {
             view.said += 1;

@@ -17,7 +17,7 @@ use super::requests::caller::Caller;
 use super::shared::{Lifetime, Phase, Shared};
 use crate::error::{Error, Result};
 use crate::store::panic_text;
-use crate::tasks::Group;
+use crate::tasks::{self, Group};
 use crate::transport::{Handler, Transport};
 
 /// How long the transport may take to close its connections.
@@ -62,7 +62,7 @@ impl Host {
             _lifetime: lifetime,
         };
         match shared.config.own_thread {
-            true => life.on_thread(name, handler)?,
+            true => life.on_thread(&name, handler)?,
             false => life.in_runtime(handler)?,
         }
         Ok(Self { order, ended })
@@ -107,7 +107,7 @@ struct Life {
 }
 
 impl Life {
-    fn on_thread(mut self, name: String, handler: Arc<dyn Handler>) -> Result<()> {
+    fn on_thread(mut self, name: &str, handler: Arc<dyn Handler>) -> Result<()> {
         let (failed, failure) = mpsc::channel();
         let run = move || {
             let runtime = match Builder::new_current_thread().enable_all().build() {
@@ -124,7 +124,7 @@ impl Life {
             runtime.shutdown_timeout(CLOSE_TIMEOUT);
             self.wait_for_parts();
         };
-        std::thread::Builder::new().name(name).spawn(run).map_err(internal)?;
+        tasks::thread(name, run).map_err(internal)?;
         failure.recv().map_or(Ok(()), Err)
     }
 
@@ -207,8 +207,7 @@ impl Drop for Guest {
             shared.set_caller(None);
             shared.fatal.report(needs_runtime("it was shut down"));
         }
-        let thread = std::thread::Builder::new().name("raftline-end".to_owned());
-        if let Err(error) = thread.spawn(move || life.wait_for_parts()) {
+        if let Err(error) = tasks::thread("raftline-end", move || life.wait_for_parts()) {
             shared.fatal.report(internal(error));
         }
     }

@@ -31,6 +31,7 @@ use crate::lock::lock;
 use crate::log::{LogBatch, LogStorage, MUCH_TO_WRITE, Room};
 use crate::node::event::Event;
 use crate::store::panic_text;
+use crate::tasks;
 use crate::types::{Index, Position};
 
 /// Work for the log.
@@ -388,8 +389,7 @@ impl Writer {
             let entries = read.map_or(Ok(Vec::new()), contained);
             inbox.complete(Event::LogRead(from, entries.map_err(|error| error.to_string())));
         };
-        if let Err(error) = std::thread::Builder::new().name("raftline-read".to_owned()).spawn(work)
-        {
+        if let Err(error) = tasks::thread("raftline-read", work) {
             self.inbox.complete(Event::LogRead(from, Err(error.to_string())));
         }
     }
@@ -412,7 +412,7 @@ impl Writer {
 /// # Errors
 /// When the operating system gives no thread.
 pub(crate) fn spawn(queue: Arc<LogQueue>, shared: Arc<Shared>) -> std::io::Result<JoinHandle<()>> {
-    std::thread::Builder::new().name("raftline-log".to_owned()).spawn(move || {
+    tasks::thread("raftline-log", move || {
         let ran = run(&queue);
         // The directory's lock goes with the log.
         let gone = contained(|| {

@@ -144,10 +144,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     };
     let held = boot.store_applied.unwrap_or(0);
     let (apply, applying) = Applier::spawn(&Handle::current(), store, held, &shared.config, parts);
-    let applying = tokio::spawn(async move {
-        drop(applying.await);
-        drop(holds);
-    });
+    let applying = tokio::spawn(applying.map(move |store| drop((store, holds))).boxed());
     let snapshotter =
         Snapshotter::new(snapshots, shared.inbox.clone(), transport.clone(), shared.logger.clone());
     let snapshotter = Arc::new(snapshotter.with_rate(shared.config.snapshot_rate));
@@ -158,7 +155,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     Ok((Order { main, log_thread, store_gone }, applying, queue))
 }
 
-/// The event loop. It is boxed here, so that it is compiled with the library and not with each program.
+/// The event loop.
 fn main(
     shared: Arc<Shared>,
     boot: Boot,

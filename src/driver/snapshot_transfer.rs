@@ -176,13 +176,13 @@ impl Snapshotter {
         let logger = self.logger.clone();
         let mut tasks = lock(&self.tasks);
         while tasks.try_join_next().is_some() {}
-        tasks.spawn_blocking(move || {
+        tasks.spawn_blocking(tasks::boxed(move || {
             let sending = |index| lock(&in_use).contains_key(&index);
             if let Err(error) = snapshots.retain(keep, sending) {
                 warn!(logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
             }
-        });
+        }));
     }
 
     /// Ends every transfer and waits until none touches the disk any more.

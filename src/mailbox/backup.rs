@@ -14,6 +14,7 @@ use crate::node::event::Event;
 use crate::offline::Backup;
 use crate::snapshot::SnapshotReader;
 use crate::store::panic_text;
+use crate::tasks;
 use crate::types::{Index, SnapshotMeta};
 
 /// How many snapshots a backup tries to read. One may be damaged, or replaced in that moment.
@@ -98,8 +99,8 @@ async fn on_thread<T: Send + 'static>(
             let _ = sender.send(ended);
         }
     };
-    let thread = std::thread::Builder::new().name("raftline-backup".to_owned());
-    thread.spawn(run).map_err(|e| Error::Internal { part: "backup", reason: e.to_string() })?;
+    tasks::thread("raftline-backup", run)
+        .map_err(|e| Error::Internal { part: "backup", reason: e.to_string() })?;
     Ok(done.await.map_err(|_| Error::ShuttingDown)??)
 }
 

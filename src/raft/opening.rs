@@ -1,7 +1,7 @@
 //! Where a node's directory and addresses come from: what is configured, told, or the default.
 
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -187,8 +187,8 @@ pub(super) fn check_id(id: NodeId) -> Result<()> {
 
 /// Listens at the first of these addresses that can be had, as a host may have several. Also whether the port
 /// is the same at each start.
-pub(super) fn listen<A: ToSocketAddrs>(
-    at: A,
+pub(super) fn listen(
+    at: io::Result<Vec<SocketAddr>>,
     options: &GrpcOptions,
 ) -> Result<(GrpcTransport, bool)> {
     let unresolved = |source| Error::Listen {
@@ -199,7 +199,7 @@ pub(super) fn listen<A: ToSocketAddrs>(
     };
     let nothing = || unresolved(io::Error::new(io::ErrorKind::NotFound, "it resolves to nothing"));
     let mut failure = None;
-    for addr in at.to_socket_addrs().map_err(unresolved)? {
+    for addr in at.map_err(unresolved)? {
         match GrpcTransport::bind(addr, options.clone()) {
             Ok(transport) => return Ok((transport, addr.port() != 0)),
             // That another address is not this machine's says less than why its own was refused.

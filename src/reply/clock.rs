@@ -9,6 +9,7 @@
 //! - If the system cannot start the thread, a wait ends at once, because every call must end.
 
 use crate::lock::lock;
+use crate::tasks;
 use std::future::{Future, pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -99,9 +100,7 @@ fn start() -> std::io::Result<Clock> {
     let runtime = Builder::new_current_thread().enable_time().build()?;
     let clock = Clock { runtime: runtime.handle().clone(), alarms: Arc::default() };
     let alarms = clock.alarms.clone();
-    std::thread::Builder::new()
-        .name("raftline-clock".to_owned())
-        .spawn(move || runtime.block_on(alarms.ring()))?;
+    tasks::thread("raftline-clock", move || runtime.block_on(alarms.ring()))?;
     Ok(clock)
 }
 

@@ -176,8 +176,8 @@ enum Source {
 
 /// See the module documentation.
 #[derive(Debug)]
-pub(crate) struct Remembering<S> {
-    store: S,
+pub(crate) struct Remembering<S: ?Sized> {
+    store: Box<S>,
     answers: Answers,
     feed: Open,
     /// Whether the Store says that its state lives in memory. Some durable ones do so while they are empty.
@@ -194,8 +194,8 @@ impl Drop for Open {
     }
 }
 
-impl<S: Store> Remembering<S> {
-    pub(crate) fn new(store: S, feed: Arc<Feed>) -> Self {
+impl<S: Store + ?Sized> Remembering<S> {
+    pub(crate) fn new(store: Box<S>, feed: Arc<Feed>) -> Self {
         let applied = store.applied();
         feed.restored(applied.unwrap_or(0));
         let answers = Answers { any_bytes: !store.repeats_are_equal(), ..Answers::default() };
@@ -261,7 +261,7 @@ impl<S: Store> Remembering<S> {
 }
 
 #[async_trait]
-impl<S: Store> Store for Remembering<S> {
+impl<S: Store + ?Sized> Store for Remembering<S> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut repeated = Vec::new();
         let keyed = batch.iter().find(|c| c.key.is_some());
@@ -348,10 +348,6 @@ impl<S: Store> Store for Remembering<S> {
 
     fn blocks(&self) -> bool {
         self.store.blocks()
-    }
-
-    fn check(message: &[u8]) -> Result<()> {
-        S::check(message)
     }
 }
 

@@ -24,6 +24,13 @@ async fn a_single_node_leads_applies_answers_and_stops() {
     assert!(matches!(mailbox.propose(b"x".to_vec()).await, Err(Error::ShuttingDown)));
 }
 
+/// An `async fn` would be as large as the whole start, and each build of a program would compile that anew.
+#[test]
+fn the_future_of_a_node_is_a_pointer() {
+    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config()).unwrap();
+    assert_eq!(size_of_val(&raft.lead(1)), 2 * size_of::<usize>());
+}
+
 #[tokio::test]
 async fn a_volatile_node_works_and_leaves_nothing_behind() {
     let root = tempfile::tempdir().unwrap();

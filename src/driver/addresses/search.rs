@@ -26,7 +26,6 @@ use crate::pb::InfoAnswer;
 use crate::pb::request::Kind;
 use crate::pb::response::Kind as Answer;
 use crate::status::{MemberStatus, Role, Status};
-use crate::tasks;
 use crate::transport::Peer;
 use crate::types::{ClusterId, Identity, Incarnation, Membership, RaftId};
 
@@ -142,7 +141,7 @@ async fn look_around(shared: &Arc<Shared>, view: &View, addr: &str) -> Answers {
         // As when a peer turns this node away for that; whoever leads may not know where it is.
         info!(shared.logger, "this node was removed from the cluster");
         shared.note_removal();
-        tasks::spawn(leave::depart(shared.clone()));
+        leave::depart(shared.clone());
     }
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut news = false;

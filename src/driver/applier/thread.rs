@@ -8,44 +8,43 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::mpsc;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, block_in_place};
 
-use super::{Ending, Task, supervise};
+use crate::driver::fatal::FatalSink;
 use crate::error::{Error, Result};
 use crate::store::Store;
+use crate::tasks;
 
-/// Runs the apply task on a thread, which also drops the Store. The answer resolves after that.
+/// Runs the apply task on a thread, which also drops the Store, and then `holds`. The answer resolves after that.
 pub(super) fn spawn<S: Store>(
     runtime: &Handle,
-    task: Task<S>,
-    ending: Ending,
+    task: BoxFuture<'static, Option<S>>,
+    fatal: &FatalSink,
+    holds: mpsc::Sender<()>,
 ) -> JoinHandle<Option<S>> {
     let (gone, ended) = oneshot::channel::<()>();
-    let (fatal, holds) = (task.parts.fatal.clone(), task.parts.holds.clone());
     // The task is only sent there, so that it is still here if there is no thread.
-    let (give, take) = mpsc::channel();
+    let (give, take) = oneshot::channel();
     let within = runtime.clone();
-    let thread = std::thread::Builder::new().name("raftline-store".to_owned()).spawn(move || {
-        if let Ok((task, ending)) = take.recv() {
-            drop(wait_for(&within, supervise(task, ending)));
+    let thread = tasks::thread("raftline-store", move || {
+        if let Ok(task) = take.blocking_recv() {
+            drop(wait_for(&within, task));
         }
         drop((holds, gone));
     });
     match thread {
         // NB: it waits for this, and cannot be gone.
-        Ok(_) => drop(give.send((task, ending))),
+        Ok(_) => drop(give.send(task)),
         Err(e) => {
             fatal.report(Error::Internal { part: "thread of the Store", reason: e.to_string() });
         }
     }
-    runtime.spawn(async move {
-        // NB: nothing is ever sent.
-        let _ = ended.await;
-        None
-    })
+    // NB: nothing is ever sent.
+    runtime.spawn(ended.map(|_| None).boxed())
 }
 
 /// Runs a future on this thread, with the timers and tasks of a runtime. The future may block, and may wait for
@@ -74,14 +73,14 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
         let result = calls(&mut store).await;
         // In the order in which they are dropped if nobody waits for them any more.
         (store, result, holds)
-    };
+    }
+    .boxed();
     let (store, result, _) = if blocks {
         let (runtime, (give, done)) = (Handle::current(), oneshot::channel());
         let internal = |reason: String| Error::Internal { part: "thread of the Store", reason };
-        let thread = std::thread::Builder::new().name("raftline-store".to_owned());
         // NB: if nobody waits any more, the Store is dropped there.
         let call = move || drop(give.send(wait_for(&runtime, lent)));
-        thread.spawn(call).map_err(|e| internal(e.to_string()))?;
+        tasks::thread("raftline-store", call).map_err(|e| internal(e.to_string()))?;
         done.await.map_err(|_| internal("it panicked".to_owned()))?
     } else {
         lent.await

@@ -41,7 +41,7 @@ impl<S: Store> Task<S> {
             Err(panic) => return self.desk.give_up(&none(&panicked("capture", &*panic))),
         };
         let dir = parts.snapshots.clone();
-        self.writes.spawn_blocking(move || seat.write(&dir, membership, capture));
+        self.writes.spawn_blocking(tasks::boxed(move || seat.write(&dir, membership, capture)));
     }
 
     /// A sync that fails stops the node: a later one may succeed although the data is lost (R5).
@@ -94,7 +94,7 @@ impl<S: Store> Task<S> {
     fn beside(&mut self, work: impl FnOnce(&SnapshotDir) + Send + 'static) {
         while self.writes.try_join_next().is_some() {}
         let dir = self.parts.snapshots.clone();
-        self.writes.spawn_blocking(move || work(&dir));
+        self.writes.spawn_blocking(tasks::boxed(move || work(&dir)));
     }
 
     pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {

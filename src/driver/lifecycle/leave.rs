@@ -20,6 +20,7 @@ use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared};
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Event};
+use crate::tasks;
 use crate::types::{Identity, Member, Membership, NodeId, RaftId};
 
 /// Leaves the cluster and ends the node.
@@ -45,16 +46,18 @@ pub(crate) async fn leave(shared: &Arc<Shared>, timeout: Duration) -> Result<()>
     Ok(())
 }
 
-/// Ends a node that has learned of its own removal, once the others know: a voter that has not
+/// Starts a task that ends a node that has learned of its own removal, once the others know: a voter that has not
 /// heard of it yet may need this one's vote to find out.
-pub(crate) async fn depart(shared: Arc<Shared>) {
-    if shared.begin_departing() {
-        linger(&shared).await;
-        // Whoever shut it down meanwhile gets no failure for it.
-        if shared.phase() < Phase::Stopping {
-            shared.end_removed();
+pub(crate) fn depart(shared: Arc<Shared>) {
+    tasks::spawn(async move {
+        if shared.begin_departing() {
+            linger(&shared).await;
+            // Whoever shut it down meanwhile gets no failure for it.
+            if shared.phase() < Phase::Stopping {
+                shared.end_removed();
+            }
         }
-    }
+    });
 }
 
 async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {

@@ -34,7 +34,6 @@ use crate::pb::request::Kind;
 use crate::pb::response::Kind as Answer;
 use crate::protocol;
 use crate::reply::{Reply, Waiter};
-use crate::tasks;
 use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
 use crate::types::sessions::{self, Sender, SessionId};
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
@@ -324,7 +323,7 @@ impl Handler for PeerHandler {
             let teller = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
             info!(self.shared.logger, "this node was removed from the cluster"; "told_by" => teller);
             self.shared.note_removal();
-            tasks::spawn(leave::depart(self.shared.clone()));
+            leave::depart(self.shared.clone());
         }
     }
 

@@ -22,6 +22,7 @@ use crate::error::StorageError;
 use crate::lock::lock;
 use crate::node::resume::RESUME_WITHIN;
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::tasks;
 use crate::transport::{Held, Refusal};
 use crate::types::{RaftId, Resume, SnapshotMeta};
 
@@ -213,7 +214,7 @@ impl Drop for Receiving {
         // This may be the thread of the event loop, and the removal of a large file takes seconds.
         let large = self.partial.take_if(|p| p.writer.written().0 > LARGE);
         if let (Some(partial), Ok(runtime)) = (large, Handle::try_current()) {
-            runtime.spawn_blocking(move || drop(partial));
+            runtime.spawn_blocking(tasks::boxed(move || drop(partial)));
         }
     }
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use super::{StorageError, io_error, is_full};
+use crate::tasks;
 use crate::vfs::{self, OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
 
@@ -173,8 +174,7 @@ impl Pool {
         let size = Size { wanted: size, least: size / 16, parts: 2, paced: true };
         let work = move || create(&*vfs, &dir, path, size);
         // NB: if the thread cannot be started, the file is created when it is needed.
-        self.preparing =
-            std::thread::Builder::new().name("raftline-segment".into()).spawn(work).ok();
+        self.preparing = tasks::thread("raftline-segment", work).ok();
     }
 
     /// Adds files that the log does not need, of any number and length, for the next `take`.
@@ -205,9 +205,7 @@ impl Pool {
             let (vfs, rest) = (self.vfs.clone(), files[MAX_SPARES..].to_vec());
             let work = move || rest.iter().try_for_each(|(path, _)| remove(&*vfs, path));
             // NB: if the thread cannot be started, the files are removed here.
-            if let Ok(thread) =
-                std::thread::Builder::new().name("raftline-remove".into()).spawn(work)
-            {
+            if let Ok(thread) = tasks::thread("raftline-remove", work) {
                 self.removing = Some(thread);
                 files.truncate(MAX_SPARES);
             }

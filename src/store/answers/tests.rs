@@ -52,7 +52,7 @@ async fn captured(store: &impl Store) -> Vec<u8> {
 }
 
 async fn restored(bytes: &[u8]) -> Remembering<Lines> {
-    let mut store = Remembering::new(Lines(b"to be replaced".to_vec()), Arc::default());
+    let mut store = Remembering::new(Box::new(Lines(b"to be replaced".to_vec())), Arc::default());
     let mut snapshot = Snapshot::new(9, bytes.len() as u64, Cursor::new(bytes.to_vec()));
     store.restore_from(&mut snapshot).await.unwrap();
     store
@@ -60,7 +60,7 @@ async fn restored(bytes: &[u8]) -> Remembering<Lines> {
 
 #[tokio::test]
 async fn a_key_gives_the_same_answer_until_it_is_too_old_also_after_a_snapshot() {
-    let mut store = Remembering::new(Lines::default(), Arc::default());
+    let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
     assert_eq!(one(&mut store, "a", "xx", 100).await, "2");
     assert!(one(&mut store, "b", "no", 101).await.contains("not this"));
     assert_eq!(one(&mut store, "c", "x", 102).await, "3");
@@ -76,7 +76,7 @@ async fn a_key_gives_the_same_answer_until_it_is_too_old_also_after_a_snapshot()
 #[tokio::test]
 async fn any_state_comes_back() {
     for state in [&b""[..], b"short", &MAGIC, &[&MAGIC[..], b"and more"].concat(), &[7; 100_000]] {
-        let store = Remembering::new(Lines(state.to_vec()), Arc::default());
+        let store = Remembering::new(Box::new(Lines(state.to_vec())), Arc::default());
         let bytes = captured(&store).await;
         assert!(state.starts_with(&MAGIC) || bytes == state);
         assert_eq!(restored(&bytes).await.store.0, state);
@@ -90,10 +90,10 @@ async fn any_state_comes_back() {
 
 #[tokio::test]
 async fn a_snapshot_that_ends_in_the_answers_is_refused() {
-    let mut store = Remembering::new(Lines::default(), Arc::default());
+    let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
     one(&mut store, "key", "x", 1).await;
     let bytes = captured(&store).await;
-    let mut store = Remembering::new(Lines::default(), Arc::default());
+    let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
     for end in MAGIC.len()..bytes.len() - 1 {
         let cut = bytes[..end].to_vec();
         let mut snapshot = Snapshot::new(9, end as u64, Cursor::new(cut));
@@ -167,7 +167,7 @@ async fn batches_make_no_difference() {
         .collect();
     let mut expected = None;
     for round in 0..20 {
-        let mut store = Remembering::new(Lines::default(), Arc::default());
+        let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
         let (mut rest, mut replies) = (&commands[..], Vec::new());
         while !rest.is_empty() {
             let most = if round == 0 { 0 } else { rng.below(40) as usize };
@@ -202,7 +202,7 @@ async fn a_durable_store_without_answers_stops() {
             Some(0)
         }
     }
-    let mut store = Remembering::new(Durable(Lines::default()), Arc::default());
+    let mut store = Remembering::new(Box::new(Durable(Lines::default())), Arc::default());
     assert!(!store.remembers_answers());
     let command = Command::new(b"x", at(1, 1));
     assert_eq!(store.apply_commands(&[command]).await.len(), 1);

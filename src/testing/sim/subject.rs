@@ -78,7 +78,7 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
     let disks: Arc<Mutex<BTreeMap<NodeId, Image>>> = Arc::default();
     let make = move |id: NodeId, wiped: bool| -> Box<dyn Store> {
         if lag == 0 || id == 0 {
-            return Box::new(Remembering::new(Mixed::default(), Arc::default()));
+            return Box::new(Remembering::new(Box::new(Mixed::default()), Arc::default()));
         }
         if wiped {
             held(&disks).remove(&id);

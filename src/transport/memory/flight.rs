@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::hub::{MemoryNetwork, Served};
 use super::{deliver, lock};
+use crate::tasks::Task;
 use crate::types::{Message, RaftId};
 
 /// Messages on their way to one peer, delivered by a task that ends with it.
@@ -53,7 +54,7 @@ impl Flight {
     pub(super) fn take_off(way: Way) -> Self {
         let air = Arc::<Air>::default();
         let there = air.clone();
-        let task = tokio::spawn(async move {
+        let deliveries: Task = Box::pin(async move {
             loop {
                 let landed = there.landed().await;
                 let Some(served) = way.network.route(&way.here, &way.there) else { continue };
@@ -63,7 +64,7 @@ impl Flight {
                 deliver(&served, way.from, way.to, messages.collect());
             }
         });
-        Self { air, task: task.abort_handle() }
+        Self { air, task: tokio::spawn(deliveries).abort_handle() }
     }
 
     /// Whether nothing is on its way.

@@ -1,0 +1,282 @@
+//! What a [`super::Raft`] holds, and its way from there to a running node.
+//!
+//! Nothing here depends on the type of the Store, and the futures leave this file boxed. So the compiler builds them
+//! once with the library, and not with each build of a program.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::{fmt, io};
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use slog::{Logger, error, info, warn};
+
+use super::kept_state::{Start, prepare};
+use super::opening::{self, Given, check_id, has_data, open, own_addr, require_runtime, spelled};
+use super::rejoin;
+use crate::config::Config;
+use crate::driver::applier::thread::lend;
+use crate::driver::host::Host;
+use crate::driver::lifecycle::enter::{Entry, enter, unique};
+use crate::driver::lifecycle::join;
+use crate::driver::lifecycle::open::blocking;
+use crate::driver::requests::caller::Caller;
+use crate::driver::requests::handler::PeerHandler;
+use crate::driver::shared::{Keeper, Lifetime, Phase, Shared};
+use crate::driver::{self, AbortOnDrop};
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::log::LogStorage;
+use crate::logger;
+use crate::mailbox::Mailbox;
+use crate::mailbox::remote::Remote;
+use crate::pb::raft_server::RaftServer;
+use crate::reply::clock;
+use crate::store::Store;
+use crate::store::answers::Remembering;
+use crate::transport::Transport;
+use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
+use crate::types::NodeId;
+use crate::vfs::Vfs;
+
+/// What a program brings to a node, whichever transport it uses.
+pub(super) struct Program {
+    store: Box<dyn Store>,
+    check: fn(&[u8]) -> Result<()>,
+    logger: Logger,
+    config: Config,
+}
+
+impl Program {
+    pub(super) fn new<S: Store>(store: S, logger: Logger, config: Config) -> Self {
+        Self { store: Box::new(store), check: S::check, logger, config }
+    }
+
+    fn grpc_options(&self) -> GrpcOptions {
+        let mut options = GrpcOptions::from(&self.config);
+        options.logger = self.logger.clone();
+        options
+    }
+}
+
+/// A node before its start.
+pub(super) struct Unstarted {
+    store: Remembering<dyn Store>,
+    core: Core,
+    /// Where the transport is reached when nobody says otherwise; None: unknown.
+    pub(super) listen: Option<String>,
+    /// Whether others may know its address from an earlier run.
+    is_known: bool,
+    pub(super) log: Option<(Box<dyn LogStorage>, Arc<dyn Vfs>)>,
+    /// What `find_leader_info` was given; `lead` asks them again before it founds a cluster.
+    asked: Mutex<Vec<String>>,
+}
+
+/// The parts that serve peers, also before the start.
+struct Core {
+    shared: Arc<Shared>,
+    transport: Arc<dyn Transport>,
+    handler: Arc<PeerHandler>,
+    lifetime: Arc<Lifetime>,
+    host: Mutex<Option<Host>>,
+}
+
+impl fmt::Debug for Unstarted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Raft")
+            .field("listen", &self.listen)
+            .field("transport", &self.core.transport)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Unstarted {
+    /// A node that listens at the first of these addresses that it can bind.
+    pub(super) fn listening(at: io::Result<Vec<SocketAddr>>, program: Program) -> Result<Self> {
+        program.config.validate()?;
+        let (transport, is_known) = opening::listen(at, &program.grpc_options())?;
+        let listen = transport.local_addr().filter(|a| !a.ip().is_unspecified());
+        let listen = listen.map(|a| a.to_string());
+        Ok(Self { is_known, ..Self::new(Arc::new(transport), listen, true, program) })
+    }
+
+    /// A node without a listener, and the service that the program's server carries.
+    pub(super) fn mounted(program: Program) -> Result<(Self, RaftServer<RaftService>)> {
+        let Some(addr) = program.config.advertise_addr.clone() else {
+            return Err(Error::Config {
+                field: "advertise_addr",
+                reason: "a mounted node must be told where its server listens".to_owned(),
+            });
+        };
+        program.config.validate()?;
+        let transport = GrpcTransport::mounted(program.grpc_options());
+        transport.check_tls()?;
+        let service = transport.service();
+        let node = Self::new(Arc::new(transport), Some(addr), false, program);
+        Ok((Self { is_known: true, ..node }, service))
+    }
+
+    /// A node that its peers reach at `addr` of this transport.
+    pub(super) fn over(
+        transport: Arc<dyn Transport>,
+        addr: String,
+        program: Program,
+    ) -> Result<Self> {
+        program.config.validate()?;
+        Ok(Self::new(transport, Some(addr), false, program))
+    }
+
+    fn new(
+        transport: Arc<dyn Transport>,
+        listen: Option<String>,
+        own_listener: bool,
+        program: Program,
+    ) -> Self {
+        let Program { store, check, logger, config } = program;
+        let mut shared = Shared::new(config, logger::harmless(logger), check);
+        let store = Remembering::new(store, shared.feed.clone());
+        shared.keeper = match (store.applied(), store.remembers_answers()) {
+            (None, _) => Keeper::Library(store.in_memory.clone()),
+            (Some(_), true) => Keeper::Store,
+            (Some(_), false) => Keeper::Nobody,
+        };
+        shared.staging.store_takes_it = store.restores_at_any_index();
+        let shared = Arc::new(shared);
+        let mut handler = PeerHandler::new(shared.clone());
+        handler.orders = Some(Box::new(Remote::new(Mailbox::new(shared.clone()), own_listener)));
+        let core = Core {
+            transport,
+            handler: Arc::new(handler),
+            lifetime: Lifetime::new(shared.clone()),
+            host: Mutex::default(),
+            shared,
+        };
+        Self { store, core, listen, is_known: false, log: None, asked: Mutex::default() }
+    }
+
+    pub(super) fn mailbox(&self) -> Mailbox {
+        Mailbox::new(self.core.shared.clone())
+    }
+
+    pub(super) fn find_leader(
+        &self,
+        peers: Vec<String>,
+    ) -> BoxFuture<'_, Result<Option<(u64, String)>>> {
+        let Self { core, asked, .. } = self;
+        Box::pin(async move {
+            let caller = core.serve("raftline".to_owned())?;
+            lock(asked).extend(peers.iter().cloned());
+            let config = &core.shared.config;
+            let (timeout, pause) = (config.request_timeout, config.heartbeat);
+            let asked = join::find_leader(&caller, &peers, timeout, pause, has_data(config));
+            clock::with_timers(asked).await
+        })
+    }
+
+    /// Runs the node and logs how it ended: the future is often spawned and looked at late.
+    pub(super) fn run(
+        self,
+        id: NodeId,
+        addr: Option<String>,
+        entry: Entry,
+    ) -> BoxFuture<'static, Result<()>> {
+        Box::pin(async move {
+            let logger = self.core.shared.logger.clone();
+            let ended = self.run_to_end(id, addr, entry).await;
+            match &ended {
+                Ok(()) => info!(logger, "ended"; "node" => id),
+                Err(e @ Error::Removed { .. }) => {
+                    warn!(logger, "ended: no member any more"; "node" => id, "reason" => %e);
+                }
+                Err(e) => error!(logger, "ended by a failure"; "node" => id, "error" => %e),
+            }
+            ended
+        })
+    }
+
+    async fn run_to_end(self, id: NodeId, addr: Option<String>, entry: Entry) -> Result<()> {
+        let Self { store, core, listen, is_known, log, asked } = self;
+        let shared = core.shared.clone();
+        let _abort = AbortOnDrop(shared.clone());
+        if shared.phase() >= Phase::Stopping {
+            return Ok(());
+        }
+        shared.enter(Phase::Running);
+        require_runtime()?;
+        check_id(id)?;
+        shared.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
+        let transport = core.transport.clone();
+        let entry = entry.map(|addr| spelled(&*transport, addr));
+        let addr = own_addr(&*transport, &shared.config, (addr, listen), entry.given()).await?;
+        let peers = shared.config.peers.iter().map(|addr| spelled(&*transport, addr.clone()));
+        let peers: Vec<String> = peers.collect();
+        let asked = lock(&asked).iter().map(|addr| spelled(&*transport, addr.clone())).collect();
+        let known = [asked, peers.clone()].concat();
+        let all = entry.given().iter().chain(&known).cloned();
+        let store_applied = store.applied();
+        let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
+        let opening = shared.clone();
+        let opened = blocking(move || open(&opening, log, given)).await?;
+        shared.status.send_modify(|s| s.id = id);
+        shared.update_view(|view| {
+            view.addr.clone_from(&addr);
+            view.is_known = is_known;
+            view.may_rejoin = shared.config.rejoin;
+            view.seeds = [entry.given(), &peers].concat();
+        });
+        shared.know(opened.identity, opened.membership()?);
+        let caller = core.serve(format!("raftline-{id}"))?;
+        let entering = async {
+            let opened = match shared.config.rejoin {
+                true => rejoin::enter_again(&shared, &caller, opened, entry, known, given).await?,
+                false => enter(&shared, &caller, opened, &addr, entry, known).await?,
+            };
+            let directory = opened.known_as();
+            let ready = move || {
+                let (boot, storage) = opened.into_boot(store_applied)?;
+                storage.snapshots.prepare()?;
+                Ok((boot, storage))
+            };
+            let (boot, storage) = blocking(ready).await?;
+            let start = Start::new(&boot, &storage, directory, &shared.logger);
+            let prepared =
+                lend(store, core.lifetime.clone(), |store| prepare(store, start).boxed());
+            let (store, prepared) = prepared.await?;
+            prepared.map(|()| (boot, storage, store))
+        };
+        let entered = tokio::select! {
+            biased;
+            () = shared.reached(Phase::Stopping) => Ok(None),
+            entered = entering => entered.map(Some),
+        };
+        let Some(host) = lock(&core.host).take() else { return Err(Error::ShuttingDown) };
+        let (boot, storage, store) = match entered {
+            Ok(Some(entered)) => entered,
+            Ok(None) => return host.cancel().await,
+            Err(e) => return host.cancel().await.and(Err(e)),
+        };
+        info!(shared.logger, "starts"; "node" => id, "addr" => &addr,
+            "cluster" => boot.identity.cluster.map(|(c, _)| c.to_string()),
+            "boot" => boot.identity.boot);
+        let handler = core.handler.clone();
+        let start = driver::Start { shared, transport, handler, store, boot, storage, addr };
+        driver::run(start, host).await
+    }
+}
+
+impl Core {
+    /// Starts the node's host, which serves peers, if it does not run yet.
+    fn serve(&self, name: String) -> Result<Caller> {
+        let mut host = lock(&self.host);
+        if host.is_none() {
+            *host = Some(Host::start(
+                name,
+                &self.shared,
+                self.transport.clone(),
+                self.handler.clone(),
+                self.lifetime.clone(),
+            )?);
+        }
+        self.shared.caller().ok_or(Error::ShuttingDown)
+    }
+}
