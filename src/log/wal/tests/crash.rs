@@ -19,8 +19,12 @@ fn styles() -> impl Iterator<Item = CrashStyle> {
 /// Runs a workload until a call fails. Returns the states that recovery may find then: the last
 /// acknowledged one, and those that the failed call passes through.
 fn run_until_failure(vfs: &FaultyVfs, steps: &[Step]) -> (Vec<Recovered>, bool) {
+    let Ok((wal, ..)) = load(vfs) else { return (vec![Recovered::default()], true) };
+    run_on(wal, steps)
+}
+
+fn run_on(mut wal: Wal, steps: &[Step]) -> (Vec<Recovered>, bool) {
     let mut acknowledged = Recovered::default();
-    let Ok((mut wal, ..)) = load(vfs) else { return (vec![acknowledged], true) };
     for step in steps {
         let states = step.states(&acknowledged);
         if step.run(&mut wal).is_err() {
@@ -73,6 +77,39 @@ fn every_loss_of_power_leaves_what_was_acknowledged_and_at_most_what_was_issued(
         }
     }
     assert!(states > 3000, "{states} states");
+}
+
+/// After a long transfer, a compaction frees so many segments that a thread removes them, while the log fills the
+/// spare ones again. The order of the calls differs from run to run, and every order must pass.
+#[test]
+fn a_loss_of_power_while_a_thread_removes_segments_loses_nothing() {
+    const FREED: u64 = 14;
+    let segment = |index| Step::Append(vec![entries(index, index, 1, 1200)]);
+    let mut steps = vec![Step::Identify(1), Step::Append(vec![vote(1, 1)])];
+    steps.extend((1..=FREED + 1).map(segment));
+    steps.push(Step::Append(vec![snapshot(at(FREED, 1), false)]));
+    steps.push(Step::Compact(at(FREED, 1)));
+    steps.extend((FREED + 2..FREED + 8).map(segment));
+    for call in 1.. {
+        let vfs = FaultyVfs::new();
+        let options = WalOptions { segment_size: SEGMENT, prepare_ahead: true };
+        let mut wal = Wal::open(Arc::new(vfs.clone()), dir(), options).unwrap();
+        wal.load().unwrap();
+        let off = vfs.calls() + call;
+        vfs.fail_at(call, Fault::PowerOff);
+        let (allowed, failed) = run_on(wal, &steps);
+        for style in styles().take(6) {
+            let what = format!("power off at call {call}, {style:?}");
+            check_recovery(&vfs.crash(style), &allowed, &what);
+        }
+        if vfs.calls() < off {
+            assert!(!failed, "a call has failed with the power on");
+            vfs.disarm();
+            let files = vfs.list(dir()).unwrap();
+            assert!(files.len() < FREED as usize, "{files:?}");
+            break;
+        }
+    }
 }
 
 /// A power loss during recovery, at any of its calls, changes nothing.
