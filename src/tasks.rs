@@ -1,6 +1,6 @@
-//! Runs the event loop and the small tasks around it as one future.
+//! Runs the event loop and the small tasks around it as one future, and starts threads.
 //!
-//! So they take turns on one thread in any runtime, wake each other without a system call, and end together.
+//! The tasks take turns on one thread in any runtime, wake each other without a system call, and end together.
 //! Invariants:
 //! - The main future is polled after the tasks that were woken, as far as budget and [`TASKS_PER_ROUND`] reach.
 //! - Tasks run in the order in which they were woken. They share tokio's budget for one task, so if one uses it up,

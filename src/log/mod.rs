@@ -170,7 +170,7 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     ///
     /// # Errors
     /// If something that was written is no longer durable, for example because the files were
-    /// deleted. The node then stops.
+    /// deleted; or if a file that the log has freed cannot be removed. The node then stops.
     fn room(&mut self) -> Result<Option<u64>, StorageError> {
         Ok(None)
     }

@@ -23,7 +23,7 @@ pub(super) struct Agreed {
 }
 
 impl Agreed {
-    /// Whether this node has taken in an append of the leader of this term.
+    /// Whether an append of the leader of this term has fitted this log.
     pub(super) fn is_of(self, term: Term) -> bool {
         self.term == term
     }

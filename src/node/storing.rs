@@ -94,7 +94,7 @@ impl Node {
 
     /// Whether a leader may soon send a newer snapshot, right after a start. Then there is no need
     /// to restore the present one, which may take long. False once appends have brought this log up
-    /// to the leader's commit index.
+    /// to the leader's commit index. It may also be false if the disk has no room for them.
     pub(crate) fn may_get_snapshot(&self) -> bool {
         let raft = &self.raw.raft;
         if self.is_leader() || raft.prs().is_singleton() {

@@ -127,7 +127,7 @@ enum Phase {
 /// The durable log of one data directory. It keeps the directory locked until it is dropped.
 #[derive(Debug)]
 pub struct Wal {
-    // First, because its drop waits for the thread that prepares segments, and the lock must be
+    // First, because its drop waits for the threads that prepare and remove segments, and the lock must be
     // held until then.
     phase: Phase,
     vfs: Arc<dyn Vfs>,

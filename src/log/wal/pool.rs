@@ -262,7 +262,7 @@ impl Pool {
         Some((free, self.spares.iter().map(|(_, length)| length).sum()))
     }
 
-    /// Waits for the thread, so that nothing writes into the directory any more.
+    /// Waits for the thread that prepares a file. Only the drop of the pool waits for removals.
     pub(super) fn settle(&mut self) {
         if let Some(fresh) = self.prepared() {
             self.spares.push((fresh.path, fresh.capacity));

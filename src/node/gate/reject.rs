@@ -54,7 +54,10 @@ pub(crate) enum Reject {
     #[error("{what} of {size}, above {limit}")]
     TooLarge { what: &'static str, size: usize, limit: usize },
     /// Rule 4: the sender's log contradicts an entry that is committed here.
-    #[error("entry {index} has term {term}, but term {ours} is committed there")]
+    #[error(
+        "entry {index} has term {term}, but term {ours} is committed there. If this node runs on an older copy of its \
+         data directory, empty the directory and the Store, and start it again"
+    )]
     ContradictsCommitted { index: Index, term: Term, ours: Term },
     /// Rule 4: a leader replaces an entry of its own term.
     #[error("entry {index} of term {term} is replaced in the same term")]
