@@ -4,6 +4,8 @@
 mod once;
 #[path = "../../examples/jobs/queue.rs"]
 mod queue;
+#[path = "../../examples/jobs/shrinking.rs"]
+mod shrinking;
 #[path = "../../examples/jobs/smooth.rs"]
 pub(crate) mod smooth;
 #[path = "../../examples/jobs/store.rs"]

@@ -10,8 +10,9 @@
 //! curl -X POST '127.0.0.1:8003/jobs/finish?id=1&lease=1'
 //! ```
 //!
-//! `store.rs` keeps the jobs in the database, and `smooth.rs` keeps its commits short. `queue.rs` carries out the commands,
-//! `once.rs` remembers their answers, and `http.rs` serves the requests. The other modules are those of the kv example.
+//! `store.rs` keeps the jobs in the database, and `smooth.rs` and `shrinking.rs` keep its commits short. `queue.rs`
+//! carries out the commands, `once.rs` remembers their answers, and `http.rs` serves the requests.
+//! The other modules are those of the kv example.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program talks to its user")]
 
 #[path = "../kv/answers.rs"]
@@ -37,6 +38,7 @@ mod once;
 #[path = "../kv/process.rs"]
 mod process;
 mod queue;
+mod shrinking;
 mod smooth;
 mod store;
 

@@ -1,6 +1,6 @@
 //! A redb database in which a large snapshot delays no commit for long.
 //!
-//! It avoids two long pauses:
+//! [`Shrinking`] avoids one long pause, and this file two more:
 //! - While a view is open, redb keeps the pages that commits replace, and the first commit after the view would free
 //!   them all. Here the next commits free them in steps.
 //! - A restore in one transaction would end with one long sync, for which every other sync on that disk waits. Here
@@ -16,6 +16,8 @@ use raftline::{BoxError, Capture};
 use redb::{
     Database, Key, ReadTransaction, Table, TableDefinition, TableHandle, Value, WriteTransaction,
 };
+
+use super::shrinking::Shrinking;
 
 /// After a view, each commit frees the pages of so many earlier ones.
 const STEP: u64 = 32;
@@ -36,7 +38,9 @@ pub(crate) struct Smooth {
 impl Smooth {
     /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
     pub(crate) fn open(path: &Path, cache: usize) -> Result<Self, BoxError> {
-        let db = Database::builder().set_cache_size(cache).create(path)?;
+        let db = Database::builder()
+            .set_cache_size(cache)
+            .create_with_backend(Shrinking::open(path)?)?;
         // A restore that broke off has left its rows.
         let tx = db.begin_write()?;
         let left: Vec<_> = tx.list_tables()?.filter(|t| t.name().ends_with(STAGED)).collect();

@@ -4,6 +4,8 @@
 mod once;
 #[path = "../../examples/jobs/queue.rs"]
 mod queue;
+#[path = "../../examples/jobs/shrinking.rs"]
+mod shrinking;
 #[path = "../../examples/jobs/smooth.rs"]
 mod smooth;
 #[path = "../../examples/jobs/store.rs"]
@@ -11,15 +13,17 @@ mod store;
 
 use std::io::Cursor;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::SystemTime;
 
 use raftline::testing::rng::Rng;
 use raftline::testing::store_suite;
 use raftline::{Context, Durable, Incarnation, Index, Snapshot, Store};
-use redb::{ReadableTable, Table, TableDefinition};
+use redb::{ReadableTable, StorageBackend, Table, TableDefinition};
 
 use queue::Command;
+use shrinking::Shrinking;
 use smooth::{Smooth, swap_in};
 use store::Jobs;
 
@@ -126,4 +130,64 @@ fn the_pages_that_a_view_has_kept_are_freed_in_steps_also_during_the_next_view()
     let _next = db.capture(|_, _| Ok(())).unwrap();
     let pages: Vec<u64> = (0..10).map(|_| commit(&mut db)).collect();
     assert!(pages[1] > kept / 2 && pages[9] < kept / 4, "{kept}, then {pages:?}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
+    const MIB: u64 = 1 << 20;
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    let on_disk =
+        || path.metadata().map(|file| (file.len() / MIB, file.blocks() * 512 / MIB)).unwrap();
+    let file = Shrinking::open(&path).unwrap();
+    let fill_and_cut = || {
+        file.set_len(14 * MIB).unwrap();
+        file.write(0, &vec![7; 14 * MIB as usize]).unwrap();
+        file.set_len(3 * MIB).unwrap();
+    };
+    fill_and_cut();
+    assert_eq!(file.len().unwrap(), 3 * MIB);
+    let steps = [(); 3].map(|()| file.sync_data(false).map(|()| on_disk()).unwrap());
+    assert_eq!(steps, [(14, 10), (14, 6), (3, 3)]);
+
+    fill_and_cut();
+    file.set_len(4 * MIB).unwrap();
+    assert_eq!(file.read(3 * MIB - 1, 2).unwrap(), [7, 0]);
+
+    fill_and_cut();
+    drop(file);
+    assert_eq!(on_disk().0, 3);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_database_opens_after_a_crash_while_its_file_shrinks() {
+    const LARGE: TableDefinition<u64, &[u8]> = TableDefinition::new("large");
+    let dir = tempfile::tempdir().unwrap();
+    let (path, copy) = (dir.path().join("db"), dir.path().join("copy"));
+    let mut db = Smooth::open(&path, 1 << 20).unwrap();
+    let tx = db.begin_write().unwrap();
+    tx.open_table(ROWS).unwrap().insert(0, 0).unwrap();
+    for key in 0..40 {
+        tx.open_table(LARGE).unwrap().insert(key, vec![7; 1_000_000].as_slice()).unwrap();
+    }
+    db.commit(tx).unwrap();
+    let full = path.metadata().unwrap();
+    let mut seen_halfway = false;
+    for count in 1..=20 {
+        let tx = db.begin_write().unwrap();
+        tx.delete_table(LARGE).unwrap();
+        tx.open_table(ROWS).unwrap().insert(0, count).unwrap();
+        db.commit(tx).unwrap();
+        let now = path.metadata().unwrap();
+        if now.len() == full.len() && now.blocks() < full.blocks() {
+            seen_halfway = true;
+            std::fs::copy(&path, &copy).unwrap();
+            let after = Smooth::open(&copy, 1 << 20).unwrap();
+            let rows = after.begin_read().unwrap().open_table(ROWS).unwrap();
+            assert_eq!(rows.get(0).unwrap().unwrap().value(), count);
+        }
+    }
+    assert!(seen_halfway && path.metadata().unwrap().len() < full.len());
 }

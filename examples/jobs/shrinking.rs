@@ -1,0 +1,110 @@
+//! The file of a redb database, which gives its room back in steps.
+//!
+//! During a long view the file grows by gigabytes. Afterwards redb would cut them off in one commit, which then takes
+//! up to half a second.
+//!
+//! Invariant: the file only has lengths that redb has asked for. After a crash it may have an earlier one, as it may
+//! with redb alone.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use raftline::BoxError;
+use redb::StorageBackend;
+use redb::backends::FileBackend;
+
+/// Each sync frees so many bytes.
+const STEP: u64 = 4 << 20;
+
+#[derive(Debug)]
+pub(crate) struct Shrinking {
+    backend: FileBackend,
+    file: File,
+    cut: Mutex<Option<Cut>>,
+}
+
+/// A cut that is not complete yet.
+#[derive(Clone, Copy, Debug)]
+struct Cut {
+    /// The length that redb has asked for.
+    len: u64,
+    /// The file takes no room from this offset on.
+    empty_from: u64,
+}
+
+impl Shrinking {
+    /// Opens the file, or creates it.
+    pub(crate) fn open(path: &Path) -> Result<Self, BoxError> {
+        let file =
+            File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        Ok(Self { backend: FileBackend::new(file.try_clone()?)?, file, cut: Mutex::default() })
+    }
+
+    fn cut(&self) -> MutexGuard<'_, Option<Cut>> {
+        self.cut.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn complete(&self, cut: &mut Option<Cut>) -> io::Result<()> {
+        cut.take().map_or(Ok(()), |cut| self.file.set_len(cut.len))
+    }
+}
+
+impl StorageBackend for Shrinking {
+    fn len(&self) -> io::Result<u64> {
+        self.cut().map_or_else(|| self.backend.len(), |cut| Ok(cut.len))
+    }
+
+    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.backend.read(offset, len)
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.backend.write(offset, data)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        let (mut cut, whole) = (self.cut(), self.backend.len()?);
+        let before = cut.unwrap_or(Cut { len: whole, empty_from: whole });
+        if len < before.len {
+            *cut = Some(Cut { len, ..before });
+            return Ok(());
+        }
+        // redb expects zeros where the file grows.
+        self.complete(&mut cut)?;
+        self.file.set_len(len)
+    }
+
+    fn sync_data(&self, eventual: bool) -> io::Result<()> {
+        self.backend.sync_data(eventual)?;
+        let mut cut = self.cut();
+        if let Some(Cut { len, empty_from }) = cut.as_mut()
+            && *empty_from > *len + STEP
+            && free(&self.file, *empty_from - STEP)
+        {
+            *empty_from -= STEP;
+            return Ok(());
+        }
+        self.complete(&mut cut)
+    }
+}
+
+impl Drop for Shrinking {
+    fn drop(&mut self) {
+        // If this fails, redb repairs the file when it opens it.
+        let _ = self.complete(&mut self.cut());
+    }
+}
+
+/// Frees one step at this offset, and keeps the length. False if the file system cannot do that.
+#[cfg(target_os = "linux")]
+fn free(file: &File, offset: u64) -> bool {
+    use rustix::fs::{FallocateFlags as Flags, fallocate};
+    fallocate(file, Flags::PUNCH_HOLE | Flags::KEEP_SIZE, offset, STEP).is_ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn free(_: &File, _: u64) -> bool {
+    false
+}
