@@ -124,6 +124,10 @@ pub struct Config {
     /// no limit.
     #[serde(with = "size")]
     pub snapshot_rate: u64,
+    /// Bytes of the Store's view that this node writes to a snapshot in a second; at least 1 MiB. Keep it well above the
+    /// rate at which the log grows. Default 0: no limit.
+    #[serde(with = "size")]
+    pub capture_rate: u64,
     /// How long a call of the `Mailbox` waits, 30 days at most. Default 5 s.
     #[serde(with = "duration")]
     pub request_timeout: Duration,
@@ -213,6 +217,7 @@ impl Default for Config {
             snapshot_trailing_entries: 10_000,
             snapshot_trailing_bytes: 16 * MIB,
             snapshot_rate: 0,
+            capture_rate: 0,
             request_timeout: Duration::from_secs(5),
             slow_apply: Duration::from_secs(1),
             auto_promote: true,
@@ -298,6 +303,7 @@ mod tests {
             ("max_connections", Config { max_connections: usize::MAX, ..Config::default() }),
             ("grpc_message_size", Config { grpc_message_size: u64::MAX, ..Config::default() }),
             ("grpc_message_size", Config { grpc_message_size: 100, ..Config::default() }),
+            ("capture_rate", Config { capture_rate: 100, ..Config::default() }),
             ("snapshot_rate", Config { snapshot_rate: 100, ..Config::default() }),
             ("log_segment_size", Config { log_segment_size: 1, ..Config::default() }),
             ("remove_dead_after", Config { remove_dead_after: Some(soon), ..Config::default() }),

@@ -170,8 +170,14 @@ async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {
         durability,
         own_thread: !args.shared_runtime,
         snapshot_rate: args.snapshot_rate,
+        capture_rate: args.snapshot_rate,
         request_timeout: Duration::from_secs(30),
         ..Config::default()
+    };
+    // A slower transfer needs more of the log.
+    let config = match args.snapshot_rate {
+        0 => config,
+        _ => Config { max_apply_lag: 2 * config.max_apply_lag, ..config },
     };
     let config = match args.keep_log {
         true => Config { snapshot_entries: u64::MAX, snapshot_bytes: u64::MAX, ..config },

@@ -116,6 +116,11 @@ impl Config {
             "must be 0 (no limit) or at least 1 KiB; it counts bytes a second",
         )?;
         check(
+            self.capture_rate == 0 || self.capture_rate >= MIB,
+            "capture_rate",
+            "must be 0 (no limit) or at least 1 MiB; it counts bytes a second",
+        )?;
+        check(
             (64 << 10..=1024 * MIB).contains(&self.log_segment_size),
             "log_segment_size",
             "must be between 64 KiB and 1 GiB",

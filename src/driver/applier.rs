@@ -91,7 +91,7 @@ impl Applier {
         let applier = Self {
             queue: Arc::default(),
             patience: Patience::new(config.slow_apply, parts.logger.clone()),
-            desk: Arc::default(),
+            desk: Arc::new(Desk::new(config.capture_rate)),
             inbox: parts.inbox.clone(),
         };
         // Made here, so that a runtime that never polls the task is noticed as well.

@@ -13,7 +13,7 @@
 //! - a transfer that broke off is resumed only from the same file of the same sender (R24).
 
 mod incoming;
-mod pace;
+pub(super) mod pace;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

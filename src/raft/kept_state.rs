@@ -103,7 +103,7 @@ async fn begin_anew<S: Store>(store: &mut S, start: Start) -> Result<()> {
     let Start { snapshots, logger, is_new, .. } = start;
     if let Some(membership) = is_new {
         let Some(capture) = view(store).await? else { return Ok(()) };
-        let write = move || write_snapshot(&snapshots, FOUNDING, membership, capture, || Ok(()));
+        let write = move || write_snapshot(&snapshots, FOUNDING, membership, capture, |_| Ok(()));
         if let Err(error) = blocking(write).await {
             debug!(logger, "the founding has no snapshot"; "error" => %error);
         }

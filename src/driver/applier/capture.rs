@@ -8,7 +8,7 @@
 
 use std::io::{self, BufWriter, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use slog::{Logger, info, warn};
@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::batch::{panicked, reason_of};
 use crate::driver::inbox::Inbox;
+use crate::driver::snapshot_transfer::pace::Pace;
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::node::event::Event;
@@ -69,7 +70,12 @@ impl Drop for Pending {
 
 /// The place of the view that is being written.
 #[derive(Debug, Default)]
-pub(crate) struct Desk(Mutex<State>);
+pub(crate) struct Desk {
+    state: Mutex<State>,
+    /// Ends the rest of a view that keeps to its pace.
+    given_up: Condvar,
+    pace: Pace,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -82,9 +88,14 @@ struct State {
 }
 
 impl Desk {
+    /// Views are written at so many bytes a second at most. 0: no limit.
+    pub(crate) fn new(rate: u64) -> Self {
+        Self { pace: Pace::new(rate), ..Self::default() }
+    }
+
     /// Takes the place for a view, until the answer is dropped. None if another one is still being written.
     pub(crate) fn sit(self: &Arc<Self>, pending: Pending) -> Option<Seat> {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         if state.taken {
             drop(state);
             let mut pending = pending;
@@ -99,7 +110,7 @@ impl Desk {
 
     /// Gives up a view that has written nothing for too long. For another thread, now and then.
     pub(crate) fn look(&self) {
-        let stalled = lock(&self.0).moved.is_some_and(|moved| moved.elapsed() > STALL);
+        let stalled = lock(&self.state).moved.is_some_and(|moved| moved.elapsed() > STALL);
         if stalled {
             self.give_up(&format!("the Store's view has written nothing for {STALL:?}"));
         }
@@ -108,18 +119,27 @@ impl Desk {
     /// The view fails as soon as it writes again. The node hears of it now.
     pub(crate) fn give_up(&self, reason: &str) {
         let pending = {
-            let mut state = lock(&self.0);
+            let mut state = lock(&self.state);
             state.moved = None;
             state.pending.take()
         };
+        self.given_up.notify_all();
         if let Some(mut pending) = pending {
             pending.written = Err(reason.to_owned());
         }
     }
 
-    /// Whether the view may go on.
-    fn go_on(&self) -> io::Result<()> {
-        let mut state = lock(&self.0);
+    /// Whether a view waits for its turn.
+    #[cfg(test)]
+    pub(crate) fn rests(&self) -> bool {
+        self.pace.rest(0) > Duration::ZERO
+    }
+
+    /// Waits until the view may write so many more bytes. Fails if it was given up.
+    fn go_on(&self, bytes: usize) -> io::Result<()> {
+        let (state, rest) = (lock(&self.state), self.pace.rest(bytes));
+        let rested = self.given_up.wait_timeout_while(state, rest, |state| state.pending.is_some());
+        let (mut state, _) = rested.unwrap_or_else(PoisonError::into_inner);
         if state.pending.is_none() {
             return Err(io::Error::other("the snapshot was given up"));
         }
@@ -135,14 +155,16 @@ pub(crate) struct Seat(Arc<Desk>);
 impl Seat {
     /// Writes the view to a file, and tells. Blocks on the disk and on the view.
     pub(crate) fn write(self, dir: &SnapshotDir, membership: Membership, capture: Capture) {
-        let Some(position) = lock(&self.0.0).pending.as_ref().map(|p| p.position) else { return };
-        let go_on = || self.0.go_on();
+        let Some(position) = lock(&self.0.state).pending.as_ref().map(|p| p.position) else {
+            return;
+        };
+        let go_on = |bytes| self.0.go_on(bytes);
         let write = || write_snapshot(dir, position, membership, capture, go_on);
         let written = match catch_unwind(AssertUnwindSafe(write)) {
             Ok(written) => written.map_err(reason_of),
             Err(panic) => Err(panicked("the Store's view", &*panic)),
         };
-        if let Some(pending) = &mut lock(&self.0.0).pending {
+        if let Some(pending) = &mut lock(&self.0.state).pending {
             pending.written = written;
         }
     }
@@ -151,12 +173,12 @@ impl Seat {
 impl Drop for Seat {
     fn drop(&mut self) {
         // NB: a pending one is dropped after the lock is.
-        let _ended = std::mem::take(&mut *lock(&self.0.0));
+        let _ended = std::mem::take(&mut *lock(&self.0.state));
     }
 }
 
 /// Writes a view to a file, which is complete and durable then. `go_on` is asked before each piece,
-/// and at the end.
+/// with its size, and at the end.
 ///
 /// # Errors
 /// `Storage` if the disk failed or has no room; otherwise the error of the view. Nothing is left then.
@@ -165,7 +187,7 @@ pub(crate) fn write_snapshot(
     position: Position,
     membership: Membership,
     capture: Capture,
-    go_on: impl Fn() -> io::Result<()>,
+    go_on: impl Fn(usize) -> io::Result<()>,
 ) -> Result<SnapshotMeta> {
     let mut writer = dir.create(position, membership)?;
     if let Some(size) = capture.size() {
@@ -185,7 +207,7 @@ pub(crate) fn write_snapshot(
         viewed.map_err(Error::Fatal)?;
     }
     flushed?;
-    (file.go_on)()?;
+    (file.go_on)(0)?;
     Ok(file.writer.finish()?)
 }
 
@@ -196,13 +218,13 @@ struct File<F> {
     go_on: F,
 }
 
-impl<F: Fn() -> io::Result<()>> Write for File<F> {
+impl<F: Fn(usize) -> io::Result<()>> Write for File<F> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.failure.is_some() {
             return Err(io::Error::other("the snapshot could not be written"));
         }
-        (self.go_on)()?;
         let bytes = bytes.get(..PIECE).unwrap_or(bytes);
+        (self.go_on)(bytes.len())?;
         let mut written = self.writer.write(bytes);
         if written.is_ok() && zoo::has(Bug::SnapshotDoubled) {
             written = self.writer.write(bytes);

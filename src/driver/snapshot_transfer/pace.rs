@@ -1,4 +1,5 @@
-//! Limits how fast snapshots leave this node, to all peers together (`Config::snapshot_rate`).
+//! Limits how fast snapshots leave this node, to all peers together (`Config::snapshot_rate`), and how fast a view
+//! is written (`Config::capture_rate`).
 //!
 //! A low rate makes the chunks small, never the pauses long. So no timer on either end takes a slow
 //! transfer for a stalled one.
@@ -21,7 +22,7 @@ const SLACK: Duration = Duration::from_millis(20);
 
 /// Clones share the rate.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     /// In bytes a second. 0: no limit.
     rate: u64,
     /// When the last chunk may leave.
@@ -29,7 +30,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) fn new(rate: u64) -> Self {
+    pub(crate) fn new(rate: u64) -> Self {
         Self { rate, booked: Arc::default() }
     }
 
@@ -48,7 +49,7 @@ impl Pace {
         }
         let pace = self.clone();
         body.then(move |chunk| {
-            let turn = pace.book(chunk.as_ref().map_or(0, |bytes| bytes.len()));
+            let turn = pace.book(Instant::now(), chunk.as_ref().map_or(0, |bytes| bytes.len()));
             async move {
                 sleep_until(turn).await;
                 chunk
@@ -57,9 +58,17 @@ impl Pace {
         .boxed()
     }
 
+    /// How long a thread must rest before so many more bytes, by the clock of the system.
+    pub(crate) fn rest(&self, bytes: usize) -> Duration {
+        if self.rate == 0 {
+            return Duration::ZERO;
+        }
+        let now = Instant::from_std(std::time::Instant::now());
+        self.book(now, bytes).saturating_duration_since(now)
+    }
+
     /// When so many more bytes may leave.
-    fn book(&self, bytes: usize) -> Instant {
-        let now = Instant::now();
+    fn book(&self, now: Instant, bytes: usize) -> Instant {
         let earliest = now.checked_sub(SLACK).unwrap_or(now);
         let mut booked = lock(&self.booked);
         let begin = booked.map_or(now, |last| last.max(earliest));

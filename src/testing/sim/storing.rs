@@ -208,7 +208,7 @@ impl World {
         };
         let Some(r) = self.alive(id, epoch) else { return };
         r.captures -= 1;
-        let event = match write_snapshot(&r.snapshots, position, membership, capture, || Ok(())) {
+        let event = match write_snapshot(&r.snapshots, position, membership, capture, |_| Ok(())) {
             Ok(meta) => Event::SnapshotBuilt { meta },
             Err(e) => {
                 self.hit(Mark::SnapshotFailed);

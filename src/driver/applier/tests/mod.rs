@@ -213,7 +213,7 @@ impl<S: Store> Rig<S> {
     /// A snapshot that came from a peer.
     fn snapshot(&self, index: Index, body: &[u8]) -> SnapshotMeta {
         let (position, body) = (Position { index, term: 2 }, body.to_vec().into());
-        write_snapshot(&self.parts.snapshots, position, membership(), body, || Ok(())).unwrap()
+        write_snapshot(&self.parts.snapshots, position, membership(), body, |_| Ok(())).unwrap()
     }
 
     fn install(&self, index: Index, body: &[u8]) -> SnapshotMeta {

@@ -157,6 +157,26 @@ async fn r20_a_view_is_written_as_it_was_while_the_store_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_node_ends() {
+    // At this rate, the view would take 100 seconds.
+    let config = Config { capture_rate: 10, ..Config::default() };
+    let store = Viewed { state: Arc::new(vec![7; 1000]), ..Viewed::default() };
+    let mut rig = Rig::with(store, &config, Logger::root(Discard, o!()));
+    rig.capture(1);
+    while !rig.applier.desk.rests() {
+        assert!(rig.parts.snapshots.positions().unwrap().is_empty(), "it has not rested");
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(answers(rig.apply(2, &["later"])).await.len(), 1);
+    assert_eq!(applied(rig.event().await), 2);
+    rig.applier.finish();
+    assert!((&mut rig.task).await.unwrap().is_some());
+    assert!(rig.applier.desk.rests(), "the end has waited for the view's turn");
+    assert_eq!(reason(rig.event().await), "the node ends");
+    assert!(rig.disk.names().is_empty(), "{:?}", rig.disk.names());
+}
+
+#[tokio::test(start_paused = true)]
 async fn r20_a_view_that_fails_leaves_no_snapshot_and_says_why() {
     for (writing, said) in
         [(Writing::Fails, "the table is gone"), (Writing::Panics, "view panicked: no view")]
