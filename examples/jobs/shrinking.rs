@@ -3,19 +3,22 @@
 //! During a long view the file grows by gigabytes. Afterwards redb would cut them off in one commit, which then takes
 //! up to half a second.
 //!
-//! Invariant: the file only has lengths that redb has asked for. After a crash it may have an earlier one, as it may
-//! with redb alone.
+//! Invariants:
+//! - The file only has lengths that redb has asked for. After a crash it may have an earlier one, and redb repairs that.
+//! - redb repairs no file that it has marked as clean, which it does while it opens and closes a database. So at those
+//!   times, a cut is complete and durable before the next write.
 
 use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raftline::BoxError;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 
-/// Each sync frees so many bytes.
+/// Each sync frees so many bytes. So an idle database keeps the rest until its next commits.
 const STEP: u64 = 4 << 20;
 
 #[derive(Debug)]
@@ -23,6 +26,7 @@ pub(crate) struct Shrinking {
     backend: FileBackend,
     file: File,
     cut: Mutex<Option<Cut>>,
+    in_use: Arc<AtomicBool>,
 }
 
 /// A cut that is not complete yet.
@@ -35,11 +39,16 @@ struct Cut {
 }
 
 impl Shrinking {
-    /// Opens the file, or creates it.
-    pub(crate) fn open(path: &Path) -> Result<Self, BoxError> {
+    /// Opens the file, or creates it. Set `in_use` after the database is open, and clear it before you drop the database.
+    pub(crate) fn open(path: &Path, in_use: Arc<AtomicBool>) -> Result<Self, BoxError> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        Ok(Self { backend: FileBackend::new(file.try_clone()?)?, file, cut: Mutex::default() })
+        Ok(Self {
+            backend: FileBackend::new(file.try_clone()?)?,
+            file,
+            cut: Mutex::default(),
+            in_use,
+        })
     }
 
     fn cut(&self) -> MutexGuard<'_, Option<Cut>> {
@@ -47,7 +56,12 @@ impl Shrinking {
     }
 
     fn complete(&self, cut: &mut Option<Cut>) -> io::Result<()> {
-        cut.take().map_or(Ok(()), |cut| self.file.set_len(cut.len))
+        if let Some(Cut { len, .. }) = *cut {
+            self.file.set_len(len)?;
+            self.file.sync_data()?;
+            *cut = None;
+        }
+        Ok(())
     }
 }
 
@@ -61,17 +75,20 @@ impl StorageBackend for Shrinking {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        if !self.in_use.load(Ordering::SeqCst) {
+            self.complete(&mut self.cut())?;
+        }
         self.backend.write(offset, data)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let (mut cut, whole) = (self.cut(), self.backend.len()?);
         let before = cut.unwrap_or(Cut { len: whole, empty_from: whole });
-        if len < before.len {
+        if len < before.len && self.in_use.load(Ordering::SeqCst) {
             *cut = Some(Cut { len, ..before });
             return Ok(());
         }
-        // redb expects zeros where the file grows.
+        // redb expects zeros where the file grows. So growth during a cut still makes a pause.
         self.complete(&mut cut)?;
         self.file.set_len(len)
     }
@@ -87,13 +104,6 @@ impl StorageBackend for Shrinking {
             return Ok(());
         }
         self.complete(&mut cut)
-    }
-}
-
-impl Drop for Shrinking {
-    fn drop(&mut self) {
-        // If this fails, redb repairs the file when it opens it.
-        let _ = self.complete(&mut self.cut());
     }
 }
 

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::io::Write;
 use std::ops::Deref;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use raftline::{BoxError, Capture};
@@ -32,15 +33,17 @@ pub(crate) struct Smooth {
     commits: u64,
     /// The newest view, which lives as long as it is open. The library writes one at a time.
     view: Mutex<Weak<()>>,
+    /// See [`Shrinking::open`].
+    in_use: Arc<AtomicBool>,
     db: Database,
 }
 
 impl Smooth {
     /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
     pub(crate) fn open(path: &Path, cache: usize) -> Result<Self, BoxError> {
-        let db = Database::builder()
-            .set_cache_size(cache)
-            .create_with_backend(Shrinking::open(path)?)?;
+        let in_use = Arc::<AtomicBool>::default();
+        let file = Shrinking::open(path, in_use.clone())?;
+        let db = Database::builder().set_cache_size(cache).create_with_backend(file)?;
         // A restore that broke off has left its rows.
         let tx = db.begin_write()?;
         let left: Vec<_> = tx.list_tables()?.filter(|t| t.name().ends_with(STAGED)).collect();
@@ -48,7 +51,8 @@ impl Smooth {
             tx.delete_table(table)?;
         }
         tx.commit()?;
-        Ok(Self { steps: VecDeque::new(), commits: 0, view: Mutex::default(), db })
+        in_use.store(true, Ordering::SeqCst);
+        Ok(Self { steps: VecDeque::new(), commits: 0, view: Mutex::default(), in_use, db })
     }
 
     /// A view of the present state, which `write` gets later.
@@ -119,6 +123,12 @@ pub(crate) fn swap_in<K: Key + 'static, V: Value + 'static>(
 
 fn staged(table: &str) -> String {
     format!("{table}{STAGED}")
+}
+
+impl Drop for Smooth {
+    fn drop(&mut self) {
+        self.in_use.store(false, Ordering::SeqCst);
+    }
 }
 
 impl Deref for Smooth {

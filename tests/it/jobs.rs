@@ -13,8 +13,9 @@ mod store;
 
 use std::io::Cursor;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use raftline::testing::rng::Rng;
@@ -137,10 +138,13 @@ fn the_pages_that_a_view_has_kept_are_freed_in_steps_also_during_the_next_view()
 fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
     const MIB: u64 = 1 << 20;
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("db");
-    let on_disk =
-        || path.metadata().map(|file| (file.len() / MIB, file.blocks() * 512 / MIB)).unwrap();
-    let file = Shrinking::open(&path).unwrap();
+    let (path, in_use) = (dir.path().join("db"), Arc::new(AtomicBool::new(true)));
+    // The length of the file, and where its zeros begin.
+    let on_disk = || {
+        let bytes = std::fs::read(&path).unwrap();
+        [bytes.len(), bytes.partition_point(|byte| *byte != 0)].map(|offset| offset as u64 / MIB)
+    };
+    let file = Shrinking::open(&path, in_use.clone()).unwrap();
     let fill_and_cut = || {
         file.set_len(14 * MIB).unwrap();
         file.write(0, &vec![7; 14 * MIB as usize]).unwrap();
@@ -149,45 +153,46 @@ fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
     fill_and_cut();
     assert_eq!(file.len().unwrap(), 3 * MIB);
     let steps = [(); 3].map(|()| file.sync_data(false).map(|()| on_disk()).unwrap());
-    assert_eq!(steps, [(14, 10), (14, 6), (3, 3)]);
+    assert_eq!(steps, [[14, 10], [14, 6], [3, 3]]);
 
     fill_and_cut();
     file.set_len(4 * MIB).unwrap();
-    assert_eq!(file.read(3 * MIB - 1, 2).unwrap(), [7, 0]);
+    assert_eq!(on_disk(), [4, 3]);
 
     fill_and_cut();
-    drop(file);
-    assert_eq!(on_disk().0, 3);
+    in_use.store(false, Ordering::SeqCst);
+    file.write(0, &[7]).unwrap();
+    assert_eq!(on_disk(), [3, 3], "that write may mark the file as clean");
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_database_opens_after_a_crash_while_its_file_shrinks() {
+fn a_database_opens_after_a_crash_or_a_close_while_its_file_shrinks() {
     const LARGE: TableDefinition<u64, &[u8]> = TableDefinition::new("large");
     let dir = tempfile::tempdir().unwrap();
     let (path, copy) = (dir.path().join("db"), dir.path().join("copy"));
+    let len = || path.metadata().unwrap().len();
+    let last_count = |path| {
+        let db = Smooth::open(path, 1 << 20).unwrap();
+        db.begin_read().unwrap().open_table(ROWS).unwrap().get(0).unwrap().unwrap().value()
+    };
     let mut db = Smooth::open(&path, 1 << 20).unwrap();
     let tx = db.begin_write().unwrap();
-    tx.open_table(ROWS).unwrap().insert(0, 0).unwrap();
-    for key in 0..40 {
+    for key in 0..60 {
         tx.open_table(LARGE).unwrap().insert(key, vec![7; 1_000_000].as_slice()).unwrap();
     }
     db.commit(tx).unwrap();
-    let full = path.metadata().unwrap();
-    let mut seen_halfway = false;
-    for count in 1..=20 {
+    let full = len();
+    for count in 1..=6 {
         let tx = db.begin_write().unwrap();
         tx.delete_table(LARGE).unwrap();
         tx.open_table(ROWS).unwrap().insert(0, count).unwrap();
         db.commit(tx).unwrap();
-        let now = path.metadata().unwrap();
-        if now.len() == full.len() && now.blocks() < full.blocks() {
-            seen_halfway = true;
-            std::fs::copy(&path, &copy).unwrap();
-            let after = Smooth::open(&copy, 1 << 20).unwrap();
-            let rows = after.begin_read().unwrap().open_table(ROWS).unwrap();
-            assert_eq!(rows.get(0).unwrap().unwrap().value(), count);
-        }
+        std::fs::copy(&path, &copy).unwrap();
+        assert_eq!(last_count(&copy), count);
     }
-    assert!(seen_halfway && path.metadata().unwrap().len() < full.len());
+    assert_eq!(len(), full, "the cut is complete already");
+    drop(db);
+    assert!(len() < full / 2, "{} of {full} bytes are left", len());
+    assert_eq!(last_count(&path), 6);
 }
