@@ -23,6 +23,7 @@ pub(crate) mod inbox;
 pub(crate) mod lifecycle;
 mod log_writer;
 pub(crate) mod metrics;
+mod pace;
 pub(crate) mod peer_reports;
 pub(crate) mod requests;
 pub(crate) mod restore;
@@ -155,7 +156,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     Ok((Order { main, log_thread, store_gone }, applying, queue))
 }
 
-/// The event loop.
+/// Builds the node and runs its event loop, on the host.
 fn main(
     shared: Arc<Shared>,
     boot: Boot,

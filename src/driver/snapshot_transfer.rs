@@ -13,7 +13,6 @@
 //! - a transfer that broke off is resumed only from the same file of the same sender (R24).
 
 mod incoming;
-pub(super) mod pace;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -28,6 +27,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::inbox::Inbox;
+use super::pace::Pace;
 use crate::error::StorageError;
 use crate::lock::lock;
 use crate::node::event::{Event, Transferred};
@@ -37,7 +37,6 @@ use crate::tasks;
 use crate::transport::{Held, Refusal, SnapshotStream, Transport};
 use crate::types::{Index, Message, NodeId, RaftId, SnapshotMeta};
 use incoming::Incoming;
-use pace::Pace;
 
 /// Transfers that leave this node at a time; more wait.
 const MAX_SENDING: usize = 2;
@@ -330,7 +329,7 @@ impl Transfer {
         message.announce(reader.meta());
         let send = async {
             // A single chunk is sent again faster than the peer is asked.
-            if file != 0 && size > self.pace.chunk() as u64 {
+            if file != 0 && size > self.pace.chunk(CHUNK) as u64 {
                 // Without an answer nothing is sent: the first byte would make the peer drop what it holds.
                 let held = self.transport.snapshot_held(sending.to, file).await?;
                 message.resume.file = file;
@@ -342,7 +341,7 @@ impl Transfer {
                 }
             }
             let offset = message.resume.offset;
-            let body = self.pace.limit(body_of(reader, self.pace.chunk(), reading.clone()));
+            let body = self.pace.limit(body_of(reader, self.pace.chunk(CHUNK), reading.clone()));
             let body = sending.watch(body, offset, size);
             self.transport.send_snapshot(message, body).await.map(|()| size - offset)
         };

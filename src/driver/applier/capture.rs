@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::batch::{panicked, reason_of};
 use crate::driver::inbox::Inbox;
-use crate::driver::snapshot_transfer::pace::Pace;
+use crate::driver::pace::Pace;
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::node::event::Event;

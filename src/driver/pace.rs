@@ -10,7 +10,6 @@ use std::time::Duration;
 use futures::StreamExt;
 use tokio::time::{Instant, sleep_until};
 
-use super::CHUNK;
 use crate::lock::lock;
 use crate::transport::SnapshotStream;
 
@@ -22,7 +21,7 @@ const SLACK: Duration = Duration::from_millis(20);
 
 /// Clones share the rate.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pace {
+pub(super) struct Pace {
     /// In bytes a second. 0: no limit.
     rate: u64,
     /// When the last chunk may leave.
@@ -30,15 +29,15 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
-    pub(crate) fn new(rate: u64) -> Self {
+    pub(super) fn new(rate: u64) -> Self {
         Self { rate, booked: Arc::default() }
     }
 
-    /// The size of a chunk in bytes.
-    pub(super) fn chunk(&self) -> usize {
+    /// The size of a chunk in bytes, up to `largest`.
+    pub(super) fn chunk(&self, largest: usize) -> usize {
         match self.rate {
-            0 => CHUNK,
-            rate => (rate / CHUNKS_PER_SECOND).clamp(1, CHUNK as u64) as usize,
+            0 => largest,
+            rate => (rate / CHUNKS_PER_SECOND).clamp(1, largest as u64) as usize,
         }
     }
 
@@ -59,7 +58,7 @@ impl Pace {
     }
 
     /// How long a thread must rest before so many more bytes, by the clock of the system.
-    pub(crate) fn rest(&self, bytes: usize) -> Duration {
+    pub(super) fn rest(&self, bytes: usize) -> Duration {
         if self.rate == 0 {
             return Duration::ZERO;
         }
