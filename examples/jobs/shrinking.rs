@@ -4,9 +4,10 @@
 //! up to half a second.
 //!
 //! Invariants:
-//! - The file only has lengths that redb has asked for. After a crash it may have an earlier one, and redb repairs that.
-//! - redb repairs no file that it has marked as clean, which it does while it opens and closes a database. So at those
-//!   times, a cut is complete and durable before the next write.
+//! - The file only has lengths that redb has asked for. After a crash it may have an earlier and greater one, and redb
+//!   repairs that. It opens no file that is too short, so growth is durable before the next write.
+//! - In its older file format, redb repairs no file that it has marked as clean. It marks a file while it opens and closes
+//!   the database. So at those times, a cut is complete and durable before the next write.
 
 use std::fs::File;
 use std::io;
@@ -57,11 +58,15 @@ impl Shrinking {
 
     fn complete(&self, cut: &mut Option<Cut>) -> io::Result<()> {
         if let Some(Cut { len, .. }) = *cut {
-            self.file.set_len(len)?;
-            self.file.sync_data()?;
+            self.resize(len)?;
             *cut = None;
         }
         Ok(())
+    }
+
+    fn resize(&self, len: u64) -> io::Result<()> {
+        self.file.set_len(len)?;
+        self.file.sync_data()
     }
 }
 
@@ -90,7 +95,7 @@ impl StorageBackend for Shrinking {
         }
         // redb expects zeros where the file grows. So growth during a cut still makes a pause.
         self.complete(&mut cut)?;
-        self.file.set_len(len)
+        self.resize(len)
     }
 
     fn sync_data(&self, eventual: bool) -> io::Result<()> {

@@ -42,6 +42,9 @@ impl Smooth {
     /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
     pub(crate) fn open(path: &Path, cache: usize) -> Result<Self, BoxError> {
         let in_use = Arc::<AtomicBool>::default();
+        if !path.try_exists()? {
+            create(path)?;
+        }
         let file = Shrinking::open(path, in_use.clone())?;
         let db = Database::builder().set_cache_size(cache).create_with_backend(file)?;
         // A restore that broke off has left its rows.
@@ -119,6 +122,16 @@ pub(crate) fn swap_in<K: Key + 'static, V: Value + 'static>(
 ) -> Result<(), BoxError> {
     tx.delete_table(table)?;
     Ok(tx.rename_table(TableDefinition::<K, V>::new(&staged(table.name())), table)?)
+}
+
+/// redb opens no file whose creation broke off. So the file gets its name when it is complete.
+fn create(path: &Path) -> Result<(), BoxError> {
+    let dir = std::path::absolute(path)?.with_file_name("");
+    let new = tempfile::NamedTempFile::new_in(&dir)?;
+    // In the older format, a crash during a repair can damage the file.
+    drop(Database::builder().create_with_file_format_v3(true).create_file(new.reopen()?)?);
+    new.persist_noclobber(path)?;
+    Ok(std::fs::File::open(dir)?.sync_all()?)
 }
 
 fn staged(table: &str) -> String {

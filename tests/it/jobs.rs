@@ -196,3 +196,22 @@ fn a_database_opens_after_a_crash_or_a_close_while_its_file_shrinks() {
     assert!(len() < full / 2, "{} of {full} bytes are left", len());
     assert_eq!(last_count(&path), 6);
 }
+
+#[test]
+fn a_database_opens_if_it_is_marked_as_clean_and_its_file_was_not_cut() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    let mut db = Smooth::open(&path, 1 << 20).unwrap();
+    let tx = db.begin_write().unwrap();
+    tx.open_table(ROWS).unwrap().insert(0, 7).unwrap();
+    db.commit(tx).unwrap();
+    drop(db);
+    let file = std::fs::File::options().write(true).open(&path).unwrap();
+    file.set_len(file.metadata().unwrap().len() + (8 << 20)).unwrap();
+
+    let db = Smooth::open(&path, 1 << 20).unwrap();
+    assert_eq!(
+        db.begin_read().unwrap().open_table(ROWS).unwrap().get(0).unwrap().unwrap().value(),
+        7
+    );
+}
