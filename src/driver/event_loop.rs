@@ -196,7 +196,12 @@ impl EventLoop {
         if is_crowded && !busy {
             self.shared.inbox.gather().await;
         }
-        let late = until.max(now).elapsed();
+        self.warn_if_late(until.max(now));
+    }
+
+    /// Tells if the caller's runtime has kept the loop waiting for long after this time.
+    fn warn_if_late(&self, due: Instant) {
+        let late = due.elapsed();
         if late > self.shared.config.election_timeout() / 4 {
             warn!(self.shared.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
                 code that blocks to spawn_blocking, or set Config::own_thread to true"; "elapsed" => ?late);
@@ -209,7 +214,11 @@ impl EventLoop {
     async fn follow_up(&mut self) -> Result<(), Error> {
         let sent = std::mem::take(&mut self.sent);
         if sent && (self.ports.log.is_asleep() || !self.for_store.is_empty()) {
+            let due = (!self.shared.config.own_thread).then(Instant::now);
             tasks::give_way().await;
+            if let Some(due) = due {
+                self.warn_if_late(due);
+            }
         }
         if self.node.is_leader() || self.kept || self.is_store_due() {
             self.offer_to_store();

@@ -118,7 +118,7 @@ impl State {
 pub(crate) struct LogQueue {
     state: Mutex<State>,
     wake: Condvar,
-    /// See [`LogStorage::is_local`].
+    /// Whether the event loop may ever write. See [`LogStorage::is_local`].
     local: bool,
     timing: Histogram,
     inbox: Arc<Inbox>,
@@ -157,6 +157,11 @@ impl LogQueue {
     pub(crate) fn with_reserve(self, reserve: u64) -> Self {
         self.lock().gauge = Gauge::new(reserve);
         self
+    }
+
+    /// If `only` is true, leaves every write to the log thread, however quick the last one was.
+    pub(crate) fn on_its_thread(self, only: bool) -> Self {
+        Self { local: self.local && !only, ..self }
     }
 
     /// Records how long each write takes.

@@ -44,6 +44,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
+use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::node::event::Event;
 use crate::node::{Boot, Node};
@@ -127,6 +128,9 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     };
     let window = log.reads_back().then_some(WINDOW.max(shared.config.snapshot_trailing_bytes));
     let queue = LogQueue::new(log, shared.inbox.clone()).with_reserve(shared.config.disk_reserve);
+    // Even a quick disk can stall, and a thread of the caller's runtime must not wait for it.
+    let is_durable = shared.config.durability == Durability::Fsync;
+    let queue = queue.on_its_thread(is_durable && !shared.config.own_thread);
     let queue = Arc::new(queue.timed(shared.metrics().log_write.clone()));
     let log_thread = log_writer::spawn(queue.clone(), shared.clone())
         .map_err(|e| Error::Internal { part: "log writer", reason: e.to_string() })?;

@@ -10,9 +10,10 @@ use raftline::transport::memory::{MemoryNetwork, MemoryTransport};
 use raftline::transport::{Handler, Peers, SnapshotStream, Transport, TransportError};
 use raftline::vfs::MemVfs;
 use raftline::{
-    ClusterId, Error, Identity, Incarnation, Mailbox, Message, Position, Raft, Result, Status,
-    StorageError, async_trait, pb,
+    ClusterId, Config, Error, Identity, Incarnation, Mailbox, Message, Position, Raft, Result,
+    Status, StorageError, async_trait, pb,
 };
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::support::{Journal, config, logger};
@@ -21,6 +22,7 @@ const WORK: u8 = 0;
 const FAIL: u8 = 1;
 const PANIC: u8 = 2;
 const HANG: u8 = 3;
+const PANIC_IN_A_RUNTIME: u8 = 4;
 
 #[derive(Clone, Debug, Default)]
 struct Switch(Arc<AtomicU8>);
@@ -59,6 +61,9 @@ impl LogStorage for BadLog {
 
     fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError> {
         assert!(!self.switch.is(PANIC), "the log panics as asked");
+        if self.switch.is(PANIC_IN_A_RUNTIME) {
+            assert!(Handle::try_current().is_err(), "a runtime waits for the log");
+        }
         while self.switch.is(HANG) {
             std::thread::yield_now();
         }
@@ -187,6 +192,25 @@ async fn a_log_that_hangs_is_told_of_whoever_waits_for_it() {
         mailbox.shutdown().await.unwrap();
         node.await.unwrap().unwrap();
     }
+}
+
+#[tokio::test]
+async fn the_callers_runtime_writes_no_durable_log_however_quick_it_is() {
+    let switch = Switch::default();
+    let log = BadLog { log: MemoryLog::new(), switch: switch.clone(), local: true };
+    let transport = Arc::new(MemoryNetwork::new(1).endpoint("n1:1"));
+    let config = Config { own_thread: false, ..config() };
+    let raft = Raft::with_transport(transport, "n1:1", Journal::default(), logger(), config);
+    let raft = raft.unwrap().with_log(Box::new(log), Arc::new(MemVfs::default()));
+    let mailbox = raft.mailbox();
+    let node = tokio::spawn(raft.lead(1));
+    mailbox.propose("first").await.unwrap();
+    switch.set(PANIC_IN_A_RUNTIME);
+    for _ in 0..200 {
+        mailbox.propose("next").await.unwrap();
+    }
+    mailbox.shutdown().await.unwrap();
+    node.await.unwrap().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
