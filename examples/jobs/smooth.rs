@@ -7,6 +7,7 @@
 //!   short transactions fill a second table, and the last one swaps it in.
 
 use std::collections::VecDeque;
+use std::fs;
 use std::io::Write;
 use std::ops::Deref;
 use std::path::Path;
@@ -126,12 +127,16 @@ pub(crate) fn swap_in<K: Key + 'static, V: Value + 'static>(
 
 /// redb opens no file whose creation broke off. So the file gets its name when it is complete.
 fn create(path: &Path) -> Result<(), BoxError> {
-    let dir = std::path::absolute(path)?.with_file_name("");
-    let new = tempfile::NamedTempFile::new_in(&dir)?;
+    let new = std::path::absolute(path.with_extension("new"))?;
+    if new.try_exists()? {
+        fs::remove_file(&new)?;
+    }
     // In the older format, a crash during a repair can damage the file.
-    drop(Database::builder().create_with_file_format_v3(true).create_file(new.reopen()?)?);
-    new.persist_noclobber(path)?;
-    Ok(std::fs::File::open(dir)?.sync_all()?)
+    drop(Database::builder().create_with_file_format_v3(true).create(&new)?);
+    // Unlike a rename, a link replaces no file that another process has created meanwhile.
+    fs::hard_link(&new, path)?;
+    fs::remove_file(&new)?;
+    Ok(fs::File::open(new.with_file_name(""))?.sync_all()?)
 }
 
 fn staged(table: &str) -> String {

@@ -1,8 +1,8 @@
 //! The state: jobs in a database (redb). It is the template for a Store that is larger than the memory.
 //!
-//! Copy this file, `smooth.rs` and `shrinking.rs`. Depend on `redb = "2.6"`, `serde_json = "1"`, `tempfile = "3"`, and
+//! Copy this file, `smooth.rs` and `shrinking.rs`. Depend on `redb = "2.6"`, `serde = "1"`, `serde_json = "1"`, and
 //! `rustix = "1"` with the feature `fs`. Put your own commands in the place of `queue.rs`. If you need no commands with a
-//! key, leave `once.rs` and `remembers_answers` out.
+//! key, leave out `once.rs`, every use of `once` and `kept`, and `remembers_answers`.
 
 use std::io::BufReader;
 use std::path::Path;

@@ -215,3 +215,13 @@ fn a_database_opens_if_it_is_marked_as_clean_and_its_file_was_not_cut() {
         7
     );
 }
+
+#[test]
+fn a_database_whose_creation_broke_off_is_created_again() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("db.new"), [0; 4096]).unwrap();
+    Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let names: Vec<_> =
+        dir.path().read_dir().unwrap().map(|file| file.unwrap().file_name()).collect();
+    assert_eq!(names, ["db"]);
+}
