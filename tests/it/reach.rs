@@ -257,6 +257,7 @@ async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapsho
             }
         };
         timeout(PATIENCE, taken).await.expect("no snapshot takes its place");
+        assert!(lines.has(Level::Info, "writing a snapshot"));
         node.crash().await;
         for file in snapshots(&room.dir(1)) {
             std::fs::remove_file(file).unwrap();

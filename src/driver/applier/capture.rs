@@ -155,9 +155,9 @@ pub(crate) struct Seat(Arc<Desk>);
 impl Seat {
     /// Writes the view to a file, and tells. Blocks on the disk and on the view.
     pub(crate) fn write(self, dir: &SnapshotDir, membership: Membership, capture: Capture) {
-        let Some(position) = lock(&self.0.state).pending.as_ref().map(|p| p.position) else {
-            return;
-        };
+        let pending = lock(&self.0.state).pending.as_ref().map(|p| (p.position, p.logger.clone()));
+        let Some((position, logger)) = pending else { return };
+        info!(logger, "writing a snapshot"; "index" => position.index);
         let go_on = |bytes| self.0.go_on(bytes);
         let write = || write_snapshot(dir, position, membership, capture, go_on);
         let written = match catch_unwind(AssertUnwindSafe(write)) {
