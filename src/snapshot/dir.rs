@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{SnapshotReader, encode_head, head_len, io_error};
+use super::{SnapshotReader, encode_head, head_len, io_error, trail};
 use crate::error::StorageError;
 use crate::types::{Index, Membership, Position, SnapshotMeta};
 use crate::vfs::{OpenMode, Vfs, VfsFile};
@@ -32,9 +32,9 @@ const SUFFIX: &str = ".snap";
 const TEMP_SUFFIX: &str = ".snap.tmp";
 const PREFIX: &str = "snapshot-";
 
-/// At most this many bytes are written without a sync. One sync at the end would block the log,
-/// which is on the same disk, for too long.
-const SYNC_EVERY: usize = 4 << 20;
+/// At most this many bytes are written without a sync. The log is on the same disk, and each of its writes may wait
+/// for one such sync.
+const SYNC_EVERY: usize = 1 << 20;
 
 const RECEIVED_REMEDY: &str = "nothing was kept; the sender will send it again";
 
@@ -430,7 +430,11 @@ impl SnapshotWriter {
     }
 
     fn write_at(&mut self, bytes: &[u8], offset: u64) -> Result<(), StorageError> {
-        let written = self.live()?.write_all_at(bytes, offset);
+        let file = self.live()?;
+        let written = file.write_all_at(bytes, offset);
+        if let Some(done) = trail::behind(offset..offset + bytes.len() as u64) {
+            file.evict(done);
+        }
         self.check("write", written)
     }
 

@@ -38,6 +38,8 @@ struct State {
     /// How many bytes were written since the last sync, and the highest value so far.
     unsynced: usize,
     most_unsynced: usize,
+    /// How many bytes were to leave the cache.
+    evicted: u64,
 }
 
 impl State {
@@ -52,6 +54,10 @@ impl State {
 impl FakeDisk {
     pub(crate) fn set_capacity(&self, bytes: Option<usize>) {
         self.lock().capacity = bytes;
+    }
+
+    pub(crate) fn take_evicted(&self) -> u64 {
+        std::mem::take(&mut self.lock().evicted)
     }
 
     pub(crate) fn fail(&self, op: Option<Failing>) {
@@ -200,5 +206,9 @@ impl VfsFile for FakeFile {
         let bytes = state.files.get_mut(&self.path).ok_or_else(|| missing(&self.path))?;
         bytes.resize(len as usize, 0);
         Ok(())
+    }
+
+    fn evict(&self, bytes: std::ops::Range<u64>) {
+        self.disk.lock().evicted += bytes.end - bytes.start;
     }
 }

@@ -16,6 +16,7 @@ pub(crate) mod dir;
 pub(crate) mod fake_disk;
 #[cfg(test)]
 mod tests;
+mod trail;
 
 use std::path::{Path, PathBuf};
 
@@ -196,6 +197,9 @@ impl SnapshotReader {
         }
         self.hasher.update(buf);
         self.at += n as u64;
+        if let Some(done) = trail::behind(offset..offset + n as u64) {
+            self.file.evict(done);
+        }
         Ok(())
     }
 

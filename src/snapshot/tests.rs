@@ -94,9 +94,22 @@ fn a_large_state_is_synced_on_its_way() {
         let meta = writer.finish().unwrap();
         assert_eq!((meta.size, meta.crc32), (5 << 20, crc32fast::hash(&body)));
         let head = 1 << 10;
-        assert!(disk.most_unsynced() <= (4 << 20) + head, "{} at once", disk.most_unsynced());
+        assert!(disk.most_unsynced() <= (1 << 20) + head, "{} at once", disk.most_unsynced());
         open(&disk).open_snapshot(at(9)).unwrap().verify().unwrap();
     }
+}
+
+#[test]
+fn a_large_file_leaves_the_cache_behind_its_writer_and_its_reader() {
+    let (disk, piece) = (FakeDisk::default(), vec![7; 1 << 20]);
+    let mut writer = open(&disk).create(at(9), membership(5)).unwrap();
+    (0..265).for_each(|_| writer.write(&piece).unwrap());
+    writer.finish().unwrap();
+    assert_eq!(disk.take_evicted(), 4 << 20);
+    let mut reader = open(&disk).open_snapshot(at(9)).unwrap();
+    reader.skip(263 << 20, 0);
+    reader.next_chunk(1 << 20).unwrap();
+    assert_eq!(disk.take_evicted(), 4 << 20);
 }
 
 #[test]

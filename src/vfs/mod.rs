@@ -8,6 +8,7 @@ pub(crate) mod conformance;
 mod memory;
 mod real;
 
+use std::ops::Range;
 use std::path::Path;
 use std::{fmt, io};
 
@@ -144,6 +145,17 @@ pub trait VfsFile: fmt::Debug + Send {
     /// Whether the file has been deleted and will vanish when it is closed. The default returns false.
     fn is_deleted(&self) -> bool {
         false
+    }
+
+    /// A hint to read these bytes into memory in the background, because small writes will replace them soon. Otherwise
+    /// each write that ends within a page may wait for a read of that page. The default does nothing.
+    fn prefetch(&self, bytes: Range<u64>) {
+        let _ = bytes;
+    }
+
+    /// A hint that these bytes need not stay in memory. It must not undo a write. The default does nothing.
+    fn evict(&self, bytes: Range<u64>) {
+        let _ = bytes;
     }
 }
 

@@ -216,6 +216,25 @@ impl VfsFile for RealFile {
         }
         self.0.metadata().ok().map(|file| file.blocks().saturating_mul(512))
     }
+
+    #[cfg(target_os = "linux")]
+    fn prefetch(&self, bytes: std::ops::Range<u64>) {
+        advise(&self.0, bytes, rustix::fs::Advice::WillNeed);
+    }
+
+    #[cfg(target_os = "linux")]
+    fn evict(&self, bytes: std::ops::Range<u64>) {
+        advise(&self.0, bytes, rustix::fs::Advice::DontNeed);
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn advise(file: &File, bytes: std::ops::Range<u64>, advice: rustix::fs::Advice) {
+    // To the system, no length means the rest of the file.
+    if let len @ Some(_) = std::num::NonZero::new(bytes.end.saturating_sub(bytes.start)) {
+        // If it refuses a hint, the node is only slower.
+        let _ = rustix::fs::fadvise(file, bytes.start, len, advice);
+    }
 }
 
 #[cfg(test)]

@@ -37,6 +37,12 @@ pub(super) const SEALS: usize = 2 * SEAL_FRAME;
 /// much for it.
 const MAX_GIVEN: u64 = 64 << 10;
 
+/// At least so many bytes of a segment are fetched before small writes replace them. A large snapshot pushes segments
+/// out of the system's cache, and then nearly every write would wait for a read.
+const AHEAD: u64 = 256 << 10;
+/// A larger write fetches nothing, in bytes. It replaces most of its pages as a whole, and needs no read for them.
+const SMALL_WRITE: usize = 64 << 10;
+
 /// The segment that is being written.
 #[derive(Debug)]
 struct Current {
@@ -46,6 +52,8 @@ struct Current {
     generation: u64,
     length: u64,
     offset: u64,
+    /// Where the last [`VfsFile::prefetch`] ended.
+    fetched: u64,
     chain: u32,
     max: Index,
 }
@@ -322,8 +330,17 @@ impl Writer {
         let chain = encoder.chain;
         let Fresh { path, file, capacity: length, is_new } = fresh;
         let protocol = self.protocol;
-        let mut next =
-            Current { file, path, protocol, generation, length, offset: 0, chain, max: 0 };
+        let mut next = Current {
+            file,
+            path,
+            protocol,
+            generation,
+            length,
+            offset: 0,
+            fetched: 0,
+            chain,
+            max: 0,
+        };
         if let Err(e) = next.write(&self.buf) {
             if is_new {
                 // The new file holds nothing that was acknowledged.
@@ -389,6 +406,71 @@ impl Current {
             self.file.sync_data().map_err(io_error("sync segment", path))?;
         }
         self.offset += bytes.len() as u64;
+        if bytes.len() <= SMALL_WRITE && self.fetched < self.length.min(self.offset + AHEAD) {
+            let end = self.length.min(self.offset + 2 * AHEAD);
+            self.file.prefetch(self.fetched.max(self.offset)..end);
+            self.fetched = end;
+        }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use std::ops::Range;
+    use std::sync::mpsc::{Sender, channel};
+
+    use super::*;
+
+    /// A file that only tells its hints.
+    #[derive(Debug)]
+    struct Hints(Sender<Range<u64>>);
+
+    impl VfsFile for Hints {
+        fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> {
+            Ok(0)
+        }
+        fn write_all_at(&mut self, _: &[u8], _: u64) -> io::Result<()> {
+            Ok(())
+        }
+        fn sync_data(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+        fn len(&self) -> io::Result<u64> {
+            Ok(0)
+        }
+        fn set_len(&mut self, _: u64) -> io::Result<()> {
+            Ok(())
+        }
+        fn prefetch(&self, bytes: Range<u64>) {
+            self.0.send(bytes).unwrap();
+        }
+    }
+
+    /// The hints while writes of this size fill a segment of a mebibyte. All are in KiB.
+    fn hints(write: usize) -> Vec<Range<u64>> {
+        let (sender, hints) = channel();
+        let mut current = Current {
+            file: Box::new(Hints(sender)),
+            path: PathBuf::new(),
+            protocol: OLDEST,
+            generation: 1,
+            length: 1 << 20,
+            offset: 0,
+            fetched: 0,
+            chain: 0,
+            max: 0,
+        };
+        while current.has_room(write << 10) {
+            current.write(&vec![0; write << 10]).unwrap();
+        }
+        hints.try_iter().map(|bytes| bytes.start >> 10..bytes.end >> 10).collect()
+    }
+
+    #[test]
+    fn small_writes_fetch_the_rest_of_their_segment_once_and_large_ones_do_not() {
+        assert_eq!(hints(1), [1..513, 513..770, 770..1024]);
+        assert_eq!(hints(128), []);
     }
 }

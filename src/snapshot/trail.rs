@@ -1,0 +1,34 @@
+//! Drops a large snapshot from the system's cache while it is written or read.
+//!
+//! Otherwise its gigabytes would push the log and the Store's database out of that cache.
+
+use std::ops::Range;
+
+/// The first bytes of a file stay in the cache. So a small snapshot is sent and restored without a read of the disk.
+const KEPT: u64 = 256 << 20;
+/// Bytes that are dropped at a time. The system keeps a large page that is only partly in a range, so steps are aligned.
+const STEP: u64 = 4 << 20;
+
+/// What to drop when the reader or writer of a file has passed these bytes. It stays a step behind, because
+/// the last bytes may not be synced yet.
+pub(super) fn behind(passed: Range<u64>) -> Option<Range<u64>> {
+    let [start, end] =
+        [passed.start, passed.end].map(|at| (at - at % STEP).saturating_sub(STEP).max(KEPT));
+    (start < end).then_some(start..end)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_byte_between_the_kept_ones_and_the_last_step_is_dropped_once() {
+        const MIB: u64 = 1 << 20;
+        let dropped = |piece: u64| -> Vec<_> {
+            let passed = (0..270 * MIB / piece).map(|n| n * piece..(n + 1) * piece);
+            passed.filter_map(behind).map(|bytes| [bytes.start / MIB, bytes.end / MIB]).collect()
+        };
+        assert_eq!(dropped(100_003), [[256, 260], [260, 264]]);
+        assert_eq!(dropped(270 * MIB), [[256, 264]]);
+    }
+}
