@@ -45,7 +45,7 @@ fn key(command: &[u8]) -> Result<u64, BoxError> {
 
 impl DurableStore for Database {
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
-        let mark = self.0.begin_read()?.open_table(MARK)?.get(())?;
+        let mark = self.0.begin_read()?.open_table(MARK)?.get_owned(())?;
         mark.map(|bytes| Mark::from_bytes(bytes.value())).transpose()
     }
 
@@ -75,7 +75,7 @@ impl DurableStore for Database {
     }
 
     fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError> {
-        let value = self.0.begin_read()?.open_table(VALUES)?.get(key(query)?)?;
+        let value = self.0.begin_read()?.open_table(VALUES)?.get_owned(key(query)?)?;
         Ok(value.map(|value| value.value().to_vec()).unwrap_or_default())
     }
 
@@ -90,9 +90,11 @@ impl DurableStore for Database {
         })
     }
 
-    /// redb syncs each commit. So the library needs no periodic copy of the database.
+    /// With this, the library needs no periodic copy of the database.
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
-        self.apply(&[], mark).map(|_| true)
+        let tx = self.0.begin_write()?;
+        tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
+        self.0.sync(tx).map(|()| true)
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
@@ -110,6 +112,6 @@ impl DurableStore for Database {
         let tx = self.0.begin_write()?;
         swap_in(&tx, VALUES)?;
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
-        self.0.commit(tx)
+        self.0.sync(tx)
     }
 }

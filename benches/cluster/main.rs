@@ -33,6 +33,7 @@ mod control;
 mod database;
 mod echo;
 mod guard;
+mod histogram;
 mod jobs;
 mod load;
 #[path = "../../examples/kv/metrics.rs"]

@@ -174,10 +174,10 @@ async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {
         request_timeout: Duration::from_secs(30),
         ..Config::default()
     };
-    // A slower transfer needs more of the log.
-    let config = match args.snapshot_rate {
-        0 => config,
-        _ => Config { max_apply_lag: 2 * config.max_apply_lag, ..config },
+    // The clients write gigabytes during a long transfer, and the leader must keep twice as much.
+    let config = match args.database || args.jobs {
+        true => Config { max_apply_lag: 2 << 30, ..config },
+        false => config,
     };
     let config = match args.keep_log {
         true => Config { snapshot_entries: u64::MAX, snapshot_bytes: u64::MAX, ..config },

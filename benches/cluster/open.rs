@@ -1,49 +1,16 @@
 //! Open-loop clients: calls begin at a rate, whether earlier ones have come back or not.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use raftline::{Error, Mailbox};
 
+use crate::histogram::Histogram;
 use crate::load::{Cell, KEYS, Outcome, command};
 
 const STEP: Duration = Duration::from_millis(1);
-
-/// Counts by duration: a bucket per microsecond up to a millisecond, then 1 % wide, up to a minute.
-struct Histogram(Vec<AtomicU32>);
-
-impl Histogram {
-    fn new() -> Self {
-        Self((0..2200).map(|_| AtomicU32::new(0)).collect())
-    }
-
-    fn add(&self, us: u64) {
-        let at = match us {
-            0..1000 => us as usize,
-            _ => 1000 + ((us as f64 / 1000.0).ln() / 1.01f64.ln()) as usize,
-        };
-        self.0[at.min(self.0.len() - 1)].fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn quantile(&self, q: f64) -> u32 {
-        let counts: Vec<u64> = self.0.iter().map(|c| c.load(Ordering::Relaxed).into()).collect();
-        let rank = (counts.iter().sum::<u64>() as f64 * q).ceil() as u64;
-        let mut seen = 0;
-        for (at, count) in counts.iter().enumerate() {
-            seen += count;
-            if seen >= rank.max(1) {
-                return if at < 1000 {
-                    at as u32
-                } else {
-                    (1000.0 * 1.01f64.powi(at as i32 - 999)) as u32
-                };
-            }
-        }
-        0
-    }
-}
 
 struct Seen {
     accepted: Histogram,
@@ -59,8 +26,8 @@ pub(crate) async fn run(mailbox: &Mailbox, cell: &Cell) -> Outcome {
     let begin = Instant::now() + Duration::from_millis(cell.warm_ms);
     let end = begin + Duration::from_millis(cell.run_ms);
     let seen = Arc::new(Seen {
-        accepted: Histogram::new(),
-        refused: Histogram::new(),
+        accepted: Histogram::default(),
+        refused: Histogram::default(),
         refusals: AtomicU64::new(0),
         failures: AtomicU64::new(0),
         per_second: (0..=cell.run_ms / 1000).map(|_| AtomicU64::new(0)).collect(),

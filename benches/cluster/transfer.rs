@@ -31,8 +31,7 @@ pub(crate) struct TransferArgs {
     /// Clients that write.
     #[arg(long, default_value_t = 64)]
     clients: u64,
-    /// `Config::snapshot_rate` and `Config::capture_rate` in MiB a second; 0: no limit. A limit also doubles
-    /// `Config::max_apply_lag`.
+    /// `Config::snapshot_rate` and `Config::capture_rate` in MiB a second; 0: no limit.
     #[arg(long, default_value_t = 0)]
     rate_mib: u64,
     /// Seconds that are measured before and after the transfer.

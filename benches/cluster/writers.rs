@@ -5,16 +5,25 @@ use std::time::{Duration, Instant};
 
 use raftline::Mailbox;
 
-use crate::load::{Outcome, quantile};
+use crate::histogram::Histogram;
+use crate::load::Outcome;
 use crate::node::Writing;
 
 const PAYLOAD: usize = 128;
 
 #[derive(Default)]
 struct Lap {
-    /// In microseconds, of failed writes as well.
-    latencies: Vec<u32>,
+    /// Of failed writes as well. A list of them would be much of the memory that is measured.
+    latencies: Histogram,
+    ops: u64,
     errors: u64,
+}
+
+impl Lap {
+    fn add(&mut self, latency: Duration, failed: bool) {
+        self.latencies.add(latency.as_micros() as u64);
+        *if failed { &mut self.errors } else { &mut self.ops } += 1;
+    }
 }
 
 #[derive(Default)]
@@ -29,9 +38,8 @@ impl Writers {
                 loop {
                     let begin = Instant::now();
                     let failed = mailbox.propose(writing(key, PAYLOAD)).await.is_err();
-                    lap.lock().unwrap().latencies.push(begin.elapsed().as_micros() as u32);
+                    lap.lock().unwrap().add(begin.elapsed(), failed);
                     if failed {
-                        lap.lock().unwrap().errors += 1;
                         tokio::time::sleep(Duration::from_millis(1)).await;
                     }
                 }
@@ -41,12 +49,11 @@ impl Writers {
 
     /// The writes that have ended since the last call.
     pub(crate) fn lap(&self) -> Outcome {
-        let Lap { mut latencies, errors } = std::mem::take(&mut *self.0.lock().unwrap());
-        latencies.sort_unstable();
+        let Lap { latencies, ops, errors } = std::mem::take(&mut *self.0.lock().unwrap());
         Outcome {
-            ops: latencies.len() as u64 - errors.min(latencies.len() as u64),
-            p99_us: quantile(&latencies, 0.99),
-            max_us: quantile(&latencies, 1.0),
+            ops,
+            p99_us: latencies.quantile(0.99),
+            max_us: latencies.quantile(1.0),
             errors,
             ..Outcome::default()
         }

@@ -1,25 +1,24 @@
 //! The file of a redb database, which gives its room back in steps.
 //!
-//! During a long view the file grows by gigabytes. Afterwards redb would cut them off in one commit, which then takes
-//! up to half a second.
+//! During a long view the file can grow by gigabytes. Afterwards redb would cut them off in one commit, which then
+//! takes up to half a second.
 //!
-//! Invariants:
-//! - The file only has lengths that redb has asked for. After a crash it may have an earlier and greater one, and redb
-//!   repairs that. It opens no file that is too short, so growth is durable before the next write.
-//! - In its older file format, redb repairs no file that it has marked as clean. It marks a file while it opens and closes
-//!   the database. So at those times, a cut is complete and durable before the next write.
+//! Invariant: the file only has lengths that redb has asked for. After a crash it may have an earlier and greater one,
+//! and redb repairs that.
 
 use std::fs::File;
-use std::io;
+use std::ops::Bound;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raftline::BoxError;
-use redb::StorageBackend;
 use redb::backends::FileBackend;
+use redb::{BackendError, StorageBackend};
 
-/// Each sync frees so many bytes. So an idle database keeps the rest until its next commits.
+type Result<T, E = BackendError> = std::result::Result<T, E>;
+
+/// Each sync frees so many bytes. So an idle database keeps the rest until its next syncs.
 const STEP: u64 = 4 << 20;
 
 #[derive(Debug)]
@@ -27,7 +26,7 @@ pub(crate) struct Shrinking {
     backend: FileBackend,
     file: File,
     cut: Mutex<Option<Cut>>,
-    in_use: Arc<AtomicBool>,
+    written: Arc<AtomicU64>,
 }
 
 /// A cut that is not complete yet.
@@ -40,66 +39,55 @@ struct Cut {
 }
 
 impl Shrinking {
-    /// Opens the file, or creates it. Set `in_use` after the database is open, and clear it before you drop the database.
-    pub(crate) fn open(path: &Path, in_use: Arc<AtomicBool>) -> Result<Self, BoxError> {
-        let file =
-            File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        Ok(Self {
-            backend: FileBackend::new(file.try_clone()?)?,
-            file,
-            cut: Mutex::default(),
-            in_use,
-        })
+    /// Opens the file. Each write adds its bytes to `written`.
+    pub(crate) fn open(path: &Path, written: Arc<AtomicU64>) -> Result<Self, BoxError> {
+        let file = File::options().read(true).write(true).open(path)?;
+        let backend = FileBackend::new(file.try_clone()?);
+        Ok(Self { backend, file, cut: Mutex::default(), written })
     }
 
     fn cut(&self) -> MutexGuard<'_, Option<Cut>> {
         self.cut.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn complete(&self, cut: &mut Option<Cut>) -> io::Result<()> {
+    fn complete(&self, cut: &mut Option<Cut>) -> Result<()> {
         if let Some(Cut { len, .. }) = *cut {
-            self.resize(len)?;
+            self.backend.set_len(len)?;
+            self.backend.sync_data()?;
             *cut = None;
         }
         Ok(())
     }
-
-    fn resize(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)?;
-        self.file.sync_data()
-    }
 }
 
 impl StorageBackend for Shrinking {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64> {
         self.cut().map_or_else(|| self.backend.len(), |cut| Ok(cut.len))
     }
 
-    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        self.backend.read(offset, len)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
+        self.backend.read(offset, out)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        if !self.in_use.load(Ordering::SeqCst) {
-            self.complete(&mut self.cut())?;
-        }
+    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+        self.written.fetch_add(data.len() as u64, Ordering::Relaxed);
         self.backend.write(offset, data)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<()> {
         let (mut cut, whole) = (self.cut(), self.backend.len()?);
         let before = cut.unwrap_or(Cut { len: whole, empty_from: whole });
-        if len < before.len && self.in_use.load(Ordering::SeqCst) {
+        if len < before.len {
             *cut = Some(Cut { len, ..before });
             return Ok(());
         }
         // redb expects zeros where the file grows. So growth during a cut still makes a pause.
         self.complete(&mut cut)?;
-        self.resize(len)
+        self.backend.set_len(len)
     }
 
-    fn sync_data(&self, eventual: bool) -> io::Result<()> {
-        self.backend.sync_data(eventual)?;
+    fn sync_data(&self) -> Result<()> {
+        self.backend.sync_data()?;
         let mut cut = self.cut();
         if let Some(Cut { len, empty_from }) = cut.as_mut()
             && *empty_from > *len + STEP
@@ -109,6 +97,20 @@ impl StorageBackend for Shrinking {
             return Ok(());
         }
         self.complete(&mut cut)
+    }
+
+    fn close(&self) -> Result<()> {
+        self.complete(&mut self.cut()).and(self.backend.close())
+    }
+
+    // redb keeps other processes out with these two.
+
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool> {
+        self.backend.try_lock_range(start, end)
+    }
+
+    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<()> {
+        self.backend.unlock_range(start, end)
     }
 }
 

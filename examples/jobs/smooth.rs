@@ -1,52 +1,61 @@
-//! A redb database in which a large snapshot delays no commit for long.
+//! A redb database in which neither its syncs nor a large snapshot delay a commit for long.
 //!
-//! [`Shrinking`] avoids one long pause, and this file two more:
-//! - While a view is open, redb keeps the pages that commits replace, and the first commit after the view would free
-//!   them all. Here the next commits free them in steps.
+//! Most commits are not synced: after a crash, the library applies them again from its log. [`Shrinking`] avoids one
+//! long pause, and this file three more:
+//! - A sync writes all pages that have changed since the last one. Here a commit is synced when they are about
+//!   [`SYNC_BYTES`].
+//! - While a view is open, redb keeps the pages that syncs replace, and the first sync after the view would free
+//!   them all. Here the next syncs free them in steps.
 //! - A restore in one transaction would end with one long sync, for which every other sync on that disk waits. Here
 //!   short transactions fill a second table, and the last one swaps it in.
 
 use std::collections::VecDeque;
 use std::fs;
 use std::io::Write;
-use std::ops::Deref;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use raftline::{BoxError, Capture};
 use redb::{
-    Database, Key, ReadTransaction, Table, TableDefinition, TableHandle, Value, WriteTransaction,
+    Database, Durability, Key, ReadTransaction, ReadableDatabase, Table, TableDefinition,
+    TableHandle, Value, WriteTransaction,
 };
 
 use super::shrinking::Shrinking;
 
-/// After a view, each commit frees the pages of so many earlier ones.
-const STEP: u64 = 32;
-/// A transaction of a restore takes rows until it has so many bytes.
-const STAGE_BYTES: usize = 2 << 20;
+/// A sync should write about so many bytes. A transaction of a restore takes rows until it has as many.
+const SYNC_BYTES: usize = 2 << 20;
+/// At most so many commits share a sync, because redb keeps a note of each in memory.
+const MAX_UNSYNCED: u64 = 16_384;
+/// After a view, each sync frees the pages of so many earlier ones.
+const STEP: u64 = 8;
 /// The name of a table that a restore fills ends like this.
 const STAGED: &str = ".staged";
 
 pub(crate) struct Smooth {
-    /// Reads that began during a view, each with that view. A read keeps the pages of the commits after it.
+    /// Reads that began during a view, each with that view. A read keeps the pages of the syncs after it.
     steps: VecDeque<(Weak<()>, ReadTransaction)>,
+    syncs: u64,
+    /// The commits since the last sync.
     commits: u64,
+    /// So many commits write about [`SYNC_BYTES`].
+    commits_per_sync: u64,
+    /// The bytes that the file has taken since the last sync.
+    written: Arc<AtomicU64>,
     /// The newest view, which lives as long as it is open. The library writes one at a time.
     view: Mutex<Weak<()>>,
-    /// See [`Shrinking::open`].
-    in_use: Arc<AtomicBool>,
     db: Database,
 }
 
 impl Smooth {
     /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
     pub(crate) fn open(path: &Path, cache: usize) -> Result<Self, BoxError> {
-        let in_use = Arc::<AtomicBool>::default();
         if !path.try_exists()? {
             create(path)?;
         }
-        let file = Shrinking::open(path, in_use.clone())?;
+        let written = Arc::<AtomicU64>::default();
+        let file = Shrinking::open(path, written.clone())?;
         let db = Database::builder().set_cache_size(cache).create_with_backend(file)?;
         // A restore that broke off has left its rows.
         let tx = db.begin_write()?;
@@ -55,8 +64,17 @@ impl Smooth {
             tx.delete_table(table)?;
         }
         tx.commit()?;
-        in_use.store(true, Ordering::SeqCst);
-        Ok(Self { steps: VecDeque::new(), commits: 0, view: Mutex::default(), in_use, db })
+        let (steps, view) = Default::default();
+        Ok(Self { steps, syncs: 0, commits: 0, commits_per_sync: 1, written, view, db })
+    }
+
+    pub(crate) fn begin_read(&self) -> Result<ReadTransaction, BoxError> {
+        Ok(self.db.begin_read()?)
+    }
+
+    /// Begins a transaction for [`Smooth::commit`] or [`Smooth::sync`].
+    pub(crate) fn begin_write(&self) -> Result<WriteTransaction, BoxError> {
+        Ok(self.db.begin_write()?)
     }
 
     /// A view of the present state, which `write` gets later.
@@ -65,6 +83,8 @@ impl Smooth {
         write: impl FnOnce(&ReadTransaction, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Result<Capture, BoxError> {
         let (view, open) = (self.db.begin_read()?, Arc::new(()));
+        // While a read of an unsynced commit is open, redb reuses no page at all.
+        self.db.begin_write()?.commit()?;
         *self.view.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&open);
         Ok(Capture::new(move |out| {
             let written = write(&view, out);
@@ -73,17 +93,34 @@ impl Smooth {
         }))
     }
 
-    /// Commits a transaction.
-    pub(crate) fn commit(&mut self, tx: WriteTransaction) -> Result<(), BoxError> {
+    /// Commits a transaction. A crash may undo it, together with all later ones.
+    pub(crate) fn commit(&mut self, mut tx: WriteTransaction) -> Result<(), BoxError> {
+        // If the commits grow, redb writes pages before the sync: they have filled half of its cache.
+        let is_much = self.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
+        if is_much || self.commits + 1 >= self.commits_per_sync.min(MAX_UNSYNCED) {
+            return self.sync(tx);
+        }
+        tx.set_durability(Durability::None)?;
         tx.commit()?;
         self.commits += 1;
+        Ok(())
+    }
+
+    /// Commits a transaction, and makes it durable together with all earlier ones.
+    pub(crate) fn sync(&mut self, tx: WriteTransaction) -> Result<(), BoxError> {
+        self.syncs += 1;
         if self.steps.front().is_some_and(|(view, _)| view.strong_count() == 0) {
             self.steps.pop_front();
         }
         let view = self.view.get_mut().unwrap_or_else(PoisonError::into_inner);
-        if view.strong_count() > 0 && self.commits.is_multiple_of(STEP) {
+        if view.strong_count() > 0 && self.syncs.is_multiple_of(STEP) {
             self.steps.push_back((view.clone(), self.db.begin_read()?));
         }
+        tx.commit()?;
+        let commits = std::mem::take(&mut self.commits) + 1;
+        let written = self.written.swap(0, Ordering::Relaxed).max(1);
+        // It grows slowly, because a few commits say little about the next ones.
+        self.commits_per_sync = (commits * SYNC_BYTES as u64 / written).clamp(1, 2 * commits);
         Ok(())
     }
 
@@ -100,14 +137,14 @@ impl Smooth {
         tx.delete_table(staged)?;
         loop {
             let (mut rows, mut bytes) = (tx.open_table(staged)?, 0);
-            while bytes < STAGE_BYTES
+            while bytes < SYNC_BYTES
                 && let Some(size) = add(&mut rows)?
             {
                 bytes += size;
             }
             drop(rows);
-            self.commit(tx)?;
-            if bytes < STAGE_BYTES {
+            self.sync(tx)?;
+            if bytes < SYNC_BYTES {
                 return Ok(());
             }
             tx = self.db.begin_write()?;
@@ -131,8 +168,7 @@ fn create(path: &Path) -> Result<(), BoxError> {
     if new.try_exists()? {
         fs::remove_file(&new)?;
     }
-    // In the older format, a crash during a repair can damage the file.
-    drop(Database::builder().create_with_file_format_v3(true).create(&new)?);
+    Database::create(&new)?.close()?;
     // Unlike a rename, a link replaces no file that another process has created meanwhile.
     fs::hard_link(&new, path)?;
     fs::remove_file(&new)?;
@@ -141,18 +177,4 @@ fn create(path: &Path) -> Result<(), BoxError> {
 
 fn staged(table: &str) -> String {
     format!("{table}{STAGED}")
-}
-
-impl Drop for Smooth {
-    fn drop(&mut self) {
-        self.in_use.store(false, Ordering::SeqCst);
-    }
-}
-
-impl Deref for Smooth {
-    type Target = Database;
-
-    fn deref(&self) -> &Database {
-        &self.db
-    }
 }

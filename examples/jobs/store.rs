@@ -1,6 +1,6 @@
 //! The state: jobs in a database (redb). It is the template for a Store that is larger than the memory.
 //!
-//! Copy this file, `smooth.rs` and `shrinking.rs`. Depend on `redb = "2.6"`, `serde = "1"`, `serde_json = "1"`, and
+//! Copy this file, `smooth.rs` and `shrinking.rs`. Depend on `redb = "5"`, `serde = "1"`, `serde_json = "1"`, and
 //! `rustix = "1"` with the feature `fs`. Put your own commands in the place of `queue.rs`. If you need no commands with a
 //! key, leave out `once.rs`, every use of `once` and `kept`, and `remembers_answers`.
 
@@ -22,8 +22,8 @@ const NEXT: TableDefinition<(), u64> = TableDefinition::new("next");
 /// The mark of the library.
 const MARK: TableDefinition<(), &[u8]> = TableDefinition::new("mark");
 
-/// Memory for pages of the database.
-const CACHE: usize = 64 << 20;
+/// Memory for pages of the database. The system's cache holds more of them.
+const CACHE: usize = 16 << 20;
 /// A query returns so many jobs at most.
 const PAGE: usize = 100;
 
@@ -48,7 +48,7 @@ impl Jobs {
 
 impl DurableStore for Jobs {
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
-        let mark = self.0.begin_read()?.open_table(MARK)?.get(())?;
+        let mark = self.0.begin_read()?.open_table(MARK)?.get_owned(())?;
         mark.map(|bytes| Mark::from_bytes(bytes.value())).transpose()
     }
 
@@ -93,9 +93,11 @@ impl DurableStore for Jobs {
         })
     }
 
-    /// redb syncs each commit. So the library needs no periodic copy of the database.
+    /// With this, the library needs no periodic copy of the database.
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
-        self.apply(&[], mark).map(|_| true)
+        let tx = self.0.begin_write()?;
+        tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
+        self.0.sync(tx).map(|()| true)
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
@@ -110,6 +112,6 @@ impl DurableStore for Jobs {
         swap_in(&tx, JOBS)?;
         tx.open_table(NEXT)?.insert((), next)?;
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
-        self.0.commit(tx)
+        self.0.sync(tx)
     }
 }

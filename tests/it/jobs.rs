@@ -15,13 +15,14 @@ use std::io::Cursor;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use raftline::testing::rng::Rng;
 use raftline::testing::store_suite;
-use raftline::{Context, Durable, Incarnation, Index, Snapshot, Store};
-use redb::{ReadableTable, StorageBackend, Table, TableDefinition};
+use raftline::{BoxError, Context, Durable, Incarnation, Index, Snapshot, Store};
+use redb::{
+    ReadableTable, ReadableTableMetadata, StorageBackend, Table, TableDefinition, WriteTransaction,
+};
 
 use queue::Command;
 use shrinking::Shrinking;
@@ -29,6 +30,7 @@ use smooth::{Smooth, swap_in};
 use store::Jobs;
 
 const ROWS: TableDefinition<u64, u64> = TableDefinition::new("rows");
+const LARGE: TableDefinition<u64, &[u8]> = TableDefinition::new("large");
 
 #[test]
 fn the_queue_keeps_the_laws_of_a_durable_store() {
@@ -113,24 +115,98 @@ fn a_start_removes_the_rows_of_a_restore_that_broke_off() {
     assert_eq!(open().begin_read().unwrap().list_tables().unwrap().count(), 0);
 }
 
+/// Commits a transaction that replaces one row, with or without a sync. Returns how many pages were in use before.
+fn replace(db: &mut Smooth, end: fn(&mut Smooth, WriteTransaction) -> Result<(), BoxError>) -> u64 {
+    let tx = db.begin_write().unwrap();
+    let pages = tx.stats().unwrap().allocated_pages();
+    tx.open_table(ROWS).unwrap().insert(1, 1).unwrap();
+    end(db, tx).unwrap();
+    pages
+}
+
 #[test]
 fn the_pages_that_a_view_has_kept_are_freed_in_steps_also_during_the_next_view() {
-    // Returns how many pages were in use before.
-    fn commit(db: &mut Smooth) -> u64 {
-        let tx = db.begin_write().unwrap();
-        let pages = tx.stats().unwrap().allocated_pages();
-        tx.open_table(ROWS).unwrap().insert(1, 1).unwrap();
-        db.commit(tx).unwrap();
-        pages
-    }
     let dir = tempfile::tempdir().unwrap();
     let mut db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
     let view = db.capture(|_, _| Ok(())).unwrap();
-    let kept = (0..160).map(|_| commit(&mut db)).max().unwrap();
+    let kept = (0..160).map(|_| replace(&mut db, Smooth::sync)).max().unwrap();
     view.write_to(&mut Vec::new()).unwrap();
     let _next = db.capture(|_, _| Ok(())).unwrap();
-    let pages: Vec<u64> = (0..10).map(|_| commit(&mut db)).collect();
-    assert!(pages[1] > kept / 2 && pages[9] < kept / 4, "{kept}, then {pages:?}");
+    let pages: Vec<u64> = (0..25).map(|_| replace(&mut db, Smooth::sync)).collect();
+    assert!(pages[2] > kept / 2 && pages[24] < kept / 4, "{kept}, then {pages:?}");
+}
+
+#[test]
+fn a_view_keeps_no_pages_of_the_commits_between_two_syncs() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let before = (0..600).map(|_| replace(&mut db, Smooth::commit)).max().unwrap();
+    let _view = db.capture(|_, _| Ok(())).unwrap();
+    let during = (0..300).map(|_| replace(&mut db, Smooth::commit)).max().unwrap();
+    assert!(during < before + 30, "{before} pages before the view, {during} during it");
+}
+
+/// Commits rows of these sizes, each alone. Returns how many rows a kill would have undone after each commit.
+fn undone(cache: usize, sizes: &[usize]) -> Vec<u64> {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, copy) = (dir.path().join("db"), dir.path().join("copy"));
+    let mut db = Smooth::open(&path, cache).unwrap();
+    let undone = (1..).zip(sizes).map(|(count, size)| {
+        let tx = db.begin_write().unwrap();
+        tx.open_table(LARGE).unwrap().insert(count, vec![7; *size].as_slice()).unwrap();
+        db.commit(tx).unwrap();
+        std::fs::copy(&path, &copy).unwrap();
+        let found = Smooth::open(&copy, 1 << 20).unwrap();
+        let kept = found.begin_read().unwrap().open_table(LARGE).unwrap().len().unwrap();
+        count - kept
+    });
+    undone.collect()
+}
+
+#[test]
+fn small_commits_share_a_sync_and_large_ones_do_not() {
+    assert_eq!(undone(16 << 20, &[8; 7]), [0, 1, 0, 1, 2, 3, 0]);
+    assert_eq!(undone(16 << 20, &[1_500_000; 3]), [0; 3]);
+    let growing = undone(1 << 20, &[[8; 7].as_slice(), &[1_500_000; 4]].concat());
+    assert!(growing[7..].contains(&0), "{growing:?}");
+}
+
+#[tokio::test]
+async fn a_kill_undoes_jobs_with_their_mark_and_nothing_that_was_synced() {
+    let dir = tempfile::tempdir().unwrap();
+    let (live, copy) = (dir.path().join("live"), dir.path().join("copy"));
+    let after_a_kill = async || {
+        std::fs::create_dir_all(&copy).unwrap();
+        std::fs::copy(live.join("jobs.redb"), copy.join("jobs.redb")).unwrap();
+        let found = open(&copy).await;
+        let jobs: Vec<queue::Job> =
+            serde_json::from_slice(&found.query(b"0").await.unwrap()).unwrap();
+        assert_eq!(found.applied(), Some(jobs.len() as u64));
+        jobs.len()
+    };
+    let mut jobs = open(&live).await;
+    for index in 1..=20 {
+        enqueue(&mut jobs, index, &index.to_string()).await;
+    }
+    assert!(after_a_kill().await < 20);
+    assert!(jobs.sync_through(20).await.unwrap());
+    assert_eq!(after_a_kill().await, 20);
+
+    let (mut other, mut bytes) = (open(&dir.path().join("other")).await, Vec::new());
+    enqueue(&mut other, 1, "only").await;
+    other.capture().await.unwrap().write_to(&mut bytes).unwrap();
+    jobs.restore_from(&mut Snapshot::new(1, bytes.len() as u64, Cursor::new(bytes))).await.unwrap();
+    assert_eq!(after_a_kill().await, 1);
+}
+
+#[test]
+fn a_database_that_is_open_cannot_be_opened_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || Smooth::open(&dir.path().join("db"), 1 << 20);
+    let first = open().unwrap();
+    assert!(open().is_err());
+    drop(first);
+    open().unwrap();
 }
 
 #[test]
@@ -138,13 +214,14 @@ fn the_pages_that_a_view_has_kept_are_freed_in_steps_also_during_the_next_view()
 fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
     const MIB: u64 = 1 << 20;
     let dir = tempfile::tempdir().unwrap();
-    let (path, in_use) = (dir.path().join("db"), Arc::new(AtomicBool::new(true)));
+    let path = dir.path().join("db");
+    std::fs::write(&path, []).unwrap();
     // The length of the file, and where its zeros begin.
     let on_disk = || {
         let bytes = std::fs::read(&path).unwrap();
         [bytes.len(), bytes.partition_point(|byte| *byte != 0)].map(|offset| offset as u64 / MIB)
     };
-    let file = Shrinking::open(&path, in_use.clone()).unwrap();
+    let file = Shrinking::open(&path, Arc::default()).unwrap();
     let fill_and_cut = || {
         file.set_len(14 * MIB).unwrap();
         file.write(0, &vec![7; 14 * MIB as usize]).unwrap();
@@ -152,7 +229,7 @@ fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
     };
     fill_and_cut();
     assert_eq!(file.len().unwrap(), 3 * MIB);
-    let steps = [(); 3].map(|()| file.sync_data(false).map(|()| on_disk()).unwrap());
+    let steps = [(); 3].map(|()| file.sync_data().map(|()| on_disk()).unwrap());
     assert_eq!(steps, [[14, 10], [14, 6], [3, 3]]);
 
     fill_and_cut();
@@ -160,34 +237,32 @@ fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
     assert_eq!(on_disk(), [4, 3]);
 
     fill_and_cut();
-    in_use.store(false, Ordering::SeqCst);
-    file.write(0, &[7]).unwrap();
-    assert_eq!(on_disk(), [3, 3], "that write may mark the file as clean");
+    file.close().unwrap();
+    assert_eq!(on_disk(), [3, 3]);
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_database_opens_after_a_crash_or_a_close_while_its_file_shrinks() {
-    const LARGE: TableDefinition<u64, &[u8]> = TableDefinition::new("large");
+fn a_database_opens_after_a_kill_or_a_close_while_its_file_shrinks() {
     let dir = tempfile::tempdir().unwrap();
     let (path, copy) = (dir.path().join("db"), dir.path().join("copy"));
     let len = || path.metadata().unwrap().len();
     let last_count = |path| {
         let db = Smooth::open(path, 1 << 20).unwrap();
-        db.begin_read().unwrap().open_table(ROWS).unwrap().get(0).unwrap().unwrap().value()
+        db.begin_read().unwrap().open_table(ROWS).unwrap().get_owned(0).unwrap().unwrap().value()
     };
     let mut db = Smooth::open(&path, 1 << 20).unwrap();
     let tx = db.begin_write().unwrap();
     for key in 0..60 {
         tx.open_table(LARGE).unwrap().insert(key, vec![7; 1_000_000].as_slice()).unwrap();
     }
-    db.commit(tx).unwrap();
+    db.sync(tx).unwrap();
     let full = len();
     for count in 1..=6 {
         let tx = db.begin_write().unwrap();
         tx.delete_table(LARGE).unwrap();
         tx.open_table(ROWS).unwrap().insert(0, count).unwrap();
-        db.commit(tx).unwrap();
+        db.sync(tx).unwrap();
         std::fs::copy(&path, &copy).unwrap();
         assert_eq!(last_count(&copy), count);
     }
@@ -204,14 +279,14 @@ fn a_database_opens_if_it_is_marked_as_clean_and_its_file_was_not_cut() {
     let mut db = Smooth::open(&path, 1 << 20).unwrap();
     let tx = db.begin_write().unwrap();
     tx.open_table(ROWS).unwrap().insert(0, 7).unwrap();
-    db.commit(tx).unwrap();
+    db.sync(tx).unwrap();
     drop(db);
     let file = std::fs::File::options().write(true).open(&path).unwrap();
     file.set_len(file.metadata().unwrap().len() + (8 << 20)).unwrap();
 
     let db = Smooth::open(&path, 1 << 20).unwrap();
     assert_eq!(
-        db.begin_read().unwrap().open_table(ROWS).unwrap().get(0).unwrap().unwrap().value(),
+        db.begin_read().unwrap().open_table(ROWS).unwrap().get_owned(0).unwrap().unwrap().value(),
         7
     );
 }
