@@ -13,10 +13,12 @@ use serde_json::de::IoRead;
 pub(crate) const ANSWERS: TableDefinition<(u64, &[u8]), &[u8]> = TableDefinition::new("answers");
 
 const DAY: u64 = 24 * 3600;
+/// A command removes so many expired answers at most. All of a day at once would make a long pause.
+const FORGET: usize = 4;
 
 type Answer = Result<Vec<u8>, String>;
 
-/// Runs a command, unless there is an answer under its key. Answers are kept for one to two days.
+/// Runs a command, unless there is an answer under its key. Answers count for one to two days.
 pub(crate) fn once(
     answers: &mut Table<'_, (u64, &[u8]), &[u8]>,
     command: &Command<'_>,
@@ -37,7 +39,12 @@ pub(crate) fn once(
         }
     }
     let answer = run()?;
-    answers.retain_in(..(yesterday, &[][..]), |_, _| false)?;
+    for _ in 0..FORGET {
+        if answers.first()?.is_none_or(|(at, _)| at.value().0 >= yesterday) {
+            break;
+        }
+        answers.pop_first()?;
+    }
     answers.insert((today, key), serde_json::to_vec(&(command.data, &answer))?.as_slice())?;
     Ok(answer)
 }

@@ -83,7 +83,7 @@ impl Smooth {
         write: impl FnOnce(&ReadTransaction, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Result<Capture, BoxError> {
         let (view, open) = (self.db.begin_read()?, Arc::new(()));
-        // While a read of an unsynced commit is open, redb reuses no page at all.
+        // This empty commit syncs. While a read of an unsynced commit is open, redb reuses no page at all.
         self.db.begin_write()?.commit()?;
         *self.view.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&open);
         Ok(Capture::new(move |out| {
@@ -95,7 +95,7 @@ impl Smooth {
 
     /// Commits a transaction. A crash may undo it, together with all later ones.
     pub(crate) fn commit(&mut self, mut tx: WriteTransaction) -> Result<(), BoxError> {
-        // If the commits grow, redb writes pages before the sync: they have filled half of its cache.
+        // redb writes changed pages when they fill half of its cache. Then the commits have grown, and the sync is due.
         let is_much = self.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
         if is_much || self.commits + 1 >= self.commits_per_sync.min(MAX_UNSYNCED) {
             return self.sync(tx);
@@ -124,8 +124,8 @@ impl Smooth {
         Ok(())
     }
 
-    /// Fills a table that [`swap_in`] puts in the place of `table`. `add` inserts one row and returns its size in
-    /// bytes, or None at the end.
+    /// Fills a table that [`swap_in`] puts in the place of `table`. `add` inserts one row and returns the bytes of
+    /// its key and value, or None at the end. A second call for a table discards the rows of the first.
     pub(crate) fn stage<K: Key + 'static, V: Value + 'static>(
         &mut self,
         table: TableDefinition<'_, K, V>,

@@ -1,13 +1,17 @@
 //! The state: jobs in a database (redb). It is the template for a Store that is larger than the memory.
 //!
-//! Copy this file, `smooth.rs` and `shrinking.rs`. Depend on `redb = "5"`, `serde = "1"`, `serde_json = "1"`, and
-//! `rustix = "1"` with the feature `fs`. Put your own commands in the place of `queue.rs`. If you need no commands with a
-//! key, leave out `once.rs`, every use of `once` and `kept`, and `remembers_answers`.
+//! Copy this file, `smooth.rs`, `shrinking.rs`, `once.rs` and `queue.rs` as sibling modules. Put your own commands into
+//! `queue.rs`. If you need no commands with a key, leave out `once.rs`, every use of `once` and `kept`, and
+//! `remembers_answers`. The files need edition 2024, Rust 1.90, `redb = "5"`, `serde_json = "1"`, `serde = "1"` with the
+//! feature `derive`, and `rustix = "1"` with the feature `fs`.
+//!
+//! Name each of your tables in `open` and in `capture`, and in `restore` with both `stage` and `swap_in`.
+//! `raftline::testing::store_suite::check_durable` tests the result.
 
 use std::io::BufReader;
 use std::path::Path;
 
-use raftline::{BoxError, Capture, Durable, DurableStore, Mark, Snapshot};
+use raftline::{BoxError, Capture, Durable, DurableStore, Error, Mark, Snapshot};
 use redb::{ReadableTable, TableDefinition};
 use serde::Deserialize;
 
@@ -52,6 +56,7 @@ impl DurableStore for Jobs {
         mark.map(|bytes| Mark::from_bytes(bytes.value())).transpose()
     }
 
+    /// Refuse a bad command with `Ok(Err(reason))` before it changes anything. `?` stops the node.
     fn apply(
         &mut self,
         batch: &[raftline::Command<'_>],
@@ -70,7 +75,8 @@ impl DurableStore for Jobs {
 
     /// The first jobs above an id, as JSON.
     fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError> {
-        let above: u64 = serde_json::from_slice(query)?;
+        let above: u64 =
+            serde_json::from_slice(query).map_err(|_| Error::rejected("give an id"))?;
         let jobs = self.0.begin_read()?.open_table(JOBS)?;
         let page = jobs.range(above.saturating_add(1)..)?.take(PAGE);
         let page = page.map(|job| Ok(serde_json::from_slice::<Job>(job?.1.value())?));
@@ -81,7 +87,8 @@ impl DurableStore for Jobs {
         true
     }
 
-    /// The id of the next job, the answers to commands with a key, null, and every job.
+    /// The id of the next job, the answers to commands with a key, null, and every job. A job is JSON and contains its
+    /// id. For other rows, write key and value, each behind its length.
     fn capture(&self) -> Result<Capture, BoxError> {
         self.0.capture(|view, out| {
             writeln!(out, "{}", view.open_table(NEXT)?.get(())?.map_or(1, |next| next.value()))?;
@@ -93,7 +100,7 @@ impl DurableStore for Jobs {
         })
     }
 
-    /// With this, the library needs no periodic copy of the database.
+    /// It must sync, because the library cuts the log behind it, and takes no periodic copy of the database.
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
         let tx = self.0.begin_write()?;
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;

@@ -15,7 +15,7 @@ use std::io::Cursor;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use raftline::testing::rng::Rng;
 use raftline::testing::store_suite;
@@ -82,6 +82,25 @@ async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
     assert_eq!(to.applied(), Some(7));
     assert_eq!(enqueue(&mut to, 8, "new").await, new);
     assert_eq!(to.query(b"0").await.unwrap(), from.query(b"0").await.unwrap());
+}
+
+#[test]
+fn expired_answers_count_no_more_and_go_a_few_at_a_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let tx = db.begin_write().unwrap();
+    let mut answers = tx.open_table(once::ANSWERS).unwrap();
+    // Returns the day on which the command ran, and the number of answers.
+    let mut call = |day: u8, key: u8| {
+        let time = SystemTime::UNIX_EPOCH + Duration::from_secs(u64::from(day) * 24 * 3600);
+        let key = [key];
+        let command = raftline::Command::new(&[], Context::new(1, time)).with_key(&key);
+        let answer = once::once(&mut answers, &command, || Ok(Ok(vec![day]))).unwrap();
+        (answer.unwrap()[0], answers.len().unwrap())
+    };
+    (0..10).for_each(|key| assert_eq!(call(0, key).0, 0));
+    assert_eq!([call(1, 9), call(1, 10)], [(0, 10), (1, 11)]);
+    assert_eq!([call(2, 9), call(2, 8), call(2, 7), call(2, 10)], [(2, 8), (2, 5), (2, 4), (1, 4)]);
 }
 
 /// Stages rows that count as a mebibyte each, so that they need several transactions.
