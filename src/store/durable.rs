@@ -111,7 +111,8 @@ pub trait DurableStore: Send + Sync + 'static {
     /// the library compacts the log without a copy of the database. The default writes nothing and returns false:
     /// the library takes periodic snapshots.
     ///
-    /// If every commit of your database is synced, this is `self.apply(&[], mark).map(|_| true)`.
+    /// If every commit of your database is synced, this is `self.apply(&[], mark).map(|_| true)`. Otherwise
+    /// it must sync.
     ///
     /// # Errors
     /// Stop this node.
