@@ -117,6 +117,7 @@ bugs! {
     AnyDirectory "any-directory" "R21" Sim(500), "a Store is used beside the log of another data directory";
     RestoreForgotten "restore-forgotten" "R11" Lean(500, "snapshot_entries=4 trailing=0 power=4000"), "a start forgets that a restore was interrupted";
     TransferUnreported "transfer-unreported" "H7" Sim(500), "the engine never hears how a snapshot's transfer ended";
+    ProbeStaysEmpty "probe-stays-empty" "H17" Sim(500), "the entries of a probe that was lost are never sent again";
     SnapshotWithoutReceiver "snapshot-without-receiver" "H13" Sim(500), "a snapshot is sent whose membership lacks its receiver";
     ResumedUnchecked "resumed-unchecked" "R24" Sim(500), "a sender that resumes forgets the checksum of the bytes before";
     UnloadUnapplied "unload-unapplied" "R28" Sim(500), "an entry leaves the memory before the Store was given it";

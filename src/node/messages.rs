@@ -1,7 +1,5 @@
 //! Checks the messages of peers and passes them to the engine.
 
-use raft_rs::{ProgressState, SnapshotStatus};
-
 use super::Node;
 use super::gate::{self, GateView, Severity};
 use crate::error::{Error, StorageError};
@@ -105,7 +103,7 @@ impl Node {
                 return self.refuse_reads_for_room();
             }
             MessageType::MsgHeartbeat => self.limit_commit(&mut message),
-            MessageType::MsgAppendResponse => self.finish_acknowledged_snapshot(from, &message),
+            MessageType::MsgAppendResponse => self.note_append_answer(from, &message),
             // H6b: the only voter must not campaign with unsynced entries.
             MessageType::MsgTimeoutNow if !self.may_tick() => return,
             MessageType::MsgSnapshot => {
@@ -157,17 +155,6 @@ impl Node {
         let taken = |m: &SnapshotMeta| self.raw.snap().is_some_and(|s| *s == cache::header(m));
         if snapshot.as_ref().is_some_and(|(meta, _)| taken(meta)) {
             self.incoming = snapshot;
-        }
-    }
-
-    /// A peer may acknowledge a snapshot before the transfer has reported its end. The engine would then probe, and send
-    /// the same entries again after each heartbeat, which fills a slow link for minutes. So it hears of the end first.
-    fn finish_acknowledged_snapshot(&mut self, from: RaftId, answer: &Message) {
-        let (m, raft) = (&answer.inner, &self.raw.raft);
-        let Some(peer) = raft.prs().get(from) else { return };
-        let has_it = peer.state == ProgressState::Snapshot && m.index >= peer.pending_snapshot;
-        if has_it && !m.reject && m.term == raft.term {
-            self.raw.report_snapshot(from, SnapshotStatus::Finish);
         }
     }
 

@@ -24,6 +24,7 @@ mod pipeline;
 mod preference;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod probe;
+mod probing;
 mod proposals;
 mod reads;
 mod ready;
@@ -128,6 +129,7 @@ pub(crate) struct Node {
     once: once::Once,
     reads: reads::Reads,
     changes: membership::Changes,
+    probes: probing::Unanswered,
     snapshots: snapshots::Snapshots,
     unloading: unloading::Unloading,
     leadership: leadership::Leadership,

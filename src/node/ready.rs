@@ -216,7 +216,11 @@ impl Node {
             self.add_aside(message);
             match message.inner.get_msg_type() {
                 T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
-                T::MsgAppend => !self.holds_back(message.to()),
+                T::MsgAppend if self.holds_back(message.to()) => false,
+                T::MsgAppend => {
+                    self.thin_out_probe(message);
+                    true
+                }
                 T::MsgSnapshot => {
                     self.send_snapshot(message.clone());
                     false

@@ -182,6 +182,7 @@ impl Node {
             failed: false,
             agreed: Default::default(),
             counted: Default::default(),
+            probes: Default::default(),
             refused_messages: 0,
             dropped_tail: boot.dropped_tail.unwrap_or_default(),
             status_changed: true,

@@ -19,6 +19,7 @@ mod calls;
 mod cluster;
 mod copies;
 mod disk;
+mod probing;
 mod repeats;
 mod script;
 mod snapshots;
@@ -262,43 +263,6 @@ fn h7_a_late_report_condemns_no_later_snapshot() {
     assert_eq!(captures(&mut c), before + 1);
     let reached = [1, 5].map(|id| c.node(id).emitted);
     assert_eq!(reached[0], reached[1]);
-}
-
-/// H7: a leader that probes would send the same entries after each heartbeat.
-#[test]
-fn h7_a_snapshot_that_is_acknowledged_before_its_report_needs_no_probe() {
-    let mut c = cluster::Cluster::new(1);
-    (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
-    c.found(3, false);
-    let _ = c.node(1).raw.campaign();
-    c.drive(1);
-    c.stabilize();
-    c.cut.extend([(1, 3), (3, 1)]);
-    for command in ["a", "b", "c"] {
-        c.propose(1, command);
-        c.drive(1);
-        c.stabilize();
-    }
-    c.cut.clear();
-    let peer = loop {
-        if c.net.is_empty() {
-            c.event(1, Event::Tick);
-        }
-        let Some(mut packet) = c.net.pop_front() else { continue };
-        let mut peer = None;
-        if let cluster::Load::Snapshot(message, _) = &packet.load {
-            // The report goes to another node, so the leader gets none.
-            (peer, packet.from) = (Some(message.to()), 2);
-        }
-        c.deliver(packet);
-        (1..=3).for_each(|id| c.drive(id));
-        if let Some(peer) = peer {
-            break peer;
-        }
-    };
-    c.stabilize();
-    let progress = c.node(1).raw.raft.prs().get(peer).map(|p| (p.state, p.matched));
-    assert_eq!(progress, Some((raft_rs::ProgressState::Replicate, 5)));
 }
 
 /// R12: a leader is replaced if its disk takes longer than a heartbeat interval for each write and

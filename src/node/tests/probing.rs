@@ -1,0 +1,101 @@
+//! H17: a leader sends the entries of a large probe once, and again only if the peer answers without having them.
+
+use super::cluster::{Cluster, Load, Packet};
+use crate::node::event::Event;
+use crate::types::eraftpb::MessageType;
+use crate::types::{Index, NodeId};
+
+const PEER: NodeId = 3;
+const LARGE: usize = 5000;
+
+/// Node 1 leads. It probes [`PEER`], which has missed a command of this size.
+fn probing(bytes: usize) -> Cluster {
+    let mut c = Cluster::new(1);
+    c.found(3, false);
+    let _ = c.node(1).raw.campaign();
+    c.tick_all(3);
+    c.cut.insert((1, PEER));
+    c.propose(1, &"a".repeat(bytes));
+    c.drive(1);
+    c.stabilize();
+    c.cut.clear();
+    c.event(1, Event::Unreachable { peer: PEER });
+    c
+}
+
+/// Lets so many heartbeat intervals pass in which only the appends to [`PEER`] do not arrive. Returns those.
+fn hold_appends(c: &mut Cluster, heartbeats: usize) -> Vec<Packet> {
+    let mut held = Vec::new();
+    for _ in 0..heartbeats * c.config.heartbeat_tick {
+        c.event(1, Event::Tick);
+        while let Some(packet) = c.net.pop_front() {
+            let to = packet.to;
+            if to == PEER && entries(&packet).is_some() {
+                held.push(packet);
+            } else {
+                c.deliver(packet);
+                c.drive(to);
+            }
+        }
+    }
+    held
+}
+
+/// How many entries an append has.
+fn entries(packet: &Packet) -> Option<usize> {
+    let Load::Raft(message) = &packet.load else { return None };
+    (message.inner.get_msg_type() == MessageType::MsgAppend).then(|| message.inner.entries.len())
+}
+
+fn counts(appends: &[Packet]) -> Vec<usize> {
+    appends.iter().filter_map(entries).collect()
+}
+
+fn lacks(c: &mut Cluster) -> Index {
+    c.node(1).last_index() - c.node(PEER).last_index()
+}
+
+#[test]
+fn on_a_slow_link_the_entries_of_a_large_probe_travel_once() {
+    let mut c = probing(LARGE);
+    let held = hold_appends(&mut c, 4);
+    assert_eq!(counts(&held), [1, 0, 0, 0]);
+    c.net.extend(held);
+    c.stabilize();
+    assert_eq!(lacks(&mut c), 0);
+}
+
+#[test]
+fn the_entries_of_a_lost_probe_are_sent_again_once_for_all_answers() {
+    let mut c = probing(LARGE);
+    let held = hold_appends(&mut c, 4);
+    c.net.extend(held.into_iter().skip(1));
+    c.stabilize();
+    assert_eq!(lacks(&mut c), 1);
+    let held = hold_appends(&mut c, 3);
+    assert_eq!(counts(&held), [1, 0, 0]);
+    c.net.extend(held);
+    c.stabilize();
+    assert_eq!(lacks(&mut c), 0);
+}
+
+#[test]
+fn a_small_probe_is_repeated_with_its_entries() {
+    assert_eq!(counts(&hold_appends(&mut probing(100), 3)), [1, 1, 1]);
+}
+
+#[test]
+fn late_rejections_of_an_earlier_probe_do_not_repeat_the_present_one() {
+    let mut c = probing(LARGE);
+    c.propose(1, &"b".repeat(LARGE));
+    c.drive(1);
+    c.net.retain(|packet| packet.to != PEER);
+    // As a new leader does, it takes the peer for further than it is.
+    let last = c.node(1).last_index();
+    c.node(1).raw.raft.mut_prs().get_mut(PEER).expect("a member").next_idx = last;
+    let too_far = hold_appends(&mut c, 3);
+    assert_eq!(counts(&too_far), [1, 0, 0]);
+    too_far.into_iter().for_each(|packet| c.deliver(packet));
+    c.drive(PEER);
+    assert_eq!(counts(&hold_appends(&mut c, 2)), [2, 0, 0]);
+}
