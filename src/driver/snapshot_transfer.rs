@@ -220,20 +220,20 @@ impl Sending {
     }
 }
 
-/// The same body, which tells how much of the snapshot has passed: a hundred times at most. The
-/// body begins at `offset`.
+/// The same body, which tells how much of the snapshot has passed: with the first chunk, so that the
+/// sender pins it at once, and with each further percent. The body begins at `offset`.
 fn watched<'a>(
     body: SnapshotStream,
     offset: u64,
     size: u64,
     tell: impl Fn(u8) + Send + 'a,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'a {
-    let (mut passed, mut told) = (offset, 0);
+    let (mut passed, mut told) = (offset, None);
     body.inspect(move |chunk| {
         passed += chunk.as_ref().map_or(0, |c| c.len() as u64);
         let percent = u8::try_from(passed.saturating_mul(100) / size.max(1)).unwrap_or(100);
-        if percent > told {
-            told = percent;
+        if Some(percent) > told {
+            told = Some(percent);
             tell(percent);
         }
     })

@@ -44,6 +44,8 @@ pub(super) struct Snapshots {
     /// No snapshot is taken to free disk space before this tick: it may not help, and it keeps the
     /// Store busy.
     press_after: u64,
+    /// No periodic snapshot is taken before this tick, because a peer is about to be sent the newest one.
+    offered_until: u64,
     /// A snapshot is known to need more free disk space than this, in bytes.
     too_little: u64,
     /// The index of the newest snapshot.
@@ -177,7 +179,7 @@ impl Node {
         let lost = self.cache().snapshot_is_lost();
         let mend =
             lost && !paused && self.tick >= self.snapshots.mend_after && self.emitted >= newest;
-        // NB: a peer may have asked while the last snapshot was being written; that one will do.
+        // Another snapshot at the same index would not suit the peer either.
         let has = self.cache().snapshot_meta().is_some_and(|m| m.position.index >= self.emitted);
         let wanted = !paused && self.cache().take_wanted() && self.is_leader() && !lost && !has;
         // Index 1 is the founding entry. It holds no commands, so a snapshot there is never needed.
@@ -213,7 +215,7 @@ impl Node {
         match self.may_sync() {
             true => (grown || untidy || failed) && !self.keeps_file(),
             // While a snapshot is pinned, a periodic one would take room and free none of the log.
-            false => grown && self.pinned().is_none(),
+            false => grown && self.pinned().is_none() && self.tick >= self.snapshots.offered_until,
         }
     }
 
@@ -241,7 +243,6 @@ impl Node {
 
     /// The snapshot of this node's Store is a durable file now: records it, then compacts the log.
     pub(super) fn snapshot_built(&mut self, meta: SnapshotMeta) {
-        self.cache().take_wanted();
         if self.is_superseded(&meta) {
             self.snapshots.capturing = false;
             return;
@@ -279,6 +280,10 @@ impl Node {
     /// The record of the snapshot is durable. It may be sent, and the log below it may be dropped (R10).
     pub(super) fn snapshot_recorded(&mut self, meta: SnapshotMeta) {
         self.snapshots.capturing = false;
+        // The engine has asked with each append up to now. If this snapshot does not suit the peer, it asks again.
+        if self.cache().take_wanted() {
+            self.snapshots.offered_until = self.tick + self.limits.election_tick;
+        }
         if self.is_superseded(&meta) {
             // An incoming snapshot came while the record was being written.
             return;

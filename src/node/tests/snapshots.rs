@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::cluster::{Cluster, Load, Packet, addr, incarnation};
 use crate::config::Config;
 use crate::log::Room;
+use crate::node::effect::Effect;
 use crate::node::event::{Change, Event};
 use crate::node::resume::RESUME_WITHIN;
 use crate::reply::reply;
@@ -203,6 +204,49 @@ fn synced_with_one_behind() -> Cluster {
     assert!(c.node(1).cache().compacted().index > 8 && c.at(1).disk.files.is_empty());
     c.cut.clear();
     c
+}
+
+/// The engine asks for a snapshot with each append, also while the record of the one that it has asked for is written.
+#[test]
+fn a_leader_under_load_takes_one_snapshot_for_a_peer() {
+    let mut c = synced_with_one_behind();
+    c.at(1).store_held = true;
+    pass(&mut c, 2);
+    write(&mut c, 10);
+    c.at(1).disk_held = true;
+    c.run_store(1, usize::MAX);
+    write(&mut c, 1);
+    c.sync(1, usize::MAX);
+    c.drive(1);
+    assert!(c.node(1).cache().snapshot_meta().is_some());
+    assert_eq!(captures(&mut c), 0);
+}
+
+#[test]
+fn no_periodic_snapshot_begins_just_before_the_transfer_of_the_last_one() {
+    let mut c = led(3, |c| c.snapshot_entries = 8);
+    c.change(1, Change::AddLearner { node_id: 4, addr: addr(4) }, "add".to_owned());
+    write(&mut c, 1);
+    let (incarnation, addr) = (incarnation(4, 0), addr(4));
+    c.change(1, Change::Join { node_id: 4, incarnation, addr, voter: false }, "join".to_owned());
+    write(&mut c, 1);
+    c.add(4, 4, incarnation, false);
+    c.at(1).store_held = true;
+    pass(&mut c, 2);
+    write(&mut c, 10);
+    assert_eq!(captures(&mut c), 1);
+    c.run_store(1, usize::MAX);
+    c.drive(1);
+    assert_eq!(captures(&mut c), 0);
+    // The transfer does not come about.
+    c.cut.extend([(1, 4), (4, 1)]);
+    pass(&mut c, 10);
+    assert_eq!(captures(&mut c), 1);
+}
+
+/// How many snapshots the Store of node 1 is still to take.
+fn captures(c: &mut Cluster) -> usize {
+    c.at(1).fifo.iter().filter(|effect| matches!(effect, Effect::Capture { .. })).count()
 }
 
 fn pass(c: &mut Cluster, ticks: usize) {
