@@ -11,7 +11,8 @@ use rustix::fs::{FlockOperation, flock};
 
 /// A file up to this size is removed at once, in bytes.
 const SMALL: u64 = 64 << 20;
-const STEP: u64 = 8 << 20;
+/// If the disk discards what is freed, each request of the log may wait for one step, and a write makes several.
+const STEP: u64 = 2 << 20;
 
 /// Keeps [`remove`] from shortening a file as long as this handle is open.
 pub(super) fn keep_whole(file: &File) {
