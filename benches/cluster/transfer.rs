@@ -1,6 +1,7 @@
 //! A node with a large database loses its disk, and is sent a snapshot over a connection that breaks twice.
 //! Clients write on the leader all the while.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -34,6 +35,9 @@ pub(crate) struct TransferArgs {
     /// `Config::snapshot_rate` and `Config::capture_rate` in MiB a second; 0: no limit.
     #[arg(long, default_value_t = 0)]
     rate_mib: u64,
+    /// Takes all memory of the machine but so many GiB for the run. The system then cannot cache the state.
+    #[arg(long)]
+    memory_gib: Option<u64>,
     /// Seconds that are measured before and after the transfer.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
@@ -48,10 +52,13 @@ struct Run {
     /// The most memory of any node above its baseline, in MiB.
     peak: f64,
     slowest_us: u32,
+    /// The indices of the snapshots that the leader has begun to write.
+    copies: BTreeSet<String>,
 }
 
 pub(crate) fn run(args: &TransferArgs) {
     let mb = ((args.gb * 1e3) as u64).max(1);
+    let _ballast = args.memory_gib.map(take_memory_but);
     let mut run = Run::start(args, mb);
     let term = run.cluster.nodes[0].status()["term"].as_u64().unwrap();
     println!(
@@ -71,7 +78,7 @@ pub(crate) fn run(args: &TransferArgs) {
     let sending = run.phase("sending", has_it);
     run.phase("restoring", |all| all[2]["role"] == "follower" && all[2]["store"] == "current");
     let dirs = [1, 2, 3].map(|id| run.cluster.dir.path().join(format!("{id}/snapshots")));
-    run.phase("removing", |_| !dirs.iter().any(|dir| has_snapshot(dir)));
+    run.phase("removing", |_| !dirs.iter().flat_map(|dir| snapshots(dir)).any(|(_, done)| done));
     // A file has no name any more while its blocks are freed, so this phase belongs to the transfer.
     let end = Instant::now() + Duration::from_secs(args.seconds);
     run.phase("after", |_| Instant::now() >= end);
@@ -85,11 +92,24 @@ pub(crate) fn run(args: &TransferArgs) {
     println!("p99: {before:.1} ms before, {sending:.1} ms while sending");
     println!("peak memory above the baseline: {:.0} MiB", run.peak);
     assert_eq!(cuts, CUTS, "the transfer was not cut");
+    assert_eq!(run.copies.len(), 1, "the leader has written these snapshots: {:?}", run.copies);
 }
 
-fn has_snapshot(dir: &Path) -> bool {
-    let mut files = std::fs::read_dir(dir).unwrap();
-    files.any(|file| file.unwrap().path().extension().is_some_and(|end| end == "snap"))
+/// Fills the available memory, but for so many GiB.
+fn take_memory_but(gib: u64) -> Vec<u8> {
+    let info = std::fs::read_to_string("/proc/meminfo").unwrap();
+    let line = info.lines().find(|line| line.starts_with("MemAvailable:")).unwrap();
+    let kib: u64 = line.split_whitespace().nth(1).unwrap().parse().unwrap();
+    std::hint::black_box(vec![1; (kib << 10).saturating_sub(gib << 30) as usize])
+}
+
+/// The index of each snapshot in a directory, and whether it is complete.
+fn snapshots(dir: &Path) -> impl Iterator<Item = (String, bool)> {
+    std::fs::read_dir(dir).unwrap().filter_map(|file| {
+        let name = file.unwrap().file_name().into_string().unwrap();
+        let (index, _) = name.strip_prefix("snapshot-")?.split_once('-')?;
+        Some((index.to_owned(), name.ends_with(".snap")))
+    })
 }
 
 fn ms(micros: u32) -> f64 {
@@ -120,17 +140,20 @@ impl Run {
         let [seconds, slowest] = ["seconds", "slowest_ms"].map(|key| filled[key].as_f64().unwrap());
         println!("filled {mb} MB in {seconds:.0} s; slowest call: {slowest:.1} ms");
         println!("baseline of the leader, the follower and the node to wipe: {baseline:.0?} MiB");
-        Self { cluster, lap_began: Instant::now(), baseline, peak: 0.0, slowest_us: 0 }
+        let copies = BTreeSet::new();
+        Self { cluster, lap_began: Instant::now(), baseline, peak: 0.0, slowest_us: 0, copies }
     }
 
     /// Measures until the statuses of the nodes say that it is over, and prints a row. Returns the p99 in ms.
     fn phase(&mut self, name: &str, over: impl Fn(&[Value]) -> bool) -> f64 {
         let nodes = &mut self.cluster.nodes;
+        let leaders = self.cluster.dir.path().join(format!("{}/snapshots", nodes[0].id));
         let mut above = vec![0.0f64; nodes.len()];
         loop {
             for ((above, node), baseline) in above.iter_mut().zip(&*nodes).zip(&self.baseline) {
                 *above = above.max(node.resident_mib() - baseline);
             }
+            self.copies.extend(snapshots(&leaders).map(|(index, _)| index));
             let all: Vec<Value> = nodes.iter_mut().map(Proc::status).collect();
             if over(&all) {
                 break;
