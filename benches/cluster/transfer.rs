@@ -36,6 +36,7 @@ pub(crate) struct TransferArgs {
     #[arg(long, default_value_t = 0)]
     rate_mib: u64,
     /// Takes all memory of the machine but so many GiB for the run. The system then cannot cache the state.
+    /// Not for a machine with swap, or a container with a limit of its own.
     #[arg(long)]
     memory_gib: Option<u64>,
     /// Seconds that are measured before and after the transfer.

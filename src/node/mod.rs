@@ -129,7 +129,7 @@ pub(crate) struct Node {
     once: once::Once,
     reads: reads::Reads,
     changes: membership::Changes,
-    probes: probing::Unanswered,
+    probes: probing::Probes,
     snapshots: snapshots::Snapshots,
     unloading: unloading::Unloading,
     leadership: leadership::Leadership,

@@ -55,12 +55,12 @@ impl Node {
         self.snapshots.pins.values().map(|pin| pin.index).min()
     }
 
-    /// Whether this node should go on leading, because the next leader would send a snapshot all over again.
+    /// Whether this node should go on leading, because the next leader would send a snapshot all over again. A peer that
+    /// refuses each transfer at its first chunk has nothing to lose.
     pub(super) fn stays_for_transfer(&self) -> bool {
-        self.snapshots
-            .pins
-            .iter()
-            .any(|(to, pin)| self.is_heard(*to) && self.time_since(pin.began) < STAY_AT_MOST)
+        self.snapshots.pins.iter().any(|(to, pin)| {
+            pin.percent > 0 && self.is_heard(*to) && self.time_since(pin.began) < STAY_AT_MOST
+        })
     }
 
     pub(super) fn time_since(&self, tick: u64) -> Duration {

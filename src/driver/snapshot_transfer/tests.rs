@@ -420,3 +420,11 @@ async fn a_transfer_that_breaks_off_leaves_nothing_if_its_sender_cannot_resume()
     assert!(matches!(refusal.unwrap_err(), Refusal::Busy(ref why) if why.contains("reset")));
     assert!(rig.disk.names().is_empty());
 }
+
+#[tokio::test]
+async fn progress_is_told_with_the_first_chunk_and_then_once_for_each_percent() {
+    let chunks = stream::repeat_with(|| Ok(Bytes::from_static(b"a"))).take(25);
+    let told = Mutex::new(Vec::new());
+    watched(chunks.boxed(), 0, 1000, |percent| lock(&told).push(percent)).count().await;
+    assert_eq!(*lock(&told), [0, 1, 2]);
+}

@@ -14,6 +14,7 @@
 //! - H12: `LogCache` never fails, as its own tests check.
 //! - H16: below. The engine counts an entry as durable after its first write, even if the entry is replaced
 //!   and written again.
+//! - H17: `probing.rs`.
 
 mod calls;
 mod cluster;

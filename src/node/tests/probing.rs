@@ -66,7 +66,7 @@ fn on_a_slow_link_the_entries_of_a_large_probe_travel_once() {
 }
 
 #[test]
-fn the_entries_of_a_lost_probe_are_sent_again_once_for_all_answers() {
+fn the_entries_of_a_lost_probe_are_sent_again() {
     let mut c = probing(LARGE);
     let held = hold_appends(&mut c, 4);
     c.net.extend(held.into_iter().skip(1));
@@ -77,6 +77,22 @@ fn the_entries_of_a_lost_probe_are_sent_again_once_for_all_answers() {
     c.net.extend(held);
     c.stabilize();
     assert_eq!(lacks(&mut c), 0);
+}
+
+#[test]
+fn a_peer_that_answers_and_drops_the_entries_is_sent_them_less_and_less_often() {
+    let mut c = probing(LARGE);
+    let mut with_entries = Vec::new();
+    for heartbeat in 0..20 {
+        for packet in hold_appends(&mut c, 1) {
+            match entries(&packet) {
+                Some(0) => c.deliver(packet),
+                _ => with_entries.push(heartbeat),
+            }
+        }
+        c.drive(PEER);
+    }
+    assert_eq!(with_entries, [0, 2, 4, 8, 13, 18]);
 }
 
 #[test]

@@ -119,6 +119,14 @@ fn r24_a_peer_is_sent_the_snapshot_that_it_has_begun_although_there_is_a_newer_o
 }
 
 #[test]
+fn a_leader_stays_for_a_transfer_unless_that_ends_at_its_first_chunk() {
+    let (mut c, begun) = broken_off();
+    assert!(c.node(1).stays_for_transfer());
+    c.node(1).pin(3, begun, 0);
+    assert!(!c.node(1).stays_for_transfer());
+}
+
+#[test]
 fn r24_a_periodic_snapshot_waits_until_the_peer_has_caught_up() {
     let (mut c, begun) = broken_off();
     write(&mut c, 10);
