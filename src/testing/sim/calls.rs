@@ -72,6 +72,13 @@ pub(super) struct Calls {
     pub(super) refusals: Refusals,
 }
 
+impl Calls {
+    /// Whether forwarded commands are under way. On a link that was clogged, that may last longer than their callers wait.
+    pub(super) fn carry_commands(&self) -> bool {
+        self.open.values().any(|call| matches!(call.work, Work::Propose(_)))
+    }
+}
+
 impl World {
     /// A node forwards a request to the leader.
     pub(super) fn forward(&mut self, id: NodeId, leader: &Leader, work: Forward) {

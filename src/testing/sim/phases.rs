@@ -244,7 +244,7 @@ impl World {
     /// Requires that every running member holds and has applied the whole log of the leader.
     fn demand_rest(&mut self) {
         let end = self.now() + REST;
-        while !(self.is_answered() && self.is_at_rest()) {
+        while self.calls.carry_commands() || !(self.is_answered() && self.is_at_rest()) {
             assert!(self.now() < end, "the healed cluster never comes to rest: {}", self.picture());
             self.run_until(self.now() + 100 * MS);
         }
