@@ -55,7 +55,10 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         }
         _ => None,
     };
-    let limit = if let Error::TooLarge { limit, .. } = error { *limit } else { 0 };
+    let limit = match error {
+        Error::TooLarge { limit, .. } | Error::Overloaded { bound: limit, .. } => *limit,
+        _ => 0,
+    };
     let leader = error.leader().cloned().or(leader);
     let (leader_id, leader_addr) = leader.map_or((0, String::new()), |l| (l.id, l.addr));
     pb::Refused { code: code.into(), message, leader_id, leader_addr, disk, limit }
@@ -76,6 +79,8 @@ pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
     if zoo::has(Bug::UnknownMeansNever) && refused.code == i32::from(Code::UnknownOutcome) {
         return Error::Dropped;
     }
+    // The leader's own limit counts; older peers do not tell it.
+    let limit = if refused.limit == 0 { limit } else { refused.limit };
     match Code::try_from(refused.code) {
         Ok(Code::Overloaded) if refused.disk.is_some() => {
             let pb::DiskFull { node, free, reserve } = refused.disk.unwrap_or_default();
@@ -87,10 +92,7 @@ pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
         Ok(Code::Overloaded) => {
             Error::Overloaded { what: "work in flight on the leader", bound: limit }
         }
-        // The leader's own limit counts; older peers do not tell it.
-        Ok(Code::TooLarge) => {
-            Error::TooLarge { size, limit: if refused.limit == 0 { limit } else { refused.limit } }
-        }
+        Ok(Code::TooLarge) => Error::TooLarge { size, limit },
         Ok(Code::Dropped) => Error::Dropped,
         Ok(Code::ShuttingDown) => Error::NotLeader { leader: None },
         Ok(Code::Membership) => Error::Membership(message),
@@ -215,6 +217,8 @@ mod tests {
         }
         let refused = refuse(&Error::TooLarge { size: 9, limit: 8 }, None);
         assert!(matches!(error(&refused, 9, 100), Error::TooLarge { size: 9, limit: 8 }));
+        let refused = refuse(&Error::Overloaded { what: "x", bound: 7 }, None);
+        assert!(matches!(error(&refused, 9, 100), Error::Overloaded { bound: 7, .. }));
         let strange = pb::Refused { code: 77, ..pb::Refused::default() };
         assert!(error(&strange, 0, 0).outcome_unknown());
         assert!(applied(pb::Outcome::default(), 0, 0).is_err_and(|e| e.outcome_unknown()));
