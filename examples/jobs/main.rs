@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! jobs cluster                     three processes that work jobs off while they are killed in turn
-//! jobs node --id 1 --raft-addr 127.0.0.1:500{id} --http-addr 127.0.0.1:800{id} \
+//! jobs node --id 1 --raft-addr '127.0.0.1:500{id}' --http-addr '127.0.0.1:800{id}' \
 //!    --peer 127.0.0.1:5001 --peer 127.0.0.1:5002 --peer 127.0.0.1:5003
 //! curl 127.0.0.1:8001/jobs -d 'send a mail'
 //! curl -X POST '127.0.0.1:8002/jobs/take?seconds=30'

@@ -12,6 +12,7 @@
 use std::collections::VecDeque;
 use std::fs;
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -168,6 +169,8 @@ fn create(path: &Path) -> Result<(), BoxError> {
     if new.try_exists()? {
         fs::remove_file(&new)?;
     }
+    // Like the log, the state is for its owner only.
+    fs::File::options().write(true).create_new(true).mode(0o600).open(&new)?;
     Database::create(&new)?.close()?;
     // Unlike a rename, a link replaces no file that another process has created meanwhile.
     fs::hard_link(&new, path)?;

@@ -319,3 +319,11 @@ fn a_database_whose_creation_broke_off_is_created_again() {
         dir.path().read_dir().unwrap().map(|file| file.unwrap().file_name()).collect();
     assert_eq!(names, ["db"]);
 }
+
+#[test]
+fn a_database_is_for_its_owner_only() {
+    use std::os::unix::fs::PermissionsExt;
+    let dir = tempfile::tempdir().unwrap();
+    Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    assert_eq!(dir.path().join("db").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+}
