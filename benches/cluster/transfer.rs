@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(3600);
 
 #[derive(clap::Args)]
 pub(crate) struct TransferArgs {
-    /// GB of state. The disk needs up to ten times as much.
+    /// GB of state. The disk needs up to seven times as much.
     #[arg(long, default_value_t = 1.0)]
     gb: f64,
     /// The Store is the queue of `examples/jobs`, and each write adds a job.
