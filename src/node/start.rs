@@ -14,9 +14,7 @@ use crate::log::{Room, SnapshotRecord};
 use crate::protocol;
 use crate::status::Status;
 use crate::types::sessions::Sessions;
-use crate::types::{
-    ConfState, Entry, HardState, Identity, Index, Membership, Position, SnapshotMeta,
-};
+use crate::types::{Entry, HardState, Identity, Index, Membership, Position, SnapshotMeta};
 use crate::zoo::{self, Bug};
 
 /// The state from which a node starts.
@@ -139,8 +137,7 @@ impl Node {
         let hs = boot.loaded(store_floor.max(conf_index));
         ready::check_loaded(&hs, boot.last(), hs.commit)?;
         let applied = boot.compacted.index; // R23: the sessions are built again from every entry
-        let conf_state =
-            boot.membership.as_ref().map_or_else(ConfState::default, |m| m.conf_state.clone());
+        let conf_state = boot.membership.as_ref().map(|m| m.conf_state.clone()).unwrap_or_default();
         let meta = boot.snapshot.as_ref().map(|(_, meta)| meta.clone());
         let cache = LogCache::new(boot.compacted, boot.entries, hs, &conf_state, meta.clone());
         let settings = engine_config(config, raft_id, applied);
