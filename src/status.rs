@@ -1,5 +1,6 @@
 //! What a node knows about itself and its cluster, for people and programs.
 
+pub(crate) mod alarm;
 mod health;
 
 use std::fmt;
@@ -7,6 +8,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::types::{Index, NodeId, Term};
+use alarm::Alarm;
 pub use health::{Health, Level, Problem};
 
 /// What this node is right now (raft-rs `StateRole`, and learners told apart).
@@ -232,7 +234,8 @@ pub struct Status {
     pub elsewhere: String,
     /// For what it waits before it belongs to a cluster; empty: for nothing.
     pub waiting: String,
-    /// [`Status::health()`] in words: what is wrong, or that nothing is, and what to do.
+    /// [`Status::health()`] in words: what is wrong, or that nothing is, and what to do. Problems that no
+    /// other field shows have a code, as in `[clock-skew 3]`, and `health()` reads them from here.
     pub health: String,
 }
 
@@ -240,7 +243,23 @@ impl Status {
     /// How well the cluster is, as far as this node knows: who is unreachable and since when, how
     /// many more failures it stands, what to do. The leader knows most.
     pub fn health(&self) -> Health {
-        health::judge(self)
+        self.health_with(&self.alarms())
+    }
+
+    /// The health that follows from the other fields and these alarms.
+    pub(crate) fn health_with(&self, alarms: &[Alarm]) -> Health {
+        let mut health = health::judge(self);
+        alarm::add(if self.role == Role::Stopped { &[] } else { alarms }, &mut health);
+        health
+    }
+
+    pub(crate) fn alarms(&self) -> Vec<Alarm> {
+        alarm::parse(&self.health)
+    }
+
+    /// Replaces the alarms, and writes the health anew.
+    pub(crate) fn set_alarms(&mut self, alarms: &[Alarm]) {
+        self.health = self.health_with(alarms).to_string();
     }
 
     /// The same with its health in words, which must follow every change of it.

@@ -3,6 +3,9 @@
 //! It decides nothing. The event loop alone replaces the view; everybody reads it. It exists
 //! before the node starts, so that a `Mailbox` works early: its requests wait in the inbox.
 
+mod alarms;
+mod keeper;
+
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
@@ -31,8 +34,10 @@ use crate::reply::{Admission, Permit, Reply, Waiter, reply};
 use crate::snapshot::dir::SnapshotDir;
 use crate::status::{Role, Status};
 use crate::store::feed::Feed;
+use crate::store::stream::Snapshot;
 use crate::transport::{Peer, Peers};
 use crate::types::{ClusterId, Identity, Member, Membership, RaftId};
+pub(crate) use keeper::Keeper;
 
 /// `Store::check` of the user's Store.
 pub(crate) type Check = fn(&[u8]) -> Result<()>;
@@ -40,30 +45,6 @@ pub(crate) type Check = fn(&[u8]) -> Result<()>;
 /// For what a node waits before anybody else can tell.
 const NOT_STARTED: &str = "this node was not started yet: call start, lead or join";
 const JUST_STARTED: &str = "this node has just started, and opens its data directory";
-
-/// Who keeps the answers to commands with a key.
-#[derive(Clone, Debug)]
-pub(crate) enum Keeper {
-    /// The library, as long as the Store says that its state lives in memory.
-    Library(Arc<AtomicBool>),
-    /// `Store::remembers_answers` of a Store that is durable by itself.
-    Store,
-    Nobody,
-}
-
-impl Keeper {
-    /// # Errors
-    /// `Invalid` if a command with a key would stop this node.
-    pub(crate) fn check(&self) -> Result<()> {
-        let reason = "this Store remembers no answers, so it takes no commands with a key: see \
-                      Store::remembers_answers";
-        match self {
-            Self::Library(in_memory) if in_memory.load(Ordering::Relaxed) => Ok(()),
-            Self::Store => Ok(()),
-            Self::Library(_) | Self::Nobody => Err(Error::Invalid(reason.to_owned())),
-        }
-    }
-}
 
 /// How far a node has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,6 +112,9 @@ pub(crate) struct Shared {
     pub(crate) admission: Admission,
     pub(crate) fatal: FatalSink,
     pub(crate) check: Check,
+    /// `Store::check_snapshot` of the user's Store.
+    pub(crate) check_snapshot: fn(&mut Snapshot) -> Result<()>,
+    alarms: alarms::Alarms,
     /// What the Store has applied.
     pub(crate) feed: Arc<Feed>,
     /// Who keeps the answers to commands with a key.
@@ -168,6 +152,8 @@ impl Shared {
             admission,
             fatal: FatalSink::default(),
             check,
+            check_snapshot: |_| Ok(()),
+            alarms: alarms::Alarms::default(),
             feed: Arc::default(),
             keeper: Keeper::Library(Arc::new(true.into())),
             status: watch::Sender::new(before(NOT_STARTED)),
@@ -306,6 +292,7 @@ impl Shared {
         if more {
             status.reword();
         }
+        self.alarms.complete(status);
     }
 
     /// The transport is connected to a peer, or failed to connect for this reason.
@@ -414,6 +401,7 @@ impl Shared {
         bytes: u64,
         event: impl FnOnce(Reply<T>) -> Event,
     ) -> Result<Waiter<T>> {
+        self.check_serving()?;
         Ok(self.post_with(self.admission.admit(bytes)?, event))
     }
 

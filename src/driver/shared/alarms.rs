@@ -1,0 +1,75 @@
+//! The alarms that the driver raises, on top of those of the node.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use litemap::LiteMap;
+use slog::{info, warn};
+
+use super::Shared;
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::status::Status;
+use crate::status::alarm::{Alarm, Kind};
+
+/// The detail of each alarm that is raised.
+#[derive(Debug, Default)]
+pub(super) struct Alarms {
+    raised: Mutex<LiteMap<Kind, String>>,
+    /// Whether [`Kind::RestoredAlone`] is raised. Every call checks it, so it takes no lock.
+    refuses_calls: AtomicBool,
+}
+
+impl Alarms {
+    /// Adds the raised alarms to a status of the node.
+    pub(super) fn complete(&self, status: &mut Status) {
+        let raised = lock(&self.raised);
+        if raised.is_empty() {
+            return;
+        }
+        let mut all = status.alarms();
+        all.retain(|alarm| !raised.contains_key(&alarm.kind));
+        let node = status.id;
+        all.extend(raised.iter().map(|(kind, d)| Alarm { kind: *kind, node, detail: d.clone() }));
+        status.set_alarms(&all);
+    }
+}
+
+impl Shared {
+    /// Raises an alarm with this detail, or clears it.
+    pub(crate) fn set_alarm(&self, kind: Kind, detail: Option<String>) {
+        let before = match detail.clone() {
+            Some(detail) => lock(&self.alarms.raised).insert(kind, detail),
+            None => lock(&self.alarms.raised).remove(&kind),
+        };
+        if kind == Kind::RestoredAlone {
+            self.alarms.refuses_calls.store(detail.is_some(), Ordering::Release);
+        }
+        match (&before, &detail) {
+            _ if before == detail => return,
+            (None, Some(reason)) => {
+                warn!(self.logger, "this node is unavailable"; "reason" => reason)
+            }
+            (Some(reason), None) => info!(self.logger, "a problem has ended"; "problem" => reason),
+            _ => {}
+        }
+        self.status.send_modify(|status| {
+            let mut others = status.alarms();
+            others.retain(|alarm| alarm.kind != kind);
+            status.set_alarms(&others);
+            self.alarms.complete(status);
+        });
+    }
+
+    /// # Errors
+    /// `NotReady` while this node must serve neither writes nor reads.
+    pub(crate) fn check_serving(&self) -> Result<()> {
+        if !self.alarms.refuses_calls.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        match lock(&self.alarms.raised).get(&Kind::RestoredAlone) {
+            Some(reason) => Err(Error::NotReady { reason: reason.clone() }),
+            None => Ok(()),
+        }
+    }
+}

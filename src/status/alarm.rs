@@ -1,0 +1,189 @@
+//! Health problems for which [`Status`](super::Status) has no field.
+//!
+//! Programs build `Status` by literal, so it cannot get new fields. An alarm is therefore stored in the
+//! field `health`, as the problem `[code node] detail (remedy)`, and read back from there.
+//!
+//! Invariant: no other text of a `Health` contains [`START`], so a message of a Store or of a peer never
+//! becomes an alarm.
+
+use super::{Health, Level, Problem};
+use crate::types::NodeId;
+
+/// What precedes the code of an alarm in the text of a `Health`.
+const START: &str = "; [";
+
+/// The cause of an alarm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    /// Writes or reads through this node do not reach the leader.
+    CallsFail,
+    /// A member reports that its calls do not reach this leader.
+    MemberCallsFail,
+    /// The clock of a member differs from that of the quorum.
+    ClockSkew,
+    /// The agreed time is ahead of the clocks of the quorum.
+    TimeAhead,
+    /// The process has no free file descriptors.
+    OutOfFiles,
+    /// This node was restored from a backup, is alone, and has found another cluster.
+    RestoredAlone,
+    /// The Store has no free disk space.
+    StoreDiskFull,
+}
+
+/// How health presents a kind of alarm.
+struct Wording {
+    code: &'static str,
+    level: Level,
+    summary: &'static str,
+    remedy: &'static str,
+}
+
+impl Kind {
+    const ALL: [Self; 7] = [
+        Self::CallsFail,
+        Self::MemberCallsFail,
+        Self::ClockSkew,
+        Self::TimeAhead,
+        Self::OutOfFiles,
+        Self::RestoredAlone,
+        Self::StoreDiskFull,
+    ];
+
+    fn wording(self) -> Wording {
+        match self {
+            Self::CallsFail => Wording {
+                code: "calls-fail",
+                level: Level::Unavailable,
+                summary: "calls through this node fail",
+                remedy: "check firewalls, certificates and DNS between this node and the leader; \
+                    send calls to another node meanwhile",
+            },
+            Self::MemberCallsFail => Wording {
+                code: "member-calls-fail",
+                level: Level::Degraded,
+                summary: "calls through a member fail",
+                remedy: "the health of that node has the reason",
+            },
+            Self::ClockSkew => Wording {
+                code: "clock-skew",
+                level: Level::Degraded,
+                summary: "the clocks of the members differ",
+                remedy: "synchronize the clocks of all machines, for example with NTP",
+            },
+            Self::TimeAhead => Wording {
+                code: "time-ahead",
+                level: Level::Degraded,
+                summary: "the agreed time stands still",
+                remedy: "if the clocks are right, set the agreed time back: Mailbox::reset_time",
+            },
+            Self::OutOfFiles => Wording {
+                code: "out-of-files",
+                level: Level::Unavailable,
+                summary: "this process has no free file descriptors",
+                remedy: "close connections, or raise the limit of open files, see ulimit -n; the node \
+                    recovers by itself",
+            },
+            Self::RestoredAlone => Wording {
+                code: "restored-alone",
+                level: Level::Unavailable,
+                summary: "this node was restored from a backup and has found another cluster",
+                remedy: "restore on one node only, and start the others with empty data directories",
+            },
+            Self::StoreDiskFull => Wording {
+                code: "store-disk-full",
+                level: Level::Unavailable,
+                summary: "the disk of the Store is full",
+                remedy: "free some space on that disk, or enlarge it",
+            },
+        }
+    }
+}
+
+/// One alarm.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Alarm {
+    pub(crate) kind: Kind,
+    /// The node that it is about; 0: the cluster.
+    pub(crate) node: NodeId,
+    pub(crate) detail: String,
+}
+
+/// The alarms in the text of a `Health`.
+pub(super) fn parse(health: &str) -> Vec<Alarm> {
+    let alarm = |text: &str| {
+        let (head, rest) = text.split_once("] ")?;
+        let (code, node) = head.split_once(' ')?;
+        let kind = Kind::ALL.into_iter().find(|kind| kind.wording().code == code)?;
+        let (detail, _) = rest.split_once(&format!(" ({})", kind.wording().remedy))?;
+        Some(Alarm { kind, node: node.parse().ok()?, detail: detail.to_owned() })
+    };
+    health.split(START).skip(1).filter_map(alarm).collect()
+}
+
+/// Adds alarms to what the fields of a status show.
+pub(super) fn add(alarms: &[Alarm], health: &mut Health) {
+    escape(&mut health.summary);
+    for problem in &mut health.problems {
+        escape(&mut problem.what);
+        escape(&mut problem.remedy);
+    }
+    for Alarm { kind, node, detail } in alarms {
+        let Wording { code, level, summary, remedy } = kind.wording();
+        let mut detail = detail.clone();
+        escape(&mut detail);
+        let what = format!("[{code} {node}] {detail}");
+        health.problems.push(Problem { node: *node, what, remedy: remedy.to_owned() });
+        if health.level < level {
+            health.level = level;
+            summary.clone_into(&mut health.summary);
+        }
+    }
+}
+
+fn escape(text: &mut String) {
+    if text.contains(START) {
+        *text = text.replace(START, ", [");
+    }
+    if text.starts_with('[') {
+        text.insert(0, ' ');
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::{Role, Status};
+
+    fn follower() -> Status {
+        Status { id: 1, role: Role::Follower, leader_id: 2, ..Status::default() }
+    }
+
+    #[test]
+    fn an_alarm_sets_the_level_and_survives_other_changes() {
+        for kind in Kind::ALL {
+            let alarms = vec![Alarm { kind, node: 3, detail: "a (b); c".to_owned() }];
+            let mut status = follower();
+            status.set_alarms(&alarms);
+            status.snapshot_failure = "no space".to_owned();
+            status.reword();
+            assert_eq!(status.alarms(), alarms);
+            assert_eq!(status.health().level, kind.wording().level);
+            assert_eq!(status.health().to_string(), status.health);
+            status.set_alarms(&[]);
+            assert_eq!(status.alarms(), []);
+        }
+    }
+
+    #[test]
+    fn the_text_of_a_store_is_no_alarm() {
+        let mut real = follower();
+        real.set_alarms(&[Alarm { kind: Kind::CallsFail, node: 1, detail: String::new() }]);
+        let start = real.health.find('[').expect("it has an alarm");
+        let mut status = follower();
+        status.snapshot_failure = real.health.clone();
+        status.certificate = real.health[start..].to_owned();
+        status.reword();
+        assert_eq!((status.alarms(), status.health().level), (vec![], Level::Degraded));
+    }
+}
