@@ -6,13 +6,14 @@
 //! each version has brought, and how to hold one back.
 
 /// The newest version that this release reads and writes.
-pub(crate) const NEWEST: u32 = 2;
+pub(crate) const NEWEST: u32 = 3;
 
 /// The oldest version. It is in force where nothing names another one.
 pub(crate) const OLDEST: u32 = 1;
 
 /// The first release that reads version 1, version 2, and so on.
-const RELEASES: [Release; NEWEST as usize] = [Release(0x0001_0000), Release(0x0002_0000)];
+const RELEASES: [Release; NEWEST as usize] =
+    [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000)];
 
 /// A release: major and minor number in a byte each, then the patch. 0: not known. What is written with a new
 /// protocol version says which release reads it, so that an older one can name it.
@@ -71,7 +72,7 @@ mod tests {
     #[test]
     fn each_version_names_the_release_to_install() {
         assert_eq!(Release::of(1).to_string(), "raftline 0.1.0 or newer");
-        assert_eq!(Release::of(NEWEST).to_string(), "raftline 0.2.0 or newer");
+        assert_eq!(Release::of(NEWEST).to_string(), "raftline 0.3.0 or newer");
         assert_eq!(Release(0x0102_0304).to_string(), "raftline 1.2.772 or newer");
         for unknown in [0, NEWEST + 1, u32::MAX] {
             assert_eq!(Release::of(unknown).to_string(), "a newer release of raftline");

@@ -60,6 +60,8 @@ pub(crate) struct Committed {
     pub(crate) term: Term,
     /// The agreed time, in milliseconds since 1970.
     pub(crate) time: u64,
+    /// The protocol version that the entry was written with. The oldest one if it has no commands.
+    pub(crate) protocol: u32,
     /// The body of an [`super::envelope::Envelope::Commands`]. The node has opened and checked it;
     /// decode it with [`super::envelope::marked_commands`].
     pub(crate) data: Bytes,

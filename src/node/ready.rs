@@ -12,6 +12,7 @@ use crate::error::{Error, StorageError};
 use crate::log::cache::ENTRY_OVERHEAD;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::pb;
+use crate::protocol::{OLDEST, of_entry};
 use crate::types::sessions::{self, Sessions};
 use crate::types::{
     BackupId, Entry, EntryKind, HardState, Index, Message, NodeId, Position, RaftId, SnapshotMeta,
@@ -281,7 +282,10 @@ impl Node {
                     self.queue_apply(std::mem::take(&mut items));
                     self.fifo(Effect::Replace { index, backup });
                 }
-                None => items.push(Committed { index, term, time, data, replies }),
+                None => {
+                    let protocol = if data.is_empty() { OLDEST } else { of_entry(&entry.data) };
+                    items.push(Committed { index, term, time, protocol, data, replies });
+                }
             }
         }
         let given = if zoo::has(Bug::CountUncommitted) { self.last_index() } else { last };

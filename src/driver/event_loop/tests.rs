@@ -29,7 +29,8 @@ const HEARTBEATS: u32 = 10;
 
 #[test]
 fn an_entry_that_somebody_waits_for_is_not_kept_from_the_store() {
-    let entry = |replies| Committed { index: 1, term: 1, time: 0, data: "ab".into(), replies };
+    let entry =
+        |replies| Committed { index: 1, term: 1, time: 0, protocol: 3, data: "ab".into(), replies };
     assert_eq!(weight(&entry(Vec::new())), 2);
     let (reply, _waiter) = crate::reply::reply(None);
     assert_eq!(weight(&entry(vec![reply])), MUCH);

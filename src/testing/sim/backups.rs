@@ -68,6 +68,10 @@ impl World {
         let time = before.and_then(|(_, context)| context.time.duration_since(UNIX_EPOCH).ok());
         let time = time.unwrap_or_default().as_millis() as u64;
         self.hit(Mark::StateReplaced);
-        self.apply(id, epoch, vec![Committed { index, term, time, data, replies: Vec::new() }])
+        self.apply(
+            id,
+            epoch,
+            vec![Committed { index, term, time, protocol: 1, data, replies: Vec::new() }],
+        )
     }
 }

@@ -284,7 +284,7 @@ fn entry(index: Index, commands: &[&str]) -> (Committed, Vec<Waiter<Applied>>) {
             (reply, waiter)
         })
         .unzip();
-    (Committed { index, term: 1, time: 0, data: body(commands), replies }, waiters)
+    (Committed { index, term: 1, time: 0, protocol: 3, data: body(commands), replies }, waiters)
 }
 
 async fn answers(waiters: Vec<Waiter<Applied>>) -> Vec<(Index, String)> {

@@ -144,7 +144,7 @@ fn what_a_newer_release_wrote_is_refused_with_both_versions() {
     bytes[76..80].copy_from_slice(&checksum.to_le_bytes());
     vfs.set_contents(&path, bytes);
     let error = refusal(&vfs);
-    assert!(error.contains("version 9") && error.contains("up to 2"), "{error}");
+    assert!(error.contains("version 9") && error.contains("up to 3"), "{error}");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn an_older_program_is_refused_once_the_log_may_hold_something_newer() {
     let before = files();
     let error = older().unwrap_err();
     assert!(matches!(&error, StorageError::Foreign { .. }), "{error:?}");
-    assert!(error.to_string().contains("start this node with raftline 0.2.0 or newer"), "{error}");
+    assert!(error.to_string().contains("start this node with raftline 0.3.0 or newer"), "{error}");
     assert_eq!(files(), before);
     let (mut wal, ..) = load(&vfs).unwrap();
     wal.append(&[entries(11, 11, 1, 5)]).unwrap();
