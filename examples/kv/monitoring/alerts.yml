@@ -3,15 +3,21 @@ groups:
   - name: raftline
     rules:
       - alert: RaftlineNoLeader
-        # A job that has had nodes within a day. A node whose disk hangs may still name an old leader.
+        # The left side finds the clusters: jobs that had a node within a day, even if service discovery has dropped
+        # all targets since. After that day, the alert lasts as long as the job has targets.
+        # The right side finds working nodes. An unavailable node, or one whose disk hangs, may still name a leader.
+        # It uses no range, so the result does not depend on the scrape interval.
         expr: >-
-          (group by (job) (up) and on (job) max_over_time(raftline_health[1d]))
-          unless on (job) (raftline_has_leader == 1 unless min_over_time(raftline_disk_stalled[30s]) == 1)
+          (group by (job) (last_over_time(raftline_health[1d]))
+          or (group by (job) (ALERTS{alertname="RaftlineNoLeader"}) and on (job) up))
+          unless on (job) (raftline_has_leader == 1 unless raftline_disk_stalled == 1 unless raftline_health == 3)
         for: 30s
+        # A leader that lasts for one scrape does not resolve the alert. Needs Prometheus 2.42.
+        keep_firing_for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has no leader, and takes no writes"
-          remedy: Start the voters that are down, or mend the network between them.
+          summary: "{{ $labels.job }} has no working leader, and takes no writes"
+          remedy: Start the voters that are down, or fix the network between them. If they run, read their health.
       - alert: RaftlineMemberSilent
         expr: max by (job, member) (raftline_member_silent) == 1
         for: 1m
@@ -20,9 +26,9 @@ groups:
           summary: The leader does not hear node {{ $labels.member }}
           remedy: Start it, replace it or remove it. Restart no other node before.
       - alert: RaftlineSlowDisk
-        # A write that never ends is in no histogram.
+        # A write that never ends is in no histogram. The range holds several samples at one scrape a minute.
         expr: >-
-          rate(raftline_log_write_seconds_sum[2m]) / rate(raftline_log_write_seconds_count[2m]) > 0.1
+          rate(raftline_log_write_seconds_sum[3m]) / rate(raftline_log_write_seconds_count[3m]) > 0.1
           or raftline_disk_stalled == 1
         for: 3m
         labels: {severity: warning}
@@ -37,7 +43,8 @@ groups:
           summary: The disk of node {{ $labels.node }} is nearly full
           remedy: Free some space, or enlarge the disk. Delete nothing in the data directory.
       - alert: RaftlineStoreHangs
-        expr: raftline_store_hangs == 1 and changes(raftline_applied_index[1m]) == 0
+        # `unless`, because the range is empty if a scrape is late.
+        expr: raftline_store_hangs == 1 unless changes(raftline_applied_index[1m]) > 0
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -1,0 +1,168 @@
+# Run with `promtool test rules alerts.test.yml`.
+# An alert is steady if it fires in all 40 evaluations of the last ten minutes.
+rule_files: [alerts.yml]
+evaluation_interval: 15s
+tests:
+  - name: a healthy cluster raises no alert
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x30}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 0x30}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x30}
+      - {series: 'raftline_disk_stalled{job="kv",instance="1",node="1"}', values: 0x30}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 25m
+        exp_samples: []
+
+  - name: a short election raises no alert
+    interval: 15s
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x120}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 0x20 3 0x100}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x20 0 1x100}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 25m
+        exp_samples: []
+
+  - name: one unavailable node is not a lost leader
+    interval: 1m
+    input_series:
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 3x30}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 0x30}
+      - {series: 'raftline_health{job="kv",instance="2",node="2"}', values: 1x30}
+      - {series: 'raftline_has_leader{job="kv",instance="2",node="2"}', values: 1x30}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RaftlineNoLeader",alertstate="firing"}[1h])
+        eval_time: 25m
+        exp_samples: []
+
+  - name: no node knows a leader
+    interval: 15s
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x120}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 0x20 3x100}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x20 0x100}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineNoLeader",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: all targets are down
+    interval: 15s
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x20 0x100}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 0x20 stale}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x20 stale}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineNoLeader",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: all targets are down for more than a day
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x5 0x1500}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 0x5 stale}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x5 stale}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineNoLeader",alertstate="firing"}[10m]))
+        eval_time: 25h5s
+        exp_samples: [{value: 40}]
+
+  - name: all targets have left service discovery
+    interval: 15s
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x20 stale}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 0x20 stale}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x20 stale}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineNoLeader",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: the disk hangs, at one scrape a minute
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x30}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 2x30}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x30}
+      - {series: 'raftline_disk_stalled{job="kv",instance="1",node="1"}', values: 1x30}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineNoLeader",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: all nodes name a leader and are unavailable
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x30}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 3x30}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x30}
+      - {series: 'raftline_health{job="kv",instance="2",node="2"}', values: 3x30}
+      - {series: 'raftline_has_leader{job="kv",instance="2",node="2"}', values: 1x30}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineNoLeader",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: a leader lasts for one scrape
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x30}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 3x19 2 3x10}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 0x19 1 0x10}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineNoLeader",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: the Store hangs, and scrapes are more than a minute apart
+    interval: 90s
+    input_series:
+      - {series: 'raftline_store_hangs{job="kv",instance="1",node="1"}', values: 1x30}
+      - {series: 'raftline_applied_index{job="kv",instance="1",node="1"}', values: 7x30}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineStoreHangs",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: a Store that still applies entries does not hang
+    interval: 15s
+    input_series:
+      - {series: 'raftline_store_hangs{job="kv",instance="1",node="1"}', values: 1x120}
+      - {series: 'raftline_applied_index{job="kv",instance="1",node="1"}', values: 0+1x120}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RaftlineStoreHangs",alertstate="firing"}[1h])
+        eval_time: 25m
+        exp_samples: []
+
+  - name: the disk is slow, and scrapes are more than a minute apart
+    interval: 75s
+    input_series:
+      - {series: 'raftline_log_write_seconds_sum{job="kv",instance="1",node="1"}', values: 0+20x30}
+      - {series: 'raftline_log_write_seconds_count{job="kv",instance="1",node="1"}', values: 0+100x30}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineSlowDisk",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: any lasting problem of health, such as a wrong clock, raises an alert
+    interval: 1m
+    input_series:
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 1x30}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 1x30}
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="RaftlineUnhealthy",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{value: 40}]
+
+  - name: the alert ends when a leader is back
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kv",instance="1"}', values: 1x30}
+      - {series: 'raftline_health{job="kv",instance="1",node="1"}', values: 3x9 0x20}
+      - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 0x9 1x20}
+    alert_rule_test:
+      - {alertname: RaftlineNoLeader, eval_time: 13m, exp_alerts: []}
