@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Puts the sources of a released commit into the target folder. The scripts beside this file source it.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -46,7 +47,7 @@ describe() {
   mv "$target/doc/raftline.json" "$2"
 }
 
-# Adds a test to the manifest in a directory: add_test NAME FILE DIRECTORY
-add_test() {
-  printf '\n[[test]]\nname = "%s"\npath = "%s"\n' "$1" "$2" >>"$3/Cargo.toml"
+# Adds a test or an example to the manifest in a directory: add_target KIND NAME FILE DIRECTORY
+add_target() {
+  printf '\n[[%s]]\nname = "%s"\npath = "%s"\n' "$1" "$2" "$3" >>"$4/Cargo.toml"
 }

@@ -14,6 +14,7 @@ MODULES = {
     "raft": "raft_rs",
     "raft_proto": "raft_rs::eraftpb",
     "serde_core": "serde",
+    "serde_core::de": "serde::de",
     "tokio::sync::watch": "tokio::sync::watch",
     "tonic::body": "tonic::body",
     "tonic::client": "tonic::client",

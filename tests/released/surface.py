@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Writes a program that uses each public item of a release: surface.py DESCRIPTION DIRECTORY [EXCEPTIONS]
 
-`surface` beside this file runs it. It stops at an item for which it cannot write a check.
+`surface` beside this file runs it. It stops at an item for which it cannot write a check. Each struct literal lists
+all fields, and each match all variants. Only release 0.1.0 has EXCEPTIONS, and its literals may end with a default.
 """
 import json
 import re
@@ -76,6 +77,7 @@ class Program:
 
     def __init__(self, crate, exceptions):
         self.crate, self.exceptions, self.spell = crate, exceptions, Spelling(crate)
+        self.is_strict = not exceptions
         self.checks, self.names, self.covered = defaultdict(list), Counter(), set()
         for number, paths in sorted(crate.public.items(), key=lambda pair: pair[1]):
             self.path = paths[0]
@@ -163,6 +165,7 @@ class Program:
             # rustdoc does not tell whether it is Send. The check with the release does.
             (params, clauses), args = head(spell.but(also=["Send"]))
             clauses += [f"{c.split(':')[0]}::Future: Send" for c in clauses if ": tonic::client::GrpcService" in c]
+            clauses += [f"{c.split(':')[0]}::Command: Send" for c in clauses if ": raftline::StateMachine" in c]
             self.check(what + "_is_send", (params, clauses), args, "", f"send({call})")
 
     def declared(self, item, inner):
@@ -209,7 +212,7 @@ class Program:
             reads = (f"let _: Is<{by}{of}> = {f'(&it.{n})' if by else f'it.{n}'}.exactly();" for n, of in fields.items())
             self.check("fields", generics, f"it: {own}", "", "".join(reads))
         if is_whole and is_exhaustive(item):
-            rest = self.exception() + "..Default::default()" * ("Default" in traits)
+            rest = self.exception() + "..Default::default()" * ("Default" in traits and not self.is_strict)
             self.check("literal", generics, "", own, self.literal(self.path, form, fields, rest))
 
     def on_enum(self, item, inner):
@@ -292,6 +295,9 @@ class Program:
             else:
                 self.call(name, f"<This as {self.path}>::{name}", value, spell, outer)
                 (provided if value["has_body"] else required).append(self.method(name, value))
+        if "serde::" in clauses[0]:
+            # The implementing type does not derive these from its parameters.
+            clauses.append(f"Self: {spell.bounds(inner['bounds'])}")
         for what, members in [("required", required)] + [("whole", required + provided)] * bool(provided):
             own = self.name(what) + angled(params)
             held = ", ".join(["This"] + [f"fn() -> {param}" for param in params[1:]])
