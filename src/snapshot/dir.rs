@@ -14,6 +14,7 @@
 mod backups;
 mod in_store;
 pub(crate) mod reach;
+mod read_back;
 mod resume;
 
 use std::io::{self, ErrorKind};
