@@ -282,7 +282,28 @@ pub trait Store: Send + Sync + 'static {
         let _ = message;
         Ok(())
     }
+
+    /// Checks that [`Store::restore_from`] could read this snapshot, without changing any state. The default accepts
+    /// everything.
+    ///
+    /// The library calls it for each snapshot that this node takes, before the log is compacted behind it, and for a
+    /// backup before [`Mailbox::restore`](crate::Mailbox::restore) replaces the state. It runs on a thread that may
+    /// block, concurrently with the other methods.
+    ///
+    /// # Errors
+    /// A snapshot is discarded: the log stays, and the node's health shows the error. A backup is refused. A panic
+    /// has the same effect.
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<()>
+    where
+        Self: Sized,
+    {
+        let _ = snapshot;
+        Ok(())
+    }
 }
+
+/// [`Store::check_snapshot`] for the body of a snapshot file. It may block, and does not panic.
+pub(crate) type SnapshotCheck = fn(&mut Snapshot) -> Result<()>;
 
 /// What to do about a command that makes the Store panic or fail.
 pub(crate) const SKIP_REMEDY: &str = "Mend the Store and restart; if every replica fails at this \

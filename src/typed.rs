@@ -8,6 +8,7 @@
 mod nil;
 
 use std::fmt;
+use std::io::Read as _;
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,6 +23,7 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
+use crate::store::stream::Snapshot;
 use crate::store::{self, Context, Store};
 use crate::types::Index;
 
@@ -234,6 +236,15 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         self.state.write().unwrap_or_else(PoisonError::into_inner).machine = state;
         self.state.clear_poison();
         Ok(())
+    }
+
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
+        let mut bytes = Vec::new();
+        snapshot.read_to_end(&mut bytes)?;
+        let decoded = C::decode::<M>(&bytes).map(drop);
+        decoded.map_err(|reason| {
+            Error::fatal(format!("this program cannot decode the state: {reason}"))
+        })
     }
 
     fn repeats_are_equal(&self) -> bool {

@@ -32,8 +32,8 @@ use crate::mailbox::Mailbox;
 use crate::mailbox::remote::Remote;
 use crate::pb::raft_server::RaftServer;
 use crate::reply::clock;
-use crate::store::Store;
-use crate::store::answers::Remembering;
+use crate::store::answers::{Remembering, snapshot_check};
+use crate::store::{SnapshotCheck, Store};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
 use crate::types::NodeId;
@@ -43,13 +43,15 @@ use crate::vfs::Vfs;
 pub(super) struct Program {
     store: Box<dyn Store>,
     check: fn(&[u8]) -> Result<()>,
+    check_snapshot: SnapshotCheck,
     logger: Logger,
     config: Config,
 }
 
 impl Program {
     pub(super) fn new<S: Store>(store: S, logger: Logger, config: Config) -> Self {
-        Self { store: Box::new(store), check: S::check, logger, config }
+        let check_snapshot = snapshot_check(&store);
+        Self { store: Box::new(store), check: S::check, check_snapshot, logger, config }
     }
 
     fn grpc_options(&self) -> GrpcOptions {
@@ -132,8 +134,9 @@ impl Unstarted {
         own_listener: bool,
         program: Program,
     ) -> Self {
-        let Program { store, check, logger, config } = program;
+        let Program { store, check, check_snapshot, logger, config } = program;
         let mut shared = Shared::new(config, logger::harmless(logger), check);
+        shared.check_snapshot = check_snapshot;
         let store = Remembering::new(store, shared.feed.clone());
         shared.keeper = match (store.applied(), store.remembers_answers()) {
             (None, _) => Keeper::Library(store.in_memory.clone()),

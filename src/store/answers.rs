@@ -8,6 +8,7 @@ mod section;
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
@@ -17,11 +18,11 @@ use bytes::Bytes;
 
 use super::feed::Feed;
 use super::stream::{Capture, Snapshot};
-use super::{Command, Store};
+use super::{Command, SnapshotCheck, Store, panic_text};
 use crate::error::{Error, Result};
 use crate::pb::{self, kept::Answer};
 use crate::types::{Incarnation, Index};
-use section::{Unmarked, read, write};
+use section::{Unmarked, read, scan, write};
 
 /// How long a key is remembered, by the agreed time. In docs/guarantees.md.
 const KEPT_FOR: Duration = Duration::from_secs(24 * 3600);
@@ -32,6 +33,9 @@ const MOST_KEY_BYTES: u64 = 64 << 20;
 const MOST_BYTES: u64 = 64 << 20;
 const OTHER_BYTES: &str = "this key came before with another command, which was applied. If that was yours, read the \
     state; else use a new key";
+const ANSWERS_UNUSABLE: &str = "the snapshot holds answers to commands with a key, which a Store that is durable by \
+    itself cannot take over. With the earlier version of the program, wait until a day has passed since the last such \
+    command, apply another command, and call Mailbox::snapshot_now on every node";
 /// The mailbox tells the caller of it as [`Error::ReplyLost`].
 pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied before, and its answer is no longer known: read the state";
 
@@ -184,6 +188,27 @@ pub(crate) struct Remembering<S: ?Sized> {
     pub(crate) in_memory: Arc<AtomicBool>,
 }
 
+/// The check for the snapshots that a [`Remembering`] around this Store writes.
+pub(crate) fn snapshot_check<S: Store>(store: &S) -> SnapshotCheck {
+    match store.applied() {
+        Some(_) => |snapshot| check_snapshot(snapshot, true, S::check_snapshot),
+        None => |snapshot| check_snapshot(snapshot, false, S::check_snapshot),
+    }
+}
+
+fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotCheck) -> Result<()> {
+    let mut has_answers = false;
+    let bytes = snapshot.read_here(|body| scan(body, |_| has_answers = true))?;
+    if is_durable && has_answers {
+        return Err(Error::fatal(ANSWERS_UNUSABLE));
+    }
+    snapshot.leave_out(bytes);
+    catch_unwind(AssertUnwindSafe(|| state(snapshot))).unwrap_or_else(|panic| {
+        Err(Error::fatal(format!("check_snapshot panicked: {}", panic_text(&*panic))))
+    })?;
+    snapshot.failure().map_or(Ok(()), |reason| Err(Error::fatal(reason)))
+}
+
 /// Closes the feed when the Store is dropped.
 #[derive(Debug)]
 struct Open(Arc<Feed>);
@@ -309,11 +334,7 @@ impl<S: Store + ?Sized> Store for Remembering<S> {
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         let (kept, bytes) = snapshot.read_with(read).await?;
         if self.store.applied().is_some() && !kept.is_empty() {
-            return Err(Error::fatal(
-                "the snapshot holds answers to commands with a key, which a Store that is durable by itself cannot \
-                 take over. With the earlier version of the program, wait until a day has passed since the last such \
-                 command, apply another command, and call Mailbox::snapshot_now on every node",
-            ));
+            return Err(Error::fatal(ANSWERS_UNUSABLE));
         }
         snapshot.leave_out(bytes);
         self.answers = Answers { any_bytes: self.answers.any_bytes, ..Answers::default() };

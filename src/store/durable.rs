@@ -138,6 +138,18 @@ pub trait DurableStore: Send + Sync + 'static {
         let _ = command;
         Ok(())
     }
+
+    /// Checks that [`DurableStore::restore`] could read this snapshot. See [`Store::check_snapshot`].
+    ///
+    /// # Errors
+    /// A snapshot is discarded, and a backup is refused. The node keeps running.
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError>
+    where
+        Self: Sized,
+    {
+        let _ = snapshot;
+        Ok(())
+    }
 }
 
 /// Makes a [`Store`] of a [`DurableStore`].
@@ -298,5 +310,9 @@ impl<D: DurableStore> Store for Durable<D> {
             Error::Fatal(reason) => Error::Rejected(reason.to_string()),
             other => other,
         })
+    }
+
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
+        D::check_snapshot(snapshot).map_err(failure)
     }
 }

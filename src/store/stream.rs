@@ -152,6 +152,17 @@ impl Snapshot {
         Ok(result)
     }
 
+    /// As [`Snapshot::read_with`], on the calling thread.
+    pub(super) fn read_here<T>(
+        &mut self,
+        read: impl FnOnce(Body) -> io::Result<(T, Body)>,
+    ) -> Result<T> {
+        let body = std::mem::replace(&mut self.body, Box::new(io::empty()));
+        let (result, rest) = read(body).inspect_err(|e| self.fail(e))?;
+        self.body = rest;
+        Ok(result)
+    }
+
     /// So many bytes did not belong to the state.
     pub(super) fn leave_out(&mut self, bytes: u64) {
         self.size = self.size.saturating_sub(bytes);

@@ -27,25 +27,32 @@ pub(super) fn write(kept: &[Arc<pb::Kept>], out: &mut dyn Write) -> Result<(), B
 }
 
 /// Reads the answers in front of a state, and how many bytes they take. Returns the body of the state.
-pub(super) fn read(mut body: Body) -> io::Result<((Vec<pb::Kept>, u64), Body)> {
+pub(super) fn read(body: Body) -> io::Result<((Vec<pb::Kept>, u64), Body)> {
+    let mut answers = Vec::new();
+    let (total, body) = scan(body, |kept| answers.push(kept))?;
+    Ok(((answers, total), body))
+}
+
+/// As [`read`], but passes each answer to `found` and keeps none.
+pub(super) fn scan(mut body: Body, mut found: impl FnMut(pb::Kept)) -> io::Result<(u64, Body)> {
     let mut first = Vec::new();
     (&mut body).take(MAGIC.len() as u64).read_to_end(&mut first)?;
     if first != MAGIC {
-        return Ok(((Vec::new(), 0), Box::new(Cursor::new(first).chain(body))));
+        return Ok((0, Box::new(Cursor::new(first).chain(body))));
     }
-    let (mut answers, mut total) = (Vec::new(), MAGIC.len() as u64);
+    let mut total = MAGIC.len() as u64;
     loop {
         let mut length = [0; 4];
         body.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length).into();
         total += 4 + length;
         if length == 0 {
-            return Ok(((answers, total), body));
+            return Ok((total, body));
         }
         let mut bytes = Vec::new();
         (&mut body).take(length).read_to_end(&mut bytes)?;
         let kept = pb::Kept::decode(&bytes[..]);
-        answers.push(kept.map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?);
+        found(kept.map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?);
     }
 }
 
