@@ -9,7 +9,7 @@ mod shrinking;
 #[path = "../../examples/jobs/smooth.rs"]
 mod smooth;
 #[path = "../../examples/jobs/store.rs"]
-mod store;
+pub(crate) mod store;
 
 use std::io::Cursor;
 use std::ops::Range;
