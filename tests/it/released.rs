@@ -1,6 +1,8 @@
 //! Data directories that released versions wrote (tests/released): this release finds everything in them that was
 //! acknowledged, and goes on from there.
 
+mod second;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +11,7 @@ use std::sync::Arc;
 use raftline::offline::{self, Report};
 use raftline::transport::PROTOCOL;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Config, Raft, Status};
+use raftline::{Config, Raft, Status, Store};
 use tempfile::TempDir;
 
 use crate::support::{Put, Running, config, logger};
@@ -24,7 +26,7 @@ mod parts;
 
 /// Copies of the directories that one release wrote in one state.
 struct Released {
-    _copy: TempDir,
+    copy: TempDir,
     /// By node id.
     dirs: BTreeMap<u64, PathBuf>,
     acknowledged: usize,
@@ -34,10 +36,17 @@ struct Released {
 impl Released {
     /// Those of every release.
     fn all(state: &str) -> Vec<Self> {
+        Self::without(&[], state)
+    }
+
+    /// Those of every release but these, which could not reach the state.
+    fn without(earlier: &[&str], state: &str) -> Vec<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
         let releases = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path());
-        let is_release =
-            |path: &PathBuf| path.file_name().unwrap().as_encoded_bytes()[0].is_ascii_digit();
+        let is_release = |path: &PathBuf| {
+            let name = path.file_name().unwrap().to_str().unwrap();
+            name.starts_with(|c: char| c.is_ascii_digit()) && !earlier.contains(&name)
+        };
         let all: Vec<_> =
             releases.filter(is_release).map(|path| Self::copy(&path, state)).collect();
         assert!(!all.is_empty(), "no release has left anything");
@@ -63,11 +72,12 @@ impl Released {
             // It ended with zeros, which are not kept here.
             let file = fs::File::options().write(true).open(&to).unwrap();
             file.set_len(number.parse().unwrap()).unwrap();
-            let id = below.split('/').next().unwrap();
-            dirs.insert(id.parse().unwrap(), copy.path().join(id));
+            if let Some((id, _)) = below.split_once('/') {
+                dirs.insert(id.parse().unwrap(), copy.path().join(id));
+            }
         }
         let acknowledged = acknowledged.unwrap_or_else(|| panic!("{release:?} lacks {state}"));
-        Self { _copy: copy, dirs, acknowledged, network: MemoryNetwork::new(1) }
+        Self { copy, dirs, acknowledged, network: MemoryNetwork::new(1) }
     }
 
     /// What a directory holds, which must be sound.
@@ -79,10 +89,19 @@ impl Released {
 
     /// Starts a node as its operator would, with the addresses of all.
     fn start(&self, id: u64, place: fn(u64) -> String) -> Running {
-        let config = Config { data_dir: Some(self.dirs[&id].clone()), ..config() };
+        self.start_with(id, place, Lines::default(), config())
+    }
+
+    fn start_with(
+        &self,
+        id: u64,
+        place: fn(u64) -> String,
+        store: impl Store,
+        config: Config,
+    ) -> Running {
+        let config = Config { data_dir: Some(self.dirs[&id].clone()), ..config };
         let transport = Arc::new(self.network.endpoint(place(id)));
-        let raft = Raft::with_transport(transport, place(id), Lines::default(), logger(), config);
-        let raft = raft.unwrap();
+        let raft = Raft::with_transport(transport, place(id), store, logger(), config).unwrap();
         let mailbox = raft.mailbox();
         let all: Vec<String> = self.dirs.keys().map(|id| place(*id)).collect();
         Running { mailbox, task: tokio::spawn(raft.start(id, all)) }

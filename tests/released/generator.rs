@@ -1,5 +1,5 @@
-//! Writes data directories with this release, for the tests of all later ones. `make` beside this file runs it
-//! as an example of the release, so it calls only what release 0.1.0 has.
+//! Writes data directories with a release, for the tests of all later ones. `make` beside this file runs it
+//! as an example of the release. It calls only what release 0.1.0 has; `generator_2.rs` adds the states of 0.2.0.
 //!
 //! A process of its own writes each state: with real files, and a network in memory. It prints each command
 //! that was acknowledged. When it has reached the state, it prints so, and the first process kills it.
@@ -21,18 +21,18 @@ use raftline::{Config, Error, Mailbox, Message, Raft, Result, Store, async_trait
 use tokio::task::JoinHandle;
 
 /// What the directories hold; README.md beside this file describes each.
-const STATES: [&str; 7] =
+pub(crate) const STATES: [&str; 7] =
     ["closed", "killed", "snapshot", "installing", "founding", "removed", "moved"];
 /// Commands that a node has acknowledged at least.
-const COMMANDS: usize = 40;
+pub(crate) const COMMANDS: usize = 40;
 /// Entries between two snapshots, where a state needs them.
-const SNAPSHOT: u64 = 15;
+pub(crate) const SNAPSHOT: u64 = 15;
 /// The process has reached the state.
-const READY: &str = "ready";
+pub(crate) const READY: &str = "ready";
 /// The file that tells how many commands were acknowledged, and how long the files were.
 const MANIFEST: &str = "manifest";
 
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Keeps every command, in order. A query gives all of them.
 #[derive(Debug, Default)]
@@ -141,38 +141,53 @@ impl Transport for Gagged {
 }
 
 /// The nodes of one state.
-struct Nodes {
-    network: MemoryNetwork,
+pub(crate) struct Nodes {
+    pub(crate) network: MemoryNetwork,
     root: PathBuf,
     snapshot_entries: u64,
 }
 
-struct Node {
-    mailbox: Mailbox,
-    task: JoinHandle<Result<()>>,
+pub(crate) struct Node {
+    pub(crate) mailbox: Mailbox,
+    pub(crate) task: JoinHandle<Result<()>>,
 }
 
 impl Nodes {
+    /// With `often`, the nodes take periodic snapshots within the few commands of a state.
+    pub(crate) fn new(root: &Path, often: bool) -> Self {
+        let snapshot_entries = if often { SNAPSHOT } else { Config::default().snapshot_entries };
+        Self { network: MemoryNetwork::new(1), root: root.to_owned(), snapshot_entries }
+    }
+
     fn build(&self, id: u64, transport: Arc<dyn Transport>, stuck: bool) -> Result<Raft<Lines>> {
+        self.build_with(id, transport, Lines { stuck, ..Lines::default() }, Config::default())
+    }
+
+    pub(crate) fn build_with<S: Store>(
+        &self,
+        id: u64,
+        transport: Arc<dyn Transport>,
+        store: S,
+        config: Config,
+    ) -> Result<Raft<S>> {
         let dir = self.root.join(id.to_string());
         let config = Config {
             data_dir: Some(dir.clone()),
             heartbeat: Duration::from_millis(10),
             snapshot_entries: self.snapshot_entries,
             snapshot_trailing_entries: 3,
-            ..Config::default()
+            ..config
         };
         // Short segments: a log of a few kilobytes has several of them.
         let options = WalOptions { segment_size: 2 << 10, ..WalOptions::default() };
         let log = Wal::open(Arc::new(RealVfs), &dir, options)?;
         let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let store = Lines { stuck, ..Lines::default() };
         let raft = Raft::with_transport(transport, addr(id), store, logger, config)?;
         Ok(raft.with_log(Box::new(log), Arc::new(RealVfs)))
     }
 
     /// Node 1 founds a cluster, the others join it.
-    fn start(&self, id: u64, stuck: bool) -> Result<Node> {
+    pub(crate) fn start(&self, id: u64, stuck: bool) -> Result<Node> {
         let raft = self.build(id, Arc::new(self.network.endpoint(addr(id))), stuck)?;
         let mailbox = raft.mailbox();
         let task = match id {
@@ -183,7 +198,7 @@ impl Nodes {
     }
 
     /// Node 1 leads, node 2 votes as well.
-    async fn pair(&self) -> Result<(Node, Node)> {
+    pub(crate) async fn pair(&self) -> Result<(Node, Node)> {
         let pair = (self.start(1, false)?, self.start(2, false)?);
         let voters = |n: usize, s: &raftline::Status| {
             s.members.iter().filter(|m| m.voter).count() == n && s.leader_id != 0
@@ -214,7 +229,7 @@ impl Nodes {
 
 impl Node {
     /// Writes so many commands, and prints each.
-    async fn put(&self, commands: std::ops::Range<usize>) -> Result<()> {
+    pub(crate) async fn put(&self, commands: std::ops::Range<usize>) -> Result<()> {
         for n in commands {
             self.mailbox.propose(n.to_string()).await?;
             println!("{n}");
@@ -222,17 +237,15 @@ impl Node {
         Ok(())
     }
 
-    async fn stop(self) -> Result<()> {
+    pub(crate) async fn stop(self) -> Result<()> {
         self.mailbox.shutdown().await?;
         self.task.await.map_err(Error::fatal)?
     }
 }
 
 /// Brings the directories below `root` into a state, and prints what was acknowledged.
-async fn reach(state: &str, root: &Path) -> std::result::Result<(), Failure> {
-    let often = ["snapshot", "installing"].contains(&state);
-    let snapshot_entries = if often { SNAPSHOT } else { Config::default().snapshot_entries };
-    let nodes = Nodes { network: MemoryNetwork::new(1), root: root.to_owned(), snapshot_entries };
+pub(crate) async fn reach(state: &str, root: &Path) -> std::result::Result<(), Failure> {
+    let nodes = Nodes::new(root, ["snapshot", "installing"].contains(&state));
     match state {
         "founding" => return Ok(nodes.found().await?),
         "removed" | "moved" => {
@@ -316,13 +329,21 @@ fn cut(root: &Path, below: &Path, manifest: &mut String) -> std::result::Result<
 
 #[tokio::main]
 pub(crate) async fn main() -> std::result::Result<(), Failure> {
+    run(&STATES, reach).await
+}
+
+/// The first process starts another one for each state, which calls `reach`.
+pub(crate) async fn run(
+    states: &[&str],
+    reach: impl AsyncFnOnce(&str, &Path) -> std::result::Result<(), Failure>,
+) -> std::result::Result<(), Failure> {
     let mut args = std::env::args_os().skip(1);
     let root = PathBuf::from(args.next().ok_or("say where the directories are to be")?);
     if let Some(state) = args.next() {
         return reach(&state.to_string_lossy(), &root).await;
     }
     let mut manifest = String::new();
-    for state in STATES {
+    for state in states {
         writeln!(manifest, "acknowledged {state} {}", make(state, &root)?)?;
     }
     cut(&root, Path::new(""), &mut manifest)?;

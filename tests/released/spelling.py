@@ -1,7 +1,10 @@
 """Spells the types, bounds and generics of a description by rustdoc as Rust. `surface.py` uses it."""
 
-PRELUDE = set("""AsRef Box Clone Copy Default Drop Eq Fn FnMut FnOnce From Future Into IntoIterator Iterator Option Ord
-    PartialEq PartialOrd Send Sized String Sync TryFrom TryInto Unpin Vec""".split())
+PRELUDE = {
+    "AsRef", "Box", "Clone", "Copy", "Default", "Drop", "Eq", "Fn", "FnMut", "FnOnce", "From", "Future", "Into",
+    "IntoIterator", "Iterator", "Option", "Ord", "PartialEq", "PartialOrd", "Send", "Sized", "String", "Sync",
+    "TryFrom", "TryInto", "Unpin", "Vec",
+}
 
 # rustdoc tells where an item of another crate is defined, which is often a private module. Most are public in the
 # root of their crate, or in a top module of std. These are not. A wrong path does not compile with the release.

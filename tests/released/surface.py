@@ -19,7 +19,7 @@ UNSTABLE = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
 HIDDEN = {"src/zoo.rs"}
 # Futures that were not Send, and traits that rustdoc lists wrongly: the release itself fails these checks.
 NEVER_HELD = {"Raft::find_leader_info: Send", "Mailbox: UnwindSafe", "Mailbox: RefUnwindSafe"}
-NO_GENERICS = {"params": [], "where_predicates": []}
+NO_GENERICS: dict[str, list] = {"params": [], "where_predicates": []}
 # tests/architecture.rs allows 500 lines in a file, and 70 in a function.
 MAX_LINES, MAX_VARIANTS = 490, 50
 HEAD = "//! Written by `tests/released/surface`. Do not edit.\n"
