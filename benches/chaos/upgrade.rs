@@ -31,10 +31,8 @@ const WRITES: usize = 100;
 /// Writes stop for no longer than this: two of the longest election timeouts, and a request that is lost.
 const ELECTION: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(20);
-/// Holds the version back to the one that the earlier release reads.
-const HELD: &[&str] = &["--max-protocol", "1"];
-/// What release 0.1 says when it finds a newer log.
-const REMEDY: &str = "start the release that wrote it";
+/// What release 0.1 says when it finds a newer log, and what later ones say.
+const REMEDIES: [&str; 2] = ["start the release that wrote it", "start this node with raftline"];
 
 /// Runs it; says what it took.
 ///
@@ -111,16 +109,24 @@ async fn replace_all(
     let first = usize::try_from(rng.below(NODES))?;
     ids.rotate_left(first);
     write(work).await;
+    // The version that the earlier release reads. Release 0.1 does not report it.
+    let status = cluster.wait_until(ids[0], "answering", |_| true).await?;
+    let version = status["protocol"].as_u64().unwrap_or(1);
+    if version >= PROTOCOL.into() {
+        return Err(format!("{} uses protocol version {version} already", old.display()).into());
+    }
+    let held: &[&str] = &["--max-protocol", &version.to_string()];
     for id in &ids {
-        replace(cluster, work, rng, *id, (new, HELD)).await?;
+        replace(cluster, work, rng, *id, (new, held)).await?;
     }
     let back = 1 + rng.below(NODES);
     replace(cluster, work, rng, back, (old, &[])).await?;
-    replace(cluster, work, rng, back, (new, HELD)).await?;
+    replace(cluster, work, rng, back, (new, held)).await?;
     for id in &ids {
         // One member that holds it back is enough.
-        for held in &ids {
-            cluster.wait_until(*held, "at protocol version 1", |s| s["protocol"] == 1).await?;
+        for member in &ids {
+            let is_held = |s: &Value| s["protocol"] == version;
+            cluster.wait_until(*member, "at the earlier protocol version", is_held).await?;
         }
         replace(cluster, work, rng, *id, (new, &[])).await?;
     }
@@ -181,8 +187,8 @@ async fn go_back(cluster: &mut Cluster, old: &Path, dir: &Path) -> Result<(), Fa
         for data in [copy, data] {
             let before = contents(&data)?;
             let said = start_in_vain(old, id, &data, dir).await?;
-            if !said.contains(REMEDY) {
-                return Err(format!("on newer data it says nothing of {REMEDY:?}: {said}").into());
+            if !REMEDIES.iter().any(|remedy| said.contains(remedy)) {
+                return Err(format!("on newer data it says none of {REMEDIES:?}: {said}").into());
             }
             if contents(&data)? != before {
                 return Err(format!("it changed {} before it refused it", data.display()).into());
