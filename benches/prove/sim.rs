@@ -38,7 +38,7 @@ pub(crate) struct Args {
     /// Runs every seed twice and compares.
     #[arg(long)]
     twice: bool,
-    /// Runs only the seeds in which some machines begin with release 0.1, and counts only those.
+    /// Runs only the seeds in which some machines begin with an earlier release, and counts only those.
     #[arg(long)]
     mixed: bool,
 }

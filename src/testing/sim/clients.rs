@@ -76,6 +76,8 @@ struct Asked {
     /// The call belongs to a burst, and its client does not wait for it.
     burst: bool,
     node: NodeId,
+    /// Whether the node knew keys when the call began.
+    knew_keys: bool,
     ask: Ask,
     invoked: Time,
     began: u64,
@@ -124,6 +126,33 @@ impl Clients {
         self.open.values().map(|op| (op.asked.node, &op.asked.ask)).collect()
     }
 
+    /// The calls that have ended, with one call for all those of one key, and without the key. The command took
+    /// effect after the first of them began, and before the first answer.
+    pub(super) fn without_repeats(&self) -> Vec<Record> {
+        let is_answer = |r: &Record| matches!(r.came, Came::Ok(_) | Came::Rejected(_));
+        let (mut calls, mut by_key) = (Vec::new(), BTreeMap::new());
+        for record in &self.done {
+            let keyed = match &record.ask {
+                Ask::Write(data) if self.keyed.contains(data) => envelope::split_key(data),
+                Ask::Write(_) | Ask::Read { .. } => None,
+            };
+            match keyed {
+                None => calls.push(record.clone()),
+                Some(_) if matches!(record.came, Came::NotApplied(_)) => {}
+                Some((key, command)) => {
+                    let ask = Ask::Write(Bytes::copy_from_slice(command));
+                    let call = by_key.entry(key).or_insert(Record { ask, ..record.clone() });
+                    call.began = call.began.min(record.began);
+                    if !is_answer(call) {
+                        (call.came, call.ended) = (record.came.clone(), record.ended);
+                    }
+                }
+            }
+        }
+        calls.extend(by_key.into_values());
+        calls
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.open.is_empty()
     }
@@ -167,14 +196,16 @@ impl World {
     }
 
     /// Sometimes puts a key in front of a command, or repeats an earlier command with its key. Only the
-    /// simulator's own Store in memory knows how. Like a `Mailbox`, it waits until the cluster knows keys.
+    /// simulator's own Store knows how. If the cluster does not know keys yet, the node must hold the command until
+    /// it does.
     fn with_key(&mut self, node: NodeId, command: Bytes) -> Bytes {
-        let members = self.at(node).running().and_then(|r| r.node.members());
-        if members.is_none_or(|m| m.protocol < envelope::NOTED) {
-            return command;
-        }
+        // In other runs, a machine that stays old or is gone for good may hold the protocol version back.
+        let will_rise = self.at(node).speaks >= envelope::NOTED
+            && self.plan.get(Knob::StayMixed) == 0
+            && self.plan.get(Knob::HealSome) == 0
+            && self.plan.has_churn();
+        let possible = self.subject.mixed && (will_rise || self.knows_keys(node));
         let share = self.plan.get(Knob::Keyed);
-        let possible = self.subject.mixed && self.plan.get(Knob::DurableStore) == 0;
         if share == 0 || !possible || self.chance.client.below(100) >= share {
             return command;
         }
@@ -187,6 +218,11 @@ impl World {
         let command = envelope::with_key(&key, &command).expect("invariant: a short key");
         keyed.insert(command.clone());
         command
+    }
+
+    fn knows_keys(&self, node: NodeId) -> bool {
+        let members = self.machines[&node].node().and_then(|node| node.members());
+        members.is_some_and(|m| m.protocol >= envelope::NOTED)
     }
 
     /// Many proposals at once to one node.
@@ -238,7 +274,8 @@ impl World {
         let number = self.clients.count;
         let invoked = self.now();
         let began = self.stats.events;
-        let asked = Asked { client, burst, node, ask, invoked, began };
+        let knew_keys = self.knows_keys(node);
+        let asked = Asked { client, burst, node, knew_keys, ask, invoked, began };
         self.clients.open.insert(number, Op { asked, waiter });
         self.stats.operations += 1;
         self.request(node, event);
@@ -298,7 +335,11 @@ impl World {
                 && self.clients.keyed.contains(data)
             {
                 let before = |r: &Record| r.ask == op.ask && matches!(r.came, Came::Ok(_));
-                self.marks.hit_if(Mark::KeyAgain, self.clients.done.iter().any(before));
+                let again = self.clients.done.iter().any(before);
+                let durable = self.plan.get(Knob::DurableStore) > 0;
+                self.marks
+                    .hit_if(if durable { Mark::DurableKeyAgain } else { Mark::KeyAgain }, again);
+                self.marks.hit_if(Mark::KeyEarly, !op.knew_keys);
             }
         }
         self.note(|| format!("client {} at node {} {}: {came}", op.client, op.node, op.ask));

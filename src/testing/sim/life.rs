@@ -14,7 +14,7 @@ use crate::error::{Error, Result, StorageError};
 use crate::log::LogBatch;
 use crate::node::effect::Effect;
 use crate::node::{Boot, Node};
-use crate::protocol::{NEWEST, OLDEST};
+use crate::protocol::OLDEST;
 use crate::store::Store;
 use crate::testing::vfs::{CrashStyle, FaultyVfs};
 use crate::types::{
@@ -66,7 +66,7 @@ impl World {
             conf_state: ConfState { voters: (1..=n).collect(), ..ConfState::default() },
             members,
             next_raft_id: n + 1,
-            protocol: if self.plan.get(Knob::Old) > 0 { OLDEST } else { NEWEST },
+            protocol: self.first_protocol(),
         };
         for id in 1..=n + self.plan.get(Knob::Spares) {
             let tick = self.clock_of_a_machine();

@@ -17,7 +17,6 @@ use crate::log::wal::{Wal, WalOptions};
 use crate::node::Node;
 use crate::node::effect::Effect;
 use crate::node::event::Event;
-use crate::protocol::NEWEST;
 use crate::snapshot::dir::SnapshotDir;
 use crate::status::Status;
 use crate::store::Store;
@@ -146,8 +145,8 @@ pub(super) struct Machine {
     pub(super) tick: Time,
     /// The newest protocol version that its program speaks.
     pub(super) speaks: u32,
-    /// Whether this machine has ever run the newest release.
-    pub(super) was_new: bool,
+    /// The newest protocol version of all programs that it has run.
+    pub(super) has_spoken: u32,
 }
 
 /// The incarnation of a machine's disk.
@@ -214,7 +213,7 @@ impl Machine {
             store_hangs_until: 0,
             tick,
             speaks,
-            was_new: speaks == NEWEST,
+            has_spoken: speaks,
         }
     }
 

@@ -131,6 +131,11 @@ marks! {
     VersionRaised "the protocol version rises while the cluster runs";
     PausedLeader "a leader is paused for longer than an election takes";
     ReadBack "a leader reads entries back from its log for a peer";
+    DurableKeyAgain "a durable Store answers a command with a key twice";
+    KeyEarly "a command with a key is proposed before the cluster knows keys, and is applied";
+    MixedAtOne "a healed cluster of different releases works with protocol version 1";
+    MixedAtTwo "a healed cluster of different releases works with protocol version 2";
+    ThreeReleases "a healed cluster of three different releases works";
 }
 
 /// How often each situation occurred.

@@ -10,7 +10,6 @@ use super::nemesis::takes_part;
 use super::plan::Knob;
 use super::schedule::{MS, SECOND, Time};
 use super::world::World;
-use crate::protocol::NEWEST;
 use crate::types::{ConfState, Member, MemberRole, Membership, NodeId};
 
 /// How long a healed cluster may take to come to rest.
@@ -27,6 +26,7 @@ impl World {
         self.demand_progress();
         self.demand_rest();
         self.demand_answers();
+        self.mark_releases(&self.members_up());
         self.demand_rest();
         self.verdict();
     }
@@ -51,13 +51,13 @@ impl World {
             if !chosen.contains(&id) && self.at(id).is_up() {
                 self.end_process(id);
             }
+            let release = self.last_release(id);
             let m = self.at(id);
             (m.paused_until, m.stalled_until, m.store_hangs_until) = (0, 0, 0);
             m.vfs.disarm();
-            let (epoch, old, runs) = (m.epoch, m.speaks < NEWEST, m.is_up());
+            let (epoch, old, runs) = (m.epoch, m.speaks < release, m.is_up());
             if old {
-                // Whoever upgrades a cluster finishes that.
-                self.upgrade(id);
+                self.install_release(id, release);
             }
             if old && runs {
                 self.end_process(id);

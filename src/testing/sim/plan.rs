@@ -97,12 +97,14 @@ knobs! {
     RemoveDead "remove_dead" 0 "0: never; n: seconds after which a leader removes a voter that is silent.";
     LittleRoom "little_room" 0 "Mean milliseconds between disks that are nearly full for a while.";
     Unequal "unequal" 0 "1: every second machine has other limits than the rest; 0: all have the same.";
-    Old "old" 0 "Percent of the machines that begin with release 0.1; 0: the cluster was founded by the present one.";
-    Upgrade "upgrade" 0 "Mean milliseconds between machines that are started with the other release.";
+    Old "old" 0 "Percent of the machines that begin with an earlier release; 0: the cluster was founded by the current one.";
+    Upgrade "upgrade" 0 "Mean milliseconds between machines that are started with another release.";
     Keyed "keyed" 0 "Percent of the writes that have a key. Some of them come again.";
     InboxBytes "inbox_bytes" 0 "0: no limit; n: bytes of peers' messages that may wait for a node.";
     Syncs "syncs" 0 "1: a durable Store is synced in place of periodic snapshots; 0: it is copied.";
     Restore "restore" 0 "Mean milliseconds between backups that replace the state. Only with the simulator's own Store.";
+    Oldest "oldest" 1 "The protocol version of the earliest release, if `old` is not 0.";
+    StayMixed "stay_mixed" 0 "1: every second machine is never upgraded; 0: all are, at the latest when the faults end.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -193,6 +195,10 @@ impl Plan {
         plan.set(Knob::Syncs, rng.below(2));
         if !plan.faults().is_empty() && rng.one_in(3) {
             plan.set(Knob::Restore, 2000 + rng.below(15_000));
+        }
+        if plan.get(Knob::Old) > 0 {
+            plan.set(Knob::Oldest, [1, 1, 2][rng.below(3) as usize]);
+            plan.set(Knob::StayMixed, rng.below(2));
         }
         plan
     }

@@ -1,7 +1,9 @@
-//! Machines that run release 0.1 for a while. They are upgraded, sometimes go back, and join late (R22).
+//! Machines that run an earlier release. They are upgraded, sometimes go back, join late, or stay as they are (R22).
 //!
-//! A machine with the old release speaks protocol version 1 alone: it cannot read newer entries, and its log
-//! refuses newer files. What the old release does besides is what the present one does.
+//! A machine with an earlier release speaks the protocol versions of that release: it cannot read newer entries, and
+//! its log refuses newer files. In everything else it behaves like the current release.
+
+use std::collections::BTreeSet;
 
 use super::life::Crash;
 use super::machine::Machine;
@@ -17,13 +19,34 @@ use crate::types::{Membership, NodeId};
 const REMEDY: &str = "start this node with raftline";
 
 impl World {
+    /// The protocol version with which the cluster is founded. No machine runs an earlier release.
+    pub(super) fn first_protocol(&self) -> u32 {
+        match self.plan.get(Knob::Old) {
+            0 => NEWEST,
+            _ => self.plan.get(Knob::Oldest).clamp(OLDEST.into(), (NEWEST - 1).into()) as u32,
+        }
+    }
+
+    /// A random protocol version from `low` to `high`, both included.
+    fn draw_version(&mut self, low: u32, high: u32) -> u32 {
+        if low < high { low + self.chance.fault.below((high - low + 1).into()) as u32 } else { low }
+    }
+
     /// The protocol version that the program of a new machine speaks.
     pub(super) fn draw_release(&mut self) -> u32 {
         let old = self.plan.get(Knob::Old);
-        if old > 0 && self.chance.fault.below(100) < old { OLDEST } else { NEWEST }
+        let is_old = old > 0 && self.chance.fault.below(100) < old;
+        if is_old { self.draw_version(self.first_protocol(), NEWEST - 1) } else { NEWEST }
     }
 
-    /// A machine is started with the other release.
+    /// The newest release that a machine is meant to run. In a cluster that stays mixed, every second machine keeps
+    /// the newest one that it has run so far.
+    pub(super) fn last_release(&self, id: NodeId) -> u32 {
+        let stays = self.plan.get(Knob::StayMixed) > 0 && !id.is_multiple_of(2);
+        if stays { self.machines[&id].has_spoken } else { NEWEST }
+    }
+
+    /// A machine is started with another release.
     pub(super) fn change_release(&mut self) {
         let ids: Vec<NodeId> =
             self.machines.values().filter(|m| takes_part(m)).map(|m| m.id).collect();
@@ -31,24 +54,33 @@ impl World {
             return;
         }
         let id = ids[self.chance.fault.below(ids.len() as u64) as usize];
-        if self.at(id).speaks == OLDEST {
-            self.crash(id, Crash::Kill);
-            self.upgrade(id);
-        } else if self.chance.fault.one_in(3) {
-            self.crash(id, Crash::Kill);
-            self.at(id).speaks = OLDEST;
-            self.note(|| format!("node {id} goes back to the old release"));
-        }
+        let (speaks, last) = (self.at(id).speaks, self.last_release(id));
+        let version = if speaks < last {
+            self.draw_version(speaks + 1, last)
+        } else if speaks > OLDEST && self.chance.fault.one_in(3) {
+            self.draw_version(self.first_protocol().min(speaks - 1), speaks - 1)
+        } else {
+            return;
+        };
+        self.crash(id, Crash::Kill);
+        self.install_release(id, version);
     }
 
-    /// The next start of a machine is that of the new release.
-    pub(super) fn upgrade(&mut self, id: NodeId) {
+    /// The next start of a machine is that of the release with this protocol version.
+    pub(super) fn install_release(&mut self, id: NodeId, version: u32) {
         let m = self.at(id);
-        (m.speaks, m.was_new) = (NEWEST, true);
-        self.note(|| format!("node {id} is upgraded"));
+        (m.speaks, m.has_spoken) = (version, m.has_spoken.max(version));
+        self.note(|| format!("node {id} gets the release with protocol version {version}"));
     }
 
-    /// Whether a start was refused because an old release cannot read the disk. The new one is started instead.
+    /// A machine that went back to an earlier release needs the later one again. No other machine may need one.
+    fn undo_downgrade(&mut self, id: NodeId, why: &str) {
+        let Machine { speaks, has_spoken, .. } = *self.at(id);
+        assert!(speaks < has_spoken, "R22: node {id} never ran a later release, and {why}");
+        self.install_release(id, has_spoken);
+    }
+
+    /// Whether a start was refused because an old release cannot read the disk. The later one is started instead.
     pub(super) fn needs_upgrade(&mut self, id: NodeId, error: &Error) -> bool {
         let told = matches!(error, Error::Storage(StorageError::Foreign { reason, .. })
             if reason.contains(REMEDY));
@@ -56,7 +88,7 @@ impl World {
             return false;
         }
         self.hit(Mark::OldRefused);
-        self.upgrade(id);
+        self.undo_downgrade(id, "cannot read its disk");
         self.restart_later(id);
         true
     }
@@ -68,15 +100,11 @@ impl World {
         if !told || self.at(id).speaks == NEWEST {
             return false;
         }
-        assert!(
-            self.at(id).was_new,
-            "R22: node {id} never ran the new release, and gets a newer entry"
-        );
+        self.undo_downgrade(id, "gets a newer entry");
         self.hit(Mark::OldStops);
         let m = self.at(id);
         m.vfs = m.vfs.duplicate();
         self.end_process(id);
-        self.upgrade(id);
         self.restart_later(id);
         true
     }
@@ -90,13 +118,9 @@ impl World {
             let members = members.filter(|m| raft_id.is_some_and(|id| !m.was_removed(id)));
             let used = members.map_or(OLDEST, |m| m.protocol);
             if self.at(old).speaks < used {
-                assert!(
-                    self.at(old).was_new,
-                    "R22: node {old} never ran the new release, and is shut out"
-                );
                 self.hit(Mark::OldRefused);
                 self.crash(old, Crash::Kill);
-                self.upgrade(old);
+                self.undo_downgrade(old, "is shut out");
                 return true;
             }
         }
@@ -106,15 +130,25 @@ impl World {
     /// A machine that asks to join is refused if the cluster uses a version that it does not speak.
     pub(super) fn upgrade_joiner(&mut self, id: NodeId, membership: &Membership) {
         if self.at(id).speaks < membership.protocol {
-            self.upgrade(id);
+            self.install_release(id, membership.protocol);
         }
     }
 
     /// Whether the cluster uses the newest version that all its members speak. One that is down for good holds the
     /// version back.
     pub(super) fn has_risen(&self, members: &Membership) -> bool {
-        let there = |id: NodeId| self.machines.get(&id).is_some_and(Machine::is_up);
-        members.protocol == NEWEST
-            || members.members.iter().any(|m| m.has_joined() && !there(m.node_id))
+        let holds_back = |id: NodeId| {
+            self.machines.get(&id).is_none_or(|m| !m.is_up() || m.speaks <= members.protocol)
+        };
+        members.members.iter().any(|m| m.has_joined() && holds_back(m.node_id))
+    }
+
+    /// Notes the releases of the members that have just answered a write and a read in the healed cluster.
+    pub(super) fn mark_releases(&mut self, ids: &[NodeId]) {
+        let spoken: BTreeSet<u32> = ids.iter().map(|id| self.machines[id].speaks).collect();
+        let used = self.oracle.memberships.last_key_value().map_or(OLDEST, |(_, m)| m.protocol);
+        self.marks.hit_if(Mark::MixedAtOne, spoken.len() > 1 && used == 1);
+        self.marks.hit_if(Mark::MixedAtTwo, spoken.len() > 1 && used == 2);
+        self.marks.hit_if(Mark::ThreeReleases, spoken.len() > 2);
     }
 }

@@ -77,7 +77,7 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
     let keys = plan.get(Knob::Keys).max(1);
     let disks: Arc<Mutex<BTreeMap<NodeId, Image>>> = Arc::default();
     let make = move |id: NodeId, wiped: bool| -> Box<dyn Store> {
-        if lag == 0 || id == 0 {
+        if lag == 0 {
             return Box::new(Remembering::new(Box::new(Mixed::default()), Arc::default()));
         }
         if wiped {
@@ -85,7 +85,8 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
         }
         let image = held(&disks).get(&id).cloned().unwrap_or_default();
         let disk = Disk { image, disks: disks.clone(), id, lag, syncs, batches: 0 };
-        Box::new(Durable::new(disk).expect("invariant: it is in memory"))
+        let durable = Durable::new(disk).expect("invariant: it is in memory");
+        Box::new(Remembering::new(Box::new(durable), Arc::default()))
     };
     Subject {
         make: Box::new(make),
@@ -223,10 +224,12 @@ impl Store for Mixed {
     }
 }
 
-/// The disk of a durable Store. State and mark are one atomic write.
+/// The disk of a durable Store. State, answers and mark are one atomic write.
 #[derive(Clone, Debug, Default)]
 struct Image {
     state: Mixed,
+    /// The answers to commands with a key.
+    answers: BTreeMap<Vec<u8>, Result<Vec<u8>, String>>,
     mark: Option<Mark>,
 }
 
@@ -261,10 +264,15 @@ impl DurableStore for Disk {
     ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
         let mut answers = Vec::new();
         for command in batch {
-            answers.push(match self.image.state.apply_op(command.data) {
-                Err(Error::Rejected(reason)) => Err(reason),
-                answer => Ok(answer?),
-            });
+            let answer = match command.key.and_then(|key| self.image.answers.get(key)) {
+                Some(known) => known.clone(),
+                None => match self.image.state.apply_op(command.data) {
+                    Err(Error::Rejected(reason)) => Err(reason),
+                    answer => Ok(answer?),
+                },
+            };
+            self.image.answers.extend(command.key.map(|key| (key.to_vec(), answer.clone())));
+            answers.push(answer);
         }
         self.image.mark = Some(mark);
         self.batches += 1;
@@ -279,13 +287,13 @@ impl DurableStore for Disk {
     }
 
     fn capture(&self) -> Result<Capture, BoxError> {
-        let view = self.image.state.clone();
+        let view = (self.image.state.clone(), self.image.answers.clone());
         Ok(Capture::new(move |out| Ok(bincode::serialize_into(out, &view)?)))
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
-        let state = bincode::deserialize_from(snapshot)?;
-        self.image = Image { state, mark: Some(mark) };
+        let (state, answers) = bincode::deserialize_from(snapshot)?;
+        self.image = Image { state, answers, mark: Some(mark) };
         if !self.syncs {
             self.flush();
         }
@@ -298,5 +306,9 @@ impl DurableStore for Disk {
             self.flush();
         }
         Ok(self.syncs)
+    }
+
+    fn remembers_answers(&self) -> bool {
+        true
     }
 }

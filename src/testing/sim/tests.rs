@@ -52,6 +52,25 @@ fn regressions_hold() {
 }
 
 #[test]
+fn keys_and_mixed_releases_are_reached() {
+    let mixed = "seconds=10 nodes=5 old=70 stay_mixed=1";
+    for (mark, knobs) in [
+        (Mark::DurableKeyAgain, "seconds=10 keyed=30 durable_store=3 kill=2000"),
+        (Mark::KeyEarly, "seconds=10 keyed=30 old=100 upgrade=1000 promote=5000"),
+        (Mark::MixedAtOne, mixed),
+        (Mark::MixedAtTwo, &format!("{mixed} oldest=2")),
+        (Mark::ThreeReleases, mixed),
+    ] {
+        let reaches = |seed| {
+            let plan: Plan =
+                format!("seed={seed} {knobs}").parse().unwrap_or_else(|e| panic!("{e}"));
+            run(&plan).unwrap_or_else(|failure| panic!("{failure}")).marks.count(mark) > 0
+        };
+        assert!((0..SEEDS).any(reaches), "never: {}", mark.text());
+    }
+}
+
+#[test]
 fn the_same_plan_gives_the_same_run() {
     for seed in 100..103 {
         let plan = Plan::draw(seed).with(Knob::Seconds, 20);

@@ -40,9 +40,7 @@ impl World {
             check_calm(self.clients.done.get(..self.clients.before_healing).unwrap_or_default());
         }
         check_real_time(&self.clients.done);
-        // NB: the search knows no keys.
-        let by_values = self.subject.mixed && self.clients.keyed.is_empty();
-        if by_values && !super::values::check(&self.clients.done) {
+        if self.subject.mixed && !super::values::check(&self.clients.without_repeats()) {
             self.stats.undecided += 1;
         }
         let mut replica = self.caller.make(&self.subject, 0, true);
