@@ -34,6 +34,11 @@ impl SnapshotReader {
         verified
     }
 
+    /// The length of the whole file, in bytes.
+    pub(crate) fn file_len(&self) -> u64 {
+        self.body + self.meta.size
+    }
+
     /// Writes a copy of the whole file.
     ///
     /// # Errors

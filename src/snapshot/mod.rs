@@ -14,6 +14,7 @@ mod copy;
 pub(crate) mod dir;
 #[cfg(test)]
 pub(crate) mod fake_disk;
+pub(crate) mod sequential;
 #[cfg(test)]
 mod tests;
 mod trail;
