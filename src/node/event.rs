@@ -10,7 +10,7 @@ use crate::status::Status;
 use crate::types::sessions::Sender;
 use crate::types::{
     BackupId, Entry, Incarnation, Index, MemberRole, Membership, Message, NodeId, Position,
-    Progress, RaftId, SnapshotMeta,
+    Progress, RaftId, SnapshotMeta, Term,
 };
 
 /// Something that happened, reported to a [`super::Node`].
@@ -48,6 +48,8 @@ pub(crate) enum Event {
     SyncDeclined,
     /// Replace the state of all members by a backup that each of them holds.
     ReplaceState { backup: BackupId, reply: Reply<Applied> },
+    /// The leader steps down into this term, so that later terms lie above those of another cluster.
+    RaiseTerm { term: Term },
     /// The entries that were read back from this index on, or why there are none.
     LogRead(Index, Result<Vec<Entry>, String>),
     /// The free space on the log's disk.

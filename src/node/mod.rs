@@ -240,6 +240,7 @@ impl Node {
             Event::ReplaceState { backup, reply } if !self.stopping => {
                 self.replace_state(backup, reply)
             }
+            Event::RaiseTerm { term } => self.raise_term(term),
             Event::SnapshotUnreadable { position } => self.lose_snapshot(position),
             Event::Propose(proposal) => self.proposals.abandon(proposal),
             Event::Read(_)

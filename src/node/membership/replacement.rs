@@ -15,7 +15,7 @@ use super::super::{Node, envelope, proposals};
 use crate::error::Error;
 use crate::log::LogBatch;
 use crate::reply::Reply;
-use crate::types::{BackupId, Index};
+use crate::types::{BackupId, Index, Term};
 use crate::zoo::{self, Bug};
 
 /// See the module documentation.
@@ -48,6 +48,13 @@ impl Node {
         self.await_own_change();
         let waits = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
         self.proposals.register(self.raw.raft.term, self.last_index(), vec![waits]);
+    }
+
+    /// Steps down as if a peer had sent this term. The next election gives a leader with a higher one.
+    pub(in crate::node) fn raise_term(&mut self, term: Term) {
+        if self.is_leader() && self.raw.raft.term < term {
+            self.raw.raft.become_follower(term, raft_rs::INVALID_ID);
+        }
     }
 
     /// The entry is committed. Returns whether the membership changed.
