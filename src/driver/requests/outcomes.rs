@@ -146,6 +146,10 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
     match outcome.kind {
         Some(Kind::Reply(data)) => Ok(Applied { index: outcome.index, data: into_vec(data) }),
         Some(Kind::Rejected(reason)) => Err(Error::Rejected(reason)),
+        // The leader has removed the forwarding node. Any member can take the command.
+        Some(Kind::Refused(r)) if r.code() == Code::Membership => {
+            Err(Error::NotReady { reason: format!("{}: ask another node", r.message) })
+        }
         Some(Kind::Refused(r)) => Err(error(&r, size, limit)),
         None => Err(Error::unknown("the leader's answer holds no outcome")),
     }
@@ -222,6 +226,13 @@ mod tests {
         let strange = pb::Refused { code: 77, ..pb::Refused::default() };
         assert!(error(&strange, 0, 0).outcome_unknown());
         assert!(applied(pb::Outcome::default(), 0, 0).is_err_and(|e| e.outcome_unknown()));
+    }
+
+    #[test]
+    fn a_write_through_a_removed_node_can_be_retried_elsewhere() {
+        let refused = outcome(Err(Error::Membership("it was removed".to_owned())), None);
+        let status = applied(refused, 0, 0).map_err(|e| (e.http_status(), e.is_retryable()));
+        assert_eq!(status, Err((503, true)));
     }
 
     #[test]
