@@ -7,6 +7,7 @@
 //! - dropping the future of a call abandons its answer, never the node.
 
 mod backup;
+mod changes;
 pub(crate) mod listing;
 mod members;
 mod overview;
@@ -30,7 +31,6 @@ use crate::reply::clock::{self, Time};
 use crate::reply::{Reply, Waiter};
 use crate::status::{LeaderChange, Role, Status};
 use crate::store::answers::ANSWER_DROPPED;
-use crate::store::feed::{Change, Missed};
 use crate::types::{Index, NodeId};
 
 /// How fresh the answer of a query must be.
@@ -285,21 +285,6 @@ impl Mailbox {
                 }
             }
         }))
-    }
-
-    /// The commands that the Store of this node applies above this log index, in order: for a cache or a change
-    /// feed in your program. [`Answer::index`] of a read tells the index to begin with.
-    ///
-    /// The last 16 MiB are kept from the first call on. Whoever reads more slowly, or asks for older commands, gets
-    /// [`Missed`] as the last item. The same happens after a restored snapshot. The stream ends with the node.
-    ///
-    /// A command that came again with its [key](Mailbox::propose_once) is left out. Only a Store that remembers the
-    /// answers itself lets it appear again.
-    pub fn changes(
-        &self,
-        after: Index,
-    ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<> {
-        self.shared.feed.follow(after)
     }
 
     /// Waits until the status is as wanted; gives it back.
