@@ -177,7 +177,9 @@ pub struct Config {
     pub disk_reserve: u64,
     /// Log indices whose entry is applied as a rejection, without asking the Store: the way out
     /// of a command that makes every Store panic. Set it alike on every node. If a caller repeats the command with its
-    /// key, that is a new entry: stop the caller first. Keep an index here until every node has a snapshot above it. Default: none.
+    /// key, that is a new entry: stop the caller first. Never list an entry that a replica has applied. A node that has
+    /// skipped an entry skips it at every later start, also without this setting. Keep an index here until every member has
+    /// compacted its log through it. Default: none.
     pub skip_apply: Vec<Index>,
     /// The newest protocol version to which this node lets its cluster rise. While one member holds it
     /// back, every member can return to the release that reads this version. Default: the newest that the

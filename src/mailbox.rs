@@ -122,7 +122,8 @@ impl Mailbox {
     /// As [`Mailbox::propose`]; `ReplyLost` if the command was applied before, and its answer is no longer known;
     /// `Rejected` if the key came before with another command; `Invalid` if the Store is
     /// durable by itself and remembers no answers ([`Store::remembers_answers`](crate::Store::remembers_answers));
-    /// `NotReady` if a member runs a release or a program that knows no keys.
+    /// `NotReady` if a member runs a release or a program that knows no keys. [`Error::outcome`] describes this call
+    /// alone: after "not applied", an earlier call with the key may still have applied the command, so keep the key.
     pub async fn propose_once(
         &self,
         key: impl AsRef<[u8]>,
@@ -159,11 +160,11 @@ impl Mailbox {
                     .timeout
                     .saturating_sub(Time::now().saturating_duration_since(begin)));
             }
-            Err(Error::Timeout) if status.protocol < protocol => {
-                "a member of the cluster runs release 0.1, or Config::max_protocol holds the cluster back: this call \
-                 needs release 0.2 on every node"
-                    .to_owned()
-            }
+            Err(Error::Timeout) if status.protocol < protocol => format!(
+                "a member of the cluster runs release 0.{}, or Config::max_protocol holds the cluster back: this call \
+                 needs release 0.{protocol} on every node",
+                status.protocol
+            ),
             Err(Error::Timeout) => format!(
                 "the command needs version {program} of the program (Config::program_version) on every member, and \
                  some run version {}",
