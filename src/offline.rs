@@ -10,6 +10,7 @@
 //! | [`plan_recovery_as`], [`recover_as`] | the same if the identity file is lost; a person names the node |
 //! | [`inspect_backup`] | verifies a file that `Mailbox::backup` has written, and reports what it holds |
 //! | [`restore_backup`] | founds a new cluster from such a file |
+//! | [`inspect_backup_from`], [`restore_backup_from`] | the same for a backup that comes from a reader |
 //! | [`set_addresses`] | notes where the members are now, for a cluster in which every address has changed |
 //!
 //! Each call locks every directory that it reads or writes, and refuses a directory that a node is
@@ -26,14 +27,17 @@ mod addresses;
 mod backup;
 mod inspect;
 mod nameless;
+pub(crate) mod numbering;
 mod recover;
 mod report;
 mod survey;
 #[cfg(test)]
 mod tests;
 
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
+use std::thread;
 
 pub use self::addresses::Moved;
 pub(crate) use self::addresses::{check as check_addresses, live as live_addresses};
@@ -43,8 +47,12 @@ pub use self::recover::{Plan, RecoverOptions, Recovered};
 pub use self::report::{LogReport, Report, SnapshotFile, TermRange};
 pub use self::survey::{Advice, Quorum, Survey};
 use crate::error::{Error, Result};
+use crate::snapshot::sequential::BackupReader;
 use crate::types::NodeId;
 use crate::vfs::{RealVfs, Vfs};
+
+/// The name of a backup that comes from a reader, in errors.
+pub(crate) const STREAM: &str = "the input";
 
 fn real() -> Arc<dyn Vfs> {
     Arc::new(RealVfs)
@@ -88,7 +96,8 @@ pub fn plan_recovery(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<
 ///
 /// The new cluster has a new random id, so members of the old cluster cannot connect to it. Their
 /// directories must be emptied before they join. The new term is far above the old ones, so fencing tokens
-/// of lost leaders stay lower.
+/// of lost leaders stay lower. Log indices continue behind this directory's log, so those of lost writes are used
+/// again. The call takes two seconds, so that the next recovery or restore gets a higher term.
 ///
 /// An interrupted recovery leaves either the old cluster or the new one. Another call, or the next start of
 /// the node, completes it. Still, copy the directory first.
@@ -97,7 +106,7 @@ pub fn plan_recovery(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<
 /// `DataDir` if recovery from this directory is impossible or unnecessary. The text says what to
 /// do. `Storage` for errors of the file system.
 pub fn recover(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<Recovered> {
-    recover::recover(&real(), dir.as_ref(), options)
+    recover::recover(&real(), dir.as_ref(), options).inspect(pause)
 }
 
 /// Like [`plan_recovery`], for a directory whose identity file is missing or damaged. The caller
@@ -128,7 +137,7 @@ pub fn recover_as(
     node_id: NodeId,
     options: &RecoverOptions,
 ) -> Result<Recovered> {
-    recover_named(&real(), dir.as_ref(), node_id, options)
+    recover_named(&real(), dir.as_ref(), node_id, options).inspect(pause)
 }
 
 fn recover_named(
@@ -145,21 +154,31 @@ fn recover_named(
     recover::recover(vfs, dir, options)
 }
 
-/// Reads a backup that [`Mailbox::backup`](crate::Mailbox::backup) has written, and verifies every checksum.
+/// Reads a backup that [`Mailbox::backup`](crate::Mailbox::backup) has written, and verifies every checksum. The path
+/// may be that of a pipe.
 ///
 /// # Errors
-/// `Storage` if the file is damaged, incomplete, or no backup.
+/// `Storage` if the file is damaged, incomplete, compressed, or no backup.
 pub fn inspect_backup(backup: impl AsRef<Path>) -> Result<Backup> {
-    backup::inspect(&real(), backup.as_ref())
+    backup::inspect(backup.as_ref())
+}
+
+/// As [`inspect_backup`], for a backup that comes from a reader. Reads it to its end.
+///
+/// # Errors
+/// As [`inspect_backup`].
+pub fn inspect_backup_from(backup: impl Read) -> Result<Backup> {
+    Ok(Backup::of(&BackupReader::new(backup, Path::new(STREAM))?.verify()?))
 }
 
 /// Founds a new cluster from a backup. `dir` must be empty or missing; it becomes the data directory of the node
 /// `node_id`, which is reached at `addr` and is the only member. Start this node, then the others with empty data
 /// directories: they join it.
 ///
-/// The new cluster has a new random id, so that members of the old one cannot connect to it. Its first term is above
-/// the terms of the backup and of clusters that were restored earlier, so that their fencing tokens stay lower. If
-/// the call is interrupted, repeat it.
+/// The new cluster has a new random id, so that members of the old one cannot connect to it. Its first term and log
+/// index come from the clock. They lie above those of the old cluster and of clusters that were restored earlier, so
+/// no fencing token and no index is used twice. For this, the call takes at least two seconds. If it is interrupted,
+/// repeat it.
 ///
 /// # Errors
 /// `Storage` if the backup is damaged, or the directory cannot be written. `DataDir` if the directory is in use or
@@ -170,7 +189,27 @@ pub fn restore_backup(
     node_id: NodeId,
     addr: &str,
 ) -> Result<Restored> {
-    backup::restore(&real(), backup.as_ref(), dir.as_ref(), node_id, addr)
+    let open = || BackupReader::open(backup.as_ref());
+    backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(pause)
+}
+
+/// As [`restore_backup`], for a backup that comes from a reader. If it is damaged, `dir` may have been created, but
+/// holds no node.
+///
+/// # Errors
+/// As [`restore_backup`].
+pub fn restore_backup_from(
+    backup: impl Read,
+    dir: impl AsRef<Path>,
+    node_id: NodeId,
+    addr: &str,
+) -> Result<Restored> {
+    let open = || BackupReader::new(backup, Path::new(STREAM));
+    backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(pause)
+}
+
+fn pause<T>(_founded: &T) {
+    thread::sleep(numbering::PAUSE);
 }
 
 /// Tells a data directory at which addresses the members are now. This is for a cluster in which

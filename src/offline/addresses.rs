@@ -17,7 +17,7 @@ use std::sync::Arc;
 use super::{listed, refuse};
 use crate::error::{Error, Result, StorageError};
 use crate::log::wal::{Wal, WalOptions, examine};
-use crate::types::{Membership, NodeId};
+use crate::types::{self, Membership, NodeId};
 use crate::vfs::{OpenMode, Vfs, read_full};
 
 const FILE: &str = "addresses";
@@ -46,7 +46,9 @@ impl fmt::Display for Moved {
         write!(
             f,
             "node {} is recorded at {} and reached at {}",
-            self.node_id, self.recorded, self.current
+            self.node_id,
+            self.recorded.escape_debug(),
+            self.current.escape_debug()
         )
     }
 }
@@ -99,13 +101,23 @@ fn parse(text: &str) -> Result<Vec<Moved>, String> {
             return Err(format!("line {number} is not a node id and two addresses"));
         };
         let node_id = id.parse().map_err(|_| format!("line {number}: {id:?} is no node id"))?;
-        check_addr(current).map_err(|reason| format!("line {number}: {reason}"))?;
+        check_host_and_port(current).map_err(|reason| format!("line {number}: {reason}"))?;
         all.push(Moved { node_id, recorded: recorded.to_owned(), current: current.to_owned() });
     }
     Ok(all)
 }
 
+/// Checks an address that is about to be written, as a running node does.
 pub(super) fn check_addr(addr: &str) -> Result<(), String> {
+    types::check_addr(addr)?;
+    if addr.contains(',') {
+        return Err(format!("{addr:?} is a list: give one host:port address"));
+    }
+    check_host_and_port(addr)
+}
+
+/// The weaker check for stored notes: what earlier releases accepted must not stop a start.
+fn check_host_and_port(addr: &str) -> Result<(), String> {
     let port = addr.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port);
     let fits = port.is_some_and(|port| port.parse::<u16>().is_ok_and(|port| port != 0));
     if !fits || addr.len() > MAX_ADDR || addr.contains(char::is_whitespace) {

@@ -3,36 +3,35 @@
 //! A backup is a snapshot file outside of a data directory; `docs/snapshot-format.md` describes it.
 //!
 //! Invariants:
-//! - The whole backup is verified before anything is written.
+//! - The whole backup is verified before the identity or the log is written.
 //! - The log names the snapshot before its file is there, unlike in a running node (R1). So a node that is started
 //!   after an interrupted restore is refused, because the file is missing, and does not begin an empty cluster. A
 //!   repeated call completes the directory.
 //! - The identity names the cluster last.
-//! - A later restore begins at a higher term, so that fencing tokens of an earlier one stay lower.
+//! - The new cluster begins above every term and index of earlier ones: see [`numbering`].
 
 use std::fmt;
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 
 use super::addresses::check_addr;
-use super::recover::{TERM_STEP, WAL};
-use super::refuse;
-use crate::error::{Error, Result};
+use super::recover::WAL;
+use super::{numbering, refuse};
+use crate::error::{Error, Result, StorageError};
 use crate::log::wal::Wal;
 use crate::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
-use crate::snapshot::SnapshotReader;
-use crate::snapshot::dir::SnapshotDir;
+use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::snapshot::io_error;
+use crate::snapshot::sequential::BackupReader;
 use crate::types::{
-    ClusterId, ConfState, HardState, Identity, Incarnation, Member, Membership, NodeId, Position,
-    SnapshotMeta, Term,
+    ClusterId, ConfState, HardState, Identity, Incarnation, Index, Member, Membership, NodeId,
+    Position, SnapshotMeta, Term,
 };
 use crate::vfs::Vfs;
-
-/// How much is copied at a time, in bytes.
-const CHUNK: usize = 256 << 10;
 
 /// What a backup holds. `Display` describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,15 +100,15 @@ impl fmt::Display for Restored {
 }
 
 /// See [`super::inspect_backup`].
-pub(super) fn inspect(vfs: &Arc<dyn Vfs>, path: &Path) -> Result<Backup> {
-    let reader = SnapshotReader::of_backup(&**vfs, path)?;
-    Ok(Backup::of(reader.meta()))
+pub(super) fn inspect(path: &Path) -> Result<Backup> {
+    let file = File::open(path).map_err(|e| io_error("open", path, e))?;
+    Ok(Backup::of(&BackupReader::new(file, path)?.verify()?))
 }
 
 /// See [`super::restore_backup`].
-pub(super) fn restore(
+pub(super) fn restore<R: Read>(
     vfs: &Arc<dyn Vfs>,
-    path: &Path,
+    open: impl FnOnce() -> Result<BackupReader<R>, StorageError>,
     dir: &Path,
     node_id: NodeId,
     addr: &str,
@@ -118,22 +117,24 @@ pub(super) fn restore(
     if node_id == 0 {
         return Err(refuse(dir, "a node id is a number above 0"));
     }
-    let reader = SnapshotReader::of_backup(&**vfs, path)?;
+    let reader = open()?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let found = wal.load()?;
     let mut identity = begun(dir, &found, node_id)?;
-    let (backup, position) = (Backup::of(reader.meta()), reader.meta().position);
-    let membership = match written(&found, &identity, position) {
-        Some(membership) => membership,
-        None => {
-            let membership = alone(reader.meta(), &identity, addr)?;
-            wal.identify(&identity)?;
-            write_log(&mut wal, position, &membership)?;
-            membership
-        }
-    };
-    let cluster = membership.cluster_id;
-    write_snapshot(vfs, dir, reader, membership)?;
+    let backup = Backup::of(reader.meta());
+    let cluster = written(&found, &identity).map_or_else(ClusterId::random, Ok).map_err(random)?;
+    let known = backup.position.index.max(found.compacted.index);
+    let index = numbering::index_above(known, numbering::now());
+    let position = Position { index, term: backup.position.term };
+    let membership = alone(reader.meta(), &identity, addr, cluster, index);
+    let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
+    let snapshot = copy(&snapshots, reader, position, membership.clone())?;
+    wal.identify(&identity)?;
+    let term = numbering::term_above(position.term.max(found.hard_state.term), numbering::now());
+    write_log(&mut wal, position, term, &membership)?;
+    snapshot.finish()?;
+    // An interrupted call may have left a snapshot.
+    snapshots.retain(index, |_| false)?;
     identity.cluster = Some((cluster, RAFT_ID));
     wal.identify(&identity)?;
     wal.close()?;
@@ -141,8 +142,7 @@ pub(super) fn restore(
 }
 
 /// Begins the log of a cluster that has this state.
-fn write_log(wal: &mut Wal, position: Position, membership: &Membership) -> Result<()> {
-    let term = position.term.saturating_add(TERM_STEP).max(seconds());
+fn write_log(wal: &mut Wal, position: Position, term: Term, membership: &Membership) -> Result<()> {
     wal.use_protocol(membership.protocol);
     wal.append(&[LogBatch {
         reset: Some(position),
@@ -177,25 +177,26 @@ fn begun(dir: &Path, found: &Recovered, node_id: NodeId) -> Result<Identity> {
     }
 }
 
-/// The membership that an earlier call has written for this directory, if it has.
-fn written(found: &Recovered, identity: &Identity, position: Position) -> Option<Membership> {
+/// The cluster that an interrupted call has begun in this directory, if any.
+fn written(found: &Recovered, identity: &Identity) -> Option<ClusterId> {
     let membership = Membership::decode(found.membership.clone()?).ok()?;
     let own = membership.by_incarnation(identity.node_id, identity.incarnation)?;
-    (own.raft_id == RAFT_ID && membership.index == position.index).then_some(membership)
-}
-
-/// Seconds since 1970, as a term that grows from one restore to the next. No cluster holds an election each second.
-fn seconds() -> Term {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+    (own.raft_id == RAFT_ID && found.snapshot.is_some()).then_some(membership.cluster_id)
 }
 
 /// The membership of a new cluster that holds the state of a backup, with this node alone.
-fn alone(backup: &SnapshotMeta, identity: &Identity, addr: &str) -> Result<Membership> {
+fn alone(
+    backup: &SnapshotMeta,
+    identity: &Identity,
+    addr: &str,
+    cluster_id: ClusterId,
+    index: Index,
+) -> Membership {
     let Identity { node_id, incarnation, .. } = *identity;
     let before = backup.membership.by_node(node_id);
-    Ok(Membership {
-        cluster_id: ClusterId::random().map_err(random)?,
-        index: backup.position.index,
+    Membership {
+        cluster_id,
+        index,
         conf_state: ConfState { voters: vec![RAFT_ID], ..ConfState::default() },
         members: vec![Member {
             node_id,
@@ -207,25 +208,23 @@ fn alone(backup: &SnapshotMeta, identity: &Identity, addr: &str) -> Result<Membe
         }],
         next_raft_id: RAFT_ID + 1,
         protocol: backup.membership.protocol,
-    })
+    }
 }
 
-/// Writes the state as a snapshot of the new cluster.
-fn write_snapshot(
-    vfs: &Arc<dyn Vfs>,
-    dir: &Path,
-    mut reader: SnapshotReader,
+/// Verifies the state and copies it into a snapshot of the new cluster, which does not have its name yet.
+fn copy(
+    snapshots: &SnapshotDir,
+    mut reader: BackupReader<impl Read>,
+    position: Position,
     membership: Membership,
-) -> Result<()> {
-    let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
+) -> Result<SnapshotWriter> {
     snapshots.prepare()?;
-    let mut writer = snapshots.create(reader.meta().position, membership)?;
+    let mut writer = snapshots.create(position, membership)?;
     writer.require_room(reader.meta().size)?;
-    while let Some(chunk) = reader.next_chunk(CHUNK)? {
+    while let Some(chunk) = reader.next_chunk()? {
         writer.write(&chunk)?;
     }
-    writer.finish()?;
-    Ok(())
+    Ok(writer)
 }
 
 fn random(e: std::io::Error) -> Error {

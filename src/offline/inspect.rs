@@ -114,6 +114,7 @@ fn whole(examined: &Examined, salvaged: Salvaged) -> LogReport {
         terms: terms(entries),
         bytes: entries.iter().map(|e| e.size() as u64).sum(),
         pending_changes: changes(entries),
+        pending_restores: restores(entries, recovered.hard_state.commit),
         snapshot: recovered.snapshot,
         sealed: *sealed,
         dropped_tail: recovered.dropped_tail.clone(),
@@ -153,6 +154,17 @@ fn terms(entries: &[Entry]) -> Vec<TermRange> {
 fn changes(entries: &[Entry]) -> Vec<Index> {
     let changes = entries.iter().filter(|e| e.kind != EntryKind::Normal);
     changes.map(|e| e.index).collect()
+}
+
+/// The entries above `commit` that replace the state by a backup. `node::envelope` describes their bytes.
+fn restores(entries: &[Entry], commit: Index) -> Vec<Index> {
+    const REPLACE: u8 = 4;
+    let names_a_backup = |entry: &&Entry| match &entry.data[..] {
+        [_, REPLACE, backup @ ..] => backup.get(8..16).is_some_and(|number| number != [0; 8]),
+        _ => false,
+    };
+    let pending = entries.iter().filter(|e| e.index > commit && e.kind == EntryKind::Normal);
+    pending.filter(names_a_backup).map(|e| e.index).collect()
 }
 
 /// Checks every snapshot, and whether the log continues from one of them.

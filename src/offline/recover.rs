@@ -23,22 +23,18 @@ use prost::Message as _;
 use super::addresses::check_addr;
 use super::report::Report;
 use super::survey::{Survey, nodes};
-use super::{inspect, refuse};
+use super::{inspect, numbering, refuse};
 use crate::error::{Error, Result};
 use crate::log::wal::{Wal, WalOptions, succession};
 use crate::log::{LogBatch, LogStorage, Recovered as Log};
 use crate::types::sessions;
 use crate::types::{
     ClusterId, ConfState, EntryKind, HardState, Identity, Member, Membership, NodeId, Position,
-    RaftId, Term,
+    RaftId,
 };
 use crate::vfs::Vfs;
 use crate::{pb, protocol};
 
-/// How much the term increases. The new term must be higher than any that the lost members can
-/// reach by elections, so that their fencing tokens stay lower. At one election per second they
-/// would need twelve days.
-pub(super) const TERM_STEP: Term = 1 << 20;
 /// Small segments, because the disk may be full.
 pub(super) const WAL: WalOptions = WalOptions { segment_size: 64 << 10, prepare_ahead: false };
 
@@ -292,7 +288,7 @@ fn found_anew(
     let begin = log.compacted.index;
     let sessions = sessions::recorded(log.membership.clone().unwrap_or_default(), begin)
         .map_err(|reason| refuse(dir, reason))?;
-    let term = log.hard_state.term.max(last.term).saturating_add(TERM_STEP);
+    let term = numbering::term_above(log.hard_state.term.max(last.term), numbering::now());
     wal.append(&[LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),
         membership: Some(sessions::record(&membership, [(begin, &sessions)])),
@@ -351,6 +347,11 @@ impl fmt::Display for Plan {
                 nodes(gone)
             )?,
         }
+        writeln!(
+            f,
+            "Log indices above {} are used again: reset programs that keep one, such as readers of a change feed.",
+            last.index
+        )?;
         write!(f, "WHAT MAY BE LOST, AND WHAT MAY COME BACK:")?;
         if self.losses.is_empty() {
             write!(f, "\n  - nothing that is known of")?;

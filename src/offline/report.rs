@@ -66,6 +66,8 @@ pub struct LogReport {
     pub bytes: u64,
     /// The indices above the membership at which entries change voters or learners.
     pub pending_changes: Vec<Index>,
+    /// The indices above the commit index at which entries replace the state by a backup.
+    pub pending_restores: Vec<Index>,
     /// The snapshot that the log needs.
     pub snapshot: Option<SnapshotRecord>,
     /// Whether the log was closed by a clean shutdown. Then nothing is missing at its end.
@@ -185,7 +187,9 @@ impl Report {
             writeln!(
                 f,
                 "    node {:<4} {role:<7}  raft id {:<4} {}{here}",
-                member.node_id, member.raft_id, member.addr
+                member.node_id,
+                member.raft_id,
+                member.addr.escape_debug()
             )?;
         }
         if !m.conf_state.voters_outgoing.is_empty() {

@@ -190,6 +190,13 @@ impl Survey {
                 last.index
             ));
         }
+        for index in &report.log.pending_restores {
+            losses.push(format!(
+                "Entry {index} restores a backup, and takes effect even if that restore was reported to have failed: \
+                 THE WHOLE STATE GOES BACK to the backup, and every write between the backup and this entry is undone. \
+                 To keep the state, list {index} in Config::skip_apply before the node starts."
+            ));
+        }
         if let Some(index) = report.in_store {
             losses.push(format!(
                 "The state up to index {index} is only in the Store of this node, which was not checked. If its \

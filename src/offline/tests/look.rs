@@ -177,3 +177,17 @@ fn in_the_middle_of_a_change_both_majorities_count() {
     let membership = look(&disk, 1).membership.unwrap();
     assert!(membership.conf_state.voters_outgoing.is_empty());
 }
+
+#[test]
+fn the_plan_names_an_uncommitted_entry_that_restores_a_backup() {
+    let disk = cluster();
+    let entry = |index, number| {
+        let data = crate::node::envelope::replace(crate::types::BackupId { membership: 4, number });
+        Entry { term: 2, index, data, ..Entry::default() }
+    };
+    // The first one only removes files.
+    let entries = vec![entry(16, 0), entry(17, 9)];
+    open(&disk, 1).append(&[LogBatch { entries, ..LogBatch::default() }]).unwrap();
+    let text = plan(&shared(&disk), &dir(1), &options(&[], false)).unwrap().to_string();
+    assert!(text.contains("Entry 17 restores a backup") && !text.contains("Entry 16"), "{text}");
+}

@@ -131,9 +131,9 @@ fn one_that_was_removed_does_not_bring_the_cluster_back() {
 fn a_new_address_must_be_one() {
     let disk = cluster();
     let with = |addr: &str| RecoverOptions { addr: Some(addr.to_owned()), ..options(&[], false) };
-    for addr in ["nowhere", "0.0.0.0:1", "host:0"] {
+    for addr in ["nowhere", "0.0.0.0:1", "host:0", "http://h:1", "a:1,b:2", "a\u{1b}[2J:1"] {
         let error = recover(&shared(&disk), &dir(1), &with(addr)).unwrap_err().to_string();
-        has(&error, &[addr]);
+        has(&error, &[&addr.escape_debug().to_string()]);
     }
     recover(&shared(&disk), &dir(1), &with("new:1")).unwrap();
     assert_eq!(look(&disk, 1).membership.unwrap().members[0].addr, "new:1");

@@ -1,0 +1,80 @@
+//! The first log index and term of a cluster that takes over the state of another one.
+//!
+//! Programs pass indices and terms to other systems, as positions of a feed, leases and fencing tokens. A backup does
+//! not show how far its cluster has come since, or how often it was restored before. So the numbers come from the
+//! clock: no cluster appends an entry every microsecond, or holds an election every second.
+
+use std::ops::Range;
+use std::time::{Duration, SystemTime};
+
+use crate::types::{Index, Term};
+
+/// Clock readings that are used, in seconds since 1970: 2020 to 2096. Within them, an index fits into a JSON number
+/// (2^53), and a term is one that an empty node accepts (2^32).
+const PLAUSIBLE: Range<u64> = 1_577_836_800..4_000_000_000;
+/// The least rise of the term if the clock is wrong: twelve days of one election per second.
+const TERM_STEP: Term = 1 << 20;
+/// The least rise of the index if the clock is wrong: twelve days of one entry per microsecond.
+const INDEX_STEP: Index = 1 << 40;
+
+/// How long a restore or a recovery waits at its end. Terms count seconds, so the next one then begins above the
+/// first elections of this one.
+pub(super) const PAUSE: Duration = Duration::from_secs(2);
+
+/// The time since 1970.
+pub(crate) fn now() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// A term above all terms of a cluster that is known to have reached `known`.
+pub(crate) fn term_above(known: Term, now: Duration) -> Term {
+    above(known, now, now.as_secs(), TERM_STEP)
+}
+
+/// An index above all indices of a cluster that is known to have reached `known`.
+pub(super) fn index_above(known: Index, now: Duration) -> Index {
+    above(known, now, u64::try_from(now.as_micros()).unwrap_or(0), INDEX_STEP)
+}
+
+/// Whether a cluster with this term has taken over the state of another one. Elections alone do not get there.
+pub(crate) fn is_raised(term: Term) -> bool {
+    term >= TERM_STEP
+}
+
+fn above(known: u64, now: Duration, ticks: u64, step: u64) -> u64 {
+    if PLAUSIBLE.contains(&now.as_secs()) && ticks > known {
+        return ticks;
+    }
+    // This clock is wrong, or that of an earlier restore was. It still separates two restores of one backup.
+    known.saturating_add(step + ticks % step)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Duration = Duration::from_secs(1_800_000_000);
+    const MINUTE: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn a_later_restore_begins_above_an_earlier_one_whichever_backup_it_takes() {
+        let (index, term) = (index_above(70, NOW), term_above(3, NOW));
+        let (second_index, second_term) =
+            (index_above(index + 9, NOW + MINUTE), term_above(term + 1, NOW + MINUTE));
+        assert_eq!((second_index - index, second_term - term), (60_000_000, 60));
+        for (known_index, known_term) in [(70, 3), (index + 9, term + 1)] {
+            assert_eq!(index_above(known_index, NOW + 2 * MINUTE) - second_index, 60_000_000);
+            assert_eq!(term_above(known_term, NOW + 2 * MINUTE) - second_term, 60);
+        }
+    }
+
+    #[test]
+    fn with_a_wrong_clock_the_numbers_still_rise_and_stay_in_range() {
+        let (index, term) = (index_above(70, NOW), term_above(3, NOW));
+        for now in [Duration::ZERO, MINUTE, NOW - MINUTE, NOW * 10, Duration::MAX] {
+            assert!((index + INDEX_STEP..1 << 53).contains(&index_above(index, now)), "{now:?}");
+            assert!((term + TERM_STEP..1 << 32).contains(&term_above(term, now)), "{now:?}");
+            assert!(index_above(70, now) > INDEX_STEP && is_raised(term_above(3, now)), "{now:?}");
+        }
+    }
+}
