@@ -5,3 +5,4 @@ pub(crate) mod founding;
 pub(crate) mod join;
 pub(crate) mod leave;
 pub(crate) mod open;
+mod restored;

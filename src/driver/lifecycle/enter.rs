@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::driver::lifecycle::founding::decide::record;
 use crate::driver::lifecycle::founding::{self, End};
-use crate::driver::lifecycle::join;
 use crate::driver::lifecycle::join::{Look, REDIALLED};
 use crate::driver::lifecycle::open::{Opened, blocking};
+use crate::driver::lifecycle::{join, restored};
 use crate::driver::peer_reports::Foreign;
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared};
@@ -177,6 +177,7 @@ async fn resume(
         let membership = join::find_membership(shared, caller, &known, cluster).await;
         meet(shared, caller, &opened, membership);
     }
+    restored::guard(shared, caller, known, opened.recovered.hard_state.term).await;
     Ok(opened)
 }
 

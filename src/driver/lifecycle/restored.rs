@@ -1,0 +1,87 @@
+//! Keeps a restored or recovered node out of service while it is alone and its list names another cluster.
+//!
+//! A backup that is restored on every machine gives each its own cluster, and they would acknowledge different
+//! writes. Invariants:
+//! - The node answers `Info` before it asks, so of two that start together, at least one finds the other.
+//! - The event loop starts only after a round without another cluster, so no call slips through at the start.
+//! - An address that does not answer is no obstacle: the old members may be gone for good.
+
+use std::sync::Arc;
+
+use tokio::time::{sleep, timeout};
+
+use super::join::INFO_TIMEOUT;
+use crate::driver::requests::caller::Caller;
+use crate::driver::shared::{Phase, Shared, View};
+use crate::offline::numbering;
+use crate::status::alarm::Kind;
+use crate::tasks;
+use crate::types::{ClusterId, Term};
+
+/// The alarm ends after this many rounds in a row without another cluster. So one lost answer does not end it.
+const QUIET_ROUNDS: u32 = 3;
+
+/// Returns when the node may start, and goes on checking until another member has joined. `term` is that of its log.
+pub(super) async fn guard(shared: &Arc<Shared>, caller: &Caller, addrs: Vec<String>, term: Term) {
+    if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&shared.view()) {
+        return;
+    }
+    let mut guard = Guard { shared: shared.clone(), caller: caller.clone(), addrs, rounds_left: 0 };
+    let period = shared.config.election_timeout();
+    while guard.round().await {
+        sleep(period).await;
+    }
+    tasks::spawn(async move {
+        while timeout(period, guard.shared.reached(Phase::Stopping)).await.is_err() {
+            if !is_alone(&guard.shared.view()) {
+                return guard.shared.set_alarm(Kind::RestoredAlone, None);
+            }
+            guard.round().await;
+        }
+    });
+}
+
+/// Whether this node is the first member of its cluster, and no other has ever joined.
+fn is_alone(view: &View) -> bool {
+    let (Some(membership), Some((_, own))) = (&view.membership, view.cluster()) else {
+        return false;
+    };
+    let none_removed = membership.next_raft_id <= own + membership.members.len() as u64;
+    none_removed && membership.members.iter().all(|m| m.raft_id == own || !m.has_joined())
+}
+
+struct Guard {
+    shared: Arc<Shared>,
+    caller: Caller,
+    addrs: Vec<String>,
+    /// Quiet rounds until the alarm ends. 0: it is not set.
+    rounds_left: u32,
+}
+
+impl Guard {
+    /// Asks every address once. Returns whether the alarm is set.
+    async fn round(&mut self) -> bool {
+        let Self { shared, caller, addrs, rounds_left } = self;
+        let Some((own, _)) = shared.view().cluster() else { return false };
+        let answers = caller.infos(addrs, INFO_TIMEOUT).await;
+        let others = answers.iter().filter_map(|(addr, info)| {
+            Some((addr, ClusterId::from_slice(&info.cluster_id).filter(|theirs| *theirs != own)?))
+        });
+        match others.min_by_key(|(addr, _)| *addr).filter(|_| is_alone(&shared.view())) {
+            Some((addr, theirs)) => {
+                let found = format!(
+                    "this node was restored as the only member of cluster {own}, and {addr}, which is on its list, \
+                     belongs to cluster {theirs}"
+                );
+                *rounds_left = QUIET_ROUNDS;
+                shared.set_alarm(Kind::RestoredAlone, Some(found));
+            }
+            None if *rounds_left == 1 => {
+                shared.set_alarm(Kind::RestoredAlone, None);
+                *rounds_left = 0;
+            }
+            None => *rounds_left = rounds_left.saturating_sub(1),
+        }
+        *rounds_left > 0
+    }
+}
