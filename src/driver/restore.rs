@@ -1,44 +1,33 @@
 //! Replaces the state of a running cluster by a backup (R27).
 //!
 //! The node that was asked sends the file to every member, and then asks the leader for the entry that names it.
-//! [`staging`] is the other end. Invariant: the entry is asked for only after every member has said that the whole
-//! file is durable there.
+//! [`staging`] is the other end. Invariant: the entry is asked for only after every member has confirmed that the
+//! whole file is durable there, and that its program can read it ([`trial`]).
 
+pub(crate) mod source;
 pub(crate) mod staging;
+mod trial;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::future::join_all;
 use slog::{info, warn};
 use tokio::time::{Instant, sleep};
 
-use super::lifecycle::open::{blocking, random_number};
+use super::lifecycle::open::random_number;
 use super::requests::caller::Caller;
 use super::requests::outcomes;
 use super::shared::Shared;
-use crate::error::{Error, Leader, Result, StorageError};
+use crate::error::{Error, Leader, Result};
 use crate::pb::restore::Step;
-use crate::pb::{self, response::Kind as Answer};
-use crate::snapshot::SnapshotReader;
+use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::transport::TransportError;
 use crate::types::{Index, Member, Membership};
-use crate::vfs::RealVfs;
+use source::Source;
 
-/// Bytes of the file in one request.
-const PIECE: usize = 256 << 10;
-
-/// Opens a backup, and checks all of it.
-///
-/// # Errors
-/// `Invalid`, with what is wrong.
-pub(crate) async fn open(path: PathBuf) -> Result<SnapshotReader> {
-    blocking(move || SnapshotReader::of_backup(&RealVfs, &path).map_err(unreadable)).await
-}
-
-fn unreadable(error: StorageError) -> Error {
-    Error::Invalid(format!("the backup cannot be read: {error}"))
-}
+/// Election timeouts that the leader gets beyond `Config::request_timeout`. Before it appends the entry for a backup
+/// of another cluster, it raises the term, which takes an election.
+const ELECTIONS: u32 = 10;
 
 /// One try to restore a backup. It runs in the node's runtime.
 pub(crate) struct Restore {
@@ -66,17 +55,13 @@ impl Restore {
     ///
     /// # Errors
     /// `Unknown` if the entry may be committed; after any other error it is not.
-    pub(crate) async fn run(
-        self,
-        reader: SnapshotReader,
-        given_up: impl Fn() -> bool,
-    ) -> Result<Index> {
-        info!(self.shared.logger, "sending a backup to all members"; "bytes" => reader.meta().size);
+    pub(crate) async fn run(self, source: Source, given_up: impl Fn() -> bool) -> Result<Index> {
+        info!(self.shared.logger, "sending a backup to all members"; "bytes" => source.meta.size);
         let mut finishes = false;
         let steps = async {
-            self.send(reader, &given_up).await?;
+            self.send(source, &given_up).await?;
             finishes = true;
-            self.ask_all(Step::Finish(true)).await?;
+            self.ask_all(Step::Finish(true), &given_up).await?;
             self.ask_leader(self.number, &given_up).await
         };
         let replaced = steps.await;
@@ -102,31 +87,37 @@ impl Restore {
         }
     }
 
-    async fn send(&self, mut reader: SnapshotReader, given_up: impl Fn() -> bool) -> Result<()> {
-        self.ask_all(Step::Begin(reader.meta().to_pb())).await?;
+    async fn send(&self, mut source: Source, given_up: impl Fn() -> bool) -> Result<()> {
+        self.ask_all(Step::Begin(source.meta.to_pb()), &given_up).await?;
         let mut offset = 0;
         while !given_up() {
-            let read =
-                blocking(move || Ok((reader.next_chunk(PIECE).map_err(unreadable)?, reader)));
-            let (Some(data), rest) = read.await? else { return Ok(()) };
+            let Some(data) = source.next_chunk().await? else { return Ok(()) };
             let end = offset + data.len() as u64;
-            self.ask_all(Step::Piece(pb::Piece { offset, data })).await?;
-            (offset, reader) = (end, rest);
+            self.ask_all(Step::Piece(pb::Piece { offset, data }), &given_up).await?;
+            offset = end;
         }
         Err(Error::Timeout)
     }
 
     /// Lets every member take a step. A step that comes twice counts once, so a lost answer is asked for again.
-    async fn ask_all(&self, step: Step) -> Result<()> {
-        let config = &self.shared.config;
-        let (step, deadline) = (&step, Instant::now() + config.request_timeout);
+    async fn ask_all(&self, step: Step, given_up: &impl Fn() -> bool) -> Result<()> {
+        let (config, step) = (&self.shared.config, &step);
         let insist = |member| async move {
+            let mut deadline = Instant::now() + config.request_timeout;
             loop {
                 match self.ask(member, step.clone()).await {
                     Err(Error::Unreachable { .. }) if Instant::now() < deadline => {}
                     // A lost answer has used up one deadline already.
                     Err(Error::Unknown { .. })
                         if Instant::now() < deadline + config.request_timeout => {}
+                    Err(Error::Overloaded { .. }) if given_up() => return Err(Error::Timeout),
+                    // The member is still checking the backup, which takes as long as a restore.
+                    Err(Error::Overloaded { .. }) if matches!(step, Step::Finish(_)) => {
+                        deadline = Instant::now() + config.request_timeout;
+                    }
+                    // The member has a part of another backup, whose sender may have crashed.
+                    Err(Error::Overloaded { .. })
+                        if Instant::now() < deadline + staging::takeover(config) => {}
                     answer => return answer.map(drop).map_err(|e| refused(member, e)),
                 }
                 sleep(config.heartbeat).await;
@@ -136,7 +127,9 @@ impl Restore {
     }
 
     async fn ask_leader(&self, number: u64, given_up: impl Fn() -> bool) -> Result<Index> {
-        let deadline = Instant::now() + self.shared.config.request_timeout;
+        let config = &self.shared.config;
+        let deadline =
+            Instant::now() + config.request_timeout + config.election_timeout() * ELECTIONS;
         loop {
             if given_up() {
                 return Err(Error::Timeout);
@@ -149,7 +142,7 @@ impl Restore {
                 Err(e) if outcomes::may_retry(&e) && Instant::now() < deadline => {}
                 answer => return answer,
             }
-            sleep(self.shared.config.heartbeat).await;
+            sleep(config.heartbeat).await;
         }
     }
 
@@ -165,6 +158,9 @@ impl Restore {
         let (cluster, timeout) = (self.membership.cluster_id, self.shared.config.request_timeout);
         match self.caller.send(&addr, Some(cluster), request, timeout).await {
             Ok(Some(Answer::Done(done))) => Ok(done.index),
+            Ok(Some(Answer::Refused(refused))) if refused.code() == Code::Invalid => {
+                Err(Error::Invalid(refused.message))
+            }
             Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
             Ok(_) => Err(Error::unknown("the answer is of another kind")),
             Err(e @ TransportError::Lost { .. }) => Err(Error::unknown(e.to_string())),
@@ -179,14 +175,20 @@ impl Restore {
 }
 
 fn refused(member: &Member, error: Error) -> Error {
+    let node = member.node_id;
     let why = match error {
+        Error::Invalid(why) => {
+            return Error::Invalid(format!(
+                "the program of node {node} cannot read the state in the backup, so nothing was replaced: {why}"
+            ));
+        }
+        Error::Overloaded { .. } => "another backup is being restored".to_owned(),
         Error::Membership(why) => why,
         Error::Unknown { reason } | Error::Unreachable { reason, .. } => {
             format!("it does not answer ({reason}): start it or remove it")
         }
         other => other.to_string(),
     };
-    let node = member.node_id;
     Error::NotReady {
         reason: format!("every member needs the backup, and node {node} did not take it: {why}"),
     }

@@ -46,8 +46,22 @@ impl Mailbox {
     /// Those of [`Mailbox::read_index`]; `NotReady` if no snapshot could be taken; `Storage` if no snapshot can be
     /// read, or `writer` fails. What was written until then is no backup.
     pub async fn backup(&self, writer: impl Write + Send + 'static) -> Result<Backup> {
+        self.backup_with_length(|_| writer).await
+    }
+
+    /// As [`Mailbox::backup`], for a destination that needs the length first, such as an HTTP response. `open` is
+    /// called when the snapshot exists and is verified. It gets the length of the backup in bytes, and returns the
+    /// writer. So most failures come before the first byte, and the receiver can detect the others by the length.
+    ///
+    /// # Errors
+    /// As [`Mailbox::backup`].
+    pub async fn backup_with_length<W: Write + Send + 'static>(
+        &self,
+        open: impl FnOnce(u64) -> W,
+    ) -> Result<Backup> {
         self.read_index().await?;
         let reader = self.open_snapshot().await?;
+        let writer = open(reader.file_len());
         let meta = on_thread(move |caller| {
             let mut writer = Waited { writer, caller };
             reader.copy_to(&mut writer)

@@ -4,6 +4,7 @@
 //! read the status.
 
 mod download;
+mod upload;
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -21,9 +22,14 @@ use crate::logger::ALWAYS;
 use crate::pb::{self, outcome, refused::Code, response};
 use crate::types::NodeId;
 use download::Downloads;
+use upload::Uploads;
 
-/// The most bytes of an order.
+/// The most bytes of the words of an order.
 const MAX_ORDER: usize = 4096;
+/// A download or an upload ends if `raftctl` is silent for this long.
+const SILENCE: Duration = Duration::from_secs(60);
+/// Begins the order that carries a piece of an upload: its words end with the first line, and the bytes follow.
+const UPLOAD: &[u8] = b"upload ";
 
 /// See the module documentation.
 #[derive(Debug)]
@@ -31,6 +37,7 @@ pub(crate) struct Remote {
     mailbox: Mailbox,
     may_act: bool,
     downloads: Downloads,
+    uploads: Uploads,
 }
 
 impl Remote {
@@ -39,10 +46,13 @@ impl Remote {
         let config = &mailbox.shared.config;
         let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
         let may_act = certified || config.admin_without_tls;
-        Self { mailbox, may_act, downloads: Downloads::default() }
+        Self { mailbox, may_act, downloads: Downloads::default(), uploads: Uploads::default() }
     }
 
     async fn obey(&self, order: &[u8]) -> Result<Bytes> {
+        let mut lines =
+            order.splitn(if order.starts_with(UPLOAD) { 2 } else { 1 }, |b| *b == b'\n');
+        let (order, piece) = (lines.next().unwrap_or_default(), lines.next());
         let order = std::str::from_utf8(order).ok().filter(|order| order.len() <= MAX_ORDER);
         let words: Vec<&str> = order.unwrap_or_default().split(' ').collect();
         match words[..] {
@@ -55,12 +65,16 @@ impl Remote {
                     .to_owned(),
             )),
             ["piece", download] => self.downloads.next(number(download)?).await,
+            ["upload", upload] => {
+                let piece = Bytes::copy_from_slice(piece.ok_or_else(unknown)?);
+                Ok(self.uploads.take(number(upload)?, piece).await?.to_string().into())
+            }
             ["within", seconds, ref action @ ..] => Ok(self.act(action, number(seconds)?).await?.to_string().into()),
             _ => Err(unknown()),
         }
     }
 
-    /// Returns the index of a snapshot, the number of a backup, or 0.
+    /// Returns the index of a snapshot, the number of a download or an upload, or 0.
     async fn act(&self, action: &[&str], seconds: u64) -> Result<u64> {
         info!(self.mailbox.shared.logger, #ALWAYS, "an operator gives an order"; "order" => ?action.join(" "));
         let mailbox = self.mailbox.with_timeout(Duration::from_secs(seconds));
@@ -81,6 +95,8 @@ impl Remote {
             }
             ["snapshot"] => return mailbox.snapshot_now().await,
             ["backup"] => return self.downloads.begin(mailbox),
+            ["restore"] => return self.uploads.begin(mailbox, false),
+            ["restore", "foreign"] => return self.uploads.begin(mailbox, true),
             _ => return Err(unknown()),
         }
         Ok(0)

@@ -1,14 +1,18 @@
 //! Replaces the state of a running cluster by a backup.
 
-use std::path::{Path, PathBuf};
+use std::io::Read;
+use std::path::Path;
 use std::sync::Arc;
 
 use super::Mailbox;
 use crate::config::LONGEST_TIMEOUT;
-use crate::driver::restore::{self, Restore};
+use crate::driver::restore::Restore;
+use crate::driver::restore::source::Source;
 use crate::error::{Error, Result};
 use crate::node::envelope::NOTED;
 use crate::node::event::Freshness;
+use crate::offline::STREAM;
+use crate::snapshot::sequential::BackupReader;
 use crate::types::Index;
 
 impl Mailbox {
@@ -20,37 +24,73 @@ impl Mailbox {
     /// entry makes every Store restore its copy, and other calls wait for that until their deadlines. That of this call
     /// does not count while the file is sent and restored.
     ///
-    /// The program of every member must be able to read the backup. A node that cannot read it stops;
-    /// `docs/recovery.md` says how to get the old state back.
+    /// Before that, every member tries the backup with [`Store::check_snapshot`](crate::Store::check_snapshot). If a
+    /// Store passes that check and then cannot restore the backup, its node stops; `docs/recovery.md` says how to get
+    /// the old state back.
     ///
     /// # Errors
-    /// `Invalid` if the file is damaged or is of another cluster; `NotReady` or `Membership` if a member does not
-    /// take it, or the members changed meanwhile. Only after `Unknown` may the state have been replaced.
+    /// `Invalid` if the file is damaged or is of another cluster, or the Store of a member cannot read it; `NotReady`
+    /// or `Membership` if a member does not take it,
+    /// or the members changed meanwhile. Only after `Unknown` may the state have been replaced.
     ///
     /// # Cancel safety
     /// If the future is dropped before every member has the file, nothing is replaced. After that, it may be.
     pub async fn restore(&self, backup: impl AsRef<Path>) -> Result<Index> {
-        self.replace_state(backup.as_ref().to_owned(), false).await
+        self.restore_file(backup.as_ref(), false).await
     }
 
     /// As [`Mailbox::restore`], for a backup of any cluster. A cluster that was recovered or founded from a backup
     /// counts as another one.
     ///
+    /// The cluster first raises its term above those of the other cluster, which takes an election. Its log indices
+    /// go on as before, and may be ones that the other cluster has used.
+    /// [`offline::restore_backup`](crate::offline::restore_backup) raises both.
+    ///
     /// # Errors
     /// As [`Mailbox::restore`].
     pub async fn restore_foreign(&self, backup: impl AsRef<Path>) -> Result<Index> {
-        self.replace_state(backup.as_ref().to_owned(), true).await
+        self.restore_file(backup.as_ref(), true).await
     }
 
-    async fn replace_state(&self, path: PathBuf, foreign: bool) -> Result<Index> {
+    /// As [`Mailbox::restore`], for a backup that comes from a reader, such as an upload or a decompressor. It is read
+    /// on a thread of its own and passed on to the members, without a temporary file. It must not pause for a minute.
+    ///
+    /// # Errors
+    /// As [`Mailbox::restore`].
+    pub async fn restore_from(&self, backup: impl Read + Send + 'static) -> Result<Index> {
+        self.restore_stream(backup, false).await
+    }
+
+    /// As [`Mailbox::restore_foreign`], for a backup that comes from a reader: see [`Mailbox::restore_from`].
+    ///
+    /// # Errors
+    /// As [`Mailbox::restore`].
+    pub async fn restore_foreign_from(&self, backup: impl Read + Send + 'static) -> Result<Index> {
+        self.restore_stream(backup, true).await
+    }
+
+    async fn restore_file(&self, path: &Path, foreign: bool) -> Result<Index> {
+        let path = path.to_owned();
+        self.replace_state(Source::open(move || BackupReader::open(&path)).await?, foreign).await
+    }
+
+    pub(super) async fn restore_stream(
+        &self,
+        backup: impl Read + Send + 'static,
+        foreign: bool,
+    ) -> Result<Index> {
+        let source = Source::open(move || BackupReader::new(backup, Path::new(STREAM))).await?;
+        self.replace_state(source, foreign).await
+    }
+
+    async fn replace_state(&self, source: Source, foreign: bool) -> Result<Index> {
         self.await_versions(NOTED, 0).await?;
         let caller = self.shared.caller().ok_or(Error::ShuttingDown)?;
-        let reader = caller.run(restore::open(path)).await.ok_or(Error::ShuttingDown)??;
-        let theirs = reader.meta().membership.cluster_id;
+        let theirs = source.meta.membership.cluster_id;
         let ours = self.shared.view().cluster().ok_or(Error::NoLeader)?.0;
         if theirs != ours && !foreign {
             return Err(Error::Invalid(format!(
-                "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the same program, call \
+                "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the same program, use \
                  Mailbox::restore_foreign"
             )));
         }
@@ -59,7 +99,7 @@ impl Mailbox {
         let waits = Arc::new(());
         let watched = Arc::downgrade(&waits);
         let restore = Restore::new(self.shared.clone(), caller.clone())?;
-        let ended = caller.run(restore.run(reader, move || watched.strong_count() == 0)).await;
+        let ended = caller.run(restore.run(source, move || watched.strong_count() == 0)).await;
         let index = ended.ok_or_else(|| Error::unknown("this node has ended"))??;
         let restored = async {
             self.wait_for(|status| status.commit >= index).await?;

@@ -1,22 +1,27 @@
 //! Takes the backup that another member sends, piece by piece, and keeps it for the entry that will name it.
 //!
 //! Invariants:
-//! - One backup arrives at a time. If its sender is silent for [`SILENCE`], the partial file is removed.
+//! - One backup arrives at a time. If its sender is silent for [`SILENCE`], the partial file is removed. Another
+//!   backup takes its place after [`takeover`] already.
+//! - The leader appends no entry for a backup that has not passed its [`Trial`].
 //! - A step that comes twice counts once.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use super::trial::Trial;
+use crate::config::Config;
 use crate::driver::lifecycle::open::blocking;
 use crate::driver::shared::{Keeper, Phase, Shared};
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::node::event::Event;
+use crate::offline::numbering;
 use crate::pb::{self, restore::Step};
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::stream::BoxError;
 use crate::tasks;
-use crate::types::{BackupId, Index, SnapshotMeta};
+use crate::types::{BackupId, Index, SnapshotMeta, Term};
 
 const SILENCE: Duration = Duration::from_secs(60);
 
@@ -36,13 +41,27 @@ struct State {
     /// The backup that arrives, its file, and when the last piece came.
     partial: Option<(BackupId, SnapshotWriter, Instant)>,
     /// The last backup that is durable here.
-    finished: Option<BackupId>,
+    finished: Option<Finished>,
+}
+
+#[derive(Clone, Debug)]
+struct Finished {
+    backup: BackupId,
+    trial: Trial,
+    /// The least term of its entry. For a backup of another cluster, it lies above the terms of that one.
+    term: Term,
+}
+
+/// How long the sender of a partial backup must be silent before another backup takes its place.
+pub(super) fn takeover(config: &Config) -> Duration {
+    config.election_timeout() * 2
 }
 
 /// Takes one step. Returns the index of the entry if that was asked for, otherwise 0.
 ///
 /// # Errors
-/// `Membership` says why this node does not take the backup. Any other is the leader's answer.
+/// `Membership` says why this node does not take the backup, and `Invalid` why its Store cannot read it.
+/// `Overloaded`: repeat the step later. Any other is the leader's answer.
 pub(crate) async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<Index> {
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
@@ -51,13 +70,7 @@ pub(crate) async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<
     }
     let Some(step) = step else { return refuse("a step of an unknown kind") };
     if let Step::Commit(number) = step {
-        let (backup, held) = (BackupId { membership, number }, shared.clone());
-        let finished = blocking(move || Ok(lock(&held.staging.state).finished)).await?;
-        if backup.names_a_file() && finished != Some(backup) {
-            return refuse("the leader has not got this backup since its start: restore it again");
-        }
-        let event = |reply| Event::ReplaceState { backup, reply };
-        return Ok(shared.ask(shared.config.request_timeout, event).await?.index);
+        return commit(shared, BackupId { membership, number }).await;
     }
     // Some durable Stores say that they are in memory while they are empty.
     let has_turned = matches!(shared.keeper, Keeper::Library(_)) && shared.keeper.check().is_err();
@@ -69,34 +82,74 @@ pub(crate) async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<
     let Some(dir) = shared.snapshots.get().cloned() else {
         return refuse("it has not started yet");
     };
-    let shared = shared.clone();
-    blocking(move || {
-        let mut state = lock(&shared.staging.state);
-        if shared.phase() >= Phase::Stopping {
-            return refuse("it shuts down");
+    let (backup, held) = (BackupId { membership, number }, shared.clone());
+    let finishes = matches!(step, Step::Finish(_));
+    let finished = blocking(move || {
+        let mut state = lock(&held.staging.state);
+        if held.phase() >= Phase::Stopping {
+            return Err(Error::Membership("it shuts down".to_owned()));
         }
-        let is_late = || shared.view().membership.as_ref().is_some_and(|m| m.index > membership);
-        let taken = state.take(&dir, BackupId { membership, number }, step, is_late);
-        taken.map(|()| 0).or_else(|error| refuse(&error.to_string()))
-    })
-    .await
+        if matches!(step, Step::Begin(_)) {
+            state.make_way(backup, takeover(&held.config))?;
+        }
+        state.take(&held, &dir, backup, step).map_err(|e| Error::Membership(e.to_string()))?;
+        Ok(state.finished.clone())
+    });
+    match finished.await?.filter(|_| finishes) {
+        // The answer must leave before the sender's request times out.
+        Some(Finished { trial, .. }) => {
+            trial.passed(shared.config.request_timeout / 2).await.map(|()| 0)
+        }
+        None => Ok(0),
+    }
+}
+
+/// Appends the entry, if this node leads.
+async fn commit(shared: &Arc<Shared>, backup: BackupId) -> Result<Index> {
+    let timeout = shared.config.request_timeout;
+    if backup.names_a_file() {
+        let held = shared.clone();
+        let finished = blocking(move || Ok(lock(&held.staging.state).finished.clone())).await?;
+        let Some(Finished { trial, term, .. }) = finished.filter(|f| f.backup == backup) else {
+            let reason = "the leader has not got this backup since its start: restore it again";
+            return Err(Error::Membership(reason.to_owned()));
+        };
+        trial.passed(timeout / 2).await?;
+        if shared.status.borrow().term < term {
+            shared.inbox.complete(Event::RaiseTerm { term });
+            return Err(Error::NotLeader { leader: None });
+        }
+    }
+    Ok(shared.ask(timeout, |reply| Event::ReplaceState { backup, reply }).await?.index)
 }
 
 impl State {
-    /// `is_late` says whether the members have changed, so that no entry can name the backup any more.
+    /// Removes the partial file of another backup, if its sender has been silent for `silence`.
+    fn make_way(&mut self, backup: BackupId, silence: Duration) -> Result<()> {
+        match &self.partial {
+            Some((other, ..)) if *other == backup => {}
+            Some((.., last)) if last.elapsed() < silence => {
+                let what = "another backup is being restored, so the number of restores";
+                return Err(Error::Overloaded { what, bound: 1 });
+            }
+            _ => self.partial = None,
+        }
+        Ok(())
+    }
+
     fn take(
         &mut self,
+        shared: &Shared,
         dir: &SnapshotDir,
         backup: BackupId,
         step: Step,
-        is_late: impl Fn() -> bool,
     ) -> Result<(), BoxError> {
+        // If the members have changed, no entry can name the backup any more.
+        let is_late =
+            || shared.view().membership.as_ref().is_some_and(|m| m.index > backup.membership);
         let own = self.partial.take_if(|(id, ..)| *id == backup).map(|(_, writer, _)| writer);
         let writer = match (step, own) {
             (Step::Begin(_), Some(writer)) => writer,
-            (Step::Begin(_), None) if self.partial.is_some() => {
-                return Err("another backup is being restored: try again in a minute".into());
-            }
             (Step::Begin(header), None) => {
                 // The file stays until the new state has a snapshot, or is in the database beside the old one.
                 let twice = header.size.saturating_mul(2);
@@ -114,16 +167,21 @@ impl State {
                 writer
             }
             (Step::Finish(_), Some(writer)) => {
-                dir.keep_backup(backup, writer)?;
+                let meta = dir.keep_backup(backup, writer)?;
                 // After the rename: the removal that a change orders may have come before it.
                 if is_late() {
                     dir.drop_backup(backup)?;
                     return Err(LATE.into());
                 }
-                self.finished = Some(backup);
+                let trial = Trial::begin(shared.check_snapshot, dir.clone(), backup)?;
+                self.finished = Some(Finished { backup, trial, term: least_term(shared, &meta) });
                 return Ok(());
             }
-            (Step::Finish(_), None) if self.finished == Some(backup) => return Ok(()),
+            (Step::Finish(_), None)
+                if self.finished.as_ref().is_some_and(|f| f.backup == backup) =>
+            {
+                return Ok(());
+            }
             (Step::Piece(_) | Step::Finish(_), None) => {
                 return Err("it has lost the beginning of the backup: restore it again".into());
             }
@@ -131,6 +189,13 @@ impl State {
         };
         self.partial = Some((backup, writer, Instant::now()));
         Ok(())
+    }
+}
+
+fn least_term(shared: &Shared, backup: &SnapshotMeta) -> Term {
+    match shared.view().cluster() {
+        Some((own, _)) if own == backup.membership.cluster_id => 0,
+        _ => numbering::term_above(backup.position.term, numbering::now()),
     }
 }
 

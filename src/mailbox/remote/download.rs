@@ -5,18 +5,16 @@
 
 use std::io::{self, Write};
 use std::sync::Mutex;
-use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
-use super::Mailbox;
+use super::{Mailbox, SILENCE};
 use crate::driver::lifecycle::open::random_number;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::tasks;
 
-const SILENCE: Duration = Duration::from_secs(60);
 /// The most bytes of a piece.
 const PIECE: usize = 256 << 10;
 

@@ -1,0 +1,61 @@
+//! Reads the backup of a restore on a thread of its own, because a pipe or an upload may block for any time.
+//!
+//! Invariant: the body ends without an error only if the whole backup was verified.
+
+use std::io::Read;
+
+use bytes::Bytes;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::error::{Error, Result, StorageError};
+use crate::snapshot::sequential::BackupReader;
+use crate::tasks;
+use crate::types::SnapshotMeta;
+
+/// The most chunks that are read ahead. Then the thread waits.
+const AHEAD: usize = 4;
+
+/// A backup whose head has been read. If it is dropped, the thread ends after its current read.
+pub(crate) struct Source {
+    pub(crate) meta: SnapshotMeta,
+    chunks: mpsc::Receiver<Result<Option<Bytes>, StorageError>>,
+}
+
+impl Source {
+    /// # Errors
+    /// `Invalid`, with what is wrong with the backup.
+    pub(crate) async fn open<R: Read>(
+        open: impl FnOnce() -> Result<BackupReader<R>, StorageError> + Send + 'static,
+    ) -> Result<Self> {
+        let ((head, meta), (body, chunks)) = (oneshot::channel(), mpsc::channel(AHEAD));
+        // A send fails only if the restore has ended, and then needs no result.
+        let read = move || {
+            let mut reader = match open() {
+                Ok(reader) => reader,
+                Err(error) => return drop(head.send(Err(error))),
+            };
+            let mut more = head.send(Ok(reader.meta().clone())).is_ok();
+            while more {
+                let chunk = reader.next_chunk();
+                more = matches!(chunk, Ok(Some(_))) & body.blocking_send(chunk).is_ok();
+            }
+        };
+        tasks::thread("raftline-restore", read).map_err(|error| Error::NotReady {
+            reason: format!("no thread can be started to read the backup: {error}"),
+        })?;
+        Ok(Self { meta: received(meta.await.ok())?, chunks })
+    }
+
+    /// The next bytes of the body. None after the last ones.
+    ///
+    /// # Errors
+    /// `Invalid`, with what is wrong with the backup.
+    pub(super) async fn next_chunk(&mut self) -> Result<Option<Bytes>> {
+        received(self.chunks.recv().await)
+    }
+}
+
+fn received<T>(read: Option<Result<T, StorageError>>) -> Result<T> {
+    let read = read.map_or(Err("its reader panicked".to_owned()), |r| r.map_err(|e| e.to_string()));
+    read.map_err(|reason| Error::Invalid(format!("the backup cannot be read: {reason}")))
+}
