@@ -1,5 +1,7 @@
 //! The program `raftctl` and the status page, against running nodes.
 
+mod backups;
+
 use std::path::Path;
 use std::process::Stdio;
 
@@ -27,11 +29,16 @@ pub(crate) fn start(
     (Running { mailbox, task }, addr)
 }
 
-/// Runs it in a directory, checks its exit code, and returns its JSON.
-async fn raftctl(dir: &Path, at: &str, line: &str, code: i32) -> Value {
+fn program(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
     let mut program = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftctl"));
     program.env_clear().current_dir(dir).stdin(Stdio::null()).args(["--json", "--at", at]);
-    let output = program.args(line.split(' ')).output().await.unwrap();
+    program.args(line.split(' '));
+    program
+}
+
+/// Runs it in a directory, checks its exit code, and returns its JSON.
+async fn raftctl(dir: &Path, at: &str, line: &str, code: i32) -> Value {
+    let output = program(dir, at, line).output().await.unwrap();
     assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
     serde_json::from_slice(&output.stdout).unwrap()
 }
@@ -120,5 +127,45 @@ async fn with_tls_only_a_certificate_of_the_ca_gives_orders() {
     assert_eq!(node.mailbox.status().await.unwrap().snapshot, 0);
     raftctl(dir.path(), &at, &line("own"), 0).await;
     node.mailbox.wait_for(|s| s.snapshot > 0).await.unwrap();
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_leader_is_passed_over_and_its_view_is_marked() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (first, leader) = start(1, dir, true, None);
+    let (waiting, cut_off) = start(2, dir, true, Some("127.0.0.1:9"));
+    first.mailbox.put("a").await;
+    waiting.says("cannot join").await;
+    let list = format!("{cut_off}, {leader},");
+    let member = &raftctl(dir, &list, "members", 0).await[0];
+    assert_eq!((&member["view_of"], &member["view_of_leader"]), (&1.into(), &true.into()));
+    raftctl(dir, &list, "--timeout 5 backup b", 0).await;
+    raftctl(dir, &list, "--timeout 5 prefer 1 1", 0).await;
+    waiting.crash().await;
+
+    let (second, at) = start(3, dir, true, Some(&leader));
+    second.voters(2).await;
+    first.crash().await;
+    let (other, elsewhere) = start(4, dir, true, None);
+    other.voters(1).await;
+    let member = &raftctl(dir, &format!("{at},{elsewhere}"), "members", 0).await[0];
+    assert_eq!((&member["view_of"], &member["view_of_leader"]), (&3.into(), &false.into()));
+    second.crash().await;
+    other.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_variable_is_unset_and_a_wrong_address_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, at) = start(1, dir.path(), true, None);
+    node.voters(1).await;
+    let output =
+        program(dir.path(), &at, "members").env("RAFTCTL_CERT", "").output().await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let output = program(dir.path(), &at, "add 6").arg("a b:1").output().await.unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("without spaces"), "{output:?}");
+    raftctl(dir.path(), &format!("{at},no-port"), "members", 2).await;
     node.stop().await;
 }

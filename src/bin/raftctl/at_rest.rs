@@ -1,10 +1,11 @@
 //! The commands for backups, and for data directories that no node uses. `examples/admin` has the same ones.
 
-use std::path::PathBuf;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use raftline::offline::{self, Advice, Backup, RecoverOptions, Report};
-use raftline::{NodeId, Result};
+use raftline::{Error, NodeId, Result};
 use serde_json::{Value, json};
 
 /// The exit code if nothing has failed, but something is not well, or waits for `--yes`.
@@ -47,21 +48,8 @@ pub(crate) enum Command {
     },
     /// What a backup holds; changes nothing.
     Verify {
-        /// The file of the backup.
+        /// The file of the backup; `-` is the standard input.
         backup: PathBuf,
-    },
-    /// Found a new cluster from a backup.
-    Restore {
-        /// The file of the backup.
-        backup: PathBuf,
-        /// The data directory of its first node; it must be empty or missing.
-        dir: PathBuf,
-        /// The id of that node.
-        #[arg(long)]
-        node: NodeId,
-        /// Where the node will be reached.
-        #[arg(long)]
-        addr: String,
     },
     /// Note where members are reached now, after every address has changed. In the directory of
     /// each member, with the same list.
@@ -122,12 +110,11 @@ pub(crate) fn run(command: Command) -> Result<Told> {
             told(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
         }
         Command::Verify { backup } => {
-            let backup = offline::inspect_backup(backup)?;
+            let backup = match is_standard(&backup) {
+                true => offline::inspect_backup_from(stdin()?)?,
+                false => offline::inspect_backup(backup)?,
+            };
             told(true, format!("{backup} Every checksum is right."), of_backup(&backup))
-        }
-        Command::Restore { backup, dir, node, addr } => {
-            let done = offline::restore_backup(backup, dir, node, &addr)?;
-            told(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
         }
         Command::Addresses { dir, all } => {
             let noted = offline::set_addresses(dir, &all)?;
@@ -142,6 +129,29 @@ pub(crate) fn run(command: Command) -> Result<Told> {
             told(true, lines.join("\n"), json!({ "noted": noted }))
         }
     }
+}
+
+/// Founds a new cluster from a backup.
+pub(crate) fn restore(backup: &Path, dir: &Path, node: NodeId, addr: &str) -> Result<Told> {
+    let done = match is_standard(backup) {
+        true => offline::restore_backup_from(stdin()?, dir, node, addr)?,
+        false => offline::restore_backup(backup, dir, node, addr)?,
+    };
+    told(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
+}
+
+/// Whether a path stands for the standard input or output.
+pub(crate) fn is_standard(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// The standard input, as the source of a backup.
+pub(crate) fn stdin() -> Result<io::Stdin> {
+    if io::stdin().is_terminal() {
+        let reason = "the standard input is a terminal: pipe the backup in, or name its file";
+        return Err(Error::Invalid(reason.to_owned()));
+    }
+    Ok(io::stdin())
 }
 
 fn of_report(report: &Report) -> Value {

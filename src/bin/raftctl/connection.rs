@@ -1,6 +1,11 @@
-//! Finds a node that answers, and gives it orders.
+//! Finds a node that is in touch with its leader, and gives it orders.
+//!
+//! Invariants:
+//! - An order goes to another node only if it certainly did nothing, or if a repetition does no harm.
+//! - All orders go to the cluster of the first node that answers.
 
-use std::path::PathBuf;
+use std::ffi::OsString;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,18 +32,18 @@ const FLAGS: [(&str, &str); 5] = [
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
-    /// The raft address of any node, host:port. Of several, with commas, the first that answers is used.
+    /// The raft address of any node, host:port. Of several, with commas, the first that reaches its leader is used.
     #[arg(long, global = true, env = "RAFTCTL_AT", value_delimiter = ',')]
     at: Vec<String>,
     /// Your certificate, if the cluster uses TLS.
     #[arg(long, global = true, env = "RAFTCTL_CERT")]
-    cert: Option<PathBuf>,
+    cert: Option<OsString>,
     /// Its private key.
     #[arg(long, global = true, env = "RAFTCTL_KEY")]
-    key: Option<PathBuf>,
+    key: Option<OsString>,
     /// The certificate of the cluster's CA.
     #[arg(long, global = true, env = "RAFTCTL_CA")]
-    ca: Option<PathBuf>,
+    ca: Option<OsString>,
     /// Seconds to wait for a change.
     #[arg(long, global = true, default_value_t = 30)]
     timeout: u32,
@@ -52,60 +57,168 @@ pub(crate) struct Unknown(String);
 /// The command line is wrong.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Usage(String);
+pub(crate) struct Usage(pub(crate) String);
 
 pub(crate) struct Connection {
-    transport: GrpcTransport,
+    transport: Arc<GrpcTransport>,
     addr: String,
     timeout: u32,
+    /// What the node reported when it was chosen.
+    pub(crate) overview: Value,
 }
 
 impl Target {
-    /// The first node that answers, and its overview.
-    pub(crate) async fn connect(&self) -> Result<(Connection, Value), BoxError> {
-        let tls = match (&self.cert, &self.key, &self.ca) {
-            (Some(cert), Some(key), Some(ca)) => Some(Tls::new(cert, key, ca)),
-            (None, None, None) => None,
-            _ => return Err(Usage("TLS needs all of --cert, --key and --ca".to_owned()).into()),
-        };
-        let transport =
-            GrpcTransport::mounted(GrpcOptions::from(&Config { tls, ..Config::default() }));
-        let mut node = Connection { transport, addr: String::new(), timeout: self.timeout };
-        let mut failures = Vec::new();
-        for addr in &self.at {
-            node.addr = node.transport.check_addr(addr).map_err(Usage)?;
-            match node.ask("overview", QUICK).await {
-                Ok(overview) => return Ok((node, serde_json::from_slice(&overview)?)),
-                Err(error) => failures.push(error.to_string()),
+    /// The first node that is in touch with its leader and available. If there is none, the best that answers.
+    pub(crate) async fn connect(&self) -> Result<Connection, BoxError> {
+        let options = GrpcOptions::from(&Config { tls: self.tls()?, ..Config::default() });
+        let transport = Arc::new(GrpcTransport::mounted(options));
+        let (mut best, mut failures) = (None::<Connection>, Vec::new());
+        for addr in self.addresses(&transport)? {
+            let node = match self.visit(transport.clone(), addr).await {
+                Ok(node) => node,
+                Err(error) => {
+                    failures.push(error.to_string());
+                    continue;
+                }
+            };
+            if best.as_ref().is_none_or(|best| node.is_better_than(best)) {
+                best = Some(node);
+            }
+            if best.as_ref().is_some_and(|best| best.fitness() == Fitness::Serves) {
+                break;
             }
         }
-        if failures.is_empty() {
-            return Err(Usage("name a node: --at HOST:PORT".to_owned()).into());
+        best.ok_or_else(|| self.explain(&failures).into())
+    }
+
+    /// Does `work` at `node`. If that fails and the node has lost its leader meanwhile, goes on with another one.
+    /// Returns the node that did the work.
+    pub(crate) async fn insist<T>(
+        &self,
+        mut node: Connection,
+        repeat: Repeat,
+        work: impl AsyncFn(&Connection) -> Result<T, BoxError>,
+    ) -> Result<(Connection, T), BoxError> {
+        let mut tried = Vec::new();
+        loop {
+            let error = match work(&node).await {
+                Ok(done) => return Ok((node, done)),
+                Err(error) if error.is::<Unknown>() && repeat == Repeat::IfNotApplied => {
+                    return Err(error);
+                }
+                Err(error) => error,
+            };
+            tried.push(node.addr.clone());
+            let is_fit = |next: &Connection| {
+                !tried.contains(&next.addr)
+                    && next.fitness() > Fitness::NoLeader
+                    && node.may_move_to(next)
+            };
+            node = self.connect().await.ok().filter(is_fit).ok_or(error)?;
         }
+    }
+
+    async fn visit(
+        &self,
+        transport: Arc<GrpcTransport>,
+        addr: String,
+    ) -> Result<Connection, BoxError> {
+        let mut node = Connection { transport, addr, timeout: self.timeout, overview: Value::Null };
+        node.overview = serde_json::from_slice(&node.ask("overview", QUICK).await?)?;
+        Ok(node)
+    }
+
+    /// An empty value counts as none, as in `RAFTCTL_CERT= raftctl status`.
+    fn tls(&self) -> Result<Option<Tls>, Usage> {
+        match [&self.cert, &self.key, &self.ca].map(|path| path.as_ref().filter(|p| !p.is_empty()))
+        {
+            [Some(cert), Some(key), Some(ca)] => Ok(Some(Tls::new(cert, key, ca))),
+            [None, None, None] => Ok(None),
+            _ => Err(Usage("TLS needs all of --cert, --key and --ca".to_owned())),
+        }
+    }
+
+    /// Checks the whole list, so that a mistake does not show only when the first node is down.
+    fn addresses(&self, transport: &GrpcTransport) -> Result<Vec<String>, Usage> {
+        let given = self.at.iter().flat_map(|part| part.split_whitespace());
+        let all: Result<Vec<_>, _> = given.map(|addr| transport.check_addr(addr)).collect();
+        Some(all.map_err(Usage)?)
+            .filter(|all| !all.is_empty())
+            .ok_or_else(|| Usage("name a node: --at HOST:PORT".to_owned()))
+    }
+
+    fn explain(&self, failures: &[String]) -> String {
         let told =
             FLAGS.iter().fold(failures.join("; "), |told, (field, flag)| told.replace(field, flag));
         // With TLS 1.3, the refusal of our certificate may be lost behind the end of the connection.
-        let hung_up = self.cert.is_some() && told.contains("transport error");
-        Err(if hung_up {
-            format!("{told}. If the node has refused --cert, its log says why")
-        } else {
-            told
+        if matches!(self.tls(), Ok(Some(_))) && told.contains("transport error") {
+            return format!("{told}. If the node has refused --cert, its log says why");
         }
-        .into())
+        told
     }
 }
 
+/// When an order may go to another node after a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Repeat {
+    /// It changes the cluster. After an unknown outcome, a late repetition could undo what happened since.
+    IfNotApplied,
+    /// It changes nothing.
+    Always,
+}
+
+/// How well a node can take orders, worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Fitness {
+    NoLeader,
+    Unavailable,
+    Serves,
+}
+
 impl Connection {
-    /// Returns the index of a snapshot, the number of a backup, or 0.
+    fn fitness(&self) -> Fitness {
+        if self.overview["leader"].is_null() {
+            Fitness::NoLeader
+        } else if self.overview["node"]["health"]["level"] == "unavailable" {
+            Fitness::Unavailable
+        } else {
+            Fitness::Serves
+        }
+    }
+
+    /// The id of its node.
+    pub(crate) fn id(&self) -> &Value {
+        &self.overview["node"]["status"]["id"]
+    }
+
+    /// Its cluster; empty if it has none yet.
+    pub(crate) fn cluster(&self) -> &str {
+        self.overview["node"]["status"]["cluster_id"].as_str().unwrap_or_default()
+    }
+
+    fn is_better_than(&self, other: &Self) -> bool {
+        let rank = |node: &Self| (node.fitness(), !node.cluster().is_empty());
+        rank(self) > rank(other) && other.may_move_to(self)
+    }
+
+    fn may_move_to(&self, other: &Self) -> bool {
+        self.cluster().is_empty() || self.cluster() == other.cluster()
+    }
+
+    /// Returns the index of a snapshot, the number of a download or an upload, or 0.
     pub(crate) async fn act(&self, action: &str) -> Result<u64, BoxError> {
         let limit = Duration::from_secs(self.timeout.into()) + QUICK;
         Ok(serde_json::from_slice(
-            &self.ask(&format!("within {} {action}", self.timeout), limit).await?,
+            &self.ask(format!("within {} {action}", self.timeout), limit).await?,
         )?)
     }
 
-    pub(crate) async fn ask(&self, order: &str, limit: Duration) -> Result<Bytes, BoxError> {
-        let request = pb::Request { order: order.to_string().into(), ..pb::Request::default() };
+    pub(crate) async fn ask(
+        &self,
+        order: impl Into<Bytes>,
+        limit: Duration,
+    ) -> Result<Bytes, BoxError> {
+        let request = pb::Request { order: order.into(), ..pb::Request::default() };
         let answer = match self.transport.call(&self.addr, request, limit).await {
             Err(lost @ TransportError::Lost { .. }) => return Err(Unknown(lost.to_string()).into()),
             answer => answer?.kind,

@@ -3,15 +3,17 @@
 //! `running.rs` and `at_rest.rs` hold the two kinds of commands. It uses only the public interface of the crate.
 
 mod at_rest;
+mod backups;
 mod connection;
 mod running;
 mod tables;
 
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use raftline::BoxError;
+use raftline::{BoxError, NodeId};
 use serde_json::json;
 
 /// The order may still take effect.
@@ -25,6 +27,7 @@ Begin with `raftctl --at HOST:PORT status`. It says what is wrong, and what to d
                        start it, and start the others with empty directories
   an address is wrong  `set-address`; without a leader, stop the nodes and run `addresses` in each directory
   a disk is full       free space, but delete nothing in the data directory; then `snapshot` shortens the log
+  data was destroyed   `restore BACKUP` puts the running cluster back to a backup
   a second cluster     `status` on each node shows its cluster; `backup` the wrong one, stop its nodes, and
                        start them with empty directories and the addresses of the right one. Nothing merges
                        the writes of the wrong one: `restore` its backup elsewhere to read them
@@ -50,6 +53,26 @@ enum Command {
     Running(running::Command),
     #[command(flatten)]
     AtRest(at_rest::Command),
+    /// Replace the state of the running cluster by a backup; with DIR, found a new cluster from it.
+    Restore {
+        /// The file of the backup; `-` is the standard input.
+        backup: PathBuf,
+        /// The data directory of the first node of a new cluster; it must be empty or missing.
+        #[arg(requires_all = ["node", "addr"])]
+        dir: Option<PathBuf>,
+        /// With DIR: the id of that node.
+        #[arg(long, requires = "dir")]
+        node: Option<NodeId>,
+        /// With DIR: where that node will be reached.
+        #[arg(long, requires = "dir")]
+        addr: Option<String>,
+        /// Without DIR: accept a backup of another cluster that runs the same program.
+        #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
+        foreign: bool,
+        /// Do not ask before the state of the running cluster is replaced.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Print the completions for a shell.
     Completions { shell: clap_complete::Shell },
 }
@@ -58,10 +81,16 @@ enum Command {
 async fn main() -> ExitCode {
     let cli = Cli::parse();
     let json = cli.json;
-    ExitCode::from(run(cli, &mut io::stdout()).await.unwrap_or_else(|error| {
+    let mut out: Box<dyn Write> = match &cli.command {
+        Command::Running(running::Command::Backup { file, .. }) if backups::takes_stdout(file) => {
+            Box::new(io::stderr())
+        }
+        _ => Box::new(io::stdout()),
+    };
+    ExitCode::from(run(cli, &mut out).await.unwrap_or_else(|error| {
         // NB: if the output is gone, there is nobody to tell.
         let _ = match json {
-            true => writeln!(io::stdout(), "{}", json!({ "error": error.to_string() })),
+            true => writeln!(out, "{}", json!({ "error": error.to_string() })),
             false => writeln!(io::stderr(), "error: {}", tables::plain(&error.to_string())),
         };
         match () {
@@ -75,14 +104,16 @@ async fn main() -> ExitCode {
 async fn run(Cli { target, json, command }: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
     match command {
         Command::Running(command) => running::run(command, &target, json, out).await,
-        Command::AtRest(command) => {
-            let mut told =
-                at_rest::run(command).map_err(|error| as_commands(&error.to_string()))?;
-            told.text = as_commands(&told.text);
-            told.facts["text"] = told.text.clone().into();
-            writeln!(out, "{}", if json { told.facts.to_string() } else { told.text })?;
-            Ok(told.code)
-        }
+        Command::AtRest(command) => report(at_rest::run(command), json, out),
+        Command::Restore { backup, dir, node, addr, foreign, yes } => match (dir, node, addr) {
+            (Some(dir), Some(node), Some(addr)) => {
+                report(at_rest::restore(&backup, &dir, node, &addr), json, out)
+            }
+            _ => {
+                let command = running::Command::Restore { backup, foreign, yes };
+                running::run(command, &target, json, out).await
+            }
+        },
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "raftctl", &mut script);
@@ -90,6 +121,19 @@ async fn run(Cli { target, json, command }: Cli, out: &mut impl Write) -> Result
             Ok(0)
         }
     }
+}
+
+/// Prints the result of a command that needs no running node. Returns the exit code.
+fn report(
+    result: raftline::Result<at_rest::Told>,
+    json: bool,
+    out: &mut impl Write,
+) -> Result<u8, BoxError> {
+    let mut told = result.map_err(|error| as_commands(&error.to_string()))?;
+    told.text = as_commands(&told.text);
+    told.facts["text"] = told.text.clone().into();
+    writeln!(out, "{}", if json { told.facts.to_string() } else { told.text })?;
+    Ok(told.code)
 }
 
 /// Names the commands of this program where the library names its functions.

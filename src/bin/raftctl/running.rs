@@ -1,20 +1,16 @@
 //! The commands for a cluster that runs.
 
-use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use raftline::{BoxError, NodeId, offline};
+use raftline::{BoxError, NodeId};
 use serde_json::{Value, json};
 
-use super::at_rest::NOT_WELL;
-use super::connection::{Connection, Target};
+use super::at_rest::{NOT_WELL, of_backup};
+use super::backups::{self, Destination, Download};
+use super::connection::{Connection, Repeat, Target};
 use super::tables;
-
-/// The first piece of a backup comes when the node has written a snapshot.
-const PIECE_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -24,10 +20,31 @@ pub(crate) enum Command {
     Members,
     /// Print the status whenever the health, the leader or the members change.
     Watch,
+    #[command(flatten)]
+    Change(Change),
+    /// Let the node take a snapshot, which shortens its log.
+    Snapshot,
+    /// Write a backup of the state to a file, and verify it.
+    Backup {
+        /// A file, a named pipe or a device; `-` is the standard output.
+        file: PathBuf,
+        /// Do not ask before an existing file is replaced.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// `main` builds it from `restore` without a directory.
+    #[command(skip)]
+    Restore { backup: PathBuf, foreign: bool, yes: bool },
+}
+
+/// The commands that change the members or the leader.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Change {
     /// Add a member, and wait until it votes. Start it with an empty data directory.
     Add {
         id: NodeId,
         /// Its raft address, host:port.
+        #[arg(value_parser = address)]
         addr: String,
         /// It gets the log and does not vote.
         #[arg(long)]
@@ -57,16 +74,19 @@ pub(crate) enum Command {
     /// Give a member a weight, 0 at first. The voter with the highest one leads while it is well.
     Prefer { id: NodeId, weight: u32 },
     /// Correct the address at which the others reach a member. If the member runs, it may set its own again.
-    SetAddress { id: NodeId, addr: String },
-    /// Let the node take a snapshot, which shortens its log.
-    Snapshot,
-    /// Write a backup of the state to a file, and verify it.
-    Backup {
-        file: PathBuf,
-        /// Do not ask before an existing file is replaced.
-        #[arg(long)]
-        yes: bool,
+    SetAddress {
+        id: NodeId,
+        #[arg(value_parser = address)]
+        addr: String,
     },
+}
+
+/// Refuses what would not arrive as one word of an order. The node checks the rest.
+fn address(text: &str) -> Result<String, &'static str> {
+    match text.is_empty() || text.contains(char::is_whitespace) {
+        true => Err("an address is host:port, without spaces"),
+        false => Ok(text.to_owned()),
+    }
 }
 
 /// Returns the exit code.
@@ -76,77 +96,92 @@ pub(crate) async fn run(
     json: bool,
     out: &mut impl Write,
 ) -> Result<u8, BoxError> {
-    let (node, overview) = target.connect().await?;
+    let node = target.connect().await?;
+    let overview = &node.overview;
     let mut tell = |facts: &Value, text: String| {
         writeln!(out, "{}", if json { facts.to_string() } else { text })
     };
     // The cluster takes the removal of a stranger as done, which would hide a mistyped id.
-    if let Command::Remove { id, .. } = command
+    if let Command::Change(Change::Remove { id, .. }) = command
         && overview["leader"]["weights"]
             .as_object()
             .is_some_and(|all| !all.contains_key(&id.to_string()))
     {
         return Err(format!("node {id} is no member").into());
     }
-    if let Some(loss) = loss(&command, &overview)
+    if let Some(loss) = loss(&command, &node)?
         && !confirmed(&loss)?
     {
         let text = format!("Nothing was changed. To {loss}, say --yes.");
         tell(&json!({ "done": false, "text": text }), text.clone())?;
         return Ok(NOT_WELL);
     }
-    let (action, done) = match command {
+    match command {
         Command::Status => {
-            tell(&overview, tables::status(&overview))?;
-            return Ok(if tables::is_healthy(&overview) { 0 } else { NOT_WELL });
+            tell(overview, tables::status(overview))?;
+            return Ok(if tables::is_healthy(overview) { 0 } else { NOT_WELL });
         }
-        Command::Members => {
-            tell(&tables::view(&overview)["status"]["members"], tables::members(&overview))?;
-            return Ok(0);
-        }
+        Command::Members => tell(&tables::member_facts(overview), tables::members(overview))?,
         Command::Watch => return watch(target, tell).await,
         Command::Backup { file, .. } => {
-            let backup = back_up(&node, &file).await?;
-            tell(&super::at_rest::of_backup(&backup), backup.to_string())?;
-            return Ok(0);
+            let destination = Destination::of(&file)?;
+            let begun = target.insist(node, Repeat::Always, Download::begin).await;
+            let (node, download) = begun.map_err(|e| format!("no backup was written: {e}"))?;
+            let backup = destination.write(&node, download).await?;
+            tell(&of_backup(&backup), backup.to_string())?;
+        }
+        Command::Restore { backup, foreign, .. } => {
+            let index = backups::upload(&node, backups::open(&backup)?, foreign).await?;
+            let text = format!("The state was replaced at index {index}.");
+            tell(&json!({ "done": true, "index": index }), text)?;
         }
         Command::Snapshot => {
-            let index = node.act("snapshot").await?;
-            tell(&json!({ "index": index }), format!("The node has a snapshot at index {index}."))?;
-            return Ok(0);
+            let (index, id) = (node.act("snapshot").await?, node.id());
+            let text = format!("Node {} has a snapshot at index {index}.", tables::text(id));
+            tell(&json!({ "index": index, "node": id }), text)?;
         }
-        Command::Add { id, addr, learner: false } => {
-            (format!("add-voter {id} {addr}"), "It votes.")
+        Command::Change(change) => {
+            let (action, done) = order(change);
+            target.insist(node, Repeat::IfNotApplied, async |node| node.act(&action).await).await?;
+            tell(&json!({ "done": true }), done.to_owned())?;
         }
-        Command::Add { id, addr, .. } => (format!("add-learner {id} {addr}"), "It is a learner."),
-        Command::Remove { id, .. } => (format!("remove {id}"), "It is removed."),
-        Command::Replace { old, new, .. } => (format!("replace {old} {new}"), "It is replaced."),
-        Command::Promote { id } => (format!("promote {id}"), "It votes."),
-        Command::Demote { id } => (format!("demote {id}"), "It is a learner."),
-        Command::Transfer { to } => (
-            to.map_or("transfer".into(), |to| format!("transfer {to}")),
-            "Leadership is handed over.",
-        ),
-        Command::Prefer { id, weight } => (format!("prefer {id} {weight}"), "The weight is set."),
-        Command::SetAddress { id, addr } => (format!("address {id} {addr}"), "The address is set."),
-    };
-    node.act(&action).await?;
-    tell(&json!({ "done": true }), done.to_owned())?;
+    }
     Ok(0)
 }
 
+/// The words of the order for a change, and the message after it.
+fn order(change: Change) -> (String, &'static str) {
+    match change {
+        Change::Add { id, addr, learner: false } => (format!("add-voter {id} {addr}"), "It votes."),
+        Change::Add { id, addr, .. } => (format!("add-learner {id} {addr}"), "It is a learner."),
+        Change::Remove { id, .. } => (format!("remove {id}"), "It is removed."),
+        Change::Replace { old, new, .. } => (format!("replace {old} {new}"), "It is replaced."),
+        Change::Promote { id } => (format!("promote {id}"), "It votes."),
+        Change::Demote { id } => (format!("demote {id}"), "It is a learner."),
+        Change::Transfer { to } => (
+            to.map_or("transfer".into(), |to| format!("transfer {to}")),
+            "Leadership is handed over.",
+        ),
+        Change::Prefer { id, weight } => (format!("prefer {id} {weight}"), "The weight is set."),
+        Change::SetAddress { id, addr } => (format!("address {id} {addr}"), "The address is set."),
+    }
+}
+
 /// What the command destroys, unless the operator has agreed already.
-fn loss(command: &Command, overview: &Value) -> Option<String> {
-    match command {
-        Command::Remove { id, yes: false } | Command::Replace { old: id, yes: false, .. } => {
-            let cluster = tables::text(&overview["node"]["status"]["cluster_id"]);
-            Some(format!("remove node {id} from cluster {cluster} for good"))
+fn loss(command: &Command, node: &Connection) -> Result<Option<String>, BoxError> {
+    let cluster = tables::plain(node.cluster());
+    Ok(match command {
+        Command::Change(
+            Change::Remove { id, yes: false } | Change::Replace { old: id, yes: false, .. },
+        ) => Some(format!("remove node {id} from cluster {cluster} for good")),
+        Command::Backup { file, yes: false } => {
+            Destination::of(file)?.replaces().map(|path| format!("replace {}", path.display()))
         }
-        Command::Backup { file, yes: false } if file.exists() => {
-            Some(format!("replace {}", file.display()))
+        Command::Restore { yes: false, .. } => {
+            Some(format!("undo every write to cluster {cluster} since the backup"))
         }
         _ => None,
-    }
+    })
 }
 
 fn confirmed(loss: &str) -> io::Result<bool> {
@@ -165,7 +200,9 @@ async fn watch(
     let mut last = None;
     loop {
         let (gist, text, facts) = match target.connect().await {
-            Ok((_, overview)) => (tables::gist(&overview), tables::status(&overview), overview),
+            Ok(Connection { overview, .. }) => {
+                (tables::gist(&overview), tables::status(&overview), overview)
+            }
             Err(e) => {
                 (Value::Null, tables::plain(&e.to_string()), json!({ "error": e.to_string() }))
             }
@@ -184,32 +221,4 @@ async fn watch(
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-}
-
-/// An older backup at this path stays until the new one is durable and verified.
-async fn back_up(node: &Connection, path: &Path) -> Result<offline::Backup, BoxError> {
-    let path = std::path::absolute(path)?;
-    let mut partial = path.clone().into_os_string();
-    partial.push(format!(".{}.partial", SystemTime::UNIX_EPOCH.elapsed()?.as_micros()));
-    let created = File::options().write(true).create_new(true).mode(0o600).open(&partial);
-    let mut file = created.map_err(|e| format!("cannot write beside {}: {e}", path.display()))?;
-    let fetch = async {
-        let number = node.act("backup").await?;
-        loop {
-            match node.ask(&format!("piece {number}"), PIECE_WITHIN).await? {
-                end if end.is_empty() => break,
-                piece => file.write_all(&piece)?,
-            }
-        }
-        file.sync_all()?;
-        let backup = offline::inspect_backup(&partial)?;
-        fs::rename(&partial, &path)?;
-        Ok::<_, BoxError>(backup)
-    };
-    let backup = fetch.await.map_err(|error| match fs::remove_file(&partial) {
-        Ok(()) => format!("no backup was written: {error}"),
-        Err(e) => format!("no backup was written: {error}; {} is left ({e})", partial.display()),
-    })?;
-    path.parent().map(|dir| File::open(dir)?.sync_all()).transpose()?;
-    Ok(backup)
 }

@@ -70,6 +70,29 @@ pub(crate) fn status(overview: &Value) -> String {
     format!("{}\n\n{}", lines.join("\n"), members(overview))
 }
 
+/// The members, each with the node whose view it is.
+pub(crate) fn member_facts(overview: &Value) -> Value {
+    let status = &view(overview)["status"];
+    let with_source = |member: &Value| {
+        let mut member = member.as_object().cloned().unwrap_or_default();
+        member.insert("view_of".to_owned(), status["id"].clone());
+        member.insert("view_of_leader".to_owned(), (!overview["leader"].is_null()).into());
+        member
+    };
+    list(&status["members"]).iter().map(with_source).map(Value::Object).collect()
+}
+
+/// Whose view [`view`] is.
+fn source(overview: &Value) -> String {
+    let id = text(&view(overview)["status"]["id"]);
+    match overview["leader"].is_null() {
+        true => format!(
+            "This is the own view of node {id}, which reaches no leader: it may be out of date."
+        ),
+        false => format!("This is the view of the leader, node {id}."),
+    }
+}
+
 pub(crate) fn members(overview: &Value) -> String {
     let view = view(overview);
     let row = |m: &Value| {
@@ -86,8 +109,12 @@ pub(crate) fn members(overview: &Value) -> String {
             &m["addr"],
             role,
             &heard,
-            // A leader does not know the lag of a member that has never answered it.
-            if m["matched"] == 0 && m["reachable"] == false { &Value::Null } else { &m["lag"] },
+            // Only a leader knows the lag, and only of a member that has answered it.
+            if overview["leader"].is_null() || m["matched"] == 0 && m["reachable"] == false {
+                &Value::Null
+            } else {
+                &m["lag"]
+            },
             &view["weights"][text(&m["id"])],
             &m["protocol"],
         ]
@@ -103,5 +130,5 @@ pub(crate) fn members(overview: &Value) -> String {
             row.iter().enumerate().map(|(column, cell)| format!("{cell:0$}", width(column)));
         cells.collect::<String>().trim_end().to_owned()
     };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+    rows.iter().map(line).chain([source(overview)]).collect::<Vec<_>>().join("\n")
 }

@@ -1,0 +1,229 @@
+//! Moves backups between a running node and a file, a pipe or a standard stream.
+//!
+//! Invariant: only a regular file is ever replaced, and only by a backup that is durable and verified.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, IsTerminal, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use bytes::{Buf, Bytes};
+use raftline::BoxError;
+use raftline::offline::{self, Backup};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+
+use super::at_rest::is_standard;
+use super::connection::{Connection, Unknown, Usage};
+
+/// A piece may wait until a node has written a snapshot, or until all members have restored one.
+const PIECE_WITHIN: Duration = Duration::from_secs(24 * 3600);
+/// The most bytes of a piece of an upload.
+const PIECE: u64 = 256 << 10;
+/// A longer chain of symbolic links is taken for a loop.
+const MAX_LINKS: usize = 40;
+
+/// Where a backup goes.
+#[derive(Debug)]
+pub(crate) enum Destination {
+    Stdout,
+    /// A named pipe or a device, which is written in place.
+    Stream {
+        path: PathBuf,
+        holds_data: bool,
+    },
+    /// A regular file, behind any symbolic links.
+    File {
+        path: PathBuf,
+        exists: bool,
+    },
+}
+
+impl Destination {
+    pub(crate) fn of(path: &Path) -> Result<Self, BoxError> {
+        let found = match fs::metadata(path) {
+            _ if is_standard(path) => return Self::stdout(),
+            Err(e) if e.kind() == io::ErrorKind::NotFound => None,
+            found => Some(found.map_err(|e| format!("cannot write {}: {e}", path.display()))?),
+        };
+        match found {
+            Some(found) if is_stdout(&found)? => Self::stdout(),
+            Some(found) if found.is_dir() => {
+                Err(Usage(format!("{} is a directory: name a file", path.display())).into())
+            }
+            Some(found) if !found.is_file() => {
+                let holds_data = found.file_type().is_block_device();
+                Ok(Self::Stream { path: path.to_owned(), holds_data })
+            }
+            found => Ok(Self::File { path: follow_links(path)?, exists: found.is_some() }),
+        }
+    }
+
+    fn stdout() -> Result<Self, BoxError> {
+        if io::stdout().is_terminal() {
+            let advice = "a backup is binary: redirect the standard output, or name a file";
+            return Err(Usage(advice.to_owned()).into());
+        }
+        Ok(Self::Stdout)
+    }
+
+    /// The path whose content the backup destroys, if any.
+    pub(crate) fn replaces(&self) -> Option<&Path> {
+        match self {
+            Self::Stream { path, holds_data: true } | Self::File { path, exists: true } => {
+                Some(path)
+            }
+            Self::Stdout | Self::Stream { .. } | Self::File { .. } => None,
+        }
+    }
+
+    /// Writes a download whose first piece has come.
+    pub(crate) async fn write(
+        &self,
+        node: &Connection,
+        download: Download,
+    ) -> Result<Backup, BoxError> {
+        let stream = match self {
+            Self::File { path, .. } => return replace(node, download, path).await,
+            Self::Stdout => io::stdout().as_fd().try_clone_to_owned()?.into(),
+            Self::Stream { path, .. } => {
+                let opened = File::options().write(true).open(path);
+                opened.map_err(|e| format!("cannot write {}: {e}", path.display()))?
+            }
+        };
+        let copied = download.copy(node, stream).await;
+        Ok(copied.map_err(|error| format!("the output is no complete backup: {error}"))?)
+    }
+}
+
+/// Whether the path names the standard output, as `-` and `/dev/stdout` do. Messages then go to the standard error.
+pub(crate) fn takes_stdout(path: &Path) -> bool {
+    is_standard(path) || fs::metadata(path).and_then(|found| is_stdout(&found)).unwrap_or(false)
+}
+
+fn is_stdout(file: &Metadata) -> io::Result<bool> {
+    let stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
+    Ok((stdout.dev(), stdout.ino()) == (file.dev(), file.ino()))
+}
+
+/// The absolute path behind all symbolic links. It need not exist.
+fn follow_links(path: &Path) -> Result<PathBuf, BoxError> {
+    let mut path = std::path::absolute(path)?;
+    for _ in 0..MAX_LINKS {
+        if !path.is_symlink() {
+            return Ok(path);
+        }
+        let target = fs::read_link(&path)?;
+        path.pop();
+        path.push(target);
+    }
+    Err(format!("{} leads through too many symbolic links", path.display()).into())
+}
+
+/// An older backup at this path stays until the new one is durable and verified.
+async fn replace(node: &Connection, download: Download, path: &Path) -> Result<Backup, BoxError> {
+    let mut partial = path.as_os_str().to_owned();
+    partial.push(format!(".{}.partial", SystemTime::UNIX_EPOCH.elapsed()?.as_micros()));
+    let created = File::options().write(true).create_new(true).mode(0o600).open(&partial);
+    let file = created.map_err(|e| format!("cannot write beside {}: {e}", path.display()))?;
+    let fetch = async {
+        let backup = download.copy(node, file).await?;
+        fs::rename(&partial, path)?;
+        Ok::<_, BoxError>(backup)
+    };
+    let backup = fetch.await.map_err(|error| match fs::remove_file(&partial) {
+        Ok(()) => format!("no backup was written: {error}"),
+        Err(e) => format!("no backup was written: {error}; {} is left ({e})", partial.display()),
+    })?;
+    path.parent().map(|dir| File::open(dir)?.sync_all()).transpose()?;
+    Ok(backup)
+}
+
+/// A backup of which the first piece has come. Until then nothing is written, so another node can be asked.
+pub(crate) struct Download {
+    next: String,
+    first: Bytes,
+}
+
+impl Download {
+    pub(crate) async fn begin(node: &Connection) -> Result<Self, BoxError> {
+        let next = format!("piece {}", node.act("backup").await?);
+        Ok(Self { first: node.ask(next.clone(), PIECE_WITHIN).await?, next })
+    }
+
+    /// Writes the backup to `out`, verifies it on the way, and syncs `out` unless it is a pipe or the like.
+    async fn copy(self, node: &Connection, mut out: File) -> Result<Backup, BoxError> {
+        let (pieces, received) = mpsc::channel(1);
+        let verified = spawn_blocking(|| {
+            offline::inspect_backup_from(Pieces { received, piece: Bytes::new() })
+        });
+        let mut piece = self.first;
+        while !piece.is_empty() {
+            out.write_all(&piece)?;
+            if pieces.send(piece).await.is_err() {
+                // The verification has failed, and has the reason.
+                break;
+            }
+            piece = node.ask(self.next.clone(), PIECE_WITHIN).await?;
+        }
+        drop(pieces);
+        let backup = verified.await??;
+        let kind = out.metadata()?.file_type();
+        if kind.is_file() || kind.is_block_device() {
+            out.sync_all()?;
+        }
+        Ok(backup)
+    }
+}
+
+/// The pieces of a download, for a thread that may block.
+struct Pieces {
+    received: mpsc::Receiver<Bytes>,
+    piece: Bytes,
+}
+
+impl Read for Pieces {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.piece.is_empty() {
+            self.piece = self.received.blocking_recv().unwrap_or_default();
+        }
+        (&mut self.piece).reader().read(buffer)
+    }
+}
+
+/// Opens a backup that is to be restored. A regular file is verified first; the node verifies a pipe as it comes.
+pub(crate) fn open(path: &Path) -> Result<Box<dyn Read>, BoxError> {
+    if is_standard(path) {
+        return Ok(Box::new(super::at_rest::stdin()?));
+    }
+    if path.is_file() {
+        offline::inspect_backup(path)?;
+    }
+    Ok(Box::new(File::open(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?))
+}
+
+/// Replaces the state of the cluster by a backup. Returns the log index of the replacement.
+pub(crate) async fn upload(
+    node: &Connection,
+    mut backup: impl Read,
+    foreign: bool,
+) -> Result<u64, BoxError> {
+    let action = if foreign { "restore foreign" } else { "restore" };
+    let unchanged = |error: BoxError| match error.is::<Unknown>() {
+        true => format!("nothing was replaced, because the upload has failed: {error}").into(),
+        false => error,
+    };
+    let words = format!("upload {}\n", node.act(action).await.map_err(unchanged)?);
+    loop {
+        let mut order = words.clone().into_bytes();
+        let read = backup.by_ref().take(PIECE).read_to_end(&mut order);
+        let is_end = read.map_err(|e| format!("the backup cannot be read: {e}"))? == 0;
+        let answer = node.ask(order, PIECE_WITHIN).await;
+        if is_end {
+            return Ok(serde_json::from_slice(&answer?)?);
+        }
+        answer.map_err(unchanged)?;
+    }
+}

@@ -1,0 +1,97 @@
+//! Backups through pipes and links, and back into the running cluster.
+
+use std::fs;
+use std::os::unix::fs::{FileTypeExt, symlink};
+use std::path::Path;
+use std::process::{Output, Stdio};
+
+use raftline::offline;
+use rustix::fs::{CWD, Mode, mkfifoat};
+use tokio::io::AsyncWriteExt;
+
+use super::{program, raftctl, start};
+use crate::support::Put;
+
+/// Runs it with these bytes in a pipe as its standard input.
+async fn piped(dir: &Path, at: &str, line: &str, input: &[u8]) -> Output {
+    let mut program = program(dir, at, line);
+    program.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = program.spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input).await.unwrap();
+    child.wait_with_output().await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_goes_through_pipes_and_links_and_replaces_neither() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path();
+    let (node, at) = start(1, dir, true, None);
+    node.mailbox.put(vec![7; 900_000]).await;
+    for line in ["backup -", "backup /dev/stdout"] {
+        let output = program(dir, &at, line).output().await.unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        offline::inspect_backup_from(&output.stdout[..]).unwrap();
+    }
+    let fifo = dir.join("fifo");
+    mkfifoat(CWD, &fifo, Mode::RWXU).unwrap();
+    let path = fifo.clone();
+    let read = std::thread::spawn(move || offline::inspect_backup(path));
+    let size = raftctl(dir, &at, "backup fifo", 0).await["size"].clone();
+    assert!(fs::metadata(&fifo).unwrap().file_type().is_fifo());
+    assert_eq!(size, read.join().unwrap().unwrap().size);
+
+    symlink("target", dir.join("link")).unwrap();
+    for (line, code) in
+        [("backup link", 0), ("backup link", 3), ("backup link --yes", 0), ("backup . --yes", 2)]
+    {
+        raftctl(dir, &at, line, code).await;
+        assert!(dir.join("link").is_symlink());
+        offline::inspect_backup(dir.join("target")).unwrap();
+    }
+    node.stop().await;
+    let refused = program(dir, &at, "backup -").output().await.unwrap();
+    assert_eq!((refused.status.code(), refused.stdout.len()), (Some(1), 0));
+
+    let bytes = fs::read(dir.join("target")).unwrap();
+    for line in ["verify -", "verify /dev/stdin", "restore - new --node 1 --addr a:1"] {
+        let cut = piped(dir, &at, line, &bytes[..bytes.len() - 1]).await;
+        assert_eq!(cut.status.code(), Some(1), "{line}: {cut:?}");
+        let whole = piped(dir, &at, line, &bytes).await;
+        assert!(whole.status.success(), "{line}: {whole:?}");
+    }
+    raftctl(dir, &at, "inspect new", 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_restored_into_the_running_cluster() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path();
+    let (first, leader) = start(1, dir, false, None);
+    let (second, at) = start(2, dir, true, Some(&leader));
+    second.voters(2).await;
+    first.mailbox.put(vec![7; 900_000]).await;
+    raftctl(dir, &at, "backup b", 0).await;
+    let bytes = fs::read(dir.join("b")).unwrap();
+    first.mailbox.put("undone").await;
+
+    raftctl(dir, &at, "restore b", 3).await;
+    raftctl(dir, &leader, "restore b --yes", 1).await;
+    let cut = piped(dir, &at, "restore - --yes", &bytes[..bytes.len() - 1]).await;
+    assert!(String::from_utf8_lossy(&cut.stdout).contains("incomplete"), "{cut:?}");
+    assert_eq!((cut.status.code(), first.count().await), (Some(1), 2));
+    raftctl(dir, &at, "restore b --yes", 0).await;
+    assert_eq!(first.count().await, 1);
+    first.mailbox.put("undone").await;
+    assert!(piped(dir, &at, "restore - --yes", &bytes).await.status.success());
+    assert_eq!(first.count().await, 1);
+
+    let (other, at) = start(3, dir, true, None);
+    other.voters(1).await;
+    let refused = raftctl(dir, &at, "restore b --yes", 1).await;
+    assert!(refused["error"].as_str().unwrap().contains("restore --foreign"), "{refused}");
+    raftctl(dir, &at, "restore b --yes --foreign", 0).await;
+    assert_eq!(other.count().await, 1);
+    for node in [first, second, other] {
+        node.crash().await;
+    }
+}
