@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use raftline::{Error, Outcome};
 use serde_json::json;
 
-use crate::client::OUTCOME;
+use super::client::OUTCOME;
 
 /// An error on its way out.
 pub(crate) enum Failed {
@@ -36,8 +36,8 @@ impl IntoResponse for Failed {
         let body = json!({
             "error": e.to_string(),
             "outcome": outcome,
-            // A node that ends says no more; its clients can ask the others.
-            "retryable": e.is_retryable() || matches!(e, Error::ShuttingDown),
+            // If this node ends or was removed, its clients can ask the others.
+            "retryable": e.is_retryable() || matches!(e, Error::ShuttingDown | Error::Removed { .. }),
             "leader": e.leader().map(|l| json!({ "id": l.id, "addr": l.addr })),
         });
         (status_of(&e), [(OUTCOME, outcome)], Json(body)).into_response()

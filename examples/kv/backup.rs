@@ -3,27 +3,29 @@
 //! ```text
 //! GET  /backup       a backup of the whole state: `curl -f -o kv.backup.new http://127.0.0.1:8001/backup`
 //! PUT  /backup       replaces the state of all nodes by it: `curl -T kv.backup http://127.0.0.1:8001/backup`
+//! PUT  /backup?foreign   the same with a backup of another cluster
 //! ```
 //!
-//! A download that breaks off is no backup. `raftctl verify kv.backup` tells, and `raftctl restore` founds a new
-//! cluster from it.
+//! A download has a `Content-Length`, so a client detects one that breaks off, also through a proxy. An upload goes
+//! straight to the data directories of the members, and needs no temporary file.
 
-use std::io::{self, Write};
-use std::os::fd::AsRawFd;
+use std::collections::HashMap;
+use std::io::{self, Read, Write};
 
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::extract::State;
+use axum::extract::{Query, State};
+use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use bytes::Buf;
 use futures::{StreamExt, stream};
-use raftline::Mailbox;
-use tokio::io::AsyncWriteExt;
+use raftline::{Error, Mailbox};
 use tokio::sync::mpsc;
 
-use crate::answers::{Answer, Failed};
+use super::answers::Answer;
 
-/// Pieces that may wait for a slow client.
+/// Pieces that may wait between the client and the node.
 const WAITING: usize = 16;
 
 pub(crate) fn routes() -> Router<Mailbox> {
@@ -31,46 +33,75 @@ pub(crate) fn routes() -> Router<Mailbox> {
 }
 
 async fn backup(State(mailbox): State<Mailbox>) -> Answer<Response> {
-    // Without a leader, the client gets an error instead of a download that breaks off.
-    mailbox.read_index().await?;
-    let (pieces, received) = mpsc::channel(WAITING);
-    let failed = pieces.clone();
+    let ((pieces, mut received), (begun, mut begin)) = (mpsc::channel(WAITING), mpsc::channel(2));
+    // A send to `begun` fails if the client has gone, or if the status was sent. In that case the body stays
+    // shorter than its length, which the client reports as an error.
     tokio::spawn(async move {
-        if let Err(e) = mailbox.backup(Pipe(pieces)).await {
-            // NB: a client that has gone needs no reason.
-            let _ = failed.send(Err(io::Error::other(e.to_string()))).await;
+        let open = |length| {
+            let _ = begun.try_send(Ok(length));
+            Download(pieces)
+        };
+        if let Err(error) = mailbox.backup_with_length(open).await {
+            let _ = begun.try_send(Err(error));
         }
     });
-    let next = |mut received: mpsc::Receiver<io::Result<Bytes>>| async move {
-        received.recv().await.map(|piece| (piece, received))
+    // The status is sent only when the snapshot exists.
+    let length = begin.recv().await.ok_or(Error::ShuttingDown)??;
+    let pieces = stream::poll_fn(move |context| received.poll_recv(context)).map(io::Result::Ok);
+    let headers = [
+        (header::CONTENT_LENGTH, length.to_string()),
+        (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
+    ];
+    Ok((headers, Body::from_stream(pieces)).into_response())
+}
+
+async fn restore(
+    State(mailbox): State<Mailbox>,
+    Query(flags): Query<HashMap<String, String>>,
+    body: Body,
+) -> Answer<String> {
+    let (pieces, received) = mpsc::channel(WAITING);
+    let upload = Upload { received, piece: Bytes::new() };
+    let receive = async move {
+        let mut body = body.into_data_stream();
+        while let Some(piece) = body.next().await {
+            // After a refusal the rest is discarded: many clients read the answer only when they have sent everything.
+            let _ = pieces.send(piece.map_err(io::Error::other)).await;
+        }
     };
-    Ok(Body::from_stream(stream::unfold(received, next)).into_response())
+    let restore = async {
+        match flags.get("foreign").map(String::as_str) {
+            None | Some("false" | "0") => mailbox.restore_from(upload).await,
+            Some(_) => mailbox.restore_foreign_from(upload).await,
+        }
+    };
+    let ((), index) = tokio::join!(receive, restore);
+    Ok(format!("the state was replaced at index {}\n", index?))
 }
 
-async fn restore(State(mailbox): State<Mailbox>, body: Body) -> Answer<String> {
-    let file = save(body).await.map_err(|e| Failed::Bad(format!("the upload has failed: {e}")))?;
-    let path = format!("/dev/fd/{}", file.as_raw_fd());
-    Ok(format!("the state was replaced at index {}\n", mailbox.restore(path).await?))
+/// The body of a request, for a thread that may block.
+struct Upload {
+    received: mpsc::Receiver<io::Result<Bytes>>,
+    piece: Bytes,
 }
 
-/// Writes an upload to a file in `TMPDIR`. It has no name, so a crash leaves nothing behind.
-async fn save(body: Body) -> io::Result<tokio::fs::File> {
-    let (mut file, mut pieces) =
-        (tokio::fs::File::from(tempfile::tempfile()?), body.into_data_stream());
-    while let Some(piece) = pieces.next().await {
-        file.write_all(&piece.map_err(io::Error::other)?).await?;
+impl Read for Upload {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.piece.is_empty() {
+            let Some(piece) = self.received.blocking_recv() else { return Ok(0) };
+            self.piece = piece?;
+        }
+        (&mut self.piece).reader().read(buffer)
     }
-    file.flush().await?;
-    Ok(file)
 }
 
 /// Hands what is written to the download.
-struct Pipe(mpsc::Sender<io::Result<Bytes>>);
+struct Download(mpsc::Sender<Bytes>);
 
-impl Write for Pipe {
+impl Write for Download {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the client has gone");
-        self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes))).map_err(gone)?;
+        self.0.blocking_send(Bytes::copy_from_slice(bytes)).map_err(gone)?;
         Ok(bytes.len())
     }
 

@@ -47,7 +47,7 @@ Over HTTP, on any node:
   POST /members/promote?id=4   demote?id=4   remove?id=4   replace?old=4&new=5
   GET  /metrics                             for Prometheus
   GET  /backup                              the whole state, for `raftctl restore`
-  PUT  /backup                              replace the state of all nodes by a backup
+  PUT  /backup                              replace the state of all nodes by a backup; ?foreign: of another cluster
   POST /members/set?voters=1,2,3&learners=4   update?id=4&addr=HOST:PORT
   POST /members/transfer?to=2               leadership
   POST /leave                               this node leaves the cluster and ends

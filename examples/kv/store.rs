@@ -1,9 +1,11 @@
 //! The state machine: a map of keys to bytes. Plain and unlocked; the library serialises applies.
 
 use std::collections::HashMap;
+use std::io::BufReader;
 
 use async_trait::async_trait;
-use raftline::{Result, Store};
+use bincode::Options;
+use raftline::{Result, Snapshot, Store};
 use serde::{Deserialize, Serialize};
 
 /// What is replicated.
@@ -119,6 +121,18 @@ impl Store for Kv {
         bincode::deserialize::<Command>(message)?;
         Ok(())
     }
+
+    /// Decodes one pair at a time, so that the check needs no second copy of the map.
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
+        // With the limit, a wrong length is an error and not a huge allocation.
+        let codec = bincode::options().with_fixint_encoding().with_limit(snapshot.size());
+        let mut input = BufReader::new(snapshot);
+        let pairs: u64 = codec.deserialize_from(&mut input)?;
+        for _ in 0..pairs {
+            let _: (String, Vec<u8>) = codec.deserialize_from(&mut input)?;
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -150,5 +164,17 @@ mod tests {
             assert_eq!(kv.write(command), Written { existed, changed }, "{what}");
         }
         assert!(kv.map.is_empty());
+    }
+
+    #[test]
+    fn the_check_accepts_a_snapshot_of_the_map_and_nothing_else() {
+        let accepts = |bytes: &[u8]| {
+            let body = std::io::Cursor::new(bytes.to_vec());
+            Kv::check_snapshot(&mut Snapshot::new(1, bytes.len() as u64, body)).is_ok()
+        };
+        let map = HashMap::from([("a".to_owned(), vec![1u8; 9]), ("b".to_owned(), Vec::new())]);
+        let whole = bincode::serialize(&map).expect("a map is encoded");
+        assert!(accepts(&whole));
+        assert!(!accepts(&whole[..whole.len() - 1]) && !accepts(&[0x7f; 64]));
     }
 }

@@ -1,5 +1,7 @@
 //! Backups of a running cluster, and new clusters from them.
 
+mod http;
+
 use std::fs;
 use std::io::{self, Write};
 use std::path::Path;

@@ -1,0 +1,64 @@
+//! The routes for backups of the examples, over HTTP/1.0 as a proxy speaks it.
+
+#[expect(dead_code, reason = "other routes use the rest")]
+#[path = "../../../examples/kv/answers.rs"]
+mod answers;
+#[path = "../../../examples/kv/backup.rs"]
+mod backup;
+#[expect(dead_code, reason = "other routes use the rest")]
+#[path = "../../../examples/kv/store.rs"]
+mod store;
+mod client {
+    pub(super) const OUTCOME: &str = "x-raft-outcome";
+}
+
+use std::net::SocketAddr;
+
+use raftline::offline;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::support::{Put, config};
+use crate::synced::alone;
+use store::{Command, Kv};
+
+/// Returns the head and the body of the response.
+async fn request(addr: SocketAddr, method: &str, body: &[u8]) -> (String, Vec<u8>) {
+    let head = format!("{method} /backup HTTP/1.0\r\ncontent-length: {}\r\n\r\n", body.len());
+    let (mut socket, mut response) = (TcpStream::connect(addr).await.unwrap(), Vec::new());
+    socket.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
+    socket.read_to_end(&mut response).await.unwrap();
+    let body = response.split_off(response.windows(4).position(|w| w == b"\r\n\r\n").unwrap() + 4);
+    (String::from_utf8(response).unwrap(), body)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_has_a_length_and_a_failed_one_has_an_error_status() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = alone(dir.path(), Kv::default(), config());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap();
+    let routes = backup::routes().with_state(node.mailbox.clone());
+    tokio::spawn(axum::serve(listener, routes).into_future());
+    let put = |value: &[u8]| {
+        node.mailbox.put(Command::Put { key: "a".into(), value: value.into() }.encode().unwrap())
+    };
+    put(b"old").await;
+    let (head, backup) = request(addr, "GET", b"").await;
+    assert!(head.contains(&format!("content-length: {}\r", backup.len())), "{head}");
+    offline::inspect_backup_from(&backup[..]).unwrap();
+
+    put(b"new").await;
+    let (head, _) = request(addr, "PUT", &backup[..backup.len() - 1]).await;
+    assert!(head.contains(" 400 "), "{head}");
+    request(addr, "PUT", &backup).await;
+    assert_eq!(node.mailbox.query(b"a".into()).await.unwrap(), b"\x01old");
+
+    put(b"newer").await;
+    node.mailbox.snapshot_now().await.unwrap();
+    put(b"newest").await;
+    std::fs::rename(dir.path().join("snapshots"), dir.path().join("gone")).unwrap();
+    let (head, _) = request(addr, "GET", b"").await;
+    assert!(head.contains(" 503 "), "{head}");
+    node.crash().await;
+}
