@@ -1,5 +1,9 @@
 //! A backup replaces the state of a running cluster.
 
+mod every_node;
+mod numbers;
+mod sources;
+
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
