@@ -269,6 +269,13 @@ pub trait Store: Send + Sync + 'static {
         false
     }
 
+    /// For a Store that is durable by itself: a file or directory on the disk that it writes to. The node refuses
+    /// writes before that disk is full (`Config::disk_reserve`). Called once, at the start. None, the default: the
+    /// node watches the disk of its data directory.
+    fn disk_path(&self) -> Option<std::path::PathBuf> {
+        None
+    }
+
     /// Refuses malformed bytes before they are appended, on the node that proposes them. It runs
     /// in the caller's task and sees the bytes alone: what depends on the state is for
     /// [`Store::apply`] to reject, alike on every replica.

@@ -39,6 +39,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use super::fatal::FatalSink;
 use super::inbox::Inbox;
 use super::metrics::Metrics;
+use super::resources::StoreDisk;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::node::effect::Committed;
@@ -60,6 +61,7 @@ const WORK_PER_TURN: usize = 4096;
 pub(crate) struct Parts {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) snapshots: SnapshotDir,
+    pub(crate) disk: StoreDisk,
     pub(crate) fatal: FatalSink,
     pub(crate) logger: Logger,
     /// Disconnected once the Store is gone, if it blocks.
@@ -272,6 +274,7 @@ impl<S: Store> Task<S> {
         let answers = match proposals.first() {
             None => Ok(Vec::new()),
             Some(first) => {
+                self.parts.disk.wait_to_apply(bytes, || self.queue.is_closed()).await?;
                 let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
                 let call = async { store.apply_commands(&proposals).await };
                 let call = AssertUnwindSafe(call).catch_unwind();

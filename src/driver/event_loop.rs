@@ -377,6 +377,7 @@ impl EventLoop {
                 ports.log.compact(through);
                 ports.snapshotter.retain(keep_snapshot);
             }
+            Effect::DropSnapshots(obsolete) => ports.snapshotter.remove(obsolete),
             Effect::Forward { leader, work } => {
                 self.sent = true;
                 let leader = self.shared.view().reach(leader);

@@ -8,12 +8,14 @@
 //!   one of a synced group, through the inbox, whoever wrote it;
 //! - a compaction runs after every batch queued before it (R10: the snapshot's record first), and
 //!   on the log thread;
-//! - after an error nothing is written any more, ever: the node stops (R5);
+//! - after an error nothing is written any more, ever: the node stops (R5). Only a write that found no free
+//!   file descriptor is retried, because it has changed nothing;
 //! - the queue is bounded: proposals by their permits, appends of a leader by `max_apply_lag` (R19).
 //!
 //! It also tells the node how much room the disk has left ([`gauge`]).
 
 mod gauge;
+mod writer;
 
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -24,15 +26,18 @@ use std::time::{Duration, Instant};
 use metrics::Histogram;
 
 use self::gauge::Gauge;
+use self::writer::Writer;
 use super::inbox::Inbox;
+use super::resources::Monitor;
 use super::shared::Shared;
 use crate::error::{Error, StorageError};
 use crate::lock::lock;
-use crate::log::{LogBatch, LogStorage, MUCH_TO_WRITE, Room};
+use crate::log::{LogBatch, LogStorage, Room};
 use crate::node::event::Event;
 use crate::store::panic_text;
 use crate::tasks;
 use crate::types::{Index, Position};
+use crate::vfs;
 
 /// Work for the log.
 #[derive(Debug)]
@@ -61,6 +66,8 @@ const SLOW_AT_MOST: Duration = Duration::from_secs(60);
 const INSTANT: Duration = Duration::from_micros(20);
 /// Bytes of entries that are not for the event loop: there is load, and it has more to do.
 const MUCH: usize = 64 << 10;
+/// The pause before a write that found no free file descriptor is retried.
+const RETRY: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
 struct State {
@@ -70,6 +77,8 @@ struct State {
     asleep: bool,
     /// Somebody writes what was taken; nothing else may be written before that is done.
     writing: bool,
+    /// The last write found no free file descriptor, and the log thread has to retry it.
+    retries: bool,
     /// Since when the event loop does.
     here_since: Option<Instant>,
     /// What the jobs cost.
@@ -93,7 +102,8 @@ impl State {
 
     /// Whether the event loop may write what is queued: `idle` when nothing waits for it.
     fn suits_the_loop(&self, idle: bool) -> bool {
-        if self.jobs.is_empty() || self.writing || self.close.is_some() || self.bytes >= MUCH {
+        let is_busy = self.writing || self.retries;
+        if self.jobs.is_empty() || is_busy || self.close.is_some() || self.bytes >= MUCH {
             return false;
         }
         let slow = || self.slow_until.is_some_and(|until| until > Instant::now());
@@ -122,6 +132,7 @@ pub(crate) struct LogQueue {
     local: bool,
     timing: Histogram,
     inbox: Arc<Inbox>,
+    monitor: Option<Monitor>,
     /// None once the log thread has ended.
     writer: Mutex<Option<Writer>>,
 }
@@ -133,6 +144,7 @@ impl LogQueue {
             close: None,
             asleep: false,
             writing: false,
+            retries: false,
             here_since: None,
             bytes: 0,
             took: SLOW,
@@ -142,13 +154,14 @@ impl LogQueue {
             gauge: Gauge::default(),
         };
         let local = log.is_local();
-        let writer = Writer { log, inbox: inbox.clone(), batches: Vec::new() };
+        let writer = Writer::new(log, inbox.clone());
         Self {
             state: Mutex::new(state),
             wake: Condvar::new(),
             local,
             timing: Histogram::noop(),
             inbox,
+            monitor: None,
             writer: Mutex::new(Some(writer)),
         }
     }
@@ -157,6 +170,15 @@ impl LogQueue {
     pub(crate) fn with_reserve(self, reserve: u64) -> Self {
         self.lock().gauge = Gauge::new(reserve);
         self
+    }
+
+    /// Measures the other resources together with the log. Call it after [`LogQueue::with_reserve`].
+    pub(crate) fn monitored(self, monitor: Monitor) -> Self {
+        if let Some(reserve) = monitor.store_reserve() {
+            self.lock().gauge.share_with_store();
+            self.writer().iter_mut().for_each(|writer| writer.log.leave_free(reserve));
+        }
+        Self { monitor: Some(monitor), ..self }
     }
 
     /// If `only` is true, leaves every write to the log thread, however quick the last one was.
@@ -231,7 +253,10 @@ impl LogQueue {
     }
 
     fn write(&self, mut jobs: Vec<Job>) -> Result<(), Error> {
-        let is_due = self.lock().gauge.is_due();
+        let (retried, is_due) = {
+            let state = self.lock();
+            (state.retries, state.gauge.is_due())
+        };
         let written = {
             let mut writer = self.writer();
             let Some(writer) = writer.as_mut() else { return Ok(()) };
@@ -245,9 +270,21 @@ impl LogQueue {
             Ok((took, found)) => {
                 let mut state = self.lock();
                 state.written(took, jobs);
+                state.retries = false;
                 let room = found.and_then(|found| state.gauge.looked(found));
                 drop(state);
                 self.tell(room);
+                if is_due || retried {
+                    self.measure();
+                }
+            }
+            Err(Error::Storage(error)) if error.is_out_of_files() => {
+                let mut state = self.lock();
+                state.written(None, jobs);
+                state.retries = true;
+                drop(state);
+                self.monitor.iter().for_each(|monitor| monitor.report(Some(error.to_string())));
+                self.wake.notify_one();
             }
             Err(e) => {
                 self.close(Close::Abandon);
@@ -276,7 +313,20 @@ impl LogQueue {
         let room = state.gauge.looked(found?);
         drop(state);
         self.tell(room);
+        self.measure();
         Ok(())
+    }
+
+    /// Reports the resources besides the log.
+    fn measure(&self) {
+        let Some(monitor) = &self.monitor else { return };
+        // A log in memory needs no descriptors.
+        let has_files = self.lock().gauge.has_disk();
+        let lack = has_files.then(vfs::check_descriptors).and_then(Result::err);
+        if self.lock().gauge.set_out_of_files(lack.is_some()) {
+            self.wake.notify_one();
+        }
+        monitor.report(lack.map(|error| error.to_string()));
     }
 
     fn tell(&self, room: Option<Room>) {
@@ -308,7 +358,7 @@ impl LogQueue {
     /// on the disk.
     fn wait(&self) -> Result<(Vec<Job>, Option<Close>), Error> {
         let mut state = self.lock();
-        while state.jobs.is_empty() && state.close.is_none() {
+        while state.jobs.is_empty() && state.close.is_none() && !state.retries {
             let Some(pause) = state.gauge.pause() else {
                 state = self.wake.wait(state).unwrap_or_else(PoisonError::into_inner);
                 continue;
@@ -321,6 +371,10 @@ impl LogQueue {
                 self.look()?;
                 state = self.lock();
             }
+        }
+        if state.retries {
+            let waited = self.wake.wait_timeout_while(state, RETRY, |state| state.close.is_none());
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
         Ok((state.take(), state.close))
     }
@@ -344,72 +398,6 @@ fn cost(batch: &LogBatch) -> usize {
 fn volume(batch: &LogBatch, cost: usize) -> u64 {
     let contexts: usize = batch.entries.iter().map(|e| e.context.len()).sum();
     (cost + contexts + 32 * batch.entries.len() + 128) as u64
-}
-
-#[derive(Debug)]
-struct Writer {
-    log: Box<dyn LogStorage>,
-    inbox: Arc<Inbox>,
-    batches: Vec<LogBatch>,
-}
-
-impl Writer {
-    /// How long the disk took, if it had to do anything.
-    fn write(&mut self, jobs: &mut Vec<Job>) -> Result<Option<Duration>, StorageError> {
-        let start = Instant::now();
-        let mut wrote = false;
-        let (mut last, mut bytes) = (None, 0);
-        for job in jobs.drain(..) {
-            match job {
-                Job::Append { number, batch } => {
-                    last = Some(number);
-                    bytes += cost(&batch);
-                    if !batch.is_empty() {
-                        self.batches.push(batch);
-                    }
-                    if bytes as u64 >= MUCH_TO_WRITE {
-                        wrote |= self.flush(last.take())?;
-                        bytes = 0;
-                    }
-                }
-                Job::Compact(through) => {
-                    wrote |= self.flush(last.take())?;
-                    self.log.compact(through)?;
-                }
-                Job::Read(from) => self.read(from),
-                Job::UseProtocol(version) => {
-                    wrote |= self.flush(last.take())?;
-                    self.log.use_protocol(version);
-                }
-            }
-        }
-        wrote |= self.flush(last)?;
-        Ok(wrote.then(|| start.elapsed()))
-    }
-
-    /// Reads on another thread, so that no write waits for it.
-    fn read(&mut self, from: Index) {
-        let (read, inbox) = (self.log.read_back(from), self.inbox.clone());
-        let work = move || {
-            let entries = read.map_or(Ok(Vec::new()), contained);
-            inbox.complete(Event::LogRead(from, entries.map_err(|error| error.to_string())));
-        };
-        if let Err(error) = tasks::thread("raftline-read", work) {
-            self.inbox.complete(Event::LogRead(from, Err(error.to_string())));
-        }
-    }
-
-    /// Whether there was anything to write.
-    fn flush(&mut self, last: Option<u64>) -> Result<bool, StorageError> {
-        let Some(number) = last else { return Ok(false) };
-        let wrote = !self.batches.is_empty();
-        if wrote {
-            self.log.append(&self.batches)?;
-            self.batches.clear();
-        }
-        self.inbox.complete(Event::Persisted { number });
-        Ok(wrote)
-    }
 }
 
 /// Starts the log thread.
@@ -438,6 +426,7 @@ fn run(queue: &LogQueue) -> Result<(), Error> {
         }
         queue.write(jobs)?;
         if close == Some(Close::Seal) {
+            // A seal needs no new file. What could not be written was never acknowledged.
             let mut writer = queue.writer();
             return contained(|| writer.as_mut().map_or(Ok(()), |writer| writer.log.close()));
         }

@@ -26,6 +26,7 @@ pub(crate) mod metrics;
 mod pace;
 pub(crate) mod peer_reports;
 pub(crate) mod requests;
+pub(crate) mod resources;
 pub(crate) mod restore;
 pub(crate) mod shared;
 mod snapshot_transfer;
@@ -60,6 +61,7 @@ use lifecycle::open::{self, Storage};
 use log_writer::LogQueue;
 use requests::forwarder::Forwarder;
 use requests::handler::PeerHandler;
+use resources::{Monitor, StoreDisk};
 use shared::{Phase, Shared};
 use snapshot_transfer::Snapshotter;
 
@@ -128,6 +130,8 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     };
     let window = log.reads_back().then_some(WINDOW.max(shared.config.snapshot_trailing_bytes));
     let queue = LogQueue::new(log, shared.inbox.clone()).with_reserve(shared.config.disk_reserve);
+    let disk = StoreDisk::of(&store, &snapshots, shared.config.disk_reserve);
+    let queue = queue.monitored(Monitor::new(shared.clone(), snapshots.clone(), disk.clone()));
     // Even a quick disk can stall, and a thread of the caller's runtime must not wait for it.
     let is_durable = shared.config.durability == Durability::Fsync;
     let queue = queue.on_its_thread(is_durable && !shared.config.own_thread);
@@ -142,6 +146,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     let parts = applier::Parts {
         inbox: shared.inbox.clone(),
         snapshots: snapshots.clone(),
+        disk,
         fatal: shared.fatal.clone(),
         logger: shared.logger.clone(),
         holds: holds.clone(),

@@ -31,6 +31,7 @@ use super::pace::Pace;
 use crate::error::StorageError;
 use crate::lock::lock;
 use crate::node::event::{Event, Transferred};
+use crate::node::retention::Obsolete;
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::tasks;
@@ -170,14 +171,19 @@ impl Snapshotter {
 
     /// Removes the snapshots below `keep`, but for those that are being sent; they go next time.
     pub(crate) fn retain(&self, keep: Index) {
-        let snapshots = self.snapshots.clone();
+        self.remove(Obsolete { below: keep, kept: Vec::new(), spare: false });
+    }
+
+    /// Removes these snapshots, except those that are being sent.
+    pub(crate) fn remove(&self, Obsolete { below: keep, kept, spare }: Obsolete) {
+        let removal = self.snapshots.order_removal();
         let in_use = self.in_use.clone();
         let logger = self.logger.clone();
         let mut tasks = lock(&self.tasks);
         while tasks.try_join_next().is_some() {}
         tasks.spawn_blocking(tasks::boxed(move || {
-            let sending = |index| lock(&in_use).contains_key(&index);
-            if let Err(error) = snapshots.retain(keep, sending) {
+            let needed = |index| kept.contains(&index) || lock(&in_use).contains_key(&index);
+            if let Err(error) = removal.run(keep, spare, needed) {
                 warn!(logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
             }
@@ -365,7 +371,8 @@ struct Reading {
 
 impl Reading {
     fn fail(&self, error: &StorageError) -> String {
-        self.failed.store(true, Ordering::Relaxed);
+        // Without file descriptors no new snapshot could be written either.
+        self.failed.store(!error.is_out_of_files(), Ordering::Relaxed);
         error.to_string()
     }
 }

@@ -15,6 +15,7 @@ use bytes::Bytes;
 
 use crate::error::StorageError;
 use crate::types::{Entry, HardState, Identity, Index, Position};
+use crate::vfs;
 use crate::zoo::{self, Bug};
 
 /// A batch takes no more entries once it holds this many bytes, and neither does one write with its
@@ -39,6 +40,19 @@ impl Room {
     /// votes, snapshot records and a restart still have room.
     pub(crate) fn is_spent(self) -> bool {
         self.free < self.reserve / 2
+    }
+
+    /// Whether three quarters of the reserve are used. Then a Store in a database is not asked to write, because an
+    /// error of its disk would stop the node.
+    pub(crate) fn is_exhausted(self) -> bool {
+        self.free < self.reserve / 4
+    }
+}
+
+impl StorageError {
+    /// Whether a file could not be opened for lack of a file descriptor. That says nothing about the file.
+    pub(crate) fn is_out_of_files(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if vfs::is_out_of_files(source))
     }
 }
 
@@ -121,7 +135,9 @@ pub type ReadBack = Box<dyn FnOnce() -> Result<Vec<Entry>, StorageError> + Send>
 ///    holds the first batches of the call, possibly none or all, and each of them completely.
 /// 2. After any error of `append`, `identify` or `compact` the log is poisoned: every later call
 ///    fails with [`StorageError::Poisoned`]. A later `load` of the same directory returns
-///    everything that was acknowledged before.
+///    everything that was acknowledged before. One exception is allowed: if `append` or `compact` fails
+///    with the system's `EMFILE` or `ENFILE` and has changed nothing, the log may stay usable. The node
+///    retries such a call.
 /// 3. `load` after `close` returns exactly what was appended, truncated and compacted.
 /// 4. Entries that were truncated or compacted never come back.
 pub trait LogStorage: fmt::Debug + Send + 'static {
@@ -174,6 +190,10 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     fn room(&mut self) -> Result<Option<u64>, StorageError> {
         Ok(None)
     }
+
+    /// The Store writes to the disk, too, and needs this many bytes to stay free. A log that allocates space in
+    /// advance should not take them, and should release unused space when the disk gets full. The default does nothing.
+    fn leave_free(&mut self, _bytes: u64) {}
 
     /// Whether this log implements [`LogStorage::read_back`]. If not, which is the default, the node keeps all
     /// entries of the log in memory.

@@ -86,7 +86,7 @@ impl Mailbox {
                 Ok(reader)
             });
             match verified.await {
-                Err(Error::Storage(_)) if tries < TRIES => tries += 1,
+                Err(Error::Storage(e)) if tries < TRIES && !e.is_out_of_files() => tries += 1,
                 end => return end,
             }
             // NB: the node ignores it if it has a newer snapshot by now.

@@ -54,6 +54,8 @@ pub(crate) enum Event {
     LogRead(Index, Result<Vec<Entry>, String>),
     /// The free space on the log's disk.
     Room(Room),
+    /// The other resources were measured.
+    Resources(super::room::Resources),
     /// A transfer of a snapshot ended.
     SnapshotSent { to: RaftId, how: Transferred },
     /// This percentage of a snapshot has been sent to a peer.

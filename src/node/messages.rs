@@ -100,7 +100,7 @@ impl Node {
                 // Heartbeats may still commit the entries before, so that a compaction can free room.
                 let m = &message.inner;
                 self.agree(Some((m.term, Position { index: m.index, term: m.log_term })));
-                return self.refuse_reads_for_room();
+                return self.refuse_append(&message);
             }
             MessageType::MsgHeartbeat => self.limit_commit(&mut message),
             MessageType::MsgAppendResponse => self.note_append_answer(from, &message),

@@ -30,7 +30,8 @@ mod reads;
 mod ready;
 mod report;
 pub(crate) mod resume;
-mod room;
+pub(crate) mod retention;
+pub(crate) mod room;
 mod snapshots;
 mod start;
 mod storing;
@@ -72,6 +73,7 @@ struct Limits {
     snapshot_bytes: u64,
     snapshot_trailing_entries: u64,
     snapshot_trailing_bytes: u64,
+    skip_apply: Vec<Index>,
     /// The newest protocol version that this program reads.
     speaks: u32,
     /// The newest protocol version to which this node lets the cluster rise.
@@ -102,6 +104,7 @@ impl Limits {
             snapshot_bytes: c.snapshot_bytes,
             snapshot_trailing_entries: c.snapshot_trailing_entries,
             snapshot_trailing_bytes: c.snapshot_trailing_bytes,
+            skip_apply: c.skip_apply.clone(),
             speaks,
             protocol: c.newest_protocol().min(speaks),
             program: if speaks >= envelope::NOTED { c.program_version } else { 0 },
@@ -150,8 +153,9 @@ pub(crate) struct Node {
     /// network and disk.
     for_store: Vec<Effect>,
     out: Vec<Effect>,
-    /// The free space on the log's disk.
+    /// The free space of the log or of the Store, whichever is less.
     room: Room,
+    measured: room::Measured,
     /// The size of the largest command refused lately for lack of disk space, and the tick at which this node
     /// forgets it.
     lacked: (u64, u64),
@@ -218,6 +222,7 @@ impl Node {
             Event::SyncDeclined => self.sync_declined(),
             Event::LogRead(from, read) => self.on_log_read(from, read),
             Event::Room(room) => self.on_room(room),
+            Event::Resources(resources) => self.on_resources(resources),
             Event::SnapshotSent { to, how } => self.snapshot_sent(to, how),
             Event::SnapshotProgress { to, percent } => self.snapshot_progress(to, percent),
             Event::SnapshotComes { from, percent } => self.snapshot_comes(from, percent),

@@ -134,7 +134,7 @@ impl Proposals {
     }
 
     /// This leader cannot take a proposal now. A later copy may still tell what became of an earlier one.
-    fn refuse(&mut self, p: Proposal, error: Error) {
+    pub(super) fn refuse(&mut self, p: Proposal, error: Error) {
         if p.reply.is_in_doubt() && self.own.number_of(&p).is_some() {
             self.parked.push(p);
         } else {
@@ -341,6 +341,7 @@ impl Node {
         if !self.is_leader() || self.raw.raft.lead_transferee.is_some() {
             return;
         }
+        self.refuse_for_files();
         if self.proposals.has_queued() && self.apply_lag() > self.limits.max_apply_lag {
             let bound = self.limits.max_apply_lag;
             for p in self.proposals.take_queued() {

@@ -47,7 +47,12 @@ pub(super) struct Pin {
 impl Node {
     /// The index of the oldest snapshot that is pinned.
     pub(super) fn pinned(&self) -> Option<Index> {
-        self.snapshots.pins.values().filter(|pin| !pin.restored).map(|pin| pin.index).min()
+        self.pinned_files().min()
+    }
+
+    /// The indices of the snapshots that are pinned.
+    pub(super) fn pinned_files(&self) -> impl Iterator<Item = Index> {
+        self.snapshots.pins.values().filter(|pin| !pin.restored).map(|pin| pin.index)
     }
 
     /// The pins keep the log above this index.

@@ -1,8 +1,6 @@
-//! Decides when to take snapshots, what to compact, and which peers are sent a snapshot.
+//! Decides when to take snapshots, and which peers are sent a snapshot.
 //!
 //! Invariants:
-//! - The log is compacted only below a snapshot whose file and record are durable (R10), or below a sync
-//!   (R26). A trailing window of entries stays for followers that lag a little.
 //! - Every `MsgSnapshot` is reported exactly once (H7). A peer in Snapshot state has an active
 //!   transfer, or is reported as failed on the next tick (I16).
 //! - If the file of a snapshot is unreadable, it is not sent again, and another snapshot is taken,
@@ -17,6 +15,7 @@ use super::effect::Effect;
 use super::event::Transferred;
 use super::on_demand::Asked;
 use super::resume::Pin;
+use super::retention::Obsolete;
 use super::syncing::Syncing;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::types::{Index, Message, Position, RaftId, SnapshotMeta};
@@ -67,6 +66,8 @@ pub(super) struct Snapshots {
     receiving: Option<(RaftId, u8)>,
     /// The newest snapshot was recorded since the log was compacted.
     pub(super) recorded: bool,
+    /// The last removal of files that was ordered.
+    pub(super) dropped: Option<Obsolete>,
     /// The callers that wait for a snapshot.
     pub(super) asked: Asked,
     pub(super) syncing: Syncing,
@@ -143,6 +144,11 @@ impl Snapshots {
         self.transfers.contains_key(&to)
     }
 
+    /// The indices of the snapshots that are being sent.
+    pub(super) fn sent(&self) -> impl Iterator<Item = Index> {
+        self.transfers.values().map(|sending| sending.index)
+    }
+
     pub(super) fn newest(&self) -> Index {
         self.newest
     }
@@ -166,11 +172,15 @@ impl Node {
         if self.snapshots.capturing || (paused && !syncs_between) {
             return;
         }
+        // A database may write even for a view.
+        if self.store_disk_is_exhausted() {
+            return self.refuse_snapshot("the disk of the Store is full: free some space");
+        }
         let newest = self.snapshots.newest.max(self.cache().compacted().index);
         let grown = self.emitted.saturating_sub(newest);
         // If the disk is nearly full, a snapshot helps: the log below it can be dropped.
         let fits = self.room.free > self.snapshots.too_little || self.may_sync();
-        let pressed = self.lacks_room() && fits && self.tick >= self.snapshots.press_after;
+        let pressed = self.lacks_space() && fits && self.tick >= self.snapshots.press_after;
         let due = self.is_due(newest) || (pressed && grown > 0);
         let Some(membership) = &self.membership else { return };
         let low = u64::from(zoo::has(Bug::SnapshotIndexLow));
@@ -199,15 +209,25 @@ impl Node {
         if lost {
             self.snapshots.mend_after = self.tick + RETRY_TIMEOUTS * self.limits.election_tick;
         }
+        self.drop_snapshots();
         self.remember_for_snapshot(index);
         self.fifo(effect);
     }
 
+    /// Whether a snapshot is being taken or received.
+    pub(super) fn awaits_file(&self) -> bool {
+        self.snapshots.capturing || self.snapshots.receiving.is_some()
+    }
+
+    /// The indices of the snapshots that are being sent, or are pinned.
+    pub(super) fn files_for_peers(&self) -> impl Iterator<Item = Index> {
+        self.snapshots.sent().chain(self.pinned_files())
+    }
+
     /// Whether a periodic snapshot, or a sync in its place, is due above the one at `newest`.
     fn is_due(&self, newest: Index) -> bool {
-        // The file of a backup stays as long as its entry is in the log.
-        let replaced = self.last_replacement(self.emitted) > newest;
-        let grown = self.emitted > newest && (replaced || self.has_grown_enough(newest));
+        let urgent = self.last_to_drop(self.emitted) > newest;
+        let grown = self.emitted > newest && (urgent || self.has_grown_enough(newest));
         // After a start without a snapshot, a crash may have left a file behind.
         let untidy =
             self.cache().snapshot_meta().is_some() || self.snapshots.newest.max(1) < newest;
@@ -295,55 +315,6 @@ impl Node {
         if zoo::has(Bug::CompactUnrecorded) {
             self.compact();
         }
-    }
-
-    /// Drops the log below a snapshot whose record is durable now.
-    pub(super) fn compact(&mut self) {
-        if !std::mem::take(&mut self.snapshots.recorded) {
-            return;
-        }
-        self.review_pins();
-        let newest = self.snapshots.newest;
-        let synced = self.cache().snapshot_meta().is_none();
-        let keep_snapshot = self.pinned().unwrap_or(newest + u64::from(synced));
-        let through = self.prepare_compaction(self.compaction_point(newest));
-        if through > self.cache().compacted().index || synced {
-            let through = self.raw.mut_store().compact(through);
-            self.forget_sessions_below(through.index);
-            self.out.push(Effect::Compact { through, keep_snapshot });
-        }
-    }
-
-    /// The last entry that may be dropped now that this snapshot is durable.
-    fn compaction_point(&self, snapshot: Index) -> Index {
-        if zoo::has(Bug::CompactToApplied) {
-            return self.emitted;
-        }
-        let cache = self.cache();
-        if self.lacks_room() {
-            return snapshot;
-        }
-        let mut through = snapshot.saturating_sub(self.limits.snapshot_trailing_entries);
-        let floor = cache.compacted().index.max(through);
-        // The trailing window is also limited in bytes. Bisection finds where it begins.
-        let (mut low, mut high) = (floor, snapshot);
-        // What came while the snapshot was written belongs to the window.
-        let end = if self.may_sync() { self.emitted } else { snapshot };
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if cache.bytes_between(middle, end) > self.limits.snapshot_trailing_bytes {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        through = through.max(low).max(self.last_replacement(snapshot));
-        // Entries above a snapshot that is being sent are kept, up to a limit.
-        let sending = self.snapshots.transfers.values().map(|s| s.index).min().unwrap_or(through);
-        if cache.bytes_between(sending, snapshot) <= self.limits.snapshot_bytes {
-            through = through.min(sending);
-        }
-        self.pinned_log().map_or(through, |pinned| through.min(pinned))
     }
 
     /// Sends a `MsgSnapshot` together with the file of its snapshot, on a stream of its own.
@@ -440,11 +411,12 @@ impl Node {
     /// nothing is being sent.
     pub(super) fn watch_transfers(&mut self) {
         self.review_pins();
+        self.drop_snapshots();
         if !self.snapshots.transfers.is_empty() {
             self.use_file();
         } else if !self.cache().snapshot_is_lost() && self.installing.is_none() {
-            // A crash or a transfer may have held back the compaction that frees the file of a backup.
-            self.snapshots.recorded |= self.last_replacement(self.snapshots.newest) > 0;
+            // A crash or a transfer may have held back the compaction that drops such an entry.
+            self.snapshots.recorded |= self.last_to_drop(self.snapshots.newest) > 0;
         }
         if !self.is_leader() {
             self.snapshots.pauses.clear();

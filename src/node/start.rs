@@ -174,6 +174,7 @@ impl Node {
             for_store: Vec::new(),
             out: Vec::new(),
             room: Room::default(),
+            measured: Default::default(),
             lacked: (0, 0),
             stopping: false,
             failed: false,

@@ -125,6 +125,10 @@ impl LogStorage for LateLog {
         self.wal()?.compact(through)
     }
 
+    fn leave_free(&mut self, bytes: u64) {
+        self.wal.iter_mut().for_each(|wal| wal.leave_free(bytes));
+    }
+
     fn reads_back(&self) -> bool {
         self.options.reads_back()
     }

@@ -15,6 +15,7 @@ mod backups;
 mod in_store;
 pub(crate) mod reach;
 mod read_back;
+mod removal;
 mod resume;
 
 use std::io::{self, ErrorKind};
@@ -24,9 +25,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::{SnapshotReader, encode_head, head_len, io_error, trail};
 use crate::error::StorageError;
-use crate::types::{Index, Membership, Position, SnapshotMeta};
+use crate::types::{Membership, Position, SnapshotMeta};
 use crate::vfs::{OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
+use removal::Removals;
 use resume::Numbers;
 
 const SUFFIX: &str = ".snap";
@@ -54,6 +56,7 @@ struct Shared {
     /// How much a snapshot leaves free for the log, in bytes (`Config::disk_reserve`).
     reserve: u64,
     numbers: Numbers,
+    removals: Removals,
 }
 
 fn file_name(position: Position) -> String {
@@ -77,8 +80,8 @@ impl SnapshotDir {
     }
 
     fn new(vfs: Arc<dyn Vfs>, dir: PathBuf, reserve: u64) -> Self {
-        let (temps, numbers) = Default::default();
-        Self { shared: Arc::new(Shared { vfs, dir, temps, reserve, numbers }) }
+        let (temps, numbers, removals) = Default::default();
+        Self { shared: Arc::new(Shared { vfs, dir, temps, reserve, numbers, removals }) }
     }
 
     /// The same directory, whose snapshots leave so many bytes free for the log on the same disk.
@@ -148,6 +151,7 @@ impl SnapshotDir {
         expected: Option<Expected>,
     ) -> Result<SnapshotWriter, StorageError> {
         let head_len = head_len(meta.position, &meta.membership)?;
+        self.shared.removals.wait();
         let number = self.shared.temps.fetch_add(1, Ordering::Relaxed);
         let name = format!("{}.{number}{TEMP_SUFFIX}", file_name(meta.position));
         let temp = self.shared.dir.join(name);
@@ -231,29 +235,6 @@ impl SnapshotDir {
     /// `Io` if the directory cannot be read.
     pub(crate) fn latest(&self) -> Result<Option<SnapshotMeta>, StorageError> {
         Ok(self.metas()?.into_iter().find_map(Result::ok))
-    }
-
-    /// Removes the snapshots below `keep_from`, except those that are in use. Returns how many.
-    ///
-    /// # Errors
-    /// `Io`. Snapshots that were already removed stay removed.
-    pub(crate) fn retain(
-        &self,
-        keep_from: Index,
-        in_use: impl Fn(Index) -> bool,
-    ) -> Result<usize, StorageError> {
-        let mut removed = 0;
-        for position in self.positions()? {
-            if position.index < keep_from && !in_use(position.index) {
-                self.shared.remove(&self.shared.dir.join(file_name(position)))?;
-                self.forget_number(position);
-                removed += 1;
-            }
-        }
-        if removed > 0 {
-            self.shared.sync_dir()?;
-        }
-        Ok(removed)
     }
 
     /// The positions of all snapshots, newest first.

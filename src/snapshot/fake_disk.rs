@@ -19,6 +19,8 @@ pub(crate) enum Failing {
     Sync,
     Rename,
     SyncDir,
+    /// Opening a file, with `EMFILE`.
+    Descriptor,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -44,6 +46,9 @@ struct State {
 
 impl State {
     fn check(&self, op: Failing) -> io::Result<()> {
+        if (self.failing, op) == (Some(Failing::Descriptor), Failing::Open) {
+            return Err(rustix::io::Errno::MFILE.into());
+        }
         if self.failing == Some(op) {
             return Err(io::Error::other(format!("the test's disk fails at {op:?}")));
         }

@@ -370,6 +370,10 @@ impl<S: Store + ?Sized> Store for Remembering<S> {
     fn blocks(&self) -> bool {
         self.store.blocks()
     }
+
+    fn disk_path(&self) -> Option<std::path::PathBuf> {
+        self.store.disk_path()
+    }
 }
 
 #[cfg(test)]

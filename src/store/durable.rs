@@ -127,6 +127,11 @@ pub trait DurableStore: Send + Sync + 'static {
         false
     }
 
+    /// A file or directory on the disk of the database. See [`Store::disk_path`].
+    fn disk_path(&self) -> Option<std::path::PathBuf> {
+        None
+    }
+
     /// Refuses malformed bytes before they enter the log. See [`Store::check`].
     ///
     /// # Errors
@@ -299,6 +304,10 @@ impl<D: DurableStore> Store for Durable<D> {
             }
             _ => Ok(()),
         }
+    }
+
+    fn disk_path(&self) -> Option<std::path::PathBuf> {
+        self.store.disk_path()
     }
 
     fn blocks(&self) -> bool {

@@ -71,6 +71,8 @@ struct Disk {
     off: bool,
     /// How many bytes all files together may take. None: any number.
     capacity: Option<u64>,
+    /// Whether every call that needs a file descriptor fails.
+    out_of_files: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -208,6 +210,15 @@ impl FaultyVfs {
         disk.capacity = bytes.map(|bytes| used.saturating_add(bytes));
     }
 
+    /// While this is set, every call that needs a new file descriptor fails with `EMFILE`. Open files keep working.
+    pub fn set_out_of_files(&self, out_of_files: bool) {
+        self.disk().out_of_files = out_of_files;
+    }
+
+    fn require_descriptor(&self) -> io::Result<()> {
+        if self.disk().out_of_files { Err(rustix::io::Errno::MFILE.into()) } else { Ok(()) }
+    }
+
     /// Cancels a planned failure that has not happened yet.
     pub fn disarm(&self) {
         self.disk().fail = None;
@@ -306,6 +317,7 @@ impl Vfs for FaultyVfs {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.require_descriptor()?;
         self.run(|disk, _| {
             if !disk.directories.contains(dir) {
                 return Err(missing(dir));
@@ -317,6 +329,7 @@ impl Vfs for FaultyVfs {
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Box<dyn VfsFile>> {
+        self.require_descriptor()?;
         let inode = self.run(|disk, _| match (mode, disk.names.get(path)) {
             (OpenMode::Read | OpenMode::Write, Some(inode)) => Ok(*inode),
             (OpenMode::Read | OpenMode::Write, None) => Err(missing(path)),
@@ -353,6 +366,7 @@ impl Vfs for FaultyVfs {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.require_descriptor()?;
         self.run(|disk, effect| {
             if !disk.directories.contains(dir) {
                 return Err(missing(dir));
@@ -369,6 +383,7 @@ impl Vfs for FaultyVfs {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn VfsLock>>> {
+        self.require_descriptor()?;
         let locked = self.run(|disk, effect| {
             disk.require_parent(path)?;
             if !disk.names.contains_key(path) {

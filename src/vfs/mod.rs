@@ -14,6 +14,7 @@ use std::{fmt, io};
 
 pub use memory::MemVfs;
 pub use real::RealVfs;
+pub(crate) use real::{check_descriptors, is_out_of_files};
 
 /// The mode in which a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -48,6 +48,22 @@ fn is_unsupported(e: &io::Error) -> bool {
     Errno::from_io_error(e).is_some_and(|errno| known.contains(&errno))
 }
 
+/// Whether a call failed because the process or the system has no free file descriptor. Such a call has changed
+/// nothing, and can be retried.
+pub(crate) fn is_out_of_files(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+}
+
+/// Checks that two file descriptors are free: a new file needs one, and the sync of its directory another.
+///
+/// # Errors
+/// Only those for which [`is_out_of_files`] is true.
+pub(crate) fn check_descriptors() -> io::Result<()> {
+    // A sandbox may forbid this path, but the system allocates the descriptor first.
+    let open = || File::open("/dev/null");
+    [open(), open()].into_iter().filter_map(Result::err).find(is_out_of_files).map_or(Ok(()), Err)
+}
+
 /// Adds a remedy to the error if the file system does not support locks.
 fn explain_lock(errno: Errno) -> io::Error {
     let e = io::Error::from(errno);

@@ -168,6 +168,11 @@ impl StoreQueue {
         mem::take(&mut state.jobs)
     }
 
+    /// Whether the node stops.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.lock().closed
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }

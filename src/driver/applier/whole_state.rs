@@ -9,6 +9,7 @@ use slog::{info, warn};
 use super::batch::{panicked, reason_of};
 use super::capture::Pending;
 use super::{Task, still_shared};
+use crate::driver::resources;
 use crate::error::{Error, Result, StorageError};
 use crate::node::event::Event;
 use crate::snapshot::SnapshotReader;
@@ -47,6 +48,7 @@ impl<S: Store> Task<S> {
     /// A sync that fails stops the node: a later one may succeed although the data is lost (R5).
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
         self.drain_queries().await;
+        self.parts.disk.wait_to_apply(0, || self.queue.is_closed()).await?;
         let index = position.index;
         self.applied = self.applied.max(index);
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
@@ -139,12 +141,19 @@ impl<S: Store> Task<S> {
     async fn restore(
         &mut self,
         index: Index,
-        open: impl FnOnce(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Send + 'static,
+        open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,
         remedy: &'static str,
     ) -> Result<Option<u64>> {
         self.drain_queries().await;
-        let dir = self.parts.snapshots.clone();
-        let reader = match tasks::blocking(move || open(&dir)).await {
+        let opened = loop {
+            let dir = self.parts.snapshots.clone();
+            match tasks::blocking(move || open(&dir)).await {
+                Ok(Err(error)) if error.is_out_of_files() && !self.queue.is_closed() => {}
+                opened => break opened,
+            }
+            tokio::time::sleep(resources::RETRY).await;
+        };
+        let reader = match opened {
             Ok(Ok(reader)) => reader,
             Ok(Err(_)) if self.queue.covers(index) => return Ok(None),
             Ok(Err(error)) => return Err(Error::Storage(error)),
@@ -154,6 +163,7 @@ impl<S: Store> Task<S> {
             }
         };
         let size = reader.meta().size;
+        self.parts.disk.wait_to_restore(size, || self.queue.is_closed()).await?;
         let mut snapshot = Snapshot::new(index, size, reader.into_body());
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });

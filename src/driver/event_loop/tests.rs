@@ -148,6 +148,7 @@ impl Lone {
         let (inbox, logger) = (shared.inbox.clone(), shared.logger.clone());
         let transport: Arc<dyn Transport> = self.votes.clone();
         let parts = Parts {
+            disk: Default::default(),
             metrics: shared.metrics().clone(),
             inbox: inbox.clone(),
             snapshots: storage.snapshots.clone(),

@@ -24,11 +24,29 @@ pub(super) struct Gauge {
     /// Bytes taken for the write that is under way, which the next look will have counted.
     taken: u64,
     told: Room,
+    /// Whether a Store writes to the disk, too.
+    shared: bool,
+    out_of_files: bool,
 }
 
 impl Gauge {
     pub(super) fn new(reserve: u64) -> Self {
         Self { reserve, ..Self::default() }
+    }
+
+    /// A Store has no space of its own to fall back on, so an idle log is asked as often as a busy one.
+    pub(super) fn share_with_store(&mut self) {
+        self.shared = true;
+    }
+
+    /// Returns whether the process has just run out of file descriptors.
+    pub(super) fn set_out_of_files(&mut self, out_of_files: bool) -> bool {
+        !std::mem::replace(&mut self.out_of_files, out_of_files) && out_of_files
+    }
+
+    /// Whether the log has ever reported free space.
+    pub(super) fn has_disk(&self) -> bool {
+        self.found.is_some()
     }
 
     /// Counts what was queued. What to tell, if it makes a difference to the node.
@@ -58,7 +76,8 @@ impl Gauge {
         if self.reserve == 0 {
             return None;
         }
-        let pause = if self.told.is_short() { EVERY } else { IDLE };
+        let pause =
+            if self.told.is_short() || self.shared || self.out_of_files { EVERY } else { IDLE };
         Some(self.looked.map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed())))
     }
 

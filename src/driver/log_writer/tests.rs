@@ -6,7 +6,7 @@ use super::*;
 use crate::config::Config;
 use crate::driver::inbox::Classes;
 use crate::log::memory::MemoryLog;
-use crate::log::{Recovered, SnapshotRecord};
+use crate::log::{MUCH_TO_WRITE, Recovered, SnapshotRecord};
 use crate::types::{Entry, Identity};
 
 /// Tells what was done, in order.

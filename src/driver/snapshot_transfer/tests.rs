@@ -14,7 +14,7 @@ use super::*;
 use crate::driver::inbox::Classes;
 use crate::driver::wait_for::wait_for;
 use crate::pb;
-use crate::snapshot::fake_disk::FakeDisk;
+use crate::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::transport::{Handler, Peers, TransportError};
 use crate::types::{ClusterId, ConfState, Membership, Position, eraftpb};
 
@@ -427,4 +427,24 @@ async fn progress_is_told_with_the_first_chunk_and_then_once_for_each_percent() 
     let told = Mutex::new(Vec::new());
     watched(chunks.boxed(), 0, 1000, |percent| lock(&told).push(percent)).count().await;
     assert_eq!(*lock(&told), [0, 1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lack_of_file_descriptors_does_not_make_a_snapshot_unreadable() {
+    let mut rig = Rig::new(Wire::Takes, false);
+    let meta = rig.write(9, b"state");
+    rig.disk.fail(Some(Failing::Descriptor));
+    rig.snapshotter.send(3, message(meta));
+    assert_eq!(rig.outcome().await, (3, Transferred::Broken));
+}
+
+#[tokio::test]
+async fn a_new_snapshot_begins_after_the_removal_of_the_obsolete_ones() {
+    for (spare, left) in [(true, vec![9, 8, 7, 5]), (false, vec![9, 8, 5])] {
+        let rig = Rig::new(Wire::Takes, false);
+        (4..=8).for_each(|index| drop(rig.write(index, b"state")));
+        rig.snapshotter.remove(Obsolete { below: 8, kept: vec![5], spare });
+        rig.write(9, b"state");
+        assert_eq!(rig.indices(), left);
+    }
 }

@@ -9,6 +9,7 @@
 //! - Every segment begins with the newest hard state, membership record, snapshot record and
 //!   compaction point, so that any number of older segments can be dropped.
 //! - After an error of a write or a sync, nothing more is written (R5).
+//! - An append or a compaction that finds no free file descriptor changes nothing, and can be retried.
 //! - Reading changes nothing. A directory stays as it was until the first change.
 //! - The log never decides what to append, truncate or compact.
 
@@ -139,6 +140,8 @@ pub struct Wal {
     speaks: u32,
     /// The protocol version of what will be appended.
     protocol: u32,
+    /// See [`LogStorage::leave_free`].
+    leave: u64,
 }
 
 impl Wal {
@@ -159,7 +162,8 @@ impl Wal {
         let stored = identity::read(&*vfs, dir)?;
         let dir = dir.to_path_buf();
         let phase = Phase::Opened;
-        Ok(Self { phase, vfs, dir, options, stored, door, speaks: NEWEST, protocol: OLDEST })
+        let (speaks, protocol) = (NEWEST, OLDEST);
+        Ok(Self { phase, vfs, dir, options, stored, door, speaks, protocol, leave: 0 })
     }
 
     /// Makes this the log of a program that reads protocol versions up to `speaks`.
@@ -239,7 +243,10 @@ impl Wal {
             Phase::Opened | Phase::Read(_) => return Err(contract("it was not loaded")),
             Phase::Closed => return Err(contract("it is closed")),
         };
-        slot.as_deref_mut().ok_or_else(|| contract("the directory has no identity yet"))
+        let writer = slot.as_deref_mut();
+        let writer = writer.ok_or_else(|| contract("the directory has no identity yet"))?;
+        writer.pool.leave = self.leave;
+        Ok(writer)
     }
 
     /// Returns an error if no change is allowed now.
@@ -264,9 +271,26 @@ impl Wal {
         result
     }
 
+    /// The same for a change that has no effect if it cannot open a file. That error leaves the log usable.
+    fn retryable_change(
+        &mut self,
+        run: impl FnOnce(&mut Self) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        self.require_loaded()?;
+        self.change(Self::begin)?;
+        match run(self) {
+            Err(error) if error.is_out_of_files() => Err(error),
+            result => self.change(|_| result),
+        }
+    }
+
     /// Records in the identity that a log exists from now on, so that a missing log is noticed.
     fn note_log(&mut self) -> Result<(), StorageError> {
         let Some(stored) = self.stored.filter(|stored| !stored.has_log) else { return Ok(()) };
+        if self.writer()?.first.is_some() {
+            // An earlier try may have exchanged the identity files without a sync.
+            self.vfs.sync_dir(&self.dir).map_err(io_error("sync directory", &self.dir))?;
+        }
         self.writer()?.ready_file()?;
         self.write_identity(&Stored { has_log: true, ..stored })
     }
@@ -329,9 +353,7 @@ impl LogStorage for Wal {
     }
 
     fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError> {
-        self.require_loaded()?;
-        self.change(|wal| {
-            wal.begin()?;
+        self.retryable_change(|wal| {
             let protocol = wal.protocol;
             wal.writer()?.raise(protocol);
             wal.note_log()?;
@@ -344,11 +366,11 @@ impl LogStorage for Wal {
     }
 
     fn compact(&mut self, through: Position) -> Result<(), StorageError> {
-        self.require_loaded()?;
-        self.change(|wal| {
-            wal.begin()?;
-            wal.writer()?.compact(through)
-        })
+        self.retryable_change(|wal| wal.writer()?.compact(through))
+    }
+
+    fn leave_free(&mut self, bytes: u64) {
+        self.leave = bytes;
     }
 
     fn reads_back(&self) -> bool {
@@ -360,8 +382,8 @@ impl LogStorage for Wal {
     }
 
     fn room(&mut self) -> Result<Option<u64>, StorageError> {
-        match &mut self.phase {
-            Phase::Loaded(Some(writer)) => writer.room(),
+        match self.phase {
+            Phase::Loaded(Some(_)) => self.writer()?.room(),
             Phase::Opened
             | Phase::Read(_)
             | Phase::Loaded(None)

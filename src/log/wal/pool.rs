@@ -1,7 +1,8 @@
 //! Provides the files for segments, and takes them back.
 //!
 //! While the disk has room, a segment is a new file of the configured size, or a used one. On a full disk
-//! it is any file that is available: a spare one of any length, or a short new one.
+//! it is any file that is available: a spare one of any length, or a short new one. If a Store writes to the
+//! same disk, new files get shorter as the disk fills, and spare ones are removed.
 //!
 //! Invariants:
 //! - A new file is filled with zeros, synced and listed in its directory before the first frame is written
@@ -25,6 +26,9 @@ const MAX_SPARES: usize = 4;
 /// no write must wait for all of them.
 const MAX_AT_ONCE: usize = 2 * MAX_SPARES;
 const ZEROS: usize = 1 << 20;
+/// The length of a file that a write has to wait for although the disk has free space. A whole segment can take
+/// seconds to fill.
+const QUICK: u64 = 1 << 20;
 
 /// A file that is ready to become a segment.
 #[derive(Debug)]
@@ -65,6 +69,10 @@ pub(super) struct Pool {
     /// Files that the log does not need, with their lengths.
     spares: Vec<(PathBuf, u64)>,
     next_slot: u64,
+    /// The bytes that must stay free for the Store. 0: it does not write to the disk.
+    pub(super) leave: u64,
+    /// Whether the last file was one of [`QUICK`] bytes. The thread then had little time to prepare the next.
+    hurried: bool,
     preparing: Option<JoinHandle<Result<Fresh, StorageError>>>,
     removing: Option<JoinHandle<Result<(), StorageError>>>,
 }
@@ -85,6 +93,8 @@ impl Pool {
             ahead,
             spares: Vec::new(),
             next_slot,
+            leave: 0,
+            hurried: false,
             preparing: None,
             removing: None,
         }
@@ -103,25 +113,78 @@ impl Pool {
         self.vfs.free_space(&self.dir).is_some_and(|free| free < self.segment_size)
     }
 
+    /// Whether the disk has less than twice the space that must stay free for the Store.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.leave > 0 && self.surplus() == Some(0)
+    }
+
+    fn surplus(&self) -> Option<u64> {
+        Some(self.vfs.free_space(&self.dir)?.saturating_sub(self.leave.saturating_mul(2)))
+    }
+
+    /// The unused bytes that the log keeps on a crowded disk, for votes and records.
+    pub(super) fn least_unused(&self) -> u64 {
+        self.leave / 8
+    }
+
+    /// The length of a new file of at least `least` bytes. Beside a Store it must not fill the disk, even briefly.
+    fn affordable(&self, least: u64) -> u64 {
+        let share = self.surplus().filter(|_| self.leave > 0).map_or(u64::MAX, |free| free / 2);
+        share.max(self.least_unused()).max(least).min(self.segment_size)
+    }
+
+    /// Whether a new file would be shorter than a segment. Then a spare one of any length will do.
+    fn is_rationed(&self) -> bool {
+        self.is_short() || self.affordable(0) < self.segment_size
+    }
+
+    /// Removes spare files while the disk is crowded. A short one stays, because it may be impossible to replace.
+    pub(super) fn release_spares(&mut self) -> Result<(), StorageError> {
+        if !self.is_preparing() {
+            self.settle();
+        }
+        self.spares.sort_by_key(|(_, length)| *length);
+        let kept = usize::from(self.spares.first().is_some_and(|s| s.1 <= self.least_unused()));
+        while self.spares.len() > kept
+            && self.is_crowded()
+            && let Some((path, _)) = self.spares.pop()
+        {
+            remove(&*self.vfs, &path)?;
+        }
+        Ok(())
+    }
+
+    fn is_preparing(&self) -> bool {
+        self.preparing.as_ref().is_some_and(|thread| !thread.is_finished())
+    }
+
     /// Returns a file with room for `need` bytes. If the disk has no room for a whole segment, the
     /// file takes half of the remaining space and leaves the rest to other users of the disk.
     pub(super) fn take(&mut self, need: u64) -> Result<Fresh, StorageError> {
-        self.take_part(need, 2)
+        self.take_part(need, 2, self.hurried && self.is_preparing())
+    }
+
+    /// The same, but does not wait until a whole segment is filled. If no file is ready, the new one is short.
+    pub(super) fn take_quickly(&mut self, need: u64) -> Result<Fresh, StorageError> {
+        self.take_part(need, 2, true)
     }
 
     /// The same, but takes all of the remaining space, because the log itself has just freed it.
     pub(super) fn take_all(&mut self, need: u64) -> Result<Fresh, StorageError> {
-        self.take_part(need, 1)
+        self.take_part(need, 1, false)
     }
 
     /// Takes one part in `parts` of the remaining space if that is less than a whole segment.
-    fn take_part(&mut self, need: u64, parts: u64) -> Result<Fresh, StorageError> {
+    fn take_part(&mut self, need: u64, parts: u64, quickly: bool) -> Result<Fresh, StorageError> {
+        self.hurried = false;
         if need <= self.segment_size {
             let size = self.segment_size;
             if let Some(at) = self.spares.iter().rposition(|(_, length)| *length == size) {
                 return self.reuse(at);
             }
-            if let Some(fresh) = self.prepared() {
+            if !(quickly && self.is_preparing())
+                && let Some(fresh) = self.prepared()
+            {
                 if need <= fresh.capacity {
                     return Ok(fresh);
                 }
@@ -130,7 +193,7 @@ impl Pool {
         }
         let longest = (0..self.spares.len()).max_by_key(|at| self.spares[*at].1);
         let longest = longest.filter(|at| self.spares[*at].1 >= need);
-        if let Some(at) = longest.filter(|_| self.is_short()) {
+        if let Some(at) = longest.filter(|_| self.is_rationed()) {
             return self.reuse(at);
         }
         let path = self.next_path();
@@ -138,7 +201,10 @@ impl Pool {
             // The file grows as it is written.
             create(&*self.vfs, &self.dir, path, Size::of(0)).map(|f| Fresh { capacity: need, ..f })
         } else {
-            let size = Size { wanted: self.segment_size, least: need, parts, paced: false };
+            self.hurried = quickly;
+            let wanted =
+                self.affordable(need).min(if quickly { QUICK.max(need) } else { u64::MAX });
+            let size = Size { wanted, least: need, parts, paced: false };
             create(&*self.vfs, &self.dir, path, size)
         };
         match (made, longest) {
@@ -148,9 +214,10 @@ impl Pool {
     }
 
     fn reuse(&mut self, at: usize) -> Result<Fresh, StorageError> {
+        // If the file cannot be opened, it stays a spare one for the retry.
+        let path = &self.spares[at].0;
+        let file = self.vfs.open(path, OpenMode::Write).map_err(io_error("open segment", path))?;
         let (path, capacity) = self.spares.remove(at);
-        let file =
-            self.vfs.open(&path, OpenMode::Write).map_err(io_error("open segment", &path))?;
         Ok(Fresh { path, file, capacity, is_new: false })
     }
 
@@ -165,11 +232,11 @@ impl Pool {
         // A short file will do while the disk has no room for a whole one.
         let is_whole = |length: u64| length == self.segment_size;
         let has_one = self.spares.iter().any(|(_, length)| is_whole(*length))
-            || (!self.spares.is_empty() && self.is_short());
+            || (!self.spares.is_empty() && self.is_rationed());
         if !self.ahead || self.preparing.is_some() || has_one {
             return;
         }
-        let (vfs, dir, size) = (self.vfs.clone(), self.dir.clone(), self.segment_size);
+        let (vfs, dir, size) = (self.vfs.clone(), self.dir.clone(), self.affordable(1));
         let path = self.next_path();
         let size = Size { wanted: size, least: size / 16, parts: 2, paced: true };
         let work = move || create(&*vfs, &dir, path, size);
@@ -254,7 +321,7 @@ impl Pool {
     /// The free space on the disk and the size of the spare files, in bytes. None if it is unknown,
     /// or while a file is being created.
     pub(super) fn room(&mut self) -> Option<(u64, u64)> {
-        if self.preparing.as_ref().is_some_and(|thread| !thread.is_finished()) {
+        if self.is_preparing() {
             return None;
         }
         self.settle();

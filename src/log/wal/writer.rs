@@ -1,7 +1,7 @@
 //! The writing half of the log: turns batches into one write and one sync, begins new segments, and
 //! frees old ones.
 //!
-//! The caller must stop after the first error (R5).
+//! The caller must stop after the first error (R5), unless that is a lack of file descriptors.
 //!
 //! Invariants:
 //! - A write never spans two segments.
@@ -127,7 +127,21 @@ impl Writer {
             return Err(io_error("write segment", &current.path)(error));
         }
         self.pool.check_removals()?;
+        self.release_unused()?;
         Ok(self.left())
+    }
+
+    /// If the Store is about to lack disk space, frees what the log has allocated and does not need yet.
+    fn release_unused(&mut self) -> Result<(), StorageError> {
+        let Some(current) = self.current.as_mut().filter(|_| self.pool.is_crowded()) else {
+            return Ok(());
+        };
+        let kept = current.offset + SEALS as u64 + self.pool.least_unused();
+        if kept < current.length {
+            current.file.set_len(kept).map_err(io_error("cut segment", &current.path))?;
+            current.length = kept;
+        }
+        self.pool.release_spares()
     }
 
     fn left(&mut self) -> Option<u64> {
@@ -185,7 +199,11 @@ impl Writer {
             self.write(&[Frame::Seal { clean: false }], 0)?;
         }
         if batches.iter().any(|b| b.reset.is_some()) {
-            self.release(false)?;
+            match self.release(false) {
+                // The batches are durable and must not be retried. The next compaction frees the segments.
+                Err(error) if error.is_out_of_files() => {}
+                released => released?,
+            }
         }
         if self.current.as_ref().is_some_and(|c| c.offset > c.length / 2) {
             self.pool.prepare();
@@ -203,8 +221,8 @@ impl Writer {
         if through.index > self.state.last {
             return Err(contract("it was to be compacted above its last entry"));
         }
-        self.state.compacted = through;
-        self.release(true)
+        let before = std::mem::replace(&mut self.state.compacted, through);
+        self.release(true).inspect_err(|_| self.state.compacted = before)
     }
 
     /// Records the compaction point, then frees the segments that are no longer needed.
@@ -300,6 +318,10 @@ impl Writer {
             Some(first) => {
                 self.pool.give(first.path, first.capacity)?;
                 self.pool.take(need)?
+            }
+            // The current segment ends early, so no file has been prepared.
+            None if self.current.as_ref().is_some_and(|c| c.protocol != self.protocol) => {
+                self.pool.take_quickly(need)?
             }
             None => self.pool.take(need)?,
         };
@@ -417,60 +439,4 @@ impl Current {
 
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
-mod tests {
-    use std::ops::Range;
-    use std::sync::mpsc::{Sender, channel};
-
-    use super::*;
-
-    /// A file that only tells its hints.
-    #[derive(Debug)]
-    struct Hints(Sender<Range<u64>>);
-
-    impl VfsFile for Hints {
-        fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> {
-            Ok(0)
-        }
-        fn write_all_at(&mut self, _: &[u8], _: u64) -> io::Result<()> {
-            Ok(())
-        }
-        fn sync_data(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-        fn len(&self) -> io::Result<u64> {
-            Ok(0)
-        }
-        fn set_len(&mut self, _: u64) -> io::Result<()> {
-            Ok(())
-        }
-        fn prefetch(&self, bytes: Range<u64>) {
-            self.0.send(bytes).unwrap();
-        }
-    }
-
-    /// The hints while writes of this size fill a segment of a mebibyte. All are in KiB.
-    fn hints(write: usize) -> Vec<Range<u64>> {
-        let (sender, hints) = channel();
-        let mut current = Current {
-            file: Box::new(Hints(sender)),
-            path: PathBuf::new(),
-            protocol: OLDEST,
-            generation: 1,
-            length: 1 << 20,
-            offset: 0,
-            fetched: 0,
-            chain: 0,
-            max: 0,
-        };
-        while current.has_room(write << 10) {
-            current.write(&vec![0; write << 10]).unwrap();
-        }
-        hints.try_iter().map(|bytes| bytes.start >> 10..bytes.end >> 10).collect()
-    }
-
-    #[test]
-    fn small_writes_fetch_the_rest_of_their_segment_once_and_large_ones_do_not() {
-        assert_eq!(hints(1), [1..513, 513..770, 770..1024]);
-        assert_eq!(hints(128), []);
-    }
-}
+mod tests;

@@ -286,6 +286,7 @@ impl Cluster {
             Effect::Persist { number, batch } => {
                 self.at(id).disk.queue.push_back(Write::Batch { number, batch });
             }
+            Effect::DropSnapshots(obsolete) => self.at(id).disk.drop_files(&obsolete),
             Effect::Compact { through, keep_snapshot } => {
                 self.at(id).disk.queue.push_back(Write::Compact { through, keep_snapshot });
             }

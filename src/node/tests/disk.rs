@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use crate::log::{LogBatch, SnapshotRecord};
+use crate::node::retention::Obsolete;
 use crate::types::sessions::{self, Sessions};
 use crate::types::{Entry, HardState, Identity, Index, Membership, Position, SnapshotMeta};
 
@@ -130,6 +131,14 @@ impl Disk {
             assert!(self.has_state(s), "R1: record of a missing file");
             self.snapshot = Some(s);
         }
+    }
+
+    pub(super) fn drop_files(&mut self, Obsolete { below, kept, spare }: &Obsolete) {
+        let spare = self.files.range(..below).next_back().filter(|_| *spare);
+        let from = *spare.map_or(below, |(index, _)| index);
+        self.files.retain(|index, _| *index >= from || kept.contains(index));
+        let record = self.snapshot.expect("R10: files are removed without a snapshot record");
+        assert!(self.has_state(record), "R10: the file is needed");
     }
 
     fn has_state(&self, record: SnapshotRecord) -> bool {

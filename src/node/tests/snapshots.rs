@@ -8,6 +8,7 @@ use crate::log::Room;
 use crate::node::effect::Effect;
 use crate::node::event::{Change, Event};
 use crate::node::resume::RESUME_WITHIN;
+use crate::node::room::Resources;
 use crate::reply::reply;
 use crate::types::{Index, NodeId, SnapshotMeta};
 
@@ -286,4 +287,136 @@ fn the_log_of_a_store_that_syncs_is_compacted_although_its_views_fail() {
     pass(&mut c, 60);
     let status = c.node(1).status();
     assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, "as told"));
+}
+
+fn files(c: &mut Cluster) -> Vec<Index> {
+    c.at(1).disk.files.keys().copied().collect()
+}
+
+/// Takes snapshots with one write before each, and returns their indices.
+fn back_up(c: &mut Cluster, count: usize) -> Vec<Index> {
+    let one = |_| {
+        write(c, 1);
+        snapshot_now(c)
+    };
+    let taken = (0..count).map(one).collect();
+    pass(c, 1);
+    taken
+}
+
+/// One node whose log is too short to be compacted.
+fn uncompacted() -> Cluster {
+    led(1, |config| config.snapshot_trailing_entries = 1000)
+}
+
+#[test]
+fn at_most_two_snapshots_exist_although_the_log_is_not_compacted() {
+    let mut c = uncompacted();
+    let taken = back_up(&mut c, 6);
+    assert_eq!(files(&mut c), taken[4..]);
+    write(&mut c, 1);
+    c.at(1).store_held = true;
+    snapshot_now(&mut c);
+    assert_eq!(files(&mut c), taken[5..], "the next one takes the place of the older");
+}
+
+#[test]
+fn the_older_snapshot_is_removed_when_free_space_is_short() {
+    let mut c = uncompacted();
+    let taken = back_up(&mut c, 2);
+    c.event(1, Event::Resources(Resources { disk_free: Some(3), ..Resources::default() }));
+    pass(&mut c, 1);
+    assert_eq!(files(&mut c), taken[1..]);
+}
+
+#[test]
+fn a_start_removes_the_snapshots_that_have_piled_up() {
+    let mut c = uncompacted();
+    write(&mut c, 9);
+    let newest = snapshot_now(&mut c);
+    c.crash(1);
+    let file = c.at(1).disk.files[&newest].clone();
+    c.at(1).disk.files.extend((2..newest).map(|index| (index, file.clone())));
+    c.start(1).expect("a start");
+    pass(&mut c, 1);
+    assert_eq!(files(&mut c), [newest - 1, newest]);
+}
+
+#[test]
+fn r24_snapshots_do_not_pile_up_above_one_that_is_kept_for_a_peer() {
+    let (mut c, begun) = broken_off();
+    let taken = back_up(&mut c, 4);
+    assert_eq!(files(&mut c), [begun, taken[3]]);
+}
+
+#[test]
+fn the_log_is_compacted_through_a_skipped_entry_at_once() {
+    for syncs in [false, true] {
+        let mut c = Cluster::new(1);
+        c.config.skip_apply = vec![4];
+        c.found(1, syncs);
+        c.at(1).store.syncs = syncs;
+        pass(&mut c, 1);
+        write(&mut c, 1);
+        assert_eq!((c.at(1).disk.last_index(), c.at(1).disk.compacted.index), (3, 1));
+        write(&mut c, 3);
+        assert_eq!(c.at(1).disk.compacted.index, 4, "syncs: {syncs}");
+    }
+}
+
+/// The Store of a node has so many bytes free. The reserve is 1000 bytes, and the log has plenty.
+fn leave_to_store(c: &mut Cluster, id: NodeId, free: u64) {
+    c.event(id, Event::Room(Room { free: 1 << 30, reserve: 1000 }));
+    let store = Some(Room { free, reserve: 1000 });
+    c.event(id, Event::Resources(Resources { store, ..Resources::default() }));
+}
+
+#[test]
+fn r19_a_leader_counts_what_its_store_has_yet_to_write() {
+    let mut c = led(1, |_| {});
+    leave_to_store(&mut c, 1, 5000);
+    let before = c.at(1).disk.last_index();
+    for _ in 0..5 {
+        c.propose(1, &"a".repeat(500));
+        c.drive(1);
+    }
+    assert_eq!(c.at(1).disk.last_index(), before + 2);
+    assert_eq!(c.node(1).status().disk_lacks, 500);
+    leave_to_store(&mut c, 1, 2000);
+    assert_eq!(c.node(1).status().disk_lacks, 500, "it would fit into a log, but not a database");
+    leave_to_store(&mut c, 1, 5000);
+    assert_eq!(c.node(1).status().disk_lacks, 0);
+}
+
+#[test]
+fn r19_a_follower_takes_no_entries_that_its_store_has_no_space_for() {
+    let mut c = led(3, |_| {});
+    leave_to_store(&mut c, 2, 1500);
+    c.propose(1, &"a".repeat(500));
+    c.drive(1);
+    pass(&mut c, 4);
+    assert_eq!([1, 2, 3].map(|id| c.at(id).store.state.len()), [1, 0, 1]);
+    assert!(c.node(2).status().disk_lacks > 500);
+    leave_to_store(&mut c, 2, 5000);
+    pass(&mut c, 6);
+    assert_eq!(c.at(2).store.state.len(), 1);
+}
+
+#[test]
+fn a_store_on_a_full_disk_is_not_asked_to_write() {
+    let mut c = led(1, |_| {});
+    write(&mut c, 3);
+    let store = Some(Room { free: 0, reserve: 1000 });
+    c.event(1, Event::Resources(Resources { store, ..Resources::default() }));
+    assert_eq!(snapshot_now(&mut c), 0);
+}
+
+#[test]
+fn a_leader_without_file_descriptors_refuses_proposals_until_it_has_some() {
+    let mut c = led(1, |_| {});
+    for (out_of_files, applied) in [(true, 0), (false, 1)] {
+        c.event(1, Event::Resources(Resources { out_of_files, ..Resources::default() }));
+        write(&mut c, 1);
+        assert_eq!(c.at(1).store.state.len(), applied);
+    }
 }

@@ -91,6 +91,7 @@ pub(crate) fn reach(
             let restored = record.is_needed(held, log.compacted);
             match whole(snapshots, record.position, restored) {
                 Ok(meta) => return Ok(Reach { snapshot: Some((record, meta)), lost: None }),
+                Err(e) if e.is_out_of_files() => return Err(e),
                 Err(e) => Some(e),
             }
         }
@@ -183,6 +184,7 @@ pub(crate) fn is_replaceable(remedy: &str) -> bool {
 /// The same error with another remedy.
 pub(crate) fn advise(damage: StorageError, remedy: &'static str) -> StorageError {
     match damage {
+        intact if intact.is_out_of_files() => intact,
         StorageError::Corrupt { path, offset, reason, .. } => {
             StorageError::Corrupt { path, offset, reason, remedy }
         }

@@ -339,6 +339,11 @@ impl World {
                 let delay = Self::around(&mut self.chance.disk, MS);
                 self.schedule.after(delay, What::Retain(id, epoch, keep_snapshot));
             }
+            Effect::DropSnapshots(files) if files.spare => {}
+            Effect::DropSnapshots(files) => {
+                let keep = files.kept.into_iter().fold(files.below, Index::min);
+                self.schedule.after(MS, What::Retain(id, epoch, keep));
+            }
             Effect::DropBackups { .. } if self.oracle.backups.is_empty() => {}
             Effect::Apply(_)
             | Effect::Sync { .. }

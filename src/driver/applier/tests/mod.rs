@@ -179,6 +179,7 @@ impl<S: Store> Rig<S> {
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
         let (fatal, holds) = (FatalSink::default(), mpsc::channel().0);
         let parts = Parts {
+            disk: Default::default(),
             metrics: Metrics::off().clone(),
             inbox: Arc::default(),
             snapshots,

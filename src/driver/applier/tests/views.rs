@@ -329,6 +329,7 @@ fn a_store_that_blocks_outlives_no_node_whose_runtime_was_dropped() {
     let (inbox, fatal) = (Arc::default(), FatalSink::default());
     let snapshots = SnapshotDir::open(Arc::new(disk), "/snap").unwrap();
     let parts = Parts {
+        disk: Default::default(),
         metrics: Metrics::off().clone(),
         inbox,
         snapshots,

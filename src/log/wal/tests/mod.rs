@@ -8,6 +8,7 @@ mod directory;
 mod faults;
 mod flips;
 mod full_disk;
+mod resources;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -236,6 +236,7 @@ impl World {
             | Effect::SetPeers(_)
             | Effect::Publish(_)
             | Effect::DropBackups { .. }
+            | Effect::DropSnapshots(_)
             | Effect::ReadLog { .. }
             | Effect::UseProtocol(_) => {}
             Effect::Fatal(error) => self.end(&error),

@@ -1,0 +1,88 @@
+//! Carries out the jobs of the log in order, with as few syncs as possible.
+//!
+//! Invariant: a job that fails stays the next one, so that a retry skips and repeats nothing.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::{Job, contained, cost};
+use crate::driver::inbox::Inbox;
+use crate::error::StorageError;
+use crate::log::{LogBatch, LogStorage, MUCH_TO_WRITE};
+use crate::node::event::Event;
+use crate::tasks;
+use crate::types::Index;
+
+#[derive(Debug)]
+pub(super) struct Writer {
+    pub(super) log: Box<dyn LogStorage>,
+    inbox: Arc<Inbox>,
+    jobs: VecDeque<Job>,
+    /// The next write: its batches, their cost, and the number of the last one.
+    batches: Vec<LogBatch>,
+    bytes: usize,
+    last: Option<u64>,
+}
+
+impl Writer {
+    pub(super) fn new(log: Box<dyn LogStorage>, inbox: Arc<Inbox>) -> Self {
+        Self { log, inbox, jobs: VecDeque::new(), batches: Vec::new(), bytes: 0, last: None }
+    }
+
+    /// Does what an error has left over, then these jobs. Returns how long the disk took, if it had to do anything.
+    pub(super) fn write(&mut self, jobs: &mut Vec<Job>) -> Result<Option<Duration>, StorageError> {
+        let start = Instant::now();
+        let mut wrote = false;
+        self.jobs.extend(jobs.drain(..));
+        while let Some(next) = self.jobs.front() {
+            let follows_write = matches!(next, Job::Compact(_) | Job::UseProtocol(_));
+            if follows_write || self.bytes as u64 >= MUCH_TO_WRITE {
+                wrote |= self.flush()?;
+            }
+            match self.jobs.pop_front() {
+                Some(Job::Append { number, batch }) => {
+                    self.last = Some(number);
+                    self.bytes += cost(&batch);
+                    if !batch.is_empty() {
+                        self.batches.push(batch);
+                    }
+                }
+                Some(Job::Compact(through)) => {
+                    let compacted = self.log.compact(through);
+                    compacted.inspect_err(|_| self.jobs.push_front(Job::Compact(through)))?;
+                }
+                Some(Job::Read(from)) => self.read(from),
+                Some(Job::UseProtocol(version)) => self.log.use_protocol(version),
+                None => {}
+            }
+        }
+        wrote |= self.flush()?;
+        Ok(wrote.then(|| start.elapsed()))
+    }
+
+    /// Reads on another thread, so that no write waits for it.
+    fn read(&mut self, from: Index) {
+        let (read, inbox) = (self.log.read_back(from), self.inbox.clone());
+        let work = move || {
+            let entries = read.map_or(Ok(Vec::new()), contained);
+            inbox.complete(Event::LogRead(from, entries.map_err(|error| error.to_string())));
+        };
+        if let Err(error) = tasks::thread("raftline-read", work) {
+            self.inbox.complete(Event::LogRead(from, Err(error.to_string())));
+        }
+    }
+
+    /// Whether there was anything to write.
+    fn flush(&mut self) -> Result<bool, StorageError> {
+        let Some(number) = self.last else { return Ok(false) };
+        let wrote = !self.batches.is_empty();
+        if wrote {
+            self.log.append(&self.batches)?;
+            self.batches.clear();
+        }
+        (self.last, self.bytes) = (None, 0);
+        self.inbox.complete(Event::Persisted { number });
+        Ok(wrote)
+    }
+}

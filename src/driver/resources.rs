@@ -1,0 +1,161 @@
+//! Measures what a node needs besides its log: disk space for the Store and for snapshots, and file descriptors.
+//!
+//! It never decides what is refused: the node does (R19). But the node learns of a full disk up to a second late,
+//! so a Store is also checked right before it writes.
+
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use slog::{info, warn};
+
+use super::shared::Shared;
+use crate::error::StorageError;
+use crate::lock::lock;
+use crate::log::Room;
+use crate::node::event::Event;
+use crate::node::room::{GROWTH, Resources};
+use crate::snapshot::dir::SnapshotDir;
+use crate::status::alarm::Kind;
+use crate::store::Store;
+use crate::vfs::{RealVfs, Vfs};
+
+/// The pause before the Store's task checks again for disk space or a file descriptor.
+pub(super) const RETRY: Duration = Duration::from_millis(200);
+
+/// The disk of a Store that is durable by itself. The default stands for a Store in memory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StoreDisk(Option<Arc<Watched>>);
+
+#[derive(Debug)]
+struct Watched {
+    /// [`Store::disk_path`]. None: the disk of the snapshots is measured.
+    path: Option<PathBuf>,
+    snapshots: SnapshotDir,
+    reserve: u64,
+    /// The bytes that the Store is waiting to write.
+    awaited: AtomicU64,
+}
+
+impl StoreDisk {
+    /// With a reserve of 0, nothing is measured.
+    pub(crate) fn of(store: &impl Store, snapshots: &SnapshotDir, reserve: u64) -> Self {
+        let watched = (reserve > 0 && store.applied().is_some()).then(|| {
+            let (path, snapshots) = (store.disk_path(), snapshots.clone());
+            Arc::new(Watched { path, snapshots, reserve, awaited: AtomicU64::new(0) })
+        });
+        Self(watched)
+    }
+
+    fn room(&self) -> Option<Room> {
+        let Watched { path, snapshots, reserve, .. } = self.0.as_deref()?;
+        let free = path.as_ref().map_or_else(|| snapshots.free_space(), |p| RealVfs.free_space(p));
+        Some(Room { free: free?, reserve: *reserve })
+    }
+
+    /// Why the Store must not write now. None: it may.
+    fn lack(&self) -> Option<String> {
+        let (room, awaited) = (self.room()?, self.0.as_ref()?.awaited.load(Ordering::Relaxed));
+        let left = Room { free: room.free.saturating_sub(awaited), ..room };
+        left.is_exhausted().then(|| {
+            let (free, needed) = (room.free >> 10, awaited.saturating_add(room.reserve / 4) >> 10);
+            format!("the disk of the Store has {free} KiB free, and the Store needs {needed} KiB to write")
+        })
+    }
+
+    /// Waits until the Store may apply commands of this size. 0 is for a sync.
+    ///
+    /// # Errors
+    /// If `stops` returns true meanwhile.
+    pub(crate) async fn wait_to_apply(
+        &self,
+        bytes: usize,
+        stops: impl Fn() -> bool,
+    ) -> Result<(), StorageError> {
+        self.wait(GROWTH.saturating_mul(bytes as u64), stops).await
+    }
+
+    /// The same for a snapshot of this size.
+    pub(crate) async fn wait_to_restore(
+        &self,
+        size: u64,
+        stops: impl Fn() -> bool,
+    ) -> Result<(), StorageError> {
+        // A Store that names no path may be on a larger disk than the one that is measured.
+        let is_known = self.0.as_ref().is_some_and(|watched| watched.path.is_some());
+        self.wait(if is_known { size } else { 0 }, stops).await
+    }
+
+    async fn wait(&self, bytes: u64, stops: impl Fn() -> bool) -> Result<(), StorageError> {
+        let Some(watched) = &self.0 else { return Ok(()) };
+        watched.awaited.store(bytes, Ordering::Relaxed);
+        while let Some(lack) = self.lack() {
+            if stops() {
+                let reason =
+                    format!("{lack}: free some space and start the node again. Nothing is lost");
+                let source = io::Error::new(ErrorKind::StorageFull, reason);
+                let path = watched.path.clone().unwrap_or_else(|| "the Store".into());
+                return Err(StorageError::Io { op: "write to", path, source });
+            }
+            tokio::time::sleep(RETRY).await;
+        }
+        watched.awaited.store(0, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// Reports the resources to the node and in its health.
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    shared: Arc<Shared>,
+    snapshots: SnapshotDir,
+    store: StoreDisk,
+    reported: Mutex<Reported>,
+}
+
+#[derive(Debug, Default)]
+struct Reported {
+    resources: Resources,
+    store_lack: Option<String>,
+}
+
+impl Monitor {
+    pub(crate) fn new(shared: Arc<Shared>, snapshots: SnapshotDir, store: StoreDisk) -> Self {
+        Self { shared, snapshots, store, reported: Mutex::default() }
+    }
+
+    /// The bytes that must stay free for the Store. None if it is in memory.
+    pub(super) fn store_reserve(&self) -> Option<u64> {
+        self.store.0.as_ref().map(|watched| watched.reserve)
+    }
+
+    /// Measures the disks. `files` is the error of a call that found no free file descriptor.
+    pub(super) fn report(&self, files: Option<String>) {
+        let Shared { logger, inbox, .. } = &*self.shared;
+        let mut reported = lock(&self.reported);
+        let (disk_free, store) = (self.snapshots.free_space(), self.store.room());
+        let resources = Resources { disk_free, store, out_of_files: files.is_some() };
+        let before = std::mem::replace(&mut reported.resources, resources);
+        // For a Store, the same figure is news: the entries that it has applied since took no space.
+        if resources != before || store.is_some() {
+            inbox.complete(Event::Resources(resources));
+        }
+        if resources.out_of_files != before.out_of_files {
+            match &files {
+                Some(error) => {
+                    warn!(logger, "the process has no free file descriptors, so this node refuses \
+                    writes: close connections, or raise the limit of open files"; "error" => error)
+                }
+                None => info!(logger, "the process has free file descriptors again"),
+            }
+            self.shared.set_alarm(Kind::OutOfFiles, files);
+        }
+        let store_lack = self.store.lack();
+        if store_lack != reported.store_lack {
+            reported.store_lack.clone_from(&store_lack);
+            self.shared.set_alarm(Kind::StoreDiskFull, store_lack);
+        }
+    }
+}

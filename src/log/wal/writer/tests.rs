@@ -1,0 +1,55 @@
+use std::ops::Range;
+use std::sync::mpsc::{Sender, channel};
+
+use super::*;
+
+/// A file that only tells its hints.
+#[derive(Debug)]
+struct Hints(Sender<Range<u64>>);
+
+impl VfsFile for Hints {
+    fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> {
+        Ok(0)
+    }
+    fn write_all_at(&mut self, _: &[u8], _: u64) -> io::Result<()> {
+        Ok(())
+    }
+    fn sync_data(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+    fn len(&self) -> io::Result<u64> {
+        Ok(0)
+    }
+    fn set_len(&mut self, _: u64) -> io::Result<()> {
+        Ok(())
+    }
+    fn prefetch(&self, bytes: Range<u64>) {
+        self.0.send(bytes).unwrap();
+    }
+}
+
+/// The hints while writes of this size fill a segment of a mebibyte. All are in KiB.
+fn hints(write: usize) -> Vec<Range<u64>> {
+    let (sender, hints) = channel();
+    let mut current = Current {
+        file: Box::new(Hints(sender)),
+        path: PathBuf::new(),
+        protocol: OLDEST,
+        generation: 1,
+        length: 1 << 20,
+        offset: 0,
+        fetched: 0,
+        chain: 0,
+        max: 0,
+    };
+    while current.has_room(write << 10) {
+        current.write(&vec![0; write << 10]).unwrap();
+    }
+    hints.try_iter().map(|bytes| bytes.start >> 10..bytes.end >> 10).collect()
+}
+
+#[test]
+fn small_writes_fetch_the_rest_of_their_segment_once_and_large_ones_do_not() {
+    assert_eq!(hints(1), [1..513, 513..770, 770..1024]);
+    assert_eq!(hints(128), []);
+}

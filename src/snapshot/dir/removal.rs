@@ -1,0 +1,87 @@
+//! Removes old snapshots.
+//!
+//! Invariant: a new snapshot begins only after the removals that were ordered before it, because it may need
+//! their disk space.
+
+use std::sync::{Condvar, Mutex, PoisonError};
+
+use super::{SnapshotDir, file_name};
+use crate::error::StorageError;
+use crate::lock::lock;
+use crate::types::Index;
+
+/// Counts the removals that were ordered and have not ended.
+#[derive(Debug, Default)]
+pub(super) struct Removals {
+    pending: Mutex<usize>,
+    ended: Condvar,
+}
+
+impl Removals {
+    /// Blocks until none is pending.
+    pub(super) fn wait(&self) {
+        let waited = self.ended.wait_while(lock(&self.pending), |pending| *pending > 0);
+        drop(waited.unwrap_or_else(PoisonError::into_inner));
+    }
+}
+
+/// A removal that was ordered. New snapshots wait until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Removal(SnapshotDir);
+
+impl Removal {
+    /// Removes the snapshots below `keep_from`, except those that are in use. If `spare` is set, the newest of
+    /// them stays.
+    ///
+    /// # Errors
+    /// As [`SnapshotDir::retain`].
+    pub(crate) fn run(
+        self,
+        keep_from: Index,
+        spare: bool,
+        in_use: impl Fn(Index) -> bool,
+    ) -> Result<usize, StorageError> {
+        let mut older = self.0.positions()?.into_iter().map(|position| position.index);
+        let spare = older.find(|index| spare && *index < keep_from);
+        self.0.retain(spare.unwrap_or(keep_from), in_use)
+    }
+}
+
+impl Drop for Removal {
+    fn drop(&mut self) {
+        let removals = &self.0.shared.removals;
+        *lock(&removals.pending) -= 1;
+        removals.ended.notify_all();
+    }
+}
+
+impl SnapshotDir {
+    /// Orders a removal. It does not block, unlike [`Removal::run`].
+    pub(crate) fn order_removal(&self) -> Removal {
+        *lock(&self.shared.removals.pending) += 1;
+        Removal(self.clone())
+    }
+
+    /// Removes the snapshots below `keep_from`, except those that are in use. Returns how many.
+    ///
+    /// # Errors
+    /// `Io`. Snapshots that were already removed stay removed.
+    pub(crate) fn retain(
+        &self,
+        keep_from: Index,
+        in_use: impl Fn(Index) -> bool,
+    ) -> Result<usize, StorageError> {
+        let mut removed = 0;
+        for position in self.positions()? {
+            if position.index < keep_from && !in_use(position.index) {
+                self.shared.remove(&self.shared.dir.join(file_name(position)))?;
+                self.forget_number(position);
+                removed += 1;
+            }
+        }
+        if removed > 0 {
+            self.shared.sync_dir()?;
+        }
+        Ok(removed)
+    }
+}
