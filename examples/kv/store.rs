@@ -5,7 +5,7 @@ use std::io::BufReader;
 
 use async_trait::async_trait;
 use bincode::Options;
-use raftline::{Result, Snapshot, Store};
+use raftline::{Error, Result, Snapshot, Store};
 use serde::{Deserialize, Serialize};
 
 /// What is replicated.
@@ -99,7 +99,8 @@ impl Kv {
 impl Store for Kv {
     /// Answers with [`Written`].
     async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
-        let written = self.write(bincode::deserialize(message)?);
+        // `check` has passed, so a newer program knows this command. A rejection would let the replicas differ.
+        let written = self.write(bincode::deserialize(message).map_err(Error::fatal)?);
         Ok(bincode::serialize(&written)?)
     }
 
