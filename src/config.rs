@@ -319,6 +319,33 @@ mod tests {
     }
 
     #[test]
+    fn a_number_that_is_no_duration_or_size_is_refused_with_what_would_be() {
+        let whole: Config = serde_json::from_str(r#"{"request_timeout": 1500.0}"#).unwrap();
+        assert_eq!(whole.request_timeout, Duration::from_millis(1500));
+        for value in ["0.5", "-1", "null", "true", "[1]", "1e30"] {
+            for (field, words) in [("heartbeat", "of milliseconds"), ("disk_reserve", "of bytes")] {
+                let error = serde_json::from_str::<Config>(&format!(r#"{{"{field}": {value}}}"#));
+                let error = error.unwrap_err().to_string();
+                assert!(error.contains(words), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn node_ids_may_be_text_where_they_are_keys() {
+        #[derive(Debug, Deserialize)]
+        struct Program {
+            #[serde(flatten)]
+            raft: Config,
+        }
+        let read = |id: &str| {
+            serde_json::from_str::<Program>(&format!(r#"{{"tls": {{"names": {{"{id}": "a"}}}}}}"#))
+        };
+        assert_eq!(read("1").unwrap().raft.tls.unwrap().names, [(1, "a".to_owned())].into());
+        assert!(read("kv-1").unwrap_err().to_string().contains("a node id"));
+    }
+
+    #[test]
     fn reads_human_durations_and_sizes() {
         let c: Config = serde_json::from_str(
             r#"{"heartbeat": "20ms", "request_timeout": 1500, "max_entry_size": "1.5 MiB",

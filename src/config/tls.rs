@@ -1,17 +1,20 @@
 //! How connections between nodes are protected.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::fmt;
+use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
+use serde::de::{Error, Unexpected};
+use serde::{Deserialize, Deserializer};
 
+use super::units::NumberOrText;
 use crate::types::NodeId;
 
 /// Mutual TLS on every connection between nodes: [`Config::tls`](super::Config::tls).
 ///
 /// Both ends show a certificate, and check that of the other end against the same CA. The node reads the
 /// files again while it runs: to renew a certificate, replace the files.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Tls {
@@ -30,6 +33,7 @@ pub struct Tls {
     /// The name in the certificate of a node, by node id. A node that is listed here must show a
     /// certificate with this name, in both directions, and no other node may. A node that is not listed
     /// must show one for the host of its address. Default: none is listed.
+    #[serde(deserialize_with = "names")]
     pub names: BTreeMap<NodeId, String>,
     /// Names in the certificates of people and programs that may send requests and administer the
     /// cluster, but may not join it. Default: none.
@@ -41,4 +45,52 @@ impl Tls {
     pub fn new(cert: impl Into<PathBuf>, key: impl Into<PathBuf>, ca: impl Into<PathBuf>) -> Self {
         Self { cert: cert.into(), key: key.into(), ca: ca.into(), ..Self::default() }
     }
+
+    /// Whether a path is the content of a PEM file, given by mistake. It may be a key, so it is never shown.
+    pub(crate) fn is_content(path: &Path) -> bool {
+        /// The base64 of the shortest key, one of Ed25519.
+        const SHORTEST_KEY: usize = 64;
+        let text = path.to_string_lossy();
+        // In base64, DER begins with an M, and PEM with LS0t.
+        let is_base64 = (text.starts_with('M') || text.starts_with("LS0t"))
+            && text.len() >= SHORTEST_KEY
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || "+/= \\".contains(c));
+        is_base64 || text.contains("-----") || text.contains('\n')
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { cert, key, ca, allow_plain, names, operators } = self;
+        let mut all = f.debug_struct("Tls");
+        for (field, path) in [("cert", cert), ("key", key), ("ca", ca)] {
+            all.field(field, if Self::is_content(path) { &"<not a path>" } else { path });
+        }
+        all.field("allow_plain", allow_plain)
+            .field("names", names)
+            .field("operators", operators)
+            .finish()
+    }
+}
+
+/// A node id as the key of a map. Many formats have only text there.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct NodeKey(NodeId);
+
+impl<'de> Deserialize<'de> for NodeKey {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        let expected = "a node id such as 1";
+        match NumberOrText::read(d, expected)? {
+            NumberOrText::Number(id) => Ok(Self(id)),
+            NumberOrText::Text(text) => {
+                let no_number = |_| D::Error::invalid_value(Unexpected::Str(&text), &expected);
+                text.trim().parse().map(Self).map_err(no_number)
+            }
+        }
+    }
+}
+
+fn names<'de, D: Deserializer<'de>>(d: D) -> Result<BTreeMap<NodeId, String>, D::Error> {
+    let names = BTreeMap::<NodeKey, String>::deserialize(d)?;
+    Ok(names.into_iter().map(|(NodeKey(id), name)| (id, name)).collect())
 }

@@ -1,6 +1,9 @@
 //! Durations and sizes as people write them in configuration files.
 
-use serde::Deserialize;
+use std::fmt;
+
+use serde::Deserializer;
+use serde::de::{Error, Unexpected, Visitor};
 
 /// Splits `"12.5 MiB"` into its number and its unit.
 fn split_unit(text: &str) -> Option<(f64, &str)> {
@@ -10,11 +13,47 @@ fn split_unit(text: &str) -> Option<(f64, &str)> {
     Some((number.parse().ok()?, unit.trim()))
 }
 
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum NumberOrText {
+pub(super) enum NumberOrText {
     Number(u64),
     Text(String),
+}
+
+impl NumberOrText {
+    /// `expected`: what an error asks for.
+    pub(super) fn read<'de, D: Deserializer<'de>>(d: D, expected: &str) -> Result<Self, D::Error> {
+        d.deserialize_any(Expected(expected))
+    }
+}
+
+struct Expected<'a>(&'a str);
+
+impl Visitor<'_> for Expected<'_> {
+    type Value = NumberOrText;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+
+    fn visit_u64<E: Error>(self, n: u64) -> Result<NumberOrText, E> {
+        Ok(NumberOrText::Number(n))
+    }
+
+    fn visit_i64<E: Error>(self, n: i64) -> Result<NumberOrText, E> {
+        let negative = |_| E::invalid_value(Unexpected::Signed(n), &self);
+        u64::try_from(n).map(NumberOrText::Number).map_err(negative)
+    }
+
+    /// Tools write 1500 as `1500.0`. A fraction is refused: its writer has another unit in mind.
+    fn visit_f64<E: Error>(self, n: f64) -> Result<NumberOrText, E> {
+        if n.fract() == 0.0 && (0.0..u64::MAX as f64).contains(&n) {
+            return Ok(NumberOrText::Number(n as u64));
+        }
+        Err(E::invalid_value(Unexpected::Float(n), &self))
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<NumberOrText, E> {
+        Ok(NumberOrText::Text(text.to_owned()))
+    }
 }
 
 pub(super) mod duration {
@@ -22,14 +61,15 @@ pub(super) mod duration {
     //! flags have nothing else.
     use std::time::Duration;
 
-    use serde::{Deserialize, Deserializer, de::Error};
+    use serde::{Deserializer, de::Error};
 
     use super::{NumberOrText, split_unit};
 
     pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(
         d: D,
     ) -> Result<Duration, D::Error> {
-        let text = match NumberOrText::deserialize(d)? {
+        let expected = "a duration such as \"50ms\" or \"0.5s\", or a whole number of milliseconds";
+        let text = match NumberOrText::read(d, expected)? {
             NumberOrText::Number(ms) => return Ok(Duration::from_millis(ms)),
             NumberOrText::Text(text) => text,
         };
@@ -74,10 +114,11 @@ pub(super) mod maybe_duration {
 pub(super) mod size {
     //! `"16MiB"`, `"64 KiB"`, or a number of bytes.
     use super::{NumberOrText, split_unit};
-    use serde::{Deserialize, Deserializer, de::Error};
+    use serde::{Deserializer, de::Error};
 
     pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<u64, D::Error> {
-        let text = match NumberOrText::deserialize(d)? {
+        let expected = "a size such as \"16MiB\", or a whole number of bytes";
+        let text = match NumberOrText::read(d, expected)? {
             NumberOrText::Number(bytes) => return Ok(bytes),
             NumberOrText::Text(text) => text,
         };

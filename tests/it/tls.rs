@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raftline::{Config, Error, Level, Mailbox, Raft, Result, Status, Tls};
+use raftline::{Config, Error, Level, Mailbox, MemberStatus, Raft, Result, Status, Tls};
 use tokio::task::JoinHandle;
 
 use crate::certificates::certificates;
@@ -115,6 +115,35 @@ async fn a_node_whose_certificate_is_for_another_host_says_so_itself() {
     let told = told.await.unwrap();
     let words = "node 1 must show a certificate for 127.0.0.1, and shows one for kv-9";
     assert!(told.health.contains(words), "{}", told.health);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_ca_is_removed_is_replaced_and_gets_no_more_writes() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    let [old, new] = ["old", "new"].map(|ca| certificates(&root.join(ca), "127.0.0.1"));
+    let [old_ca, new_ca] = [&old, &new].map(|tls| std::fs::read_to_string(&tls.ca).unwrap());
+    for tls in [&old, &new] {
+        std::fs::write(&tls.ca, format!("{old_ca}{new_ca}")).unwrap();
+    }
+    let one = Node::start(root, 1, "127.0.0.1:0", Some(old), Vec::new());
+    until_voters(&one, 1).await;
+    let join = |id| Node::start(root, id, "127.0.0.1:0", Some(new.clone()), vec![one.addr.clone()]);
+    let others = [join(2), join(3)];
+    for node in &others {
+        until_voters(node, 3).await;
+    }
+    std::fs::write(&new.ca, new_ca).unwrap();
+    let shut_out = |m: &MemberStatus| m.unreachable.contains("is not signed by the CA");
+    for node in &others {
+        let replaced = |s: &Status| s.leader_id > 1 && s.members.iter().any(shut_out);
+        node.mailbox.wait_for(replaced).await.unwrap();
+    }
+    for node in &others {
+        node.mailbox.put(b"secret".to_vec()).await;
+    }
+    let left = one.mailbox.wait_for(|s| s.leader_id == 0).await.unwrap();
+    others[1].mailbox.wait_for(|s| s.applied > left.applied).await.unwrap();
 }
 
 #[test]

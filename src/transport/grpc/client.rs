@@ -9,13 +9,15 @@
 //! - a broken connection is made anew with growing, random pauses; a peer that connects to us
 //!   cuts the pause short, for it is there again;
 //! - a lane that dials or speaks to an earlier start of the peer than the newest one that has connected
-//!   to us begins anew: the peer may have another IP now, and nobody answers at the old one.
+//!   to us begins anew: the peer may have another IP now, and nobody answers at the old one;
+//! - a rise of the protocol version keeps the connections to a peer that speaks the new version;
+//! - a lane connects again shortly before a certificate of its connection expires.
 
 use std::future::pending;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
@@ -26,27 +28,36 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Status, Streaming};
 
-use super::dial::{Target, Traffic};
+use super::dial::{Dialled, Target, Traffic};
 use super::frames::{self, Frames};
 use super::outbox::{Outbox, Push, Session};
 use super::status::{describe, refusal};
 use super::teller::{End, Teller};
 use super::{GrpcOptions, dial};
+use crate::lock::lock;
 use crate::pb;
 use crate::tasks;
-use crate::transport::{Handler, Peer, Refusal, check_welcome};
+use crate::transport::{Handler, Peer, Refusal, check_welcome, newest};
 use crate::types::Message;
 
 /// Everything towards one peer. Dropping it closes the connections.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) peer: Peer,
-    pub(super) hello: pb::Hello,
+    greeting: Arc<Mutex<Greeting>>,
     /// Appends and what answers them; votes, heartbeats and reads.
     lanes: [Arc<Lane>; 2],
     tasks: [AbortHandle; 2],
     /// The newest start of the peer that has connected to this node, by its boot counter; 0: none has.
     newest: watch::Sender<u64>,
+}
+
+/// What the two ends of a link have said about themselves.
+#[derive(Debug)]
+struct Greeting {
+    hello: pb::Hello,
+    /// The newest protocol version of the peer, by the last welcome on each lane.
+    spoken: [Option<u32>; 2],
 }
 
 struct Lane {
@@ -84,6 +95,7 @@ impl Link {
                 start: AtomicU64::new(0),
             })
         });
+        let greeting = Arc::new(Mutex::new(Greeting { hello, spoken: [None; 2] }));
         let newest = watch::Sender::new(0);
         let mut traffic = [Traffic::Bulk, Traffic::Light].into_iter();
         let tasks = lanes.each_ref().map(|lane| {
@@ -91,7 +103,7 @@ impl Link {
                 lane: lane.clone(),
                 traffic: traffic.next().unwrap_or(Traffic::Light),
                 peer: peer.clone(),
-                hello: hello.clone(),
+                greeting: greeting.clone(),
                 options: options.clone(),
                 teller: teller.clone(),
                 newest: newest.subscribe(),
@@ -99,7 +111,24 @@ impl Link {
             };
             tasks::spawn(run.forever())
         });
-        Self { peer, hello, lanes, tasks, newest }
+        Self { peer, greeting, lanes, tasks, newest }
+    }
+
+    /// The hello that this node says to the peer.
+    pub(super) fn hello(&self) -> pb::Hello {
+        lock(&self.greeting).hello.clone()
+    }
+
+    /// Uses this hello from now on, if the open connections stay valid with it: at most the protocol version
+    /// differs, and the peer speaks it. False: the link has to be made anew.
+    pub(super) fn adopt(&self, hello: &pb::Hello) -> bool {
+        let mut greeting = lock(&self.greeting);
+        let is_same = pb::Hello { protocol: hello.protocol, ..greeting.hello.clone() } == *hello;
+        let is_spoken = greeting.spoken.iter().flatten().all(|spoken| *spoken >= hello.protocol);
+        if is_same && is_spoken {
+            greeting.hello.protocol = hello.protocol;
+        }
+        is_same && is_spoken
     }
 
     /// Queues a message on its lane; false when the first of a burst was dropped.
@@ -139,7 +168,7 @@ struct Run {
     lane: Arc<Lane>,
     traffic: Traffic,
     peer: Peer,
-    hello: pb::Hello,
+    greeting: Arc<Mutex<Greeting>>,
     options: Arc<GrpcOptions>,
     teller: Arc<Teller>,
     newest: watch::Receiver<u64>,
@@ -168,13 +197,21 @@ impl Run {
         }
     }
 
-    /// One connection, from hello to its end. It begins anew when the peer has started again.
+    /// One connection, from hello to its end. It begins anew when the peer has started again, and before a
+    /// certificate expires.
     async fn sessions(&self) -> End {
         loop {
             tokio::select! {
                 biased;
                 () = self.started_again() => {}
-                end = self.session() => return end,
+                end = self.session() => match end {
+                    Some(end) => return end,
+                    // No outage: only what was on its way is lost.
+                    None => {
+                        self.lane.outbox.reset();
+                        self.teller.lost_one();
+                    }
+                },
             }
             // Before the welcome nothing was sent: what waits goes to the newer start.
             if self.lane.outbox.is_open() {
@@ -198,11 +235,21 @@ impl Run {
         Target { addr, node: Some(*node_id), traffic: self.traffic }
     }
 
-    async fn session(&self) -> End {
-        let (channel, at) = match dial::connect_somewhere(self.target(), &self.options).await {
-            Ok(made) => made,
-            Err(reason) => return End::Lost(reason),
+    /// None: the connection was given up because its certificate is about to expire.
+    async fn session(&self) -> Option<End> {
+        let dialled = match dial::connect(self.target(), &self.options).await {
+            Ok(dialled) => dialled,
+            Err(reason) => return Some(End::Lost(reason)),
         };
+        let state = dialled.state.clone();
+        tokio::select! {
+            biased;
+            end = self.exchange(dialled) => Some(end),
+            () = state.retired() => None,
+        }
+    }
+
+    async fn exchange(&self, Dialled { channel, at, state }: Dialled) -> End {
         let (began, broke) = (Instant::now(), self.teller.broke.notified());
         let session = self.begin();
         let mut oversized = session.oversized();
@@ -218,7 +265,12 @@ impl Run {
         let (welcome, answers, offered) =
             match timeout(self.options.handshake_timeout, welcome).await {
                 Ok(Ok(welcomed)) => welcomed,
-                Ok(Err(status)) => return End::of(&status),
+                Ok(Err(status)) => {
+                    return match (End::of(&status), state.failure()) {
+                        (End::Lost(_), Some(reason)) => End::Lost(reason.to_owned()),
+                        (end, _) => end,
+                    };
+                }
                 Err(_) => return End::Lost("no welcome in time".to_owned()),
             };
         if let Err(refusal) = self.check(welcome) {
@@ -262,8 +314,12 @@ impl Run {
         }
     }
 
+    fn hello(&self) -> pb::Hello {
+        lock(&self.greeting).hello.clone()
+    }
+
     fn begin(&self) -> Session {
-        self.lane.outbox.begin(self.hello.clone(), self.number(), self.options.batch_limits())
+        self.lane.outbox.begin(self.hello(), self.number(), self.options.batch_limits())
     }
 
     /// Connects again to the same machine, for bare frames. `took`: how long the welcome over gRPC has taken.
@@ -278,7 +334,7 @@ impl Run {
             let io = self.options.security.dial(at, addr, node).await?;
             let mut frames = Frames::dialled(Box::new(io), traffic.keepalive(&self.options));
             frames.push(&pb::Batch {
-                hello: Some(self.hello.clone()),
+                hello: Some(self.hello()),
                 messages: Vec::new(),
                 lane: self.number(),
             });
@@ -302,7 +358,10 @@ impl Run {
         let Some(hello) = welcome.and_then(|w| w.hello) else {
             return Err(Refusal::Malformed("a welcome without a hello".to_owned()));
         };
-        check_welcome(&self.hello, &hello)?;
+        // One lock for both, so that the version cannot rise between the check and the record.
+        let mut greeting = lock(&self.greeting);
+        check_welcome(&greeting.hello, &hello)?;
+        greeting.spoken[usize::from(self.traffic == Traffic::Light)] = Some(newest(&hello));
         self.lane.start.fetch_max(hello.from_boot, Ordering::Relaxed);
         Ok(())
     }

@@ -15,6 +15,7 @@
 //! - nothing is sent before the peer's welcome, nothing is accepted before its hello.
 
 mod accept;
+mod channels;
 mod client;
 mod closing;
 pub(crate) mod codec;
@@ -28,6 +29,7 @@ mod server;
 pub(crate) mod snapshot;
 mod socket;
 mod srv;
+mod state;
 pub(crate) mod status;
 mod teller;
 #[cfg(feature = "tls")]
@@ -50,13 +52,14 @@ use futures::future::AbortHandle;
 use futures::{StreamExt, stream};
 use litemap::LiteMap;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Server};
+use tonic::transport::Server;
 
+use channels::Channels;
 use client::Link;
 use closing::{Closer, Closing, closing};
-use dial::Channels;
+use dial::Dialled;
 pub use options::GrpcOptions;
 pub use server::RaftService;
 use tls::Security;
@@ -69,7 +72,7 @@ use crate::pb;
 use crate::pb::raft_server::RaftServer;
 use crate::tasks;
 use crate::transport::{Handler, Held, Peer, Peers, SnapshotStream, Transport, TransportError};
-use crate::types::{Message, RaftId};
+use crate::types::{Message, RaftId, srv_name};
 
 const STREAM_WINDOW: u32 = 8 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
@@ -89,9 +92,9 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl GrpcOptions {
     /// The same with a logger that cannot fail, and the files of `tls` read.
-    fn secured(self) -> Self {
+    fn secured(self, listens: bool) -> Self {
         let logger = logger::harmless(self.logger.clone());
-        let security = Arc::new(Security::new(self.tls.clone(), logger.clone()));
+        let security = Arc::new(Security::new(self.tls.clone(), listens, logger.clone()));
         Self { logger, security, ..self }
     }
 
@@ -144,7 +147,7 @@ impl GrpcTransport {
     /// # Errors
     /// [`Error::Listen`], with what to do about it; `Config` when the files of `tls` cannot be used.
     pub fn bind(addr: SocketAddr, options: GrpcOptions) -> Result<Self, Error> {
-        let options = options.secured();
+        let options = options.secured(true);
         options.security.check()?;
         let listener = accept::bind(addr, &options)?;
         let local = listener.local_addr().map_err(|source| Error::Listen {
@@ -159,7 +162,7 @@ impl GrpcTransport {
     /// [`GrpcTransport::service`]. The limits on connections, streams and keepalive are then
     /// those of that server; set them.
     pub fn mounted(options: GrpcOptions) -> Self {
-        Self::new(options.secured(), None)
+        Self::new(options.secured(false), None)
     }
 
     /// Whether the files of [`GrpcOptions::tls`] can be used.
@@ -243,18 +246,14 @@ impl GrpcTransport {
     }
 
     /// A connection for requests, and its number. Nothing has been sent when there is none.
-    async fn channel(&self, addr: &str, until: Instant) -> Result<(Channel, u64), TransportError> {
-        let reason = match timeout_at(until, self.channels.get(addr, &self.options)).await {
-            Ok(Ok(kept)) => return Ok(kept),
-            Ok(Err(reason)) => reason,
-            Err(_) => "no connection before the deadline".to_owned(),
-        };
-        Err(TransportError::Unreachable { addr: addr.to_owned(), reason })
+    async fn channel(&self, addr: &str, until: Instant) -> Result<(Dialled, u64), TransportError> {
+        let kept = self.channels.get(addr, &self.options, until).await;
+        kept.map_err(|reason| TransportError::Unreachable { addr: addr.to_owned(), reason })
     }
 
     /// A member, and the hello that this node says to it.
     fn member(&self, id: RaftId) -> Result<(Peer, pb::Hello), TransportError> {
-        let found = self.links().by_raft.get(&id).map(|l| (l.peer.clone(), l.hello.clone()));
+        let found = self.links().by_raft.get(&id).map(|l| (l.peer.clone(), l.hello()));
         found.ok_or_else(|| TransportError::Unreachable {
             addr: "a former member".to_owned(),
             reason: "it is no member".to_owned(),
@@ -267,8 +266,8 @@ impl GrpcTransport {
 }
 
 impl Links {
-    /// Makes the links those of the peers. A link whose hello changes with them is made anew: those
-    /// peers, because what was on its way to them is lost.
+    /// Makes the links those of the peers. Returns the peers whose links were made anew, because
+    /// what was on its way to them is lost.
     fn adjust(&mut self, options: &Arc<GrpcOptions>) -> Vec<RaftId> {
         let (Some(peers), Some(handler)) = (&self.peers, &self.handler) else { return Vec::new() };
         let mut old = std::mem::take(&mut self.by_raft);
@@ -276,7 +275,7 @@ impl Links {
         for peer in &peers.others {
             let hello = handler.hello(peers, peer);
             let link = match old.remove(&peer.raft_id) {
-                Some(link) if link.peer == *peer && link.hello == hello => link,
+                Some(link) if link.peer == *peer && link.adopt(&hello) => link,
                 before => {
                     anew.extend(before.map(|_| peer.raft_id));
                     Link::new(peer.clone(), hello, options, handler.clone())
@@ -311,6 +310,7 @@ impl Transport for GrpcTransport {
     }
 
     fn set_peers(&self, peers: Peers) {
+        self.options.security.set_member(peers.identity.node_id, &peers.addr);
         let mut links = self.links();
         links.peers = Some(peers);
         let anew = links.adjust(&self.options);
@@ -365,7 +365,9 @@ impl Transport for GrpcTransport {
     }
 
     async fn places(&self, addr: &str) -> Vec<String> {
-        match timeout(self.options.connect_timeout, names::places(addr, self.local_addr)).await {
+        // An SRV look-up has the time limits of the system's resolver.
+        let limit = srv_name(addr).map_or(self.options.connect_timeout, |_| LONGEST_TIMEOUT);
+        match timeout(limit, names::places(addr, self.local_addr)).await {
             Ok(places) => places,
             // Whoever connects finds out why.
             Err(_) => vec![addr.to_owned()],
@@ -389,7 +391,7 @@ impl Transport for GrpcTransport {
         let until = Instant::now() + limit.min(LONGEST_TIMEOUT);
         let mut attempts = 0;
         loop {
-            let (channel, number) = self.channel(addr, until).await?;
+            let (Dialled { channel, state, .. }, number) = self.channel(addr, until).await?;
             let left = until.saturating_duration_since(Instant::now());
             let mut client = dial::client(channel, &self.options);
             let answer = client.call(client::deadline(request.clone(), left));
@@ -404,7 +406,7 @@ impl Transport for GrpcTransport {
                 },
                 () = self.closing.clone().closed() => return Err(closed(addr)),
             };
-            let error = status::failure(addr, &status);
+            let error = state.explain(status::failure(addr, &status));
             // NB: where the peer refused one stream of many, the connection lives, and now knows how
             // many it may have; a new one would begin with too many again.
             if !matches!(error, TransportError::Refused(_)) && !status::is_refused_stream(&status) {
@@ -418,9 +420,7 @@ impl Transport for GrpcTransport {
     }
 
     fn notice(&self) -> Option<String> {
-        let links = self.links();
-        let own = links.peers.as_ref().map(|own| (own.identity.node_id, own.addr.as_str()));
-        self.options.security.notice(own)
+        self.options.security.notice()
     }
 
     fn plain_is_unneeded(&self) -> bool {

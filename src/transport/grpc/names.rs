@@ -4,13 +4,13 @@
 //! `name@ip:port`: it is dialled by its IP, and its certificate is checked against the name. An entry
 //! `srv:name` of a list stands for the machines that the SRV records of the name list.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use super::srv;
+use super::{socket, srv};
 use crate::types::srv_name;
 
 /// A target of an SRV record that takes longer to resolve counts as another machine, and holds up no others.
@@ -63,7 +63,11 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
     spelled(addr)?;
     match tokio::net::lookup_host(addr).await {
         Ok(found) => Ok(found.collect()),
-        Err(error) => Err(format!("the host name does not resolve ({error}); correct the address")),
+        // Without a free file descriptor, the system's resolver reports an unknown name.
+        Err(error) => Err(match UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)) {
+            Err(cause) if socket::is_out_of_files(&cause) => socket::explain(&cause),
+            _ => format!("the host name does not resolve ({error}); correct the address"),
+        }),
     }
 }
 

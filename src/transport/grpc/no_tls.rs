@@ -31,13 +31,18 @@ pub(super) fn was_refused(_: &str) -> bool {
     false
 }
 
+/// When a certificate of the connection expires; there is none.
+pub(super) fn time_left(_: &Io) -> Option<std::time::Duration> {
+    None
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Security {
     wanted: bool,
 }
 
 impl Security {
-    pub(super) fn new(tls: Option<Tls>, _: Logger) -> Self {
+    pub(super) fn new(tls: Option<Tls>, _: bool, _: Logger) -> Self {
         Self { wanted: tls.is_some() }
     }
 
@@ -74,7 +79,9 @@ impl Security {
         Ok(())
     }
 
-    pub(super) fn notice(&self, _: Option<(NodeId, &str)>) -> Option<String> {
+    pub(super) fn set_member(&self, _: NodeId, _: &str) {}
+
+    pub(super) fn notice(&self) -> Option<String> {
         None
     }
 

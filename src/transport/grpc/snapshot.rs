@@ -77,10 +77,10 @@ pub(super) async fn connect(
 ) -> Result<RaftClient<Channel>, TransportError> {
     let addr = &peer.addr;
     let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
-    let channel = dial::connect(to, options)
+    let dialled = dial::connect(to, options)
         .await
         .map_err(|reason| TransportError::Unreachable { addr: addr.clone(), reason })?;
-    Ok(dial::client(channel, options))
+    Ok(dial::client(dialled.channel, options))
 }
 
 /// Ends when no chunk was taken for too long, or no answer came after the last.

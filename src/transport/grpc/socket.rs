@@ -9,12 +9,13 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use hyper_util::rt::TokioIo;
+use rustix::io::Errno;
 use tokio::net::TcpStream;
 use tonic::ConnectError;
 use tonic::codegen::Service;
 use tonic::transport::Uri;
 
-use super::tls::Io;
+use super::state::Observed;
 
 /// Bytes that the kernel takes beyond what is on its way. A sign of life waits behind them, and on a
 /// slow link the megabytes of its default would take longer than the other end waits for one.
@@ -26,7 +27,20 @@ const MAX_UNSENT: u32 = 128 << 10;
 /// # Errors
 /// The address, and what the system says.
 pub(super) async fn connect(target: SocketAddr) -> Result<TcpStream, String> {
-    open(target).await.map_err(|e| format!("{target}: {e}"))
+    open(target).await.map_err(|e| format!("{target}: {}", explain(&e)))
+}
+
+/// Whether the process or the system has no free file descriptor.
+pub(super) fn is_out_of_files(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+}
+
+/// An error in words. A lack of file descriptors must not read as a fault of the other end.
+pub(super) fn explain(error: &io::Error) -> String {
+    if is_out_of_files(error) {
+        return format!("this process has no free file descriptor ({error}); raise `ulimit -n`");
+    }
+    error.to_string()
 }
 
 async fn open(target: SocketAddr) -> io::Result<TcpStream> {
@@ -39,16 +53,16 @@ async fn open(target: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// Gives its connection away once.
-pub(super) struct Once(Option<Io>);
+pub(super) struct Once(Option<Observed>);
 
 impl Once {
-    pub(super) fn new(io: Io) -> Self {
+    pub(super) fn new(io: Observed) -> Self {
         Self(Some(io))
     }
 }
 
 impl Service<Uri> for Once {
-    type Response = TokioIo<Io>;
+    type Response = TokioIo<Observed>;
     /// This type tells the caller that its request was not sent.
     type Error = ConnectError;
     type Future = Ready<Result<Self::Response, ConnectError>>;

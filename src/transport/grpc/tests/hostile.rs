@@ -113,7 +113,7 @@ async fn garbage_on_the_port_disturbs_nobody() {
 #[tokio::test]
 async fn garbage_in_place_of_a_message_is_malformed() {
     let mut two = node(2);
-    let channel = dial::connect(light(&two.addr), &GrpcOptions::default()).await.unwrap();
+    let channel = dial::connect(light(&two.addr), &GrpcOptions::default()).await.unwrap().channel;
     let amplified = Bytes::from([0x12, 0].repeat(1 << 20));
     let cases = [("Exchange", amplified)].into_iter().chain(
         ["Exchange", "Snapshot", "Call"].into_iter().flat_map(|path| {
@@ -155,7 +155,7 @@ async fn a_message_over_the_receivers_limit_ends_the_stream() {
 /// Sends these batches and waits for the end of the stream.
 async fn exchange(to: &Node, batches: Vec<pb::Batch>) -> Status {
     let options = GrpcOptions::default();
-    let channel = dial::connect(light(&to.addr), &options).await.unwrap();
+    let channel = dial::connect(light(&to.addr), &options).await.unwrap().channel;
     let mut client = dial::client(channel, &options);
     let request = stream::iter(batches).chain(stream::pending());
     let mut answers = match client.exchange(request).await {
@@ -215,7 +215,7 @@ async fn a_stream_without_a_hello_is_closed_on_a_good_connection_too() {
     let handshake_timeout = Duration::from_millis(250);
     let mut two = node_with(2, GrpcOptions { handshake_timeout, ..GrpcOptions::default() }, |_| {});
     let options = GrpcOptions::default();
-    let channel = dial::connect(light(&two.addr), &options).await.unwrap();
+    let channel = dial::connect(light(&two.addr), &options).await.unwrap().channel;
     let mut client = dial::client(channel, &options);
     let first = pb::Batch { hello: Some(hello(&two)), ..pb::Batch::default() };
     let request = stream::iter([first]).chain(stream::pending());
@@ -234,7 +234,7 @@ async fn a_newer_stream_of_a_lane_ends_the_older_one() {
     let mut streams = Vec::new();
     for lane in [1, 2, 1] {
         // A connection each: one of them was abandoned, with messages still on their way.
-        let channel = dial::connect(light(&two.addr), &options).await.unwrap();
+        let channel = dial::connect(light(&two.addr), &options).await.unwrap().channel;
         let mut client = dial::client(channel, &options);
         let (batches, request) = tokio::sync::mpsc::unbounded_channel();
         batches.send(pb::Batch { hello: Some(hello(&two)), lane, ..pb::Batch::default() }).unwrap();
@@ -271,7 +271,7 @@ async fn a_newer_stream_closes_the_connection_of_the_older_one() {
     let mut held = Vec::new();
     for n in 0..6_usize {
         let options = GrpcOptions { handshake_timeout: AGES, ..GrpcOptions::default() };
-        let channel = dial::connect(light(&two.addr), &options).await.unwrap();
+        let channel = dial::connect(light(&two.addr), &options).await.unwrap().channel;
         let mut client = dial::client(channel.clone(), &options);
         let first = pb::Batch { hello: Some(hello(&two)), messages: Vec::new(), lane: 1 };
         let request = stream::iter([first]).chain(stream::pending());

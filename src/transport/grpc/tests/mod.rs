@@ -4,6 +4,7 @@ mod bare;
 mod hostile;
 mod requests;
 mod resume;
+mod rise;
 mod streams;
 mod undone;
 

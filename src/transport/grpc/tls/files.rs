@@ -1,164 +1,262 @@
-//! The certificates of this node: read, checked, and read again when the files change.
+//! Reads the three files of `Config::tls`, and decides which of their contents a running node takes.
+//!
+//! Invariants:
+//! - a renewal never replaces a working certificate or CA file by one with which peers would refuse this node;
+//! - a bad certificate does not hold back a good CA file, and a bad CA file does not hold back a good certificate;
+//! - no error quotes a file, or a path that is itself a key.
 
-use std::path::{Path, PathBuf};
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tokio_rustls::rustls::client::{Resumption, WebPkiServerVerifier};
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig};
 
+use super::chain::{Certificate, Role, Time, Trust, provider};
+use super::names::{self, Names};
+use super::own::{self, Validity};
+use super::pem::Pem;
+use super::words::ALGORITHMS;
 use crate::config::Tls;
+use crate::transport::grpc::socket::is_out_of_files;
+use crate::types::NodeId;
 
 /// The protocol that both ends agree on: HTTP/2.
 const ALPN: &[u8] = b"h2";
+/// A larger file is refused, in bytes. The CA bundles of operating systems are below 1 MiB.
+const MAX_FILE: u64 = 4 << 20;
+/// A file `cert` with more certificates is refused.
+const MAX_CHAIN: usize = 32;
 
-/// What the files hold, ready for use.
+/// The bytes of each file, or why it cannot be read. Not `Debug`: it holds the key.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Files {
+    cert: Result<Vec<u8>, String>,
+    key: Result<Vec<u8>, String>,
+    ca: Result<Vec<u8>, String>,
+    /// A read failed for lack of file descriptors, which says nothing about the files.
+    pub(super) out_of_files: bool,
+}
+
+impl Files {
+    pub(super) fn read(tls: &Tls) -> Self {
+        Self::read_with(tls, |path| {
+            let mut bytes = Vec::new();
+            File::open(path)?.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
+            Ok(bytes)
+        })
+    }
+
+    pub(super) fn read_with(tls: &Tls, read: impl Fn(&Path) -> io::Result<Vec<u8>>) -> Self {
+        let mut out_of_files = false;
+        let mut one = |field: &str, path: &Path| match read(path) {
+            _ if path.as_os_str().is_empty() => {
+                Err("it needs three files: cert, key and ca".to_owned())
+            }
+            Ok(bytes) if bytes.len() as u64 <= MAX_FILE => Ok(bytes),
+            Ok(_) => Err(format!(
+                "{}: the file is larger than {} MiB; correct the path in Config::tls",
+                path.display(),
+                MAX_FILE >> 20
+            )),
+            Err(_) if Tls::is_content(path) => Err(format!(
+                "{field} is the content of a PEM file: write it to a file, and give the path in \
+                 Config::tls"
+            )),
+            Err(e) if is_out_of_files(&e) => {
+                out_of_files = true;
+                Err(format!("{}: {e}; raise the limit of open files", path.display()))
+            }
+            Err(e) => Err(format!("{}: {e}; correct the path in Config::tls", path.display())),
+        };
+        let (cert, key, ca) = (one("cert", &tls.cert), one("key", &tls.key), one("ca", &tls.ca));
+        Self { cert, key, ca, out_of_files }
+    }
+
+    fn identity(&self, tls: &Tls) -> Result<Arc<Identity>, String> {
+        let (cert, key) = (tls.cert.display(), tls.key.display());
+        let mut chain = certificates(&tls.cert, &parse(&tls.cert, &self.cert)?)?;
+        if chain.len() > MAX_CHAIN {
+            return Err(format!(
+                "{cert}: holds more than {MAX_CHAIN} certificates; keep that of the node and its \
+                 intermediate ones"
+            ));
+        }
+        let private = parse(&tls.key, &self.key)?.key().map_err(|e| format!("{key}: {e}"))?;
+        let private = provider().key_provider.load_private_key(private).map_err(|_| {
+            format!("{key}: the private key is damaged or of an unsupported kind: {ALGORITHMS}")
+        })?;
+        // TLS wants the certificate of the key first, and takes the others in any order.
+        let public = private.public_key();
+        let is_own = |c: &Certificate| public.as_deref() == Some(c.public_key.as_slice());
+        chain.sort_by_key(|certificate| (!is_own(certificate), certificate.is_ca));
+        let Some(leaf) = chain.first().filter(|leaf| is_own(leaf)) else {
+            return Err(format!(
+                "the certificate {cert} and the key {key} cannot be used together: the certificate \
+                 was issued for another key; replace both"
+            ));
+        };
+        if !leaf.has_extensions {
+            return Err(format!(
+                "the certificate {cert} is of X.509 version 1, so it has no subjectAltName: issue it \
+                 again with that extension (`openssl x509 -req -extfile`)"
+            ));
+        }
+        let names = Names::of(&leaf.der);
+        let ders = chain.iter().map(|certificate| certificate.der.clone()).collect();
+        Ok(Arc::new(Identity { chain, names, key: Arc::new(CertifiedKey::new(ders, private)) }))
+    }
+
+    fn trust(&self, tls: &Tls) -> Result<Arc<Trust>, String> {
+        let roots = certificates(&tls.ca, &parse(&tls.ca, &self.ca)?)?;
+        Trust::new(roots).map(Arc::new).map_err(|e| format!("{}: {e}", tls.ca.display()))
+    }
+}
+
+fn parse(path: &Path, bytes: &Result<Vec<u8>, String>) -> Result<Pem, String> {
+    Pem::parse(bytes.as_ref()?).map_err(|e| format!("{}: {e}", path.display()))
+}
+
+fn certificates(path: &Path, pem: &Pem) -> Result<Vec<Certificate>, String> {
+    let path = path.display();
+    let all = pem.certificates().map_err(|e| format!("{path}: {e}"))?;
+    let damaged =
+        |number| format!("{path}: certificate {number} is not valid X.509; copy it again");
+    let one = |(der, number): (_, usize)| Certificate::parse(der).ok_or_else(|| damaged(number));
+    all.iter().zip(1..).map(one).collect()
+}
+
+/// The certificate chain of this node, with its key.
+pub(super) struct Identity {
+    /// The certificate of the node comes first.
+    pub(super) chain: Vec<Certificate>,
+    pub(super) names: Names,
+    key: Arc<CertifiedKey>,
+}
+
+/// An identity and the trusted CAs, ready for use.
 pub(super) struct Loaded {
-    /// The bytes of certificate, key and CA: whether the files have changed.
-    bytes: [Vec<u8>; 3],
+    /// The files, if both parts come from the same read.
+    source: Option<Files>,
+    pub(super) identity: Arc<Identity>,
+    pub(super) trust: Arc<Trust>,
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
-    pub(super) verifier: Arc<WebPkiServerVerifier>,
-    /// Whom the certificate of this node was made for.
-    pub(super) own: Names,
-    /// The certificate that ends first, of this node or of the CA: in which file, and when.
-    pub(super) ends: (PathBuf, SystemTime),
+    /// Why the identity is not that of a node. A program that only sends requests can use it anyway.
+    pub(super) validity: Result<Validity, String>,
+    /// The file `ca` has a revocation list, which has no effect.
+    pub(super) has_revocation_list: bool,
 }
 
-/// Whom a certificate was made for.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Names {
-    /// The names of hosts and their IP addresses: what the CA has checked.
-    pub(super) hosts: Vec<String>,
-    /// The common name of the subject.
-    pub(super) common: Vec<String>,
+/// What the files are checked against.
+pub(super) struct Requirements<'a> {
+    pub(super) tls: &'a Tls,
+    pub(super) roles: &'a [Role],
+    /// Id and address of this node, once they are known.
+    pub(super) member: Option<(NodeId, &'a str)>,
+    pub(super) now: Time,
 }
 
-/// Reads the files, unless they hold what was read `before`.
-///
-/// # Errors
-/// The file, what is wrong with it, and what to do.
-pub(super) fn load(tls: &Tls, before: Option<&Loaded>) -> Result<Option<Loaded>, String> {
-    let bytes = [read(&tls.cert)?, read(&tls.key)?, read(&tls.ca)?];
-    if before.is_some_and(|before| before.bytes == bytes) {
-        return Ok(None);
+/// The result of reading the files again.
+#[derive(Default)]
+pub(super) struct Renewal {
+    /// None: nothing changes.
+    pub(super) loaded: Option<Loaded>,
+    /// Why some of the files are not in use.
+    pub(super) trouble: Option<String>,
+}
+
+impl Requirements<'_> {
+    /// Parses the files.
+    ///
+    /// # Errors
+    /// The file, what is wrong with it, and what to do.
+    pub(super) fn load(&self, files: &Files) -> Result<Loaded, String> {
+        let loaded = self.combine(files.identity(self.tls)?, files.trust(self.tls)?)?;
+        let has_revocation_list = parse(&self.tls.ca, &files.ca)?.has_revocation_list();
+        Ok(Loaded { source: Some(files.clone()), has_revocation_list, ..loaded })
     }
-    let [cert, key, ca] = &bytes;
-    let chain = certificates(&tls.cert, cert)?;
-    let key = PrivateKeyDer::from_pem_slice(key)
-        .map_err(|e| format!("{}: no private key in PEM: {e}", tls.key.display()))?;
-    let mut roots = RootCertStore::empty();
-    let trusted = certificates(&tls.ca, ca)?;
-    let (first, root) = (first_end(&tls.cert, &chain)?, first_end(&tls.ca, &trusted)?);
-    let ends = if first.1 <= root.1 { first } else { root };
-    let own = chain.first().map_or_else(Names::default, names_of);
-    for root in trusted {
-        roots.add(root).map_err(|e| format!("{}: {e}", tls.ca.display()))?;
+
+    /// Takes as much of the files as works.
+    pub(super) fn renew(&self, files: &Files, current: &Loaded) -> Renewal {
+        if current.source.as_ref() == Some(files) {
+            return Renewal::default();
+        }
+        // A name that the certificate in use lacks is no reason to keep that one.
+        let member = self.member.filter(|_| self.fault(current).is_none());
+        let required = Requirements { member, ..*self };
+        let working = |loaded: Loaded| required.fault(&loaded).map_or(Ok(loaded), Err);
+        let reason = match self.load(files).and_then(working) {
+            Ok(loaded) => return Renewal { loaded: Some(loaded), trouble: None },
+            Err(reason) => reason,
+        };
+        let mixed = |identity, trust| self.combine(identity, trust).and_then(working).ok();
+        // The CA file first: it may revoke a certificate.
+        let trust = files.trust(self.tls).ok();
+        let is_current = trust.as_ref().is_some_and(|trust| trust.roots == current.trust.roots);
+        let identity = files.identity(self.tls).ok();
+        let identity = identity.filter(|identity| identity.chain != current.identity.chain);
+        let with_ca =
+            trust.filter(|_| !is_current).and_then(|t| mixed(current.identity.clone(), t));
+        let kept = if is_current || with_ca.is_some() {
+            "the old certificate stays in use"
+        } else {
+            "the old CAs stay trusted"
+        };
+        let loaded = with_ca.or_else(|| mixed(identity?, current.trust.clone()));
+        let trouble = format!("the new files of Config::tls cannot be used, {kept}: {reason}");
+        Renewal { loaded, trouble: Some(trouble) }
     }
-    let provider = provider();
-    let unusable = |e: &dyn std::error::Error| {
-        let (cert, key) = (tls.cert.display(), tls.key.display());
-        format!("the certificate {cert} and the key {key} cannot be used together: {e}")
-    };
-    let (roots, server_roots) = (Arc::new(roots.clone()), Arc::new(roots));
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider.clone())
-        .build()
-        .map_err(|e| format!("{}: {e}", tls.ca.display()))?;
-    let members = WebPkiClientVerifier::builder_with_provider(server_roots, provider.clone())
-        .build()
-        .map_err(|e| format!("{}: {e}", tls.ca.display()))?;
-    let mut server = ServerConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()
-        .map_err(|e| unusable(&e))?
-        .with_client_cert_verifier(members)
-        .with_single_cert(chain.clone(), key.clone_key())
-        .map_err(|e| unusable(&e))?;
+
+    /// Why peers with the same CAs refuse this node now. None: they accept it.
+    pub(super) fn fault(&self, loaded: &Loaded) -> Option<String> {
+        let validity = match &loaded.validity {
+            Ok(validity) => validity,
+            Err(reason) => return Some(reason.clone()),
+        };
+        validity.fault(self.tls, self.now).or_else(|| {
+            let (node, addr) = self.member?;
+            let reason = names::may_be(self.tls, &loaded.identity.names, node, addr).err()?;
+            Some(format!(
+                "other nodes refuse the certificate {}: {reason}",
+                self.tls.cert.display()
+            ))
+        })
+    }
+
+    fn combine(&self, identity: Arc<Identity>, trust: Arc<Trust>) -> Result<Loaded, String> {
+        let (server, client) =
+            configs(&identity, &trust).map_err(|e| format!("TLS cannot be set up: {e}"))?;
+        Ok(Loaded {
+            source: None,
+            validity: own::verify(self.tls, &identity.chain, &trust, self.roles, self.now),
+            identity,
+            trust,
+            server: Arc::new(server),
+            client: Arc::new(client),
+            has_revocation_list: false,
+        })
+    }
+}
+
+fn configs(identity: &Identity, trust: &Trust) -> Result<(ServerConfig, ClientConfig), Error> {
+    let key = Arc::new(SingleCertAndKey::from(identity.key.clone()));
+    let mut server = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(trust.clients.clone())
+        .with_cert_resolver(key.clone());
     server.alpn_protocols = vec![ALPN.to_vec()];
-    // A session that goes on would not show its certificate again, which may have expired.
+    // A resumed session would not show its certificate again, which may have expired.
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
-    let client = client(provider, &verifier, chain, key).map_err(|e| unusable(&e))?;
-    let (server, client) = (Arc::new(server), Arc::new(client));
-    Ok(Some(Loaded { bytes, server, client, verifier, own, ends }))
-}
-
-/// Another provider would need more than a C compiler to build.
-#[expect(deprecated, reason = "it has no post-quantum key exchange, and needs none between nodes")]
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
-
-fn client(
-    provider: Arc<CryptoProvider>,
-    verifier: &Arc<WebPkiServerVerifier>,
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-) -> Result<ClientConfig, tokio_rustls::rustls::Error> {
-    let mut client = ClientConfig::builder_with_provider(provider)
+    let mut client = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
-        .with_webpki_verifier(verifier.clone())
-        .with_client_auth_cert(chain, key)?;
+        .with_webpki_verifier(trust.servers.clone())
+        .with_client_cert_resolver(key);
     client.alpn_protocols = vec![ALPN.to_vec()];
     client.resumption = Resumption::disabled();
-    Ok(client)
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    if path.as_os_str().is_empty() {
-        return Err("it needs three files: cert, key and ca".to_owned());
-    }
-    std::fs::read(path)
-        .map_err(|e| format!("{}: {e}; correct the path in Config::tls", path.display()))
-}
-
-fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let path = path.display();
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let all = all.map_err(|e| format!("{path}: not a certificate in PEM: {e}"))?;
-    if all.is_empty() {
-        return Err(format!("{path}: holds no certificate in PEM (-----BEGIN CERTIFICATE-----)"));
-    }
-    Ok(all)
-}
-
-/// When the first of these certificates ends.
-fn first_end(file: &Path, all: &[CertificateDer<'_>]) -> Result<(PathBuf, SystemTime), String> {
-    let ends: Result<Vec<_>, _> = all.iter().map(end_of).collect();
-    let ends = ends.map_err(|e| format!("{}: {e}", file.display()))?;
-    Ok((file.to_path_buf(), ends.into_iter().min().unwrap_or(UNIX_EPOCH)))
-}
-
-fn end_of(certificate: &CertificateDer<'_>) -> Result<SystemTime, String> {
-    let (_, parsed) = X509Certificate::from_der(certificate).map_err(|e| e.to_string())?;
-    let seconds = parsed.validity().not_after.timestamp();
-    Ok(UNIX_EPOCH + Duration::from_secs(u64::try_from(seconds).unwrap_or(0)))
-}
-
-/// Whom a certificate was made for.
-pub(super) fn names_of(certificate: &CertificateDer<'_>) -> Names {
-    let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return Names::default() };
-    let common = parsed.subject().iter_common_name().filter_map(|name| name.as_str().ok());
-    let mut names = Names { hosts: Vec::new(), common: common.map(str::to_owned).collect() };
-    let Ok(Some(others)) = parsed.subject_alternative_name() else { return names };
-    for name in &others.value.general_names {
-        match name {
-            GeneralName::DNSName(name) => names.hosts.push((*name).to_owned()),
-            GeneralName::IPAddress(bytes) => names.hosts.extend(ip(bytes)),
-            // Mail addresses, URIs and the like name no node.
-            _ => {}
-        }
-    }
-    names
-}
-
-fn ip(bytes: &[u8]) -> Option<String> {
-    if let Ok(four) = <[u8; 4]>::try_from(bytes) {
-        return Some(std::net::Ipv4Addr::from(four).to_string());
-    }
-    <[u8; 16]>::try_from(bytes).ok().map(|all| std::net::Ipv6Addr::from(all).to_string())
+    Ok((server, client))
 }

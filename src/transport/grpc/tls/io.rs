@@ -6,12 +6,16 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::Accept;
 use tokio_rustls::{TlsAcceptor, TlsStream};
 
+use super::chain::{self, Role, Time};
+use super::files::Loaded;
+use super::open::Grant;
 use super::{Security, Shown, words};
 
 /// The first byte of every TLS connection: a handshake record (RFC 8446, section 5.1).
@@ -20,15 +24,33 @@ const HANDSHAKE: u8 = 0x16;
 /// The bytes of a connection, once it is known whether they are encrypted.
 pub(in crate::transport::grpc) enum Io {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
+    Tls(Box<Encrypted>),
+}
+
+/// A TLS connection that fails once its certificates no longer verify.
+pub(in crate::transport::grpc) struct Encrypted {
+    pub(super) stream: TlsStream<TcpStream>,
+    pub(super) grant: Arc<Grant>,
+}
+
+/// How long a new connection lasts until one of its certificates expires. None: it has none.
+pub(in crate::transport::grpc) fn time_left(io: &Io) -> Option<Duration> {
+    match io {
+        Io::Plain(_) => None,
+        Io::Tls(io) => io.grant.time_left(),
+    }
 }
 
 /// Calls the same method of whichever stream it is.
 macro_rules! either {
-    ($self:ident, $io:ident => $call:expr) => {
+    ($self:ident, $cx:ident, $io:ident => $call:expr) => {
         match $self.get_mut() {
             Io::Plain($io) => $call,
-            Io::Tls($io) => $call,
+            Io::Tls(encrypted) => {
+                encrypted.grant.check($cx)?;
+                let $io = &mut encrypted.stream;
+                $call
+            }
         }
     };
 }
@@ -39,7 +61,7 @@ impl AsyncRead for Io {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        either!(self, io => Pin::new(io).poll_read(cx, buf)).map_err(words::reworded)
+        either!(self, cx, io => Pin::new(io).poll_read(cx, buf)).map_err(words::reworded)
     }
 }
 
@@ -49,15 +71,15 @@ impl AsyncWrite for Io {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        either!(self, io => Pin::new(io).poll_write(cx, buf))
+        either!(self, cx, io => Pin::new(io).poll_write(cx, buf))
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        either!(self, io => Pin::new(io).poll_flush(cx))
+        either!(self, cx, io => Pin::new(io).poll_flush(cx))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        either!(self, io => Pin::new(io).poll_shutdown(cx))
+        either!(self, cx, io => Pin::new(io).poll_shutdown(cx))
     }
 
     fn poll_write_vectored(
@@ -65,13 +87,13 @@ impl AsyncWrite for Io {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        either!(self, io => Pin::new(io).poll_write_vectored(cx, bufs))
+        either!(self, cx, io => Pin::new(io).poll_write_vectored(cx, bufs))
     }
 
     fn is_write_vectored(&self) -> bool {
         match self {
             Self::Plain(io) => io.is_write_vectored(),
-            Self::Tls(io) => io.is_write_vectored(),
+            Self::Tls(io) => io.stream.is_write_vectored(),
         }
     }
 }
@@ -80,8 +102,8 @@ impl AsyncWrite for Io {
 enum Stage {
     /// Nothing was received yet.
     Silent(TcpStream),
-    /// TLS begins.
-    Handshake(Box<Accept<TcpStream>>),
+    /// TLS has begun, with these files and at this time.
+    Handshake(Box<Accept<TcpStream>>, Arc<Loaded>, Time),
     Open(Io),
     /// It broke, or the stage is being changed.
     Over,
@@ -113,32 +135,41 @@ impl Accepted {
                     ready!(io.poll_peek(cx, &mut ReadBuf::new(&mut first)))?;
                     self.begin(first == [HANDSHAKE]);
                 }
-                Stage::Handshake(accept) => match ready!(Pin::new(accept.as_mut()).poll(cx)) {
-                    Ok(stream) => {
-                        self.shown.certificate(stream.get_ref().1.peer_certificates());
-                        let stream = Box::new(TlsStream::Server(stream));
-                        self.stage = Stage::Open(Io::Tls(stream));
+                Stage::Handshake(accept, loaded, began) => {
+                    match ready!(Pin::new(accept.as_mut()).poll(cx)) {
+                        Ok(stream) => {
+                            let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
+                            self.shown.certificate(peer);
+                            let grant =
+                                self.security.grants.add(loaded, Role::Server, peer, *began);
+                            let stream = TlsStream::Server(stream);
+                            self.stage =
+                                Stage::Open(Io::Tls(Box::new(Encrypted { stream, grant })));
+                        }
+                        Err(error) => {
+                            self.stage = Stage::Over;
+                            self.security.failed(self.from, &error);
+                            return Poll::Ready(Err(error));
+                        }
                     }
-                    Err(error) => {
-                        self.stage = Stage::Over;
-                        self.security.failed(self.from, &error);
-                        return Poll::Ready(Err(error));
-                    }
-                },
+                }
                 Stage::Over => return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
             }
         }
         match &mut self.stage {
             Stage::Open(io) => Poll::Ready(Ok(Pin::new(io))),
-            Stage::Silent(_) | Stage::Handshake(_) | Stage::Over => Poll::Pending,
+            Stage::Silent(_) | Stage::Handshake(..) | Stage::Over => Poll::Pending,
         }
     }
 
     /// The first byte has come.
     fn begin(&mut self, tls: bool) {
         let Stage::Silent(io) = std::mem::replace(&mut self.stage, Stage::Over) else { return };
-        self.stage = match self.security.server().filter(|_| tls) {
-            Some(config) => Stage::Handshake(Box::new(TlsAcceptor::from(config).accept(io))),
+        self.stage = match self.security.loaded().ok().filter(|_| tls) {
+            Some(loaded) => {
+                let accept = TlsAcceptor::from(loaded.server.clone()).accept(io);
+                Stage::Handshake(Box::new(accept), loaded, chain::now())
+            }
             // Who speaks without TLS where it is required is told so by the service.
             None => Stage::Open(Io::Plain(io)),
         };
@@ -171,7 +202,7 @@ impl AsyncWrite for Accepted {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.stage {
             Stage::Open(io) => Pin::new(io).poll_shutdown(cx),
-            Stage::Silent(_) | Stage::Handshake(_) | Stage::Over => Poll::Ready(Ok(())),
+            Stage::Silent(_) | Stage::Handshake(..) | Stage::Over => Poll::Ready(Ok(())),
         }
     }
 
@@ -187,7 +218,7 @@ impl AsyncWrite for Accepted {
         // Before it is known, either way works.
         match &self.stage {
             Stage::Open(io) => io.is_write_vectored(),
-            Stage::Silent(_) | Stage::Handshake(_) | Stage::Over => false,
+            Stage::Silent(_) | Stage::Handshake(..) | Stage::Over => false,
         }
     }
 }

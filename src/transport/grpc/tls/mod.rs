@@ -5,12 +5,17 @@
 //!   connection without it;
 //! - the files are read again while the node runs; files that cannot be used change nothing, and are
 //!   reported;
+//! - a connection ends when the certificate of either end no longer verifies;
 //! - where TLS is required, a node never falls back to a plain connection; where it is not, it does so
 //!   only when the other node speaks no TLS, and not because a certificate was refused.
 
+mod chain;
 mod files;
 mod io;
 mod names;
+mod open;
+mod own;
+mod pem;
 mod words;
 
 use std::collections::BTreeSet;
@@ -18,12 +23,11 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use slog::{Logger, info, warn};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
-use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::{TlsConnector, TlsStream};
 
@@ -35,15 +39,16 @@ use crate::lock::lock;
 use crate::tasks;
 use crate::transport::Refusal;
 use crate::types::NodeId;
-use files::{Loaded, Names};
-pub(super) use io::{Accepted, Io};
-use names::AnyOf;
+use chain::{Role, Time};
+use files::{Files, Loaded, Renewal, Requirements};
+use io::Encrypted;
+pub(super) use io::{Accepted, Io, time_left};
+use names::{AnyOf, Names, may_be};
+use open::{Grant, Grants};
 pub(super) use words::{ended, was_refused};
 
-/// How often the files are read again.
-const REREAD: Duration = Duration::from_secs(10);
-/// A certificate that ends sooner than this is reported.
-const SOON: Duration = Duration::from_secs(30 * 24 * 3600);
+/// How often the files are read again, and how often open connections are checked.
+const RECHECK: Duration = Duration::from_secs(1);
 /// Between two log lines about connections whose TLS failed.
 const PAUSE: Duration = Duration::from_secs(10);
 
@@ -52,8 +57,8 @@ const PAUSE: Duration = Duration::from_secs(10);
 pub(super) struct Shown(Arc<OnceLock<Names>>);
 
 impl Shown {
-    fn certificate(&self, chain: Option<&[CertificateDer<'_>]>) {
-        let names = chain.and_then(<[_]>::first).map_or_else(Names::default, files::names_of);
+    fn certificate(&self, chain: &[CertificateDer<'_>]) {
+        let names = chain.first().map_or_else(Names::default, Names::of);
         // NB: a connection has one handshake.
         let _ = self.0.set(names);
     }
@@ -62,6 +67,11 @@ impl Shown {
 /// See the module.
 pub(super) struct Security {
     tls: Option<Tls>,
+    /// In which roles this node presents its certificate.
+    roles: &'static [Role],
+    /// Id and address of this node, once they are known.
+    member: Mutex<Option<(NodeId, String)>>,
+    grants: Grants,
     /// What the files hold, or why they cannot be used.
     loaded: Mutex<Result<Arc<Loaded>, String>>,
     /// Why the files cannot be used as they are now.
@@ -81,32 +91,46 @@ impl fmt::Debug for Security {
 
 impl Default for Security {
     fn default() -> Self {
-        Self::new(None, Logger::root(slog::Discard, slog::o!()))
+        Self::new(None, true, Logger::root(slog::Discard, slog::o!()))
     }
 }
 
 impl Security {
-    /// Reads the files, if TLS is configured at all.
-    pub(super) fn new(tls: Option<Tls>, log: Logger) -> Self {
+    /// Reads the files, if TLS is configured at all. `listens`: whether this node accepts connections itself.
+    pub(super) fn new(tls: Option<Tls>, listens: bool, log: Logger) -> Self {
+        let roles: &[Role] = if listens { &[Role::Client, Role::Server] } else { &[Role::Client] };
         let loaded = match &tls {
             None => Err("Config::tls is not set".to_owned()),
-            Some(tls) => files::load(tls, None).and_then(|loaded| {
-                loaded.map(Arc::new).ok_or_else(|| "nothing was read".to_owned())
-            }),
+            Some(tls) => {
+                let required = Requirements { tls, roles, member: None, now: chain::now() };
+                required.load(&Files::read(tls)).map(Arc::new)
+            }
         };
-        let (trouble, failures, with_tls) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self { tls, loaded: Mutex::new(loaded), trouble, failures, with_tls, log }
+        Self {
+            tls,
+            roles,
+            member: Mutex::default(),
+            grants: Grants::default(),
+            loaded: Mutex::new(loaded),
+            trouble: Mutex::default(),
+            failures: Mutex::default(),
+            with_tls: Mutex::default(),
+            log,
+        }
     }
 
-    /// Whether TLS is configured, and its files can be used.
+    /// Whether the files can be those of a node. A certificate that is only expired or not valid yet passes:
+    /// the node starts, reports it, and works once the files or the clock are right.
     ///
     /// # Errors
     /// `Config` with the file that cannot.
     pub(super) fn check(&self) -> Result<()> {
         let Some(tls) = &self.tls else { return Ok(()) };
         let wrong = |reason| Err(Error::Config { field: "tls", reason });
-        if let Err(reason) = &*lock(&self.loaded) {
-            return wrong(reason.clone());
+        if let Some(reason) =
+            self.loaded().map_or_else(Some, |l| l.validity.as_ref().err().cloned())
+        {
+            return wrong(reason);
         }
         match tls.names.iter().find(|(_, name)| ServerName::try_from(name.as_str()).is_err()) {
             Some((node, name)) => wrong(format!(
@@ -131,8 +155,9 @@ impl Security {
         lock(&self.loaded).clone()
     }
 
-    fn server(&self) -> Option<Arc<ServerConfig>> {
-        self.loaded().ok().map(|loaded| loaded.server.clone())
+    /// Sets the id and the address for which the certificate of this node has to be valid.
+    pub(super) fn set_member(&self, node: NodeId, addr: &str) {
+        *lock(&self.member) = Some((node, addr.to_owned()));
     }
 
     /// Connects to `target`, which is the host of `addr`. `node`: who is expected there, if that is
@@ -154,25 +179,27 @@ impl Security {
         let Some(first) = servers.first().cloned() else { return Err("it has no name".to_owned()) };
         let loaded = self.loaded()?;
         let mut client = (*loaded.client).clone();
-        let verifier = Arc::new(AnyOf { verifier: loaded.verifier.clone(), names: servers });
-        client.dangerous().set_certificate_verifier(verifier);
+        let verifier = loaded.trust.servers.clone();
+        let verifier = Arc::new(AnyOf { verifier, names: servers, refused: OnceLock::new() });
+        client.dangerous().set_certificate_verifier(verifier.clone());
         let io = socket::connect(target).await?;
+        let began = chain::now();
         match TlsConnector::from(Arc::new(client)).connect(first, io).await {
             Ok(stream) => {
-                let shown = Shown::default();
-                shown.certificate(stream.get_ref().1.peer_certificates());
+                let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 // An operator must not be sent the log because it has made a member's address its own.
-                if node.is_some() && shown.0.get().is_some_and(|names| is_operator(tls, names)) {
+                if node.is_some() && peer.first().is_some_and(|c| Names::of(c).is_operator(tls)) {
                     return Err("the certificate there is an operator's (Config::tls)".to_owned());
                 }
                 lock(&self.with_tls).extend(node);
-                Ok(Io::Tls(Box::new(TlsStream::Client(stream))))
+                let grant = self.grants.add(&loaded, Role::Client, peer, began);
+                Ok(Io::Tls(Box::new(Encrypted { stream: TlsStream::Client(stream), grant })))
             }
             Err(error) if tls.allow_plain && words::speaks_no_tls(&error) => {
                 lock(&self.with_tls).retain(|other| Some(*other) != node);
                 Ok(Io::Plain(socket::connect(target).await?))
             }
-            Err(error) => Err(words::dialled(&error, &names.join(" or "))),
+            Err(error) => Err(words::dialled(&error, &names.join(" or "), verifier.refused.get())),
         }
     }
 
@@ -212,7 +239,7 @@ impl Security {
 
     /// A connection that was accepted broke while TLS began: logged, at a bounded rate.
     fn failed(&self, from: Option<SocketAddr>, error: &std::io::Error) {
-        // A peer hangs up in the middle whenever its members or its protocol version change.
+        // A peer hangs up in the middle whenever its members change.
         if matches!(
             error.kind(),
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
@@ -232,28 +259,31 @@ impl Security {
             "left_out_before" => unsaid);
     }
 
-    /// What is wrong with the certificate of this node, or will be soon; None: nothing. `own`: which node
-    /// this is, and where it is reached, once that is known.
-    pub(super) fn notice(&self, own: Option<(NodeId, &str)>) -> Option<String> {
-        let tls = self.tls.as_ref()?;
-        if let Some(trouble) = lock(&self.trouble).clone() {
-            return Some(format!(
-                "the new files of Config::tls cannot be used, the old ones stay in use: {trouble}"
-            ));
-        }
-        let loaded = self.loaded().ok()?;
-        let (file, ends) = &loaded.ends;
-        let left = ends.duration_since(SystemTime::now()).unwrap_or_default();
-        let cert = file.display();
-        if left.is_zero() {
-            return Some(format!("the certificate {cert} has expired: other nodes refuse it"));
-        }
-        if let Some(Err(reason)) = own.map(|(node, addr)| may_be(tls, &loaded.own, node, addr)) {
-            let cert = tls.cert.display();
-            return Some(format!("other nodes refuse the certificate {cert}: {reason}"));
-        }
-        let days = left.as_secs() / (24 * 3600);
-        (left < SOON).then(|| format!("the certificate {cert} expires in {days} days"))
+    /// What is wrong with the certificate of this node, or will be soon; None: nothing.
+    pub(super) fn notice(&self) -> Option<String> {
+        self.notice_at(chain::now())
+    }
+
+    fn notice_at(&self, now: Time) -> Option<String> {
+        let (tls, member) = (self.tls.as_ref()?, lock(&self.member).clone());
+        let member = member.as_ref().map(|(node, addr)| (*node, addr.as_str()));
+        let loaded = match self.loaded() {
+            Ok(loaded) => loaded,
+            Err(reason) => return Some(reason),
+        };
+        let in_use = Requirements { tls, roles: self.roles, member, now }.fault(&loaded);
+        let in_use = in_use.or_else(|| loaded.validity.as_ref().ok()?.warning(tls, now));
+        let ignored = loaded.has_revocation_list.then(|| {
+            let ca = tls.ca.display();
+            format!(
+                "the revocation list in {ca} has no effect: to revoke a certificate, replace the CA"
+            )
+        });
+        let trouble = lock(&self.trouble).clone();
+        [trouble, in_use, ignored]
+            .into_iter()
+            .flatten()
+            .reduce(|all, next| format!("{all}; {next}"))
     }
 
     /// Whether this node still accepts connections without TLS, although all these members speak it.
@@ -263,70 +293,72 @@ impl Security {
             && members.into_iter().all(|node| with_tls.contains(&node))
     }
 
-    /// Reads the files again and again. Never ends.
+    /// Follows the files, and ends the connections that no longer verify. Never ends.
     pub(super) async fn keep(self: Arc<Self>) {
-        let Some(tls) = self.tls.clone() else { return std::future::pending().await };
+        // Two loops, so that a file system that hangs does not keep expired connections open.
+        tokio::join!(self.follow_files(), self.follow_connections());
+    }
+
+    async fn follow_files(self: &Arc<Self>) {
+        let Some(tls) = &self.tls else { return };
+        let mut previous = None;
         loop {
-            sleep(REREAD).await;
-            let (tls, before) = (tls.clone(), self.loaded().ok());
-            let read = tasks::blocking(move || files::load(&tls, before.as_deref()));
+            sleep(RECHECK).await;
+            let (this, tls) = (self.clone(), tls.clone());
+            let read =
+                tasks::blocking(move || this.reread(Files::read(&tls), previous, chain::now()));
             // An error means that the runtime ends.
-            if let Ok(read) = read.await {
-                self.take(read);
+            previous = read.await.ok();
+        }
+    }
+
+    /// Takes the files if the `previous` read has found the same. A CA file that is half written may lack a CA,
+    /// and would end connections. Returns the files, for the next call.
+    fn reread(&self, files: Files, previous: Option<Files>, now: Time) -> Files {
+        if !files.out_of_files && previous.as_ref() == Some(&files) {
+            self.take(&files, now);
+        }
+        files
+    }
+
+    fn take(&self, files: &Files, now: Time) {
+        let (Some(tls), member) = (&self.tls, lock(&self.member).clone()) else { return };
+        let member = member.as_ref().map(|(node, addr)| (*node, addr.as_str()));
+        let required = Requirements { tls, roles: self.roles, member, now };
+        let Renewal { loaded, trouble } = match self.loaded() {
+            Ok(current) => required.renew(files, &current),
+            Err(_) => Renewal { loaded: required.load(files).ok(), trouble: None },
+        };
+        if let Some(loaded) = loaded {
+            *lock(&self.loaded) = Ok(Arc::new(loaded));
+            info!(self.log, "the certificates were read again; new connections use them");
+        }
+        *lock(&self.trouble) = trouble;
+    }
+
+    async fn follow_connections(self: &Arc<Self>) {
+        loop {
+            sleep(RECHECK).await;
+            if let Some(verify) = self.review(chain::now()) {
+                // An error means that the runtime ends.
+                let _ = tasks::blocking(verify).await;
             }
         }
     }
 
-    /// What the files hold now; None: what they did.
-    fn take(&self, read: Result<Option<Loaded>, String>) {
-        let mut trouble = lock(&self.trouble);
-        match read {
-            Ok(None) => *trouble = None,
-            Ok(Some(loaded)) => {
-                *trouble = None;
-                *lock(&self.loaded) = Ok(Arc::new(loaded));
-                info!(self.log, "the certificates were read again; new connections use them");
+    /// The work of verifying the connections that are due, which is too much for the event loop's thread.
+    fn review(&self, now: Time) -> Option<impl FnOnce() + use<>> {
+        let (trust, log) = (self.loaded().ok()?.trust.clone(), self.log.clone());
+        let due: Vec<Arc<Grant>> = self.grants.due(&trust, now);
+        (!due.is_empty()).then_some(move || {
+            let ended: Vec<&str> =
+                due.iter().filter_map(|grant| grant.verify(&trust, now)).collect();
+            if let Some(reason) = ended.first() {
+                info!(log, "connections were closed because their certificates no longer verify";
+                    "count" => ended.len(), "reason" => reason);
             }
-            Err(reason) => *trouble = Some(reason),
-        }
+        })
     }
-}
-
-/// Whether a certificate for these names may be that of a member which is reached at this address.
-///
-/// # Errors
-/// Why not, and what to do.
-fn may_be(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> Result<(), String> {
-    let shown = has.hosts.join(", ");
-    if is_operator(tls, has) {
-        return Err(format!(
-            "the certificate for {shown} is an operator's and may not be that of a member \
-             (Config::tls, operators)"
-        ));
-    }
-    let named = tls.names.get(&node);
-    // One of an earlier release does not say where it is reached.
-    let name = named.map_or_else(|| host(addr), String::as_str);
-    let is_for = |name: &str| has.hosts.iter().any(|own| names::fits(own, name));
-    if !name.is_empty() && !is_for(name) {
-        return Err(format!(
-            "node {node} must show a certificate for {name}, and shows one for {shown}: make one with \
-             that name, or name the one that it has in Config::tls, names"
-        ));
-    }
-    let mut others = tls.names.iter().filter(|(id, _)| **id != node);
-    if named.is_none() && others.any(|(_, name)| is_for(name)) {
-        return Err(format!(
-            "the certificate for {shown} is that of another node than {node} (Config::tls, names)"
-        ));
-    }
-    Ok(())
-}
-
-/// Whether a certificate is that of a person or a program that may ask, and be no member.
-fn is_operator(tls: &Tls, names: &Names) -> bool {
-    let mut all = names.hosts.iter().chain(&names.common);
-    all.any(|own| tls.operators.iter().any(|name| own.eq_ignore_ascii_case(name)))
 }
 
 #[cfg(test)]

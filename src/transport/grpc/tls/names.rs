@@ -1,6 +1,7 @@
 //! Which names a certificate must have: that of the address, or one that the configuration gives.
 
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 
 use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::client::danger::{
@@ -8,6 +9,122 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+
+use crate::config::Tls;
+use crate::transport::grpc::names::host;
+use crate::types::NodeId;
+
+/// Whom a certificate was made for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Names {
+    /// The DNS names among its alternative names.
+    pub(super) dns: Vec<String>,
+    /// The IP addresses among them.
+    pub(super) ips: Vec<IpAddr>,
+    /// The common name of the subject.
+    common: Vec<String>,
+}
+
+impl Names {
+    pub(super) fn of(certificate: &CertificateDer<'_>) -> Self {
+        let Ok((_, parsed)) = X509Certificate::from_der(certificate) else {
+            return Self::default();
+        };
+        let common = parsed.subject().iter_common_name().filter_map(|name| name.as_str().ok());
+        let mut names = Self { common: common.map(str::to_owned).collect(), ..Self::default() };
+        let Ok(Some(others)) = parsed.subject_alternative_name() else { return names };
+        for name in &others.value.general_names {
+            match name {
+                GeneralName::DNSName(name) => names.dns.push((*name).to_owned()),
+                GeneralName::IPAddress(bytes) => names.ips.extend(ip(bytes)),
+                // Mail addresses, URIs and the like name no node.
+                _ => {}
+            }
+        }
+        names
+    }
+
+    /// Whether the certificate is valid for any host at all.
+    ///
+    /// # Errors
+    /// Why not, as the end of a sentence about the certificate.
+    pub(super) fn check(&self) -> Result<(), String> {
+        if !self.ips.is_empty() || self.dns.iter().any(|name| flaw(name).is_none()) {
+            return Ok(());
+        }
+        Err(format!(
+            "is made for {}: issue it again with the host of the node's address as subjectAltName",
+            self.describe()
+        ))
+    }
+
+    /// The hosts for a message, each with the reason if it can never match.
+    pub(super) fn describe(&self) -> String {
+        let dns = self.dns.iter().map(|name| match flaw(name) {
+            Some(flaw) => format!("{} (invalid: {flaw})", name.escape_debug()),
+            None => name.escape_debug().to_string(),
+        });
+        let all: Vec<String> = dns.chain(self.ips.iter().map(IpAddr::to_string)).collect();
+        if all.is_empty() {
+            return "no host (it has no subjectAltName, and the common name does not count)".into();
+        }
+        all.join(", ")
+    }
+
+    /// Whether the handshake accepts the certificate for this host.
+    fn covers(&self, host: &str) -> bool {
+        match host.parse() {
+            Ok(ip) => self.ips.contains(&ip),
+            Err(_) => self.dns.iter().any(|name| fits(name, host)),
+        }
+    }
+
+    /// Whether the certificate is that of a person or a program that may ask, and be no member.
+    pub(super) fn is_operator(&self, tls: &Tls) -> bool {
+        let ips = self.ips.iter().map(IpAddr::to_string);
+        let mut all = self.dns.iter().chain(&self.common).cloned().chain(ips);
+        let is_listed = |own: &str, name: &str| undotted(own).eq_ignore_ascii_case(undotted(name));
+        all.any(|own| tls.operators.iter().any(|name| is_listed(&own, name)))
+    }
+}
+
+fn ip(bytes: &[u8]) -> Option<IpAddr> {
+    let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+}
+
+/// Whether a certificate for these names may be that of a member which is reached at this address.
+///
+/// # Errors
+/// Why not, and what to do.
+pub(super) fn may_be(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> Result<(), String> {
+    if has.is_operator(tls) {
+        return Err(format!(
+            "the certificate for {} is an operator's and may not be that of a member \
+             (Config::tls, operators)",
+            has.describe()
+        ));
+    }
+    let named = tls.names.get(&node);
+    // One of an earlier release does not say where it is reached.
+    let name = named.map_or_else(|| host(addr), String::as_str);
+    if !name.is_empty() && !has.covers(name) {
+        return Err(format!(
+            "node {node} must show a certificate for {name}, and shows one for {}: make one with \
+             that name, or name the one that it has in Config::tls, names",
+            has.describe()
+        ));
+    }
+    let mut others = tls.names.iter().filter(|(id, _)| **id != node);
+    if named.is_none() && others.any(|(_, name)| has.covers(name)) {
+        return Err(format!(
+            "the certificate for {} is that of another node than {node} (Config::tls, names)",
+            has.describe()
+        ));
+    }
+    Ok(())
+}
 
 /// Checks a certificate as always, and takes any of several names.
 #[derive(Debug)]
@@ -15,6 +132,8 @@ pub(super) struct AnyOf {
     pub(super) verifier: Arc<WebPkiServerVerifier>,
     /// At least one.
     pub(super) names: Vec<ServerName<'static>>,
+    /// The names of a certificate that was refused, for the error message.
+    pub(super) refused: OnceLock<Names>,
 }
 
 impl ServerCertVerifier for AnyOf {
@@ -33,6 +152,7 @@ impl ServerCertVerifier for AnyOf {
                 Err(error) => refused = error,
             }
         }
+        self.refused.get_or_init(|| Names::of(end_entity));
         Err(refused)
     }
 
@@ -59,12 +179,34 @@ impl ServerCertVerifier for AnyOf {
     }
 }
 
-/// Whether a name in a certificate stands for this host; `*.` stands for one label.
-pub(super) fn fits(in_certificate: &str, host: &str) -> bool {
-    if in_certificate.eq_ignore_ascii_case(host) {
-        return true;
-    }
+/// Whether a DNS name in a certificate stands for this host; `*.` stands for one label.
+fn fits(in_certificate: &str, host: &str) -> bool {
+    let host = undotted(host);
     let rest = host.split_once('.').map(|(_, rest)| rest);
-    let suffix = in_certificate.strip_prefix("*.");
-    suffix.zip(rest).is_some_and(|(suffix, rest)| suffix.eq_ignore_ascii_case(rest))
+    let (pattern, host) =
+        in_certificate.strip_prefix("*.").zip(rest).unwrap_or((in_certificate, host));
+    flaw(in_certificate).is_none() && pattern.eq_ignore_ascii_case(host)
+}
+
+/// A final dot only turns the search domains off: it is not part of the name.
+fn undotted(host: &str) -> &str {
+    host.strip_suffix('.').unwrap_or(host)
+}
+
+/// Why the handshake never matches this DNS name of a certificate.
+fn flaw(name: &str) -> Option<&'static str> {
+    let rest = name.strip_prefix("*.");
+    if name.parse::<IpAddr>().is_ok() {
+        Some("an IP address must be listed as IP, not as DNS")
+    } else if name.ends_with('.') {
+        Some("a name in a certificate has no final dot")
+    } else if name.contains(':') {
+        Some("a name in a certificate has no port")
+    } else if rest.unwrap_or(name).contains('*') {
+        Some("a wildcard must be the whole first label")
+    } else if rest.is_some_and(|rest| !rest.contains('.')) {
+        Some("a wildcard needs at least two labels after it")
+    } else {
+        None
+    }
 }

@@ -1,9 +1,12 @@
 //! Two ends of a connection on loopback, with certificates that the tests make.
 
+mod forms;
+mod renewal;
+
 use std::path::Path;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, IsCa, KeyPair,
+    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair,
     date_time_ymd,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -11,10 +14,10 @@ use tokio::net::TcpListener;
 
 use super::*;
 use crate::pb;
-use crate::transport::Transport;
 use crate::transport::grpc::frames::Frames;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, status};
 use crate::transport::recorder::{peers, recorder};
+use crate::transport::{Transport, TransportError};
 
 /// A CA in a folder of its own.
 struct Ca {
@@ -24,20 +27,51 @@ struct Ca {
 
 impl Ca {
     fn new() -> Self {
+        Self::until(4000)
+    }
+
+    fn until(year: i32) -> Self {
+        Self::make(year, None)
+    }
+
+    /// Its certificates come with the root as `ca`, and without the intermediate certificate.
+    fn intermediate(&self, until: i32) -> Self {
+        Self::make(until, Some(self))
+    }
+
+    fn make(until: i32, parent: Option<&Self>) -> Self {
+        let (dir, key) = (tempfile::tempdir().unwrap(), KeyPair::generate().unwrap());
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("ca"), issuer.pem()).unwrap();
+        params.not_after = date_time_ymd(until, 1, 1);
+        params.distinguished_name.push(DnType::CommonName, dir.path().to_str().unwrap());
+        let issuer = match parent {
+            Some(parent) => CertifiedIssuer::signed_by(params, key, &parent.issuer).unwrap(),
+            None => CertifiedIssuer::self_signed(params, key).unwrap(),
+        };
+        std::fs::write(dir.path().join("ca"), parent.map_or_else(|| issuer.pem(), Self::pem))
+            .unwrap();
         Self { issuer, dir }
+    }
+
+    fn pem(&self) -> String {
+        self.issuer.pem()
     }
 
     /// A certificate for these names until this year, as files.
     fn issue(&self, file: &str, names: &[&str], until: i32) -> Tls {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        let mut params = CertificateParams::new(names).unwrap();
+        self.issue_with(file, |params| {
+            params.subject_alt_names = CertificateParams::new(names).unwrap().subject_alt_names;
+            params.not_after = date_time_ymd(until, 1, 1);
+        })
+    }
+
+    /// A certificate for localhost, with changes.
+    fn issue_with(&self, file: &str, change: impl FnOnce(&mut CertificateParams)) -> Tls {
+        let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
         params.distinguished_name = DistinguishedName::new();
-        params.not_after = date_time_ymd(until, 1, 1);
+        change(&mut params);
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         let at = |name: String| self.dir.path().join(name);
@@ -53,9 +87,18 @@ impl Ca {
 }
 
 fn with(tls: Option<Tls>) -> Arc<Security> {
-    let security = Security::new(tls, Logger::root(slog::Discard, slog::o!()));
+    let security = Security::new(tls, true, Logger::root(slog::Discard, slog::o!()));
     security.check().unwrap();
     Arc::new(security)
+}
+
+fn unchecked(tls: &Tls) -> Arc<Security> {
+    Arc::new(Security::new(Some(tls.clone()), true, Logger::root(slog::Discard, slog::o!())))
+}
+
+/// Why a node does not start with these files.
+fn refusal(tls: &Tls) -> String {
+    unchecked(tls).check().unwrap_err().to_string()
 }
 
 /// Connects as a node connects to node 1 at this host, and exchanges a byte each way.
@@ -99,7 +142,7 @@ async fn both_ends_show_a_certificate_of_one_ca() {
     let (one, two) = (with(Some(ca.node())), with(Some(ca.node())));
     for host in ["localhost", "127.0.0.1"] {
         let shown = meet(&one, &two, host).await.unwrap();
-        assert_eq!(shown.0.get().unwrap().hosts, ["localhost", "127.0.0.1"]);
+        assert_eq!(shown.0.get().unwrap().describe(), "localhost, 127.0.0.1");
         assert_eq!(two.admit(&shown, Some((1, "localhost:1"))), Ok(()));
     }
 }
@@ -113,7 +156,7 @@ async fn each_end_says_what_is_wrong_and_who_has_to_change_it() {
     let cases = [
         (&fine, &other.node(), "is not signed by the CA in Config::tls of this node"),
         (&fine, &expired, "its certificate has expired"),
-        (&fine, &elsewhere, "its certificate is not made for localhost"),
+        (&fine, &elsewhere, "its certificate is not made for localhost, but for kv-9"),
         (&expired, &fine, "refuses the certificate of this one: it has expired"),
     ];
     for (from, to, words) in cases {
@@ -161,12 +204,16 @@ async fn names_are_bound_to_members_and_operators_are_none() {
         ("kv-3", Some((3, "kv-3:1")), ""),
         ("kv-3", Some((3, "")), ""),
         ("kv-3", Some((4, "kv-4:1")), "node 4 must show a certificate for kv-4"),
-        ("*.kv", Some((4, "kv-4.kv:1")), ""),
-        ("*.kv", Some((4, "a.kv-4.kv:1")), "must show"),
+        ("*.kv.svc", Some((4, "kv-4.kv.svc:1")), ""),
+        ("*.kv.svc", Some((4, "kv-4.kv.svc.:1")), ""),
+        ("*.kv.svc", Some((4, "a.kv-4.kv.svc:1")), "must show"),
+        ("*.kv", Some((4, "kv-4.kv:1")), "a wildcard needs at least two labels"),
+        ("kv-4.test", Some((4, "kv-4.test.:1")), ""),
+        ("::1", Some((4, "[0:0::1]:1")), ""),
         ("alice", Some((3, "alice:1")), "is an operator's"),
         ("alice", None, ""),
     ] {
-        let caller = with(Some(ca.issue("caller", &[name], 3000)));
+        let caller = unchecked(&ca.issue("caller", &[name], 3000));
         let shown = meet(&caller, &judge, "localhost").await.unwrap();
         let said = judge.admit(&shown, member).map_or_else(|e| e.to_string(), |()| String::new());
         assert!(said.contains(words) && said.is_empty() == words.is_empty(), "{name}: {said}");
@@ -182,25 +229,39 @@ async fn new_files_are_used_and_broken_ones_are_reported() {
     let ca = Ca::new();
     let tls = ca.issue("own", &["kv-1"], 3000);
     let (own, peer) = (with(Some(tls.clone())), with(Some(ca.node())));
-    let reread = || own.take(files::load(&tls, own.loaded().ok().as_deref()));
-    reread();
-    let says = || own.notice(Some((1, "kv-1:5000")));
-    assert_eq!(says(), None);
+    let says = || {
+        own.take(&Files::read(&tls), chain::now());
+        own.notice().unwrap_or_default()
+    };
+    assert_eq!(says(), "");
     std::fs::write(&tls.cert, "nonsense").unwrap();
-    reread();
-    let notice = says().unwrap();
-    assert!(notice.contains("holds no certificate in PEM"), "{notice}");
+    assert!(says().contains("holds no certificate in PEM"), "{}", says());
     meet(&own, &peer, "localhost").await.unwrap();
-    ca.issue("own", &["kv-2"], 2001);
-    reread();
-    assert!(says().unwrap().contains("has expired"));
+    own.set_member(1, "kv-3:5000");
     ca.issue("own", &["kv-2"], 3000);
-    reread();
-    let notice = says().unwrap();
-    assert!(notice.contains("node 1 must show a certificate for kv-1, and shows one for kv-2"));
-    assert_eq!(own.notice(Some((1, "kv-2:5000"))), None);
+    assert!(says().contains("node 1 must show a certificate for kv-3, and shows one for kv-2"));
+    own.set_member(1, "kv-2:5000");
+    assert_eq!(says(), "");
     let shown = meet(&own, &peer, "localhost").await.unwrap();
-    assert_eq!(shown.0.get().unwrap().hosts, ["kv-2"]);
+    assert_eq!(shown.0.get().unwrap().dns, ["kv-2"]);
+}
+
+/// With TLS 1.3 the refusal comes after the handshake, and races with the request.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_with_a_refused_certificate_says_so_every_time() {
+    let (ca, other) = (Ca::new(), Ca::new());
+    let options = |tls| GrpcOptions { tls: Some(tls), ..GrpcOptions::default() };
+    let two = GrpcTransport::bind("127.0.0.1:0".parse().unwrap(), options(ca.node())).unwrap();
+    let (handler, _events) = recorder(2);
+    two.start(handler.arc()).unwrap();
+    let one = GrpcTransport::mounted(options(Tls { ca: ca.node().ca, ..other.node() }));
+    let addr = two.local_addr().unwrap().to_string();
+    for size in (0..30).map(|n| n << 14) {
+        let request = pb::Request { order: vec![0; size].into(), ..Default::default() };
+        let error = one.call(&addr, request, Duration::from_secs(60)).await.unwrap_err();
+        assert!(matches!(error, TransportError::Unreachable { .. }), "{error}");
+        assert!(error.to_string().contains("refuses the certificate of this one"), "{error}");
+    }
 }
 
 #[test]
@@ -219,8 +280,7 @@ fn files_that_cannot_be_used_are_named() {
             "\"kv-3:1\" of node 3 is neither",
         ),
     ] {
-        let security = Security::new(Some(tls), Logger::root(slog::Discard, slog::o!()));
-        let error = security.check().unwrap_err().to_string();
+        let error = refusal(&tls);
         assert!(error.starts_with("config: tls: ") && error.contains(words), "{error}");
     }
 }

@@ -5,8 +5,14 @@ use std::io;
 
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
+use super::names::Names;
+
 /// How the text begins when the other end has refused the certificate of this one.
 const REFUSED: &str = "the other node refuses the certificate of this one";
+
+/// The algorithms of the crypto provider.
+pub(super) const ALGORITHMS: &str = "use ECDSA on P-256 or P-384 with SHA-256 or SHA-384, Ed25519, or \
+    RSA of 2048 to 4096 bits with SHA-256, SHA-384 or SHA-512";
 
 /// An error of reading in words. The HTTP stack keeps nothing else of it.
 pub(super) fn reworded(error: io::Error) -> io::Error {
@@ -31,7 +37,10 @@ pub(super) fn speaks_no_tls(error: &io::Error) -> bool {
 }
 
 /// What a failed handshake means for the end that made the connection, which expected one of `names`.
-pub(super) fn dialled(error: &io::Error, names: &str) -> String {
+/// `shown`: the names of the certificate, if it was refused.
+pub(super) fn dialled(error: &io::Error, names: &str, shown: Option<&Names>) -> String {
+    let names = &shown
+        .map_or_else(|| names.to_owned(), |shown| format!("{names}, but for {}", shown.describe()));
     match find(error) {
         _ if speaks_no_tls(error) => {
             "that node speaks no TLS: set Config::tls there; while a cluster \
@@ -86,8 +95,44 @@ fn theirs(reason: &CertificateError, names: &str) -> String {
             "its certificate is not made for {names}: make one with that name, or name the one that it \
              has in Config::tls, names"
         ),
-        other => format!("its certificate is refused: {other}"),
+        other => format!("its certificate {}", unusable(other)),
     }
+}
+
+/// What is wrong with a certificate in itself, as the end of a sentence about it.
+pub(super) fn unusable(reason: &CertificateError) -> String {
+    use CertificateError as E;
+    match reason {
+        E::InvalidPurpose | E::InvalidPurposeContext { .. } => {
+            "is not allowed for both ends of a connection: the extended key usage of a node, and of \
+             its intermediate certificates, needs serverAuth and clientAuth"
+                .to_owned()
+        }
+        E::UnsupportedSignatureAlgorithmContext { .. }
+        | E::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            format!("is signed with an unsupported algorithm or CA key: {ALGORITHMS}")
+        }
+        E::Other(rule) => format!(
+            "breaks a rule of X.509 ({rule}): a node needs version 3 with CA:FALSE and a \
+             subjectAltName, and each issuer needs CA:TRUE and constraints that allow it"
+        ),
+        other => format!("is refused: {other}"),
+    }
+}
+
+/// Why an open connection was ended. `whose`: the node whose certificate no longer verifies.
+pub(super) fn withdrawn(whose: &str, error: &Error) -> String {
+    use CertificateError as E;
+    let what = match error {
+        Error::InvalidCertificate(E::Expired | E::ExpiredContext { .. }) => {
+            "has expired".to_owned()
+        }
+        Error::InvalidCertificate(E::UnknownIssuer | E::BadSignature) => {
+            "is not signed by the CA in Config::tls of this node any more".to_owned()
+        }
+        other => format!("no longer verifies ({other})"),
+    };
+    format!("the certificate with which {whose} has connected {what}")
 }
 
 /// The other end refuses our certificate, and says why.
@@ -103,6 +148,10 @@ fn ours(alert: AlertDescription) -> String {
              CA"
         }
         A::CertificateRequired => "it was not shown: set Config::tls on this node",
+        A::UnsupportedCertificate => {
+            "its extended key usage needs clientAuth, and serverAuth on a node"
+        }
+        A::CertificateUnknown => "it breaks a rule of X.509, which the log of the other node names",
         A::AccessDenied => "its name may not do that",
         other => return format!("the other node ended TLS: {other:?}"),
     };

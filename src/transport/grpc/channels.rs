@@ -1,0 +1,324 @@
+//! Keeps connections for requests, and replaces those that have failed.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use litemap::LiteMap;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::GrpcOptions;
+use super::dial::{Dialled, Progress, Target, Traffic, connect_with, leads_to};
+use crate::lock::lock;
+use crate::tasks;
+
+/// Channels for requests that are kept at most; the least recently used goes first.
+const MAX_CHANNELS: usize = 64;
+/// A channel that was idle for so long is closed: below the server's idle timeout, so that a
+/// request does not run into a connection that is just being closed.
+const MAX_IDLE: Duration = Duration::from_secs(20);
+/// How long requests may still go to the machine to which a name led when the channel was made.
+const MAX_ASTRAY: Duration = Duration::from_secs(3);
+/// A channel gets no new requests once the answer to a keepalive ping is overdue by this much.
+const OVERDUE: Duration = Duration::from_secs(1);
+
+/// Channels for requests, by address: one each, whoever asks and however many do. Invariants:
+/// - at most one connection to an address is being made at a time, and all who want it wait for that
+///   one: a leader that comes back is not met by a connection per request;
+/// - a failure outlives nobody: it is forgotten as it happens, and who had come to an attempt that
+///   was under way takes part in a new one, because the old one may have begun before the address
+///   could be reached;
+/// - a channel that failed takes only itself along, not the one that was made after it;
+/// - a channel that is closed, silent or about to expire gets no new requests;
+/// - a channel follows its name, however much it is used: another node may have the old IP by now.
+#[derive(Debug, Default)]
+pub(super) struct Channels {
+    kept: Arc<Mutex<Kept>>,
+}
+
+/// A connection that is being made, or was.
+type Attempt = Shared<BoxFuture<'static, Result<Dialled, String>>>;
+
+#[derive(Debug, Default)]
+struct Kept {
+    by_addr: LiteMap<String, One>,
+    /// The number of the last one.
+    last: u64,
+}
+
+#[derive(Clone, Debug)]
+struct One {
+    attempt: Attempt,
+    progress: Arc<Progress>,
+    number: u64,
+    used: Instant,
+}
+
+impl Channels {
+    /// A channel to `addr`, kept or new, and its number.
+    ///
+    /// # Errors
+    /// Those of [`connect_with`], or how far it has come at the time `until`.
+    ///
+    /// # Cancel safety
+    /// The connection is made nevertheless, for the next one.
+    pub(super) async fn get(
+        &self,
+        addr: &str,
+        options: &Arc<GrpcOptions>,
+        until: Instant,
+    ) -> Result<(Dialled, u64), String> {
+        let (began, mut earlier) = (Instant::now(), None);
+        loop {
+            let (one, begun) = self.attempt(addr, options);
+            match timeout_at(until, one.attempt).await {
+                Ok(Ok(dialled)) => return Ok((dialled, one.number)),
+                Ok(Err(reason)) if begun || earlier.is_some() => return Err(reason),
+                Ok(Err(reason)) => earlier = Some(reason),
+                Err(_) => {
+                    return Err(earlier.unwrap_or_else(|| one.progress.timed_out(began.elapsed())));
+                }
+            }
+        }
+    }
+
+    /// Forgets a channel to `addr`: it failed, and the name may resolve to another host now.
+    pub(super) fn forget(&self, addr: &str, number: u64) {
+        self.lock().forget(addr, number);
+    }
+
+    /// Closes all.
+    pub(super) fn clear(&self) {
+        self.lock().by_addr.clear();
+    }
+
+    /// The attempt to connect to `addr`, and whether it was begun just now.
+    fn attempt(&self, addr: &str, options: &Arc<GrpcOptions>) -> (One, bool) {
+        let mut kept = self.lock();
+        let max_silence = options.keepalive_interval.saturating_add(OVERDUE);
+        if let Some(one) = kept.by_addr.get_mut(addr)
+            && one.used.elapsed() < MAX_IDLE
+            && !matches!(one.attempt.peek(), Some(Ok(made)) if !made.state.is_usable(max_silence))
+        {
+            one.used = Instant::now();
+            return (one.clone(), false);
+        }
+        kept.last += 1;
+        let one = begin(addr, options, self.kept.clone(), kept.last);
+        kept.by_addr.insert(addr.to_owned(), one.clone());
+        if kept.by_addr.len() > MAX_CHANNELS
+            && let Some(oldest) =
+                kept.by_addr.iter().min_by_key(|(_, one)| one.used).map(|(addr, _)| addr.clone())
+        {
+            kept.by_addr.remove(&oldest);
+        }
+        (one, true)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Kept> {
+        lock(&self.kept)
+    }
+}
+
+impl Kept {
+    /// When this channel was used last; None: it was forgotten.
+    fn used(&self, addr: &str, number: u64) -> Option<Instant> {
+        self.by_addr.get(addr).filter(|one| one.number == number).map(|one| one.used)
+    }
+
+    fn forget(&mut self, addr: &str, number: u64) {
+        if self.by_addr.get(addr).is_some_and(|one| one.number == number) {
+            self.by_addr.remove(addr);
+        }
+    }
+}
+
+/// Begins to connect, on a task of its own: who asked may give up while others wait. The task
+/// then sees to it that the channel is closed when nobody uses it any more.
+fn begin(addr: &str, options: &Arc<GrpcOptions>, kept: Arc<Mutex<Kept>>, number: u64) -> One {
+    let (addr, options) = (addr.to_owned(), options.clone());
+    let progress = Arc::<Progress>::default();
+    let reported = progress.clone();
+    let (task, connecting) = tasks::with_result(async move {
+        let to = Target { addr: &addr, node: None, traffic: Traffic::Light };
+        match connect_with(to, &options, &reported).await {
+            Ok(dialled) => {
+                tasks::spawn(watch_over(addr, Arc::downgrade(&kept), number, dialled.at));
+                Ok(dialled)
+            }
+            Err(reason) => {
+                lock(&kept).forget(&addr, number);
+                Err(reason)
+            }
+        }
+    });
+    tasks::spawn(task);
+    let attempt = connecting
+        .map(|done| done.unwrap_or_else(|_| Err("this node is shutting down".to_owned())))
+        .boxed()
+        .shared();
+    One { attempt, progress, number, used: Instant::now() }
+}
+
+/// Forgets a channel once it was not used for [`MAX_IDLE`], or once the name that it was made for leads
+/// elsewhere than to `at`: another node may be there by now. That closes it when the requests on it are done.
+/// Ends when somebody else has forgotten it.
+async fn watch_over(addr: String, kept: Weak<Mutex<Kept>>, number: u64, at: SocketAddr) {
+    let pace = if addr.parse::<SocketAddr>().is_ok() { MAX_IDLE } else { MAX_ASTRAY };
+    let mut looked = Instant::now();
+    loop {
+        let Some(used) = kept.upgrade().and_then(|kept| lock(&kept).used(&addr, number)) else {
+            return;
+        };
+        let now = Instant::now();
+        // Nobody is led astray by a channel that nobody uses.
+        let astray = pace == MAX_ASTRAY && used > looked && !leads_to(&addr, &[at]).await;
+        if astray || used + MAX_IDLE <= now {
+            return kept.upgrade().map_or((), |kept| lock(&kept).forget(&addr, number));
+        }
+        looked = now;
+        sleep_until((now + pace).min(used + MAX_IDLE)).await;
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use std::future::ready;
+
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    fn later() -> Instant {
+        Instant::now() + Duration::from_secs(3600)
+    }
+
+    /// The far end answers no ping, as behind a firewall that has dropped the connection.
+    #[tokio::test]
+    async fn a_channel_that_was_cut_in_silence_is_replaced() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let addr = listener.local_addr().unwrap().to_string();
+        let (channels, options) = (Channels::default(), Arc::<GrpcOptions>::default());
+        let (_, old) = channels.get(&addr, &options, later()).await.unwrap();
+        tokio::time::pause();
+        tokio::time::advance(options.keepalive_interval + OVERDUE * 2).await;
+        tokio::time::resume();
+        assert_ne!(channels.get(&addr, &options, later()).await.unwrap().1, old);
+    }
+
+    #[tokio::test]
+    async fn a_channel_that_was_closed_does_not_count_as_a_connection() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap().to_string();
+        let (channels, options) = (Channels::default(), Arc::default());
+        let (dialled, _) = channels.get(&addr, &options, later()).await.unwrap();
+        drop((listener.accept().await.unwrap(), listener));
+        while dialled.state.is_usable(Duration::MAX) {
+            tokio::task::yield_now().await;
+        }
+        let reason = channels.get(&addr, &options, later()).await.unwrap_err();
+        assert!(reason.contains("refused"), "{reason}");
+    }
+
+    /// Whoever founds a cluster asks its peers once more: what failed before must not answer.
+    #[tokio::test]
+    async fn a_failure_that_nobody_waited_for_is_not_kept_for_the_next() {
+        let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let addr = closed.local_addr().unwrap();
+        drop(closed);
+        let (channels, options) = (Channels::default(), Arc::new(GrpcOptions::default()));
+        let target = addr.to_string();
+        assert!(channels.get(&target, &options, later()).now_or_never().is_none(), "under way");
+        let forgotten = async {
+            while !channels.lock().by_addr.is_empty() {
+                tokio::task::yield_now().await;
+            }
+        };
+        timeout(Duration::from_secs(30), forgotten).await.unwrap();
+        let _open = std::net::TcpListener::bind(addr).unwrap();
+        channels.get(&target, &options, later()).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_channel_that_failed_takes_only_itself_along() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let addr = listener.local_addr().unwrap().to_string();
+        let (channels, options) = (Channels::default(), Arc::default());
+        let (_, old) = channels.get(&addr, &options, later()).await.unwrap();
+        assert_eq!(channels.get(&addr, &options, later()).await.unwrap().1, old, "it is kept");
+        channels.forget(&addr, old);
+        let (_, new) = channels.get(&addr, &options, later()).await.unwrap();
+        assert_ne!(new, old);
+        // The other requests on the old one fail after it was replaced.
+        channels.forget(&addr, old);
+        assert_eq!(channels.get(&addr, &options, later()).await.unwrap().1, new);
+    }
+
+    /// On the wire: the other end sees it go, and the one that was used meanwhile stays.
+    #[tokio::test]
+    async fn a_channel_that_nobody_uses_is_closed() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap().to_string();
+        let options = GrpcOptions { keepalive_interval: MAX_IDLE * 9, ..GrpcOptions::default() };
+        let (channels, options) = (Channels::default(), Arc::new(options));
+        let (channel, old) = channels.get(&addr, &options, later()).await.unwrap();
+        drop(channel);
+        let (mut far, _) = listener.accept().await.unwrap();
+        tokio::time::pause();
+        tokio::time::advance(MAX_IDLE / 2).await;
+        assert_eq!(channels.get(&addr, &options, later()).await.unwrap().1, old, "used again");
+        tokio::time::advance(MAX_IDLE * 3 / 4).await;
+        tokio::task::yield_now().await;
+        assert!(channels.lock().by_addr.contains_key(&addr), "not idle for long enough");
+        tokio::time::advance(MAX_IDLE / 4).await;
+        tokio::time::resume();
+        let mut sent = Vec::new();
+        let end = tokio::io::AsyncReadExt::read_to_end(&mut far, &mut sent);
+        timeout(Duration::from_secs(30), end).await.unwrap().unwrap();
+        assert!(channels.lock().by_addr.is_empty());
+        assert_ne!(channels.get(&addr, &options, later()).await.unwrap().1, old);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_channel_in_use_is_forgotten_when_its_name_leads_elsewhere() {
+        let addr = "localhost:1".to_owned();
+        for (at, leads_elsewhere) in [("127.0.0.1:1", false), ("127.0.0.9:1", true)] {
+            let channels = Channels::default();
+            let attempt = ready(Err("never asked for".to_owned())).boxed().shared();
+            let one = One { attempt, progress: Arc::default(), number: 1, used: Instant::now() };
+            channels.lock().by_addr.insert(addr.clone(), one);
+            let kept = Arc::downgrade(&channels.kept);
+            let forgotten = watch_over(addr.clone(), kept, 1, at.parse().unwrap());
+            let used_all_the_time = async {
+                for _ in 0..MAX_IDLE.as_secs() * 3 {
+                    sleep(Duration::from_secs(1)).await;
+                    drop(channels.attempt(&addr, &Arc::default()));
+                }
+            };
+            tokio::select! {
+                () = forgotten => assert!(leads_elsewhere),
+                () = used_all_the_time => assert!(!leads_elsewhere),
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn the_least_recently_used_channel_goes_first() {
+        let listeners: Vec<_> = (0..=MAX_CHANNELS)
+            .map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap())
+            .collect();
+        let addr = |n: usize| listeners[n].local_addr().unwrap().to_string();
+        let (channels, options) = (Channels::default(), Arc::default());
+        for n in 0..MAX_CHANNELS {
+            channels.get(&addr(n), &options, later()).await.unwrap();
+        }
+        let (_, first) = channels.get(&addr(0), &options, later()).await.unwrap();
+        channels.get(&addr(MAX_CHANNELS), &options, later()).await.unwrap();
+        assert_eq!(channels.lock().by_addr.len(), MAX_CHANNELS);
+        assert_eq!(channels.get(&addr(0), &options, later()).await.unwrap().1, first);
+        assert!(!channels.lock().by_addr.contains_key(&addr(1)));
+    }
+}

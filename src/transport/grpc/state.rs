@@ -1,0 +1,178 @@
+//! What is known about a connection that this node has made, after the HTTP stack has taken its socket.
+//!
+//! The stack does not report that an unused connection has ended, and often reports a failure without its cause.
+
+use std::future::pending;
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, sleep_until};
+
+use super::tls::{self, Io};
+use crate::lock::lock;
+use crate::transport::TransportError;
+
+/// A connection is replaced at least this long before a certificate of it expires.
+const RETIRE_MIN: Duration = Duration::from_secs(1);
+/// Up to so many milliseconds are added at random, so that the connections of a node are not replaced all at once.
+const RETIRE_JITTER_MS: u32 = 3000;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct State {
+    /// When bytes were last received.
+    heard: Mutex<Instant>,
+    closed: AtomicBool,
+    failure: OnceLock<String>,
+    retires: Option<Instant>,
+}
+
+impl State {
+    /// `time_left`: until a certificate of the connection expires.
+    pub(super) fn new(time_left: Option<Duration>) -> Self {
+        let now = Instant::now();
+        let jitter =
+            Duration::from_millis(getrandom::u32().map_or(0, |n| n % RETIRE_JITTER_MS).into());
+        // A connection that is made this late replaces another one: the certificate was not renewed.
+        let latest = RETIRE_MIN * 2 + Duration::from_millis(RETIRE_JITTER_MS.into());
+        let left = time_left.filter(|left| *left > latest);
+        Self {
+            heard: Mutex::new(now),
+            closed: AtomicBool::new(false),
+            failure: OnceLock::new(),
+            retires: left.and_then(|left| now.checked_add(left - RETIRE_MIN - jitter)),
+        }
+    }
+
+    /// Whether a new request may use the connection: it is open, not about to expire, and has not been silent
+    /// for longer than this.
+    pub(super) fn is_usable(&self, max_silence: Duration) -> bool {
+        !self.closed.load(Ordering::Relaxed)
+            && lock(&self.heard).elapsed() <= max_silence
+            && self.retires.is_none_or(|retires| Instant::now() < retires)
+    }
+
+    /// Waits until the connection is to be replaced, because a certificate of it is about to expire.
+    pub(super) async fn retired(&self) {
+        match self.retires {
+            Some(retires) => sleep_until(retires).await,
+            None => pending().await,
+        }
+    }
+
+    /// The first error of the socket.
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+
+    /// The error of a request, with the error of the socket as its reason if there is one.
+    pub(super) fn explain(&self, error: TransportError) -> TransportError {
+        let Some(reason) = self.failure().map(str::to_owned) else { return error };
+        match error {
+            TransportError::Lost { addr, .. } if !tls::was_refused(&reason) => {
+                TransportError::Lost { addr, reason }
+            }
+            TransportError::Lost { addr, .. } | TransportError::Unreachable { addr, .. } => {
+                TransportError::Unreachable { addr, reason }
+            }
+            refused @ TransportError::Refused(_) => refused,
+        }
+    }
+
+    fn fail(&self, error: io::Error) -> io::Error {
+        // An end without a TLS alert is how a process that stops closes its connections.
+        if error.kind() != io::ErrorKind::UnexpectedEof {
+            self.failure.get_or_init(|| error.to_string());
+        }
+        self.closed.store(true, Ordering::Relaxed);
+        error
+    }
+}
+
+/// A socket that records its [`State`].
+pub(super) struct Observed {
+    io: Io,
+    state: Arc<State>,
+}
+
+impl Observed {
+    pub(super) fn new(io: Io) -> (Self, Arc<State>) {
+        let state = Arc::new(State::new(tls::time_left(&io)));
+        (Self { io, state: state.clone() }, state)
+    }
+
+    /// With TLS 1.3, a server refuses a certificate after the client's handshake. A write can then fail
+    /// before the alert with the reason was read. The socket is broken, so this reads a bounded rest.
+    fn written<T>(&mut self, cx: &mut Context<'_>, wrote: io::Result<T>) -> Poll<io::Result<T>> {
+        let Err(error) = wrote else { return Poll::Ready(wrote) };
+        if !matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) {
+            return Poll::Ready(Err(self.state.fail(error)));
+        }
+        let mut rest = [0; 1024];
+        let error = loop {
+            let mut rest = ReadBuf::new(&mut rest);
+            match ready!(Pin::new(&mut self.io).poll_read(cx, &mut rest)) {
+                Ok(()) if !rest.filled().is_empty() => {}
+                Err(alert) if alert.kind() == io::ErrorKind::InvalidData => break alert,
+                Ok(()) | Err(_) => break error,
+            }
+        };
+        Poll::Ready(Err(self.state.fail(error)))
+    }
+}
+
+impl Drop for Observed {
+    fn drop(&mut self) {
+        self.state.closed.store(true, Ordering::Relaxed);
+    }
+}
+
+impl AsyncRead for Observed {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(Pin::new(&mut self.io).poll_read(cx, buf)).map_err(|e| self.state.fail(e))?;
+        *lock(&self.state.heard) = Instant::now();
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Observed {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let wrote = ready!(Pin::new(&mut self.io).poll_write(cx, buf));
+        self.written(cx, wrote)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = ready!(Pin::new(&mut self.io).poll_flush(cx));
+        self.written(cx, flushed)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_shutdown(cx)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let wrote = ready!(Pin::new(&mut self.io).poll_write_vectored(cx, bufs));
+        self.written(cx, wrote)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.io.is_write_vectored()
+    }
+}

@@ -1,0 +1,138 @@
+//! Verifies certificate chains against the trusted CAs, and finds out when they expire.
+//!
+//! The time is always an argument. As in the handshake, the dates of a trusted CA do not affect the result.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_rustls::rustls::client::{
+    WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor,
+};
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
+use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::{Error, RootCertStore};
+use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
+
+/// Seconds since 1970.
+pub(super) type Time = i64;
+
+/// The clock of this machine.
+pub(super) fn now() -> Time {
+    let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    Time::try_from(since.as_secs()).unwrap_or(Time::MAX)
+}
+
+/// Another provider would need more than a C compiler to build.
+#[expect(deprecated, reason = "it has no post-quantum key exchange, and needs none between nodes")]
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
+/// The end of a connection that presents a certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Server,
+    Client,
+}
+
+/// A certificate, with the fields that rustls does not expose.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Certificate {
+    pub(super) der: CertificateDer<'static>,
+    pub(super) subject: String,
+    pub(super) issuer: String,
+    pub(super) public_key: Vec<u8>,
+    pub(super) not_before: Time,
+    pub(super) not_after: Time,
+    pub(super) is_ca: bool,
+    pub(super) has_extensions: bool,
+}
+
+impl Certificate {
+    /// None if the bytes are no X.509 certificate.
+    pub(super) fn parse(der: &CertificateDer<'_>) -> Option<Self> {
+        let (_, parsed) = X509Certificate::from_der(der).ok()?;
+        Some(Self {
+            der: der.clone().into_owned(),
+            subject: parsed.subject().to_string(),
+            issuer: parsed.issuer().to_string(),
+            public_key: parsed.public_key().raw.to_vec(),
+            not_before: parsed.validity().not_before.timestamp(),
+            not_after: parsed.validity().not_after.timestamp(),
+            is_ca: parsed.is_ca(),
+            has_extensions: parsed.version() == X509Version::V3,
+        })
+    }
+}
+
+/// The CAs that a node trusts.
+pub(super) struct Trust {
+    pub(super) roots: Vec<Certificate>,
+    store: Arc<RootCertStore>,
+    pub(super) servers: Arc<WebPkiServerVerifier>,
+    pub(super) clients: Arc<dyn ClientCertVerifier>,
+}
+
+impl Trust {
+    /// # Errors
+    /// Which certificate cannot be used as a CA.
+    pub(super) fn new(roots: Vec<Certificate>) -> Result<Self, String> {
+        let mut store = RootCertStore::empty();
+        for root in &roots {
+            let unusable = |e| format!("{:?} cannot be used as a CA: {e}", root.subject);
+            store.add(root.der.clone()).map_err(unusable)?;
+        }
+        let store = Arc::new(store);
+        let servers = WebPkiServerVerifier::builder_with_provider(store.clone(), provider());
+        let clients = WebPkiClientVerifier::builder_with_provider(store.clone(), provider());
+        // The names of a large bundle would not fit into a handshake message.
+        let clients = clients.clear_root_hint_subjects().build().map_err(|e| e.to_string())?;
+        Ok(Self { roots, store, servers: servers.build().map_err(|e| e.to_string())?, clients })
+    }
+
+    /// Verifies a chain as a handshake at this time does, except for the host name.
+    ///
+    /// # Errors
+    /// The error of that handshake.
+    pub(super) fn verify(&self, chain: &[Certificate], role: Role, at: Time) -> Result<(), Error> {
+        let (leaf, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+        let rest: Vec<_> = rest.iter().map(|certificate| certificate.der.clone()).collect();
+        let at = UnixTime::since_unix_epoch(Duration::from_secs(at.try_into().unwrap_or(0)));
+        match role {
+            Role::Client => self.clients.verify_client_cert(&leaf.der, &rest, at).map(drop),
+            Role::Server => verify_server_cert_signed_by_trust_anchor(
+                &ParsedCertificate::try_from(&leaf.der)?,
+                &self.store,
+                &rest,
+                at,
+                provider().signature_verification_algorithms.all,
+            ),
+        }
+    }
+
+    /// The certificates that a chain needs to verify at this time, and the one whose expiry ends it. A file may
+    /// hold others, such as the predecessor of an intermediate certificate.
+    pub(super) fn needed(&self, chain: &[Certificate], at: Time) -> Vec<Certificate> {
+        let fails = |chain: &[Certificate], at| self.verify(chain, Role::Client, at).is_err();
+        let ends = chain.iter().map(|certificate| certificate.not_after);
+        let end = ends.filter(|end| *end >= at && fails(chain, end.saturating_add(1))).min();
+        let is_needed = |(index, certificate): &(usize, &Certificate)| {
+            let mut without = chain.to_vec();
+            without.remove(*index);
+            *index == 0 || Some(certificate.not_after) == end || fails(&without, at)
+        };
+        chain.iter().enumerate().filter(is_needed).map(|(_, needed)| needed.clone()).collect()
+    }
+
+    /// The trusted CA that has signed a chain. Of several, the one that expires last.
+    pub(super) fn root_of(&self, chain: &[Certificate], at: Time) -> Option<Certificate> {
+        let has_signed = |root: &&Certificate| {
+            chain.iter().any(|certificate| certificate.issuer == root.subject)
+                && Self::new(vec![(*root).clone()])
+                    .is_ok_and(|alone| alone.verify(chain, Role::Client, at).is_ok())
+        };
+        self.roots.iter().filter(has_signed).max_by_key(|root| root.not_after).cloned()
+    }
+}

@@ -1,0 +1,111 @@
+//! Ends open connections whose certificates no longer verify.
+//!
+//! TLS verifies a certificate only in the handshake. Invariants:
+//! - a connection is verified again when one of its certificates has expired, and when the trusted CAs change;
+//! - the certificates of both ends count, because the other end may run a release that does not check;
+//! - a renewal alone ends no connection.
+
+use std::io;
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::task::Context;
+use std::time::Duration;
+
+use futures::task::AtomicWaker;
+use tokio_rustls::rustls::Error;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+
+use super::chain::{Certificate, Role, Time, Trust};
+use super::files::Loaded;
+use super::words;
+use crate::lock::lock;
+
+/// The certificates on which one connection depends.
+pub(super) struct Grant {
+    /// The role of this node in the handshake.
+    role: Role,
+    /// None if the CAs of this node have never accepted it, as for an operator of another CA.
+    own: Option<Vec<Certificate>>,
+    peer: Vec<Certificate>,
+    /// The CAs and the time of the last verification.
+    verified: Mutex<(Arc<Trust>, Time)>,
+    /// Why the connection has to end.
+    ended: OnceLock<String>,
+    waker: AtomicWaker,
+}
+
+impl Grant {
+    /// Wakes the task when the connection has to end.
+    ///
+    /// # Errors
+    /// It has to end, and why.
+    pub(super) fn check(&self, cx: &Context<'_>) -> io::Result<()> {
+        self.waker.register(cx.waker());
+        let ended = |reason: &String| io::Error::new(io::ErrorKind::InvalidData, reason.clone());
+        self.ended.get().map(ended).map_or(Ok(()), Err)
+    }
+
+    /// The time from the last verification until the next certificate expires.
+    pub(super) fn time_left(&self) -> Option<Duration> {
+        let since = lock(&self.verified).1;
+        let left = self.next_expiry(since)?.saturating_sub(since);
+        Some(Duration::from_secs(left.try_into().ok()?))
+    }
+
+    fn next_expiry(&self, since: Time) -> Option<Time> {
+        let all = self.own.iter().flatten().chain(&self.peer);
+        all.map(|certificate| certificate.not_after).filter(|end| *end >= since).min()
+    }
+
+    fn is_due(&self, trust: &Arc<Trust>, now: Time) -> bool {
+        let verified = lock(&self.verified);
+        let expired = self.next_expiry(verified.1).is_some_and(|end| end < now);
+        self.ended.get().is_none() && (expired || !Arc::ptr_eq(&verified.0, trust))
+    }
+
+    /// Verifies both certificates, and ends the connection if one fails. Returns the reason then.
+    pub(super) fn verify(&self, trust: &Arc<Trust>, now: Time) -> Option<&str> {
+        *lock(&self.verified) = (trust.clone(), now);
+        let theirs = if self.role == Role::Server { Role::Client } else { Role::Server };
+        let peer = trust.verify(&self.peer, theirs, now).map_err(|e| ("the other node", e));
+        let own = || self.own.iter().try_for_each(|own| trust.verify(own, self.role, now));
+        let (whose, error): (_, Error) =
+            peer.and_then(|()| own().map_err(|e| ("this node", e))).err()?;
+        let reason = self.ended.get_or_init(|| words::withdrawn(whose, &error));
+        self.waker.wake();
+        Some(reason)
+    }
+}
+
+/// The open TLS connections of a transport.
+#[derive(Default)]
+pub(super) struct Grants(Mutex<Vec<Weak<Grant>>>);
+
+impl Grants {
+    /// Adds a connection whose handshake began at `now`, with `loaded`.
+    pub(super) fn add(
+        &self,
+        loaded: &Loaded,
+        role: Role,
+        peer: &[CertificateDer<'_>],
+        now: Time,
+    ) -> Arc<Grant> {
+        let grant = Arc::new(Grant {
+            role,
+            own: loaded.validity.is_ok().then(|| loaded.identity.chain.clone()),
+            peer: peer.iter().filter_map(Certificate::parse).collect(),
+            verified: Mutex::new((loaded.trust.clone(), now)),
+            ended: OnceLock::new(),
+            waker: AtomicWaker::new(),
+        });
+        let mut all = lock(&self.0);
+        all.retain(|grant| grant.strong_count() > 0);
+        all.push(Arc::downgrade(&grant));
+        grant
+    }
+
+    /// The connections that have to be verified again.
+    pub(super) fn due(&self, trust: &Arc<Trust>, now: Time) -> Vec<Arc<Grant>> {
+        let all = lock(&self.0);
+        all.iter().filter_map(Weak::upgrade).filter(|grant| grant.is_due(trust, now)).collect()
+    }
+}

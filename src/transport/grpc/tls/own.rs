@@ -1,0 +1,137 @@
+//! Checks the certificate of this node as its peers will, and warns before it expires.
+
+use tokio_rustls::rustls::{CertificateError, Error};
+use x509_parser::time::ASN1Time;
+
+use super::chain::{Certificate, Role, Time, Trust};
+use super::names::Names;
+use super::words;
+use crate::config::Tls;
+
+const HOUR: Time = 3600;
+const DAY: Time = 24 * HOUR;
+/// A certificate is reported in the last fifth of its lifetime. Automatic issuers renew it earlier.
+const WARNING_SHARE: Time = 5;
+/// No certificate is reported earlier than this before it expires.
+const MAX_WARNING: Time = 30 * DAY;
+
+/// The certificates on whose dates this node depends.
+pub(super) struct Validity {
+    /// From the file `cert`.
+    chain: Vec<Certificate>,
+    /// From the file `ca`.
+    root: Option<Certificate>,
+}
+
+/// Verifies the chain of this node in these roles. A chain that is valid at another time passes:
+/// [`Validity::fault`] reports that.
+///
+/// # Errors
+/// Why peers with the same CAs would refuse it, and what to do.
+pub(super) fn verify(
+    tls: &Tls,
+    chain: &[Certificate],
+    trust: &Trust,
+    roles: &[Role],
+    now: Time,
+) -> Result<Validity, String> {
+    let refused = |reason: String| format!("the certificate {} {reason}", tls.cert.display());
+    let leaf = chain.first().ok_or_else(|| refused("is missing".to_owned()))?;
+    if leaf.is_ca {
+        return Err(refused(
+            "is a CA certificate (basicConstraints CA:TRUE), which a node cannot present: issue one \
+             with CA:FALSE"
+                .to_owned(),
+        ));
+    }
+    let at = |time| roles.iter().try_for_each(|role| trust.verify(chain, *role, time));
+    let time = match at(now) {
+        Ok(()) => now,
+        Err(error) => {
+            let mut dates = chain.iter().flat_map(|c| [c.not_before, c.not_after]);
+            let valid = dates.find(|date| at(*date).is_ok());
+            valid.ok_or_else(|| refused(explain(tls, chain, &error)))?
+        }
+    };
+    Names::of(&leaf.der).check().map_err(refused)?;
+    Ok(Validity { chain: trust.needed(chain, time), root: trust.root_of(chain, time) })
+}
+
+fn explain(tls: &Tls, chain: &[Certificate], error: &Error) -> String {
+    use CertificateError as E;
+    let Error::InvalidCertificate(error) = error else { return format!("is refused: {error}") };
+    let (cert, ca) = (tls.cert.display(), tls.ca.display());
+    match error {
+        E::UnknownIssuer => {
+            let is_last = |c: &&Certificate| {
+                c.issuer == c.subject || chain.iter().all(|other| other.subject != c.issuer)
+            };
+            let issuer = chain.iter().find(is_last).map_or("", |last| &last.issuer);
+            format!(
+                "is not signed by the CA in {ca}: its issuer {issuer:?} is unknown; append the \
+                 missing intermediate certificate to {cert}, or add the CA to {ca}"
+            )
+        }
+        E::BadSignature => format!(
+            "is not signed by the CA in {ca}: the issuer of that name has another key, or an RSA key \
+             below 2048 bits; add the right CA to {ca}, or issue the certificate again"
+        ),
+        E::Expired | E::ExpiredContext { .. } => {
+            "has expired, or an intermediate certificate has: renew it".to_owned()
+        }
+        E::NotValidYet | E::NotValidYetContext { .. } => {
+            "is not valid yet: check the clock of this machine".to_owned()
+        }
+        other => words::unusable(other),
+    }
+}
+
+impl Validity {
+    /// Why peers refuse the chain at this time. None: they accept it.
+    pub(super) fn fault(&self, tls: &Tls, now: Time) -> Option<String> {
+        self.named(tls).find_map(|(name, certificate)| {
+            if now > certificate.not_after {
+                let date = date(certificate.not_after);
+                return Some(format!("{name} has expired, on {date}: other nodes refuse it"));
+            }
+            (now < certificate.not_before).then(|| {
+                let date = date(certificate.not_before);
+                format!("{name} is not valid yet, but from {date}: wait, or check the clock")
+            })
+        })
+    }
+
+    /// The certificate that has to be renewed first, if one is due.
+    pub(super) fn warning(&self, tls: &Tls, now: Time) -> Option<String> {
+        let ca = tls.ca.display();
+        let root =
+            self.root.iter().map(|c| (format!("the CA certificate {:?} in {ca}", c.subject), c));
+        let is_due = |c: &Certificate| {
+            let share = c.not_after.saturating_sub(c.not_before) / WARNING_SHARE;
+            c.not_after.saturating_sub(now) < share.min(MAX_WARNING)
+        };
+        let due = self.named(tls).chain(root).filter(|(_, certificate)| is_due(certificate));
+        let (name, certificate) = due.min_by_key(|(_, certificate)| certificate.not_after)?;
+        let date = date(certificate.not_after);
+        // Coarse units, because each change of the text is logged.
+        let left = match certificate.not_after.saturating_sub(now) {
+            ..0 => return Some(format!("{name} has expired, on {date}: replace the CA")),
+            left if left < 2 * HOUR => "less than 2 hours".to_owned(),
+            left if left < 2 * DAY => format!("{} hours", left / HOUR),
+            left => format!("{} days", left / DAY),
+        };
+        Some(format!("{name} expires in {left}, on {date}"))
+    }
+
+    fn named<'a>(&'a self, tls: &'a Tls) -> impl Iterator<Item = (String, &'a Certificate)> {
+        let file = tls.cert.display();
+        self.chain.iter().enumerate().map(move |(index, c)| match index {
+            0 => (format!("the certificate {file}"), c),
+            _ => (format!("the intermediate certificate {:?} in {file}", c.subject), c),
+        })
+    }
+}
+
+fn date(time: Time) -> String {
+    ASN1Time::from_timestamp(time).map_or_else(|_| time.to_string(), |date| date.to_string())
+}
