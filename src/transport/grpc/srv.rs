@@ -1,22 +1,31 @@
 //! Looks up SRV records, which the resolver of the standard library cannot do.
 //!
-//! It asks the servers of `/etc/resolv.conf`, with the search domains of that file. It keeps no answers, and
+//! It asks the servers of `/etc/resolv.conf`, with the search domains and time limits of that file. It keeps no answers, and
 //! ignores priorities and weights, because a node asks every machine.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use resolv_conf::ScopedIp;
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
+use super::socket::explain;
+
 const SETTINGS: &str = "/etc/resolv.conf";
 const PORT: u16 = 53;
-/// If a server has not answered within this time, the next one is asked.
-const PATIENCE: Duration = Duration::from_millis(700);
+/// If a server has not answered within this time, the next one is asked, too. The first answer counts.
+const STAGGER: Duration = Duration::from_millis(700);
+/// The highest `options timeout` that counts, in seconds, as in resolv.conf(5).
+const MAX_TIMEOUT: u32 = 30;
+/// The highest `options attempts` that counts.
+const MAX_ATTEMPTS: u32 = 5;
 /// The most machines that one name gives. The rest is left out.
 const MAX_TARGETS: usize = 256;
 
@@ -26,12 +35,15 @@ const MAX_TARGETS: usize = 256;
 /// In words: the name has no such records, or no server answers.
 pub(super) async fn look_up(name: &str) -> Result<Vec<String>, String> {
     let read = crate::tasks::blocking(|| std::fs::read(SETTINGS)).await.map_err(io::Error::other);
-    let text = read.and_then(|read| read).map_err(|e| format!("{SETTINGS}: {e}"))?;
+    let text = match read.and_then(|read| read) {
+        Ok(text) => text,
+        // The system's resolver asks this machine then.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        Err(error) => return Err(format!("{SETTINGS}: {}", explain(&error))),
+    };
     // The system's resolver skips unknown lines, too.
     let (settings, _) = resolv_conf::Config::parse_with_errors(&text);
-    let servers = settings.get_nameservers_or_local();
-    let servers = servers.iter().map(|ip| SocketAddr::new(ip.into(), PORT));
-    search(&full_names(name, &settings), &servers.collect::<Vec<_>>(), PATIENCE).await
+    Resolver::new(&settings).await?.search(name, &full_names(name, &settings)).await
 }
 
 /// The names to ask for, in the order that resolv.conf(5) gives.
@@ -46,34 +58,84 @@ fn full_names(name: &str, settings: &resolv_conf::Config) -> Vec<String> {
     names
 }
 
-/// The machines behind the first name that has any, from the first server that works.
-async fn search(
-    names: &[String],
-    servers: &[SocketAddr],
-    patience: Duration,
-) -> Result<Vec<String>, String> {
-    let mut servers = servers.to_vec();
-    'names: for name in names {
-        let mut failure = None;
-        for server in servers.clone() {
-            let asked = timeout(patience, ask(server, name)).await;
-            match asked.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-                Ok(Some(targets)) if targets.is_empty() => continue 'names,
-                Ok(Some(targets)) => return Ok(targets),
-                Ok(None) => {}
-                Err(error) => failure = Some(format!("DNS server {server}: {error}")),
+struct Resolver {
+    /// The one that has answered last comes first.
+    servers: Vec<SocketAddr>,
+    /// For each exchange over UDP, and for each over TCP.
+    timeout: Duration,
+    /// How often each server is asked for one name, at most.
+    attempts: u32,
+}
+
+impl Resolver {
+    async fn new(settings: &resolv_conf::Config) -> Result<Self, String> {
+        let (mut servers, mut unknown) = (Vec::new(), String::new());
+        for server in settings.get_nameservers_or_local() {
+            let ScopedIp::V6(ip, Some(interface)) = &server else {
+                servers.push(SocketAddr::new(server.into(), PORT));
+                continue;
+            };
+            // The system turns the name of the interface into its number, without DNS.
+            match tokio::net::lookup_host((format!("{ip}%{interface}"), PORT)).await {
+                Ok(found) => servers.extend(found.take(1)),
+                Err(e) => {
+                    unknown = format!("DNS server {server}: unknown interface ({})", explain(&e))
+                }
             }
-            // For the next name, this server is asked last.
-            servers.rotate_left(1);
         }
-        // The name may have records, and the next search domain could lead to another cluster.
-        failure.map_or(Ok(()), Err)?;
+        if servers.is_empty() {
+            return Err(unknown);
+        }
+        let timeout = Duration::from_secs(settings.timeout.clamp(1, MAX_TIMEOUT).into());
+        Ok(Self { servers, timeout, attempts: settings.attempts.clamp(1, MAX_ATTEMPTS) })
     }
-    Err("it has no SRV records".to_owned())
+
+    /// The machines behind the first of these names that has any. `given`: the name without a search domain.
+    async fn search(mut self, given: &str, names: &[String]) -> Result<Vec<String>, String> {
+        let (mut failure, mut only_given) = (None, false);
+        for name in names {
+            if only_given && name != given {
+                continue;
+            }
+            match self.ask_all(name).await {
+                Ok(targets) if targets.is_empty() => {}
+                Ok(targets) => return Ok(targets),
+                Err(reason) => {
+                    // This search domain may have records, and the next one could lead to another cluster.
+                    only_given |= name != given;
+                    failure.get_or_insert(reason);
+                }
+            }
+        }
+        Err(failure.unwrap_or_else(|| "it has no SRV records".to_owned()))
+    }
+
+    /// The first answer of any server. Empty: the name has no records, or all servers refuse it.
+    async fn ask_all(&mut self, name: &str) -> Result<Vec<String>, String> {
+        let (servers, limit) = (self.servers.clone(), self.timeout);
+        let mut next = (0..self.attempts).flat_map(move |_| servers.clone());
+        let (mut asked, mut failure) = (FuturesUnordered::new(), None);
+        loop {
+            if let Some(server) = next.next() {
+                asked.push(async move { (server, ask(server, name, limit).await) });
+            }
+            match timeout(STAGGER, asked.next()).await {
+                Ok(Some((server, Ok(Some(targets))))) => {
+                    self.servers.sort_by_key(|other| *other != server);
+                    return Ok(targets);
+                }
+                Ok(Some((server, Err(error)))) => {
+                    failure = Some(format!("DNS server {server}: {}", explain(&error)));
+                }
+                Ok(Some((_, Ok(None)))) | Err(_) => {}
+                Ok(None) => return failure.map_or(Ok(Vec::new()), Err),
+            }
+        }
+    }
 }
 
 /// None if the server refuses to look this name up.
-async fn ask(server: SocketAddr, name: &str) -> io::Result<Option<Vec<String>>> {
+async fn ask(server: SocketAddr, name: &str, limit: Duration) -> io::Result<Option<Vec<String>>> {
     let mut id = [0; 2];
     getrandom::fill(&mut id).map_err(|e| io::Error::other(e.to_string()))?;
     let mut query = Packet::new_query(u16::from_be_bytes(id));
@@ -81,9 +143,9 @@ async fn ask(server: SocketAddr, name: &str) -> io::Result<Option<Vec<String>>> 
     let name = Name::new(name).map_err(io::Error::other)?;
     query.questions.push(Question::new(name, TYPE::SRV.into(), CLASS::IN.into(), false));
     let bytes = query.build_bytes_vec().map_err(io::Error::other)?;
-    let mut answer = over_udp(server, &bytes).await?;
+    let mut answer = timeout(limit, over_udp(server, &bytes)).await??;
     if Packet::parse(&answer).map_or(true, |p| p.has_flags(PacketFlag::TRUNCATION)) {
-        answer = over_tcp(server, &bytes).await?;
+        answer = timeout(limit, over_tcp(server, &bytes)).await??;
     }
     let answer = Packet::parse(&answer).map_err(io::Error::other)?;
     match answer.rcode() {
@@ -136,8 +198,9 @@ mod tests {
     /// The answer of a server that knows the name `_raft._tcp.kv.here`.
     fn answer(query: &[u8], hosts: &[String], code: RCODE) -> Vec<u8> {
         let mut reply = Packet::parse(query).unwrap().into_reply();
-        *reply.rcode_mut() = code;
         let name = reply.questions[0].qname.clone();
+        let is_broken = name.to_string().ends_with(".broken");
+        *reply.rcode_mut() = if is_broken { RCODE::ServerFailure } else { code };
         for host in hosts.iter().filter(|_| name.to_string() == "_raft._tcp.kv.here") {
             let srv = SRV { priority: 0, weight: 0, port: 5000, target: Name::new_unchecked(host) };
             reply.answers.push(ResourceRecord::new(name.clone(), CLASS::IN, 1, RData::SRV(srv)));
@@ -173,6 +236,10 @@ mod tests {
         addr
     }
 
+    async fn search(names: &[String], servers: &[SocketAddr]) -> Result<Vec<String>, String> {
+        Resolver { servers: servers.to_vec(), timeout: LONG, attempts: 1 }.search("", names).await
+    }
+
     fn names() -> [String; 2] {
         ["_raft._tcp.kv.there", "_raft._tcp.kv.here"].map(str::to_owned)
     }
@@ -190,15 +257,56 @@ mod tests {
         let failing = server(Vec::new(), RCODE::ServerFailure).await;
         let hosts = ["KV-0.kv", "a\nb", "", "kv-1.kv"].map(str::to_owned).to_vec();
         let working = server(hosts, RCODE::NoError).await;
-        let found = search(&names(), &[failing, working], LONG).await.unwrap();
+        let found = search(&names(), &[failing, working]).await.unwrap();
         assert_eq!(found, ["kv-0.kv:5000", "kv-1.kv:5000"]);
-        assert!(search(&names(), &[failing], LONG).await.unwrap_err().contains("ServerFailure"));
-        assert!(search(&names()[..1], &[working], LONG).await.unwrap_err().contains("no SRV"));
+        assert!(search(&names(), &[failing]).await.unwrap_err().contains("ServerFailure"));
+        assert!(search(&names()[..1], &[working]).await.unwrap_err().contains("no SRV"));
+    }
+
+    #[tokio::test]
+    async fn the_settings_give_the_time_limits_and_the_interface() {
+        let text = "nameserver fe80::53%1\nnameserver 10.0.0.1\noptions timeout:7 attempts:99\n";
+        let resolver = Resolver::new(&resolv_conf::Config::parse(text).unwrap()).await.unwrap();
+        assert_eq!(
+            resolver.servers,
+            ["[fe80::53%1]:53", "10.0.0.1:53"].map(|a| a.parse().unwrap())
+        );
+        assert_eq!((resolver.timeout.as_secs(), resolver.attempts), (7, MAX_ATTEMPTS));
+    }
+
+    /// The first server answers only once the second one was asked.
+    #[tokio::test]
+    async fn a_slow_server_is_still_heard_while_the_next_is_asked() {
+        let slow = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let dead = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let servers = [slow.local_addr().unwrap(), dead.local_addr().unwrap()];
+        let answering = async {
+            let mut query = [0; 512];
+            dead.recv(&mut query).await.unwrap();
+            let (length, from) = slow.recv_from(&mut query).await.unwrap();
+            let whole = answer(&query[..length], &["kv-0".to_owned()], RCODE::NoError);
+            slow.send_to(&whole, from).await.unwrap();
+        };
+        let names = names();
+        let (found, ()) = tokio::join!(search(&names[1..], &servers), answering);
+        assert_eq!(found.unwrap(), ["kv-0:5000"]);
+    }
+
+    #[tokio::test]
+    async fn after_a_failing_search_domain_only_the_given_name_is_asked() {
+        let servers = vec![server(vec!["kv-0".to_owned()], RCODE::NoError).await];
+        let resolver = || Resolver { servers: servers.clone(), timeout: LONG, attempts: 2 };
+        let names = ["_raft._tcp.kv.broken", "_raft._tcp.kv.here"].map(str::to_owned);
+        for given in &names {
+            assert_eq!(resolver().search(given, &names).await.unwrap(), ["kv-0:5000"]);
+        }
+        let other = resolver().search("_raft._tcp.kv", &names).await;
+        assert!(other.unwrap_err().contains("ServerFailure"));
     }
 
     #[tokio::test]
     async fn a_long_answer_comes_over_tcp_and_is_bounded() {
         let many = server((0..1000).map(|n| format!("kv-{n}")).collect(), RCODE::NoError).await;
-        assert_eq!(search(&names(), &[many], LONG).await.unwrap().len(), MAX_TARGETS);
+        assert_eq!(search(&names(), &[many]).await.unwrap().len(), MAX_TARGETS);
     }
 }
