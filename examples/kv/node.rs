@@ -7,7 +7,7 @@
 //! every node, but for `--id`. With `--id-from-host-name` it is the same altogether, as the pods of a
 //! Kubernetes StatefulSet need it; `kubernetes/kv.yaml` beside this file has one.
 
-use std::fmt::Display;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
@@ -25,6 +25,9 @@ const HOST_NAME: &str = "/proc/sys/kernel/hostname";
 
 /// How long open HTTP connections may hold up the end of the process.
 const HTTP_GRACE: Duration = Duration::from_secs(1);
+
+/// A larger file is refused as `--config`, in bytes.
+const MAX_CONFIG: u64 = 1 << 20;
 
 /// The flags of a node.
 #[derive(Debug, Args)]
@@ -77,13 +80,14 @@ pub(crate) struct Flags {
     max_protocol: Option<u32>,
     /// TLS between the nodes: a PEM file with this node's certificate. `certificates.sh` beside this file
     /// makes some to try it with.
-    #[arg(long, requires_all = ["tls_key", "tls_ca"])]
+    #[arg(long, requires_all = ["tls_key", "tls_ca"], allow_hyphen_values = true)]
     tls_cert: Option<String>,
-    /// The private key of that certificate.
-    #[arg(long, requires = "tls_cert")]
+    /// The file with the private key of that certificate.
+    // Without `allow_hyphen_values`, clap would print a key that is given in place of its path.
+    #[arg(long, requires = "tls_cert", allow_hyphen_values = true)]
     tls_key: Option<String>,
     /// The certificate of the CA that signed those of all nodes.
-    #[arg(long, requires = "tls_cert")]
+    #[arg(long, requires = "tls_cert", allow_hyphen_values = true)]
     tls_ca: Option<String>,
 }
 
@@ -104,9 +108,7 @@ impl Flags {
     fn config(&self, id: NodeId) -> Result<Config, Misconfigured> {
         let config = match &self.config {
             Some(file) => {
-                let unusable = |e: &dyn Display| Misconfigured(format!("{}: {e}", file.display()));
-                let json = std::fs::read(file).map_err(|e| unusable(&e))?;
-                serde_json::from_slice(&json).map_err(|e| unusable(&e))?
+                read_config(file).map_err(|e| Misconfigured(format!("{}: {e}", file.display())))?
             }
             None => Config::default(),
         };
@@ -137,6 +139,42 @@ impl Flags {
             admin_without_tls: self.admin_without_tls || config.admin_without_tls,
             ..config
         })
+    }
+}
+
+fn read_config(file: &Path) -> Result<Config, String> {
+    let mut bytes = Vec::new();
+    let read =
+        std::fs::File::open(file).and_then(|f| f.take(MAX_CONFIG + 1).read_to_end(&mut bytes));
+    if read.map_err(|e| e.to_string())? as u64 > MAX_CONFIG {
+        return Err(format!("the file is larger than {} MiB; check --config", MAX_CONFIG >> 20));
+    }
+    parse_config(&bytes)
+}
+
+/// Takes UTF-8 and UTF-16, with or without a byte order mark.
+fn parse_config(bytes: &[u8]) -> Result<Config, String> {
+    let utf16 = |unit: fn([u8; 2]) -> u16| {
+        let (units, rest) = bytes.as_chunks();
+        let units: Vec<u16> = units.iter().copied().map(unit).collect();
+        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+    };
+    let text = match bytes {
+        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(u16::from_le_bytes),
+        [0xfe, 0xff, ..] | [0, ..] => utf16(u16::from_be_bytes),
+        _ => String::from_utf8(bytes.to_vec()).ok(),
+    };
+    let text = text.filter(|text| !text.contains('\0'));
+    let text = text.ok_or("the file is neither UTF-8 nor UTF-16; save it as JSON in UTF-8")?;
+    let text = text.trim_start_matches('\u{feff}');
+    let expected = r#"--config takes a JSON object such as {"heartbeat": "50ms"}"#;
+    match text.trim_start().chars().next() {
+        None => Err(format!("the file is empty; {expected}")),
+        Some('{') => serde_json::from_str(text).map_err(|e| match e.is_data() {
+            true => e.to_string(),
+            false => format!("not valid JSON, which has no comments or trailing commas: {e}"),
+        }),
+        Some(_) => Err(format!("{expected}, without comments, and neither TOML nor YAML")),
     }
 }
 
@@ -239,6 +277,30 @@ fn logger() -> Logger {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_configuration_is_read_in_each_encoding_or_refused_with_the_cause() {
+        let json = r#"{"data_dir": "ä"}"#;
+        for text in [json.to_owned(), format!("\u{feff}{json}\r\n")] {
+            let utf16 = |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
+            for bytes in
+                [text.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+            {
+                assert_eq!(parse_config(&bytes).unwrap().data_dir, Some("ä".into()));
+            }
+        }
+        for (bytes, words) in [
+            (&b"heartbeat = \"50ms\""[..], "neither TOML nor YAML"),
+            (b"[]", "a JSON object"),
+            (b"{\"seed\": 1,}", "trailing commas"),
+            (b"{\"data_dir\": \"\xe4\"}", "neither UTF-8"),
+            (b"\n", "is empty"),
+        ] {
+            let reason = parse_config(bytes).unwrap_err();
+            assert!(reason.contains(words), "{reason}");
+        }
+        assert!(read_config(Path::new("/dev/zero")).unwrap_err().contains("larger than 1 MiB"));
+    }
 
     #[test]
     fn ordinals_count_from_0_and_ids_from_1() {
