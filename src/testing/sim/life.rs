@@ -393,6 +393,7 @@ impl World {
 
     /// Sometimes a node crashes after the commit of a membership change and before its record is durable.
     pub(super) fn crash_in_change(&mut self, id: NodeId, epoch: u64) {
+        self.go_back_in_rise(id, epoch);
         if !self.nemesis.crashes_in_change() {
             return;
         }

@@ -66,6 +66,25 @@ impl World {
         self.install_release(id, version);
     }
 
+    /// Sometimes a node goes back to the earlier release when it has committed a rise of the protocol version, and
+    /// has not recorded it yet.
+    pub(super) fn go_back_in_rise(&mut self, id: NodeId, epoch: u64) {
+        if self.healed || self.plan.get(Knob::Upgrade) == 0 {
+            return;
+        }
+        let members = self.alive(id, epoch).and_then(|r| r.node.members());
+        let Some((index, used)) = members.map(|m| (m.index, m.protocol)) else { return };
+        let before = self.oracle.memberships.range(..index).next_back();
+        let before = before.map_or(used, |(_, m)| m.protocol);
+        if before < used
+            && self.oracle.membership_record(id) < index
+            && self.chance.fault.one_in(3)
+        {
+            self.crash(id, Crash::Kill);
+            self.install_release(id, before);
+        }
+    }
+
     /// The next start of a machine is that of the release with this protocol version.
     pub(super) fn install_release(&mut self, id: NodeId, version: u32) {
         let m = self.at(id);

@@ -57,6 +57,7 @@ fn keys_and_mixed_releases_are_reached() {
     for (mark, knobs) in [
         (Mark::DurableKeyAgain, "seconds=10 keyed=30 durable_store=3 kill=2000"),
         (Mark::KeyEarly, "seconds=10 keyed=30 old=100 upgrade=1000 promote=5000"),
+        (Mark::OldStops, "seconds=40 nodes=1 old=100 upgrade=4000"),
         (Mark::MixedAtOne, mixed),
         (Mark::MixedAtTwo, &format!("{mixed} oldest=2")),
         (Mark::ThreeReleases, mixed),
