@@ -37,7 +37,6 @@ mod tests;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
-use std::thread;
 
 pub use self::addresses::Moved;
 pub(crate) use self::addresses::{check as check_addresses, live as live_addresses};
@@ -106,7 +105,7 @@ pub fn plan_recovery(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<
 /// `DataDir` if recovery from this directory is impossible or unnecessary. The text says what to
 /// do. `Storage` for errors of the file system.
 pub fn recover(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<Recovered> {
-    recover::recover(&real(), dir.as_ref(), options).inspect(pause)
+    recover::recover(&real(), dir.as_ref(), options).inspect(|_| numbering::pause())
 }
 
 /// Like [`plan_recovery`], for a directory whose identity file is missing or damaged. The caller
@@ -137,7 +136,7 @@ pub fn recover_as(
     node_id: NodeId,
     options: &RecoverOptions,
 ) -> Result<Recovered> {
-    recover_named(&real(), dir.as_ref(), node_id, options).inspect(pause)
+    recover_named(&real(), dir.as_ref(), node_id, options).inspect(|_| numbering::pause())
 }
 
 fn recover_named(
@@ -190,7 +189,7 @@ pub fn restore_backup(
     addr: &str,
 ) -> Result<Restored> {
     let open = || BackupReader::open(backup.as_ref());
-    backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(pause)
+    backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(|_| numbering::pause())
 }
 
 /// As [`restore_backup`], for a backup that comes from a reader. If it is damaged, `dir` may have been created, but
@@ -205,11 +204,7 @@ pub fn restore_backup_from(
     addr: &str,
 ) -> Result<Restored> {
     let open = || BackupReader::new(backup, Path::new(STREAM));
-    backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(pause)
-}
-
-fn pause<T>(_founded: &T) {
-    thread::sleep(numbering::PAUSE);
+    backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(|_| numbering::pause())
 }
 
 /// Tells a data directory at which addresses the members are now. This is for a cluster in which

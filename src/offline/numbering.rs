@@ -19,7 +19,12 @@ const INDEX_STEP: Index = 1 << 40;
 
 /// How long a restore or a recovery waits at its end. Terms count seconds, so the next one then begins above the
 /// first elections of this one.
-pub(super) const PAUSE: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// Waits for [`PAUSE`].
+pub(super) fn pause() {
+    std::thread::sleep(PAUSE);
+}
 
 /// The time since 1970.
 pub(crate) fn now() -> Duration {
