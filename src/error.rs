@@ -13,11 +13,15 @@ use crate::types::{ClusterId, Index, NodeId};
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// What is known about a command whose call returned an error.
+///
+/// It describes this call alone. An earlier call of [`Mailbox::propose_once`](crate::Mailbox::propose_once) with the
+/// same key may have applied the command, whatever a later call returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It was applied: the Store refused it, alike on every replica, or its reply was lost.
     Applied,
-    /// It was not applied and never will be: trying again is safe.
+    /// This call did not apply it and never will: trying again is safe. If the command has a key, try again with the
+    /// same key, because an earlier call may have applied it.
     NotApplied,
     /// It may have been applied, or may be later.
     Unknown,
@@ -46,7 +50,8 @@ pub enum Error {
     #[error("invalid: {0}")]
     Invalid(String),
     /// This replica's Store is broken. From `apply` or `restore` it stops the node. Build it with
-    /// [`Error::fatal`], or by `?` from `std::io::Error` and boxed errors.
+    /// [`Error::fatal`], or by `?` from `std::io::Error`, boxed errors, and a `bincode::Error` that wraps an
+    /// error of the disk.
     #[error("the store failed: {0}")]
     Fatal(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// Another node leads. Not applied; calls of the `Mailbox` follow the hint by themselves and
@@ -113,7 +118,8 @@ pub enum Error {
     /// The deadline passed. Nothing was changed: a command was not handed to the log, and never will
     /// be; a read got no answer. Try again; if it persists, `Status::health` may tell why.
     #[error(
-        "timed out before anything was done; try again, and look at the node's health if it persists"
+        "timed out before anything was done by this call; try again, with the same key if it had one, and look at \
+         the node's health if it persists"
     )]
     Timeout,
     /// The command was sent to the log, and no answer came. It may take effect, now or later. A read that
@@ -294,7 +300,7 @@ impl Error {
         Self::Unknown { reason: reason.into() }
     }
 
-    /// Whether the command of the failed call took effect.
+    /// Whether the failed call applied its command. It says nothing about earlier calls with the same key.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Rejected(_) | Self::ReplyLost => Outcome::Applied,
@@ -364,8 +370,20 @@ fn hint(leader: &Option<Leader>) -> String {
 #[cfg(feature = "bincode")]
 impl From<bincode::Error> for Error {
     fn from(e: bincode::Error) -> Self {
-        Self::Rejected(e.to_string())
+        match *e {
+            bincode::ErrorKind::Io(source) if is_local(&source) => source.into(),
+            _ => Self::Rejected(e.to_string()),
+        }
     }
+}
+
+/// Whether an error concerns this node alone. Bytes that end early, are malformed or do not fit into a buffer give the
+/// same error on every replica.
+#[cfg(feature = "bincode")]
+pub(crate) fn is_local(error: &std::io::Error) -> bool {
+    use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof, WriteZero};
+    error.raw_os_error().is_some()
+        || !matches!(error.kind(), UnexpectedEof | InvalidData | InvalidInput | WriteZero)
 }
 
 impl From<String> for Error {

@@ -12,7 +12,9 @@
 //!   [`Store::applied`] is then asked for a `capture`: it must be what it was at the founding;
 //! - nothing is ever called twice for the same entry within one run. After a restart, entries
 //!   above the newest snapshot are applied again, unless [`Store::applied`] says that the Store
-//!   holds them already.
+//!   holds them already;
+//! - after a failure or a panic while it applies, restores or syncs, the Store is not called again in that run. Only
+//!   if it cannot restore what it was at the founding is it asked whether it is unchanged.
 
 pub(crate) mod answers;
 pub(crate) mod durable;
@@ -26,6 +28,7 @@ use async_trait::async_trait;
 use futures::FutureExt;
 
 use crate::error::{Error, Result};
+use crate::protocol::NEWEST;
 use crate::types::{Incarnation, Index, Term};
 use stream::{Capture, Missing, Snapshot};
 
@@ -79,17 +82,19 @@ pub struct Context {
     /// clocks of all machines in step (NTP). In a cluster that was restored from a backup, it begins anew.
     /// `UNIX_EPOCH` as long as a member runs release 0.1.
     pub time: SystemTime,
+    /// The protocol version that the entry was written with.
+    pub(crate) protocol: u32,
 }
 
 impl Context {
     /// A context for the tests of a Store.
     pub fn new(index: Index, time: SystemTime) -> Self {
-        Self { index, term: 1, time }
+        Self { index, term: 1, time, protocol: NEWEST }
     }
 
     pub(crate) fn at(index: Index, term: Term, millis: u64) -> Self {
         let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis));
-        Self { index, term, time: time.unwrap_or(SystemTime::UNIX_EPOCH) }
+        Self { index, term, time: time.unwrap_or(SystemTime::UNIX_EPOCH), protocol: NEWEST }
     }
 }
 
@@ -101,7 +106,8 @@ impl Context {
 /// Errors are of two kinds. A *rejection* ([`Error::rejected`], or `?` on a `String`, `&str` or
 /// `bincode::Error`) is a normal answer to the proposer; the proposal counts as applied. A *fatal*
 /// error ([`Error::fatal`], or `?` on a `std::io::Error` or boxed error) says that this replica is
-/// broken: the node stops. A panic is the same, contained.
+/// broken: the node stops. A panic is the same, contained. A `bincode::Error` that wraps an error of the disk is
+/// fatal, too.
 ///
 /// `query` is always needed, and one method of each of these pairs:
 ///
@@ -185,7 +191,7 @@ pub trait Store: Send + Sync + 'static {
         let mut replies = Vec::with_capacity(batch.len());
         for proposal in batch {
             let reply = AssertUnwindSafe(self.apply(proposal.data)).catch_unwind().await;
-            let reply = reply.unwrap_or_else(|panic| Err(panicked_at(proposal.index, &*panic)));
+            let reply = reply.unwrap_or_else(|panic| Err(Panicked::error(&*panic)));
             let stop = !matches!(reply, Ok(_) | Err(Error::Rejected(_)));
             replies.push(reply);
             if stop {
@@ -313,13 +319,18 @@ pub trait Store: Send + Sync + 'static {
 pub(crate) type SnapshotCheck = fn(&mut Snapshot) -> Result<()>;
 
 /// What to do about a command that makes the Store panic or fail.
-pub(crate) const SKIP_REMEDY: &str = "Mend the Store and restart; if every replica fails at this \
-    index, list it in Config::skip_apply alike on every node";
+pub(crate) const SKIP_REMEDY: &str = "Fix the Store and restart. Only if the command itself is the cause, not a disk \
+    or another resource, and no replica has applied it: list this index in Config::skip_apply on every node";
 
-/// `apply` has panicked at this index.
-pub(crate) fn panicked_at(index: Index, panic: &(dyn std::any::Any + Send)) -> Error {
-    let reason = format!("apply panicked: {}", panic_text(panic));
-    Error::StoreFailed { index, reason, remedy: SKIP_REMEDY }
+/// `apply` has panicked at the command that has this error as its answer.
+#[derive(Debug, thiserror::Error)]
+#[error("apply panicked: {0}")]
+pub(crate) struct Panicked(String);
+
+impl Panicked {
+    pub(crate) fn error(panic: &(dyn std::any::Any + Send)) -> Error {
+        Error::fatal(Self(panic_text(panic)))
+    }
 }
 
 /// The message of a panic.

@@ -206,7 +206,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
                 state.index = index;
                 Ok(())
             }));
-            if let Err(failure) = applied.unwrap_or_else(|p| Err(store::panicked_at(index, &*p))) {
+            if let Err(failure) = applied.unwrap_or_else(|p| Err(store::Panicked::error(&*p))) {
                 replies.push(Err(failure));
                 break;
             }

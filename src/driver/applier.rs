@@ -8,6 +8,8 @@
 //! - jobs are done in the order they were pushed, but for those that a newer snapshot from a peer takes
 //!   the place of before they are begun ([`StoreQueue`]); an `apply` is never cancelled or timed out, and none
 //!   is given to the Store twice;
+//! - the Store is not called again after it has failed to apply, restore or sync;
+//! - an entry is skipped only after a note of that is durable, and then in every later run;
 //! - a batch ends with the last proposal of a log entry; an entry counts as applied, and its
 //!   proposers are answered, only when the Store has answered for all of it;
 //! - queries run with each other, never beside an apply: an apply waits for those before it, those
@@ -20,8 +22,11 @@
 
 pub(crate) mod batch;
 pub(crate) mod capture;
+pub(crate) mod notes;
 pub(crate) mod queue;
+mod recording;
 mod slow_calls;
+mod suspects;
 pub(crate) mod thread;
 mod whole_state;
 
@@ -46,12 +51,14 @@ use crate::node::effect::Committed;
 use crate::node::event::{Applied, Event, Read};
 use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
-use crate::store::Store;
+use crate::store::{SnapshotCheck, Store};
 use crate::types::Index;
-use batch::{Batch, Panic, answer, judge, panicked};
+use batch::{Batch, Panic, answer, examine, panicked};
 use capture::Desk;
+use notes::{Note, Notes};
 use queue::{Job, StoreQueue};
 use slow_calls::{Limiter, Patience};
+use suspects::Suspects;
 
 /// Proposals and queries after which the task lets others of its runtime run.
 const WORK_PER_TURN: usize = 4096;
@@ -69,6 +76,19 @@ pub(crate) struct Parts {
     pub(crate) metrics: Metrics,
 }
 
+/// What the apply task starts from.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    /// The Store holds everything up to this index.
+    pub(crate) applied: Index,
+    /// The last index of the log.
+    pub(crate) last: Index,
+    pub(crate) notes: Notes,
+    /// The notes of earlier runs.
+    pub(crate) found: Vec<Note>,
+    pub(crate) check_snapshot: SnapshotCheck,
+}
+
 /// The handle of the apply task; cheap to clone, knows nothing of the Store's type.
 #[derive(Clone, Debug)]
 pub(crate) struct Applier {
@@ -79,10 +99,8 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    /// Starts the task in this runtime, with a Store that holds everything up to `applied`.
-    ///
-    /// The task gives the Store back after [`Applier::finish`], and None after a failure, which
-    /// the fatal sink has been told. A Store that blocks ends on its own thread, and is not given back.
+    /// [`Applier::start`] in a new directory, with a Store that holds everything up to `applied`.
+    #[cfg(test)]
     pub(crate) fn spawn<S: Store>(
         runtime: &Handle,
         store: S,
@@ -90,6 +108,23 @@ impl Applier {
         config: &Config,
         parts: Parts,
     ) -> (Self, JoinHandle<Option<S>>) {
+        Self::start(runtime, store, tests::origin(applied, &tests::new_notes()), config, parts)
+    }
+
+    /// Starts the task in this runtime.
+    ///
+    /// The task gives the Store back after [`Applier::finish`], and None after a failure, which
+    /// the fatal sink has been told. A Store that blocks ends on its own thread, and is not given back.
+    pub(crate) fn start<S: Store>(
+        runtime: &Handle,
+        store: S,
+        origin: Origin,
+        config: &Config,
+        parts: Parts,
+    ) -> (Self, JoinHandle<Option<S>>) {
+        let Origin { applied, last, notes, found, check_snapshot } = origin;
+        let recorded = notes::skipped(&found);
+        let skip: BTreeSet<Index> = config.skip_apply.iter().chain(&recorded).copied().collect();
         let applier = Self {
             queue: Arc::default(),
             patience: Patience::new(config.slow_apply, parts.logger.clone()),
@@ -106,10 +141,17 @@ impl Applier {
         let blocks = store.blocks();
         let (fatal, holds) = (parts.fatal.clone(), parts.holds.clone());
         let task = Task {
+            is_durable: store.applied().is_some(),
             store: Arc::new(store),
             blocks,
             applied,
-            skip: config.skip_apply.iter().copied().collect(),
+            unrecorded: &skip - &recorded,
+            skip,
+            suspects: Suspects::new(&found, last),
+            notes,
+            unnoted: Limiter::default(),
+            little_space: config.disk_reserve.max(recording::LITTLE_SPACE),
+            check_snapshot,
             request_timeout: config.request_timeout,
             queries: JoinSet::new(),
             writes: JoinSet::new(),
@@ -208,8 +250,19 @@ struct Task<S> {
     /// Shared with the queries that wait for something; alone whenever those are drained.
     store: Arc<S>,
     blocks: bool,
+    is_durable: bool,
     applied: Index,
+    /// `Config::skip_apply`, and the entries that earlier runs have skipped.
     skip: BTreeSet<Index>,
+    /// Those of them that the directory has no note of yet.
+    unrecorded: BTreeSet<Index>,
+    suspects: Suspects,
+    notes: Notes,
+    /// Limits the warnings about notes that cannot be written.
+    unnoted: Limiter,
+    /// With less free space, a failure of the Store counts as one of the disk.
+    little_space: u64,
+    check_snapshot: SnapshotCheck,
     request_timeout: Duration,
     /// Queries that did not answer at once; true: cancelled at the timeout.
     queries: JoinSet<bool>,
@@ -226,6 +279,7 @@ struct Task<S> {
 
 impl<S: Store> Task<S> {
     async fn run(&mut self) -> Result<()> {
+        self.report_interrupted();
         while let Some(job) = self.queue.next().await {
             match job {
                 Job::Apply(entries) => self.apply(entries).await?,
@@ -262,8 +316,12 @@ impl<S: Store> Task<S> {
                 self.queue.cover(entries.drain(done..));
                 break;
             }
-            done += self.apply_batch(entries.get_mut(done..).unwrap_or_default()).await?;
+            let end = self.suspects.batch_end(first.index);
+            let rest = entries.get_mut(done..).unwrap_or_default();
+            let count = rest.partition_point(|entry| entry.index <= end).max(1);
+            done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;
         }
+        self.note_success().await;
         Ok(())
     }
 
@@ -271,6 +329,7 @@ impl<S: Store> Task<S> {
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
         let batch = Batch::new(entries, &self.skip, self.applied)?;
         let Batch { proposals, counts, last, bytes } = batch;
+        self.note_call(entries.first().map_or(last, |first| first.index), last).await?;
         let answers = match proposals.first() {
             None => Ok(Vec::new()),
             Some(first) => {
@@ -286,13 +345,14 @@ impl<S: Store> Task<S> {
                 answers
             }
         };
-        let (answers, failure) = judge(&proposals, answers);
+        let (answers, failure) = examine(&proposals, answers);
         self.work += proposals.len();
         drop(proposals);
-        let failed = failure.as_ref().map(|(index, _)| *index);
+        let failed = failure.as_ref().map(|failed| failed.failure.first);
         answer(entries, &counts, answers, &self.skip, failed);
-        if let Some((_, error)) = failure {
-            return Err(error);
+        if let Some(failed) = failure {
+            let remedy = self.note_failure(failed.failure).await;
+            return Err(failed.into_error(remedy));
         }
         self.applied = last;
         self.queue.done(counts.len(), bytes);

@@ -35,7 +35,7 @@ pub(crate) mod wait_for;
 
 use std::pin::pin;
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -45,15 +45,17 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
-use crate::config::Durability;
+use crate::config::{Config, Durability};
 use crate::error::{Error, Result};
 use crate::node::event::Event;
 use crate::node::{Boot, Node};
 use crate::reply::reply;
 use crate::store::Store;
+use crate::store::answers::OldestKey;
 use crate::transport::Transport;
 use addresses::search;
 use applier::Applier;
+use applier::notes::{Note, Notes};
 use event_loop::{EventLoop, Ports};
 use host::{Host, Order};
 use inbox::Stop;
@@ -91,6 +93,9 @@ pub(crate) struct Start<S> {
     pub(crate) storage: Storage,
     /// Where peers reach this node.
     pub(crate) addr: String,
+    /// The notes of the apply task, and those that earlier runs have left.
+    pub(crate) notes: (Notes, Vec<Note>),
+    pub(crate) oldest_key: Arc<OldestKey>,
 }
 
 /// Runs a node that belongs to a cluster, until it ends.
@@ -101,12 +106,13 @@ pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
     let shared = start.shared.clone();
     let _abort = AbortOnDrop(shared.clone());
     let (addr, transport) = (start.addr.clone(), start.transport.clone());
+    let oldest_key = start.oldest_key.clone();
     let (order, applying, log) = match launch(start) {
         Ok(parts) => parts,
         Err(e) => return host.cancel().await.and(Err(e)),
     };
     let ended = host.run(order);
-    let result = watch(&shared, &addr, &log, &*transport).await;
+    let result = watch(&shared, &addr, &log, &*transport, &oldest_key).await;
     match &result {
         Ok(()) => drain(&shared).await,
         Err(_) => shared.abort(),
@@ -122,7 +128,8 @@ pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
 
 /// Starts the log thread and the apply task; the order is for the host.
 fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQueue>)> {
-    let Start { shared, transport, handler, store, boot, storage, addr: _ } = start;
+    let Start { shared, transport, handler, store, boot, storage, notes: (notes, found), .. } =
+        start;
     let Storage { log, snapshots, dir: _ } = storage;
     let seed = match shared.config.seed {
         Some(seed) => seed,
@@ -152,8 +159,16 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
         holds: holds.clone(),
         metrics: shared.metrics().clone(),
     };
-    let held = boot.store_applied.unwrap_or(0);
-    let (apply, applying) = Applier::spawn(&Handle::current(), store, held, &shared.config, parts);
+    let mut config = shared.config.clone();
+    config.skip_apply.extend(applier::notes::skipped(&found));
+    let origin = applier::Origin {
+        applied: boot.store_applied.unwrap_or(0),
+        last: boot.entries.last().map_or(boot.compacted.index, |entry| entry.index),
+        notes,
+        found,
+        check_snapshot: shared.check_snapshot,
+    };
+    let (apply, applying) = Applier::start(&Handle::current(), store, origin, &config, parts);
     let applying = tokio::spawn(applying.map(move |store| drop((store, holds))).boxed());
     let snapshotter =
         Snapshotter::new(snapshots, shared.inbox.clone(), transport.clone(), shared.logger.clone());
@@ -161,20 +176,21 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     handler.take_snapshots(snapshotter.clone());
     let forwarder = Forwarder::new(shared.clone(), transport.clone());
     let ports = Ports::new(transport, queue.clone(), apply, forwarder, snapshotter);
-    let main = main(shared, boot, seed, window, ports);
+    let main = main(shared, config, boot, seed, window, ports);
     Ok((Order { main, log_thread, store_gone }, applying, queue))
 }
 
 /// Builds the node and runs its event loop, on the host.
 fn main(
     shared: Arc<Shared>,
+    config: Config,
     boot: Boot,
     seed: u64,
     window: Option<u64>,
     ports: Ports,
 ) -> BoxFuture<'static, Result<()>> {
     Box::pin(async move {
-        let node = Node::new(&shared.config, boot, seed, &shared.logger)?.with_window(window);
+        let node = Node::new(&config, boot, seed, &shared.logger)?.with_window(window);
         EventLoop::new(node, shared, ports).run().await;
         Ok(())
     })
@@ -186,6 +202,7 @@ async fn watch(
     addr: &str,
     log: &LogQueue,
     transport: &dyn Transport,
+    oldest_key: &OldestKey,
 ) -> Result<()> {
     let period = shared.config.election_timeout();
     // Both at the same times: the user's runtime wakes up once for them.
@@ -196,7 +213,7 @@ async fn watch(
         pace
     };
     let mut whereabouts = pin!(search::keep(shared, addr, pace()));
-    let mut reports = pin!(look_around(shared, log, transport, pace()));
+    let mut reports = pin!(look_around(shared, log, transport, oldest_key, pace()));
     loop {
         tokio::select! {
             biased;
@@ -214,6 +231,7 @@ async fn look_around(
     shared: &Shared,
     log: &LogQueue,
     transport: &dyn Transport,
+    oldest_key: &OldestKey,
     mut pace: Interval,
 ) {
     let mut told = false;
@@ -231,6 +249,7 @@ async fn look_around(
         // A copy, so that the event loop never waits for the recorder.
         let status = shared.status.borrow().clone();
         gauges.show(&status, shared.admission.in_flight());
+        gauges.show_key_age(oldest_key.age(SystemTime::now()));
     }
 }
 

@@ -3,8 +3,8 @@
 use super::Error;
 
 impl Error {
-    /// The HTTP status that fits this error. 429 and 503 mean that nothing was done, and that the client may try
-    /// again, with 503 perhaps at another node. 504 and 500 mean that a write may have taken effect.
+    /// The HTTP status that fits this error. 429 and 503 mean that this call did nothing, and that the client may try
+    /// again, with the same key if it had one, and with 503 perhaps at another node. 504 and 500 mean that a write may have taken effect.
     pub fn http_status(&self) -> u16 {
         match self {
             Self::Invalid(_) => 400,
@@ -35,7 +35,7 @@ impl Error {
         }
     }
 
-    /// The gRPC code that fits this error. `Unavailable` and `ResourceExhausted` mean that nothing was done, and
+    /// The gRPC code that fits this error. `Unavailable` and `ResourceExhausted` mean that this call did nothing, and
     /// that the client may try again. `DeadlineExceeded` and `Internal` mean that a write may have taken effect.
     pub fn grpc_code(&self) -> tonic::Code {
         match self.http_status() {
@@ -53,6 +53,14 @@ impl Error {
 mod tests {
     use super::*;
     use crate::error::Outcome;
+
+    #[test]
+    fn an_error_of_bincode_is_a_rejection_unless_the_disk_has_caused_it() {
+        let short = bincode::deserialize_from::<_, u64>(&[1_u8][..]).map_err(Error::from);
+        assert!(matches!(short, Err(Error::Rejected(_))), "{short:?}");
+        let full = bincode::Error::from(std::io::Error::from(std::io::ErrorKind::StorageFull));
+        assert!(matches!(Error::from(full), Error::Fatal(_)));
+    }
 
     #[test]
     fn a_code_never_promises_more_than_the_error() {

@@ -14,8 +14,9 @@ use tokio::time::timeout;
 
 use super::late_log::LateLog;
 use crate::config::{Config, Durability};
+use crate::driver::applier::notes::Notes;
 use crate::driver::lifecycle::open::{Opened, Storage};
-use crate::driver::shared::Shared;
+use crate::driver::shared::{Lifetime, Shared};
 use crate::error::{Error, Result};
 use crate::log::LogStorage;
 use crate::log::memory::MemoryLog;
@@ -107,8 +108,10 @@ pub(super) struct Given {
 /// written.
 pub(super) fn open(
     shared: &Shared,
-    log: Option<(Box<dyn LogStorage>, Arc<dyn Vfs>)>,
+    log: Option<Box<dyn LogStorage>>,
+    vfs: Arc<dyn Vfs>,
     given: Given,
+    lifetime: Option<&Arc<Lifetime>>,
 ) -> Result<Opened> {
     let (config, id) = (&shared.config, given.id);
     let dir = config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("raftline-{id}")));
@@ -117,17 +120,18 @@ pub(super) fn open(
                       Raft::with_log";
         return Err(Error::Config { field: "rejoin", reason: reason.to_owned() });
     }
-    let (log, vfs): (Box<dyn LogStorage>, Arc<dyn Vfs>) = match (log, config.durability) {
-        (Some((log, vfs)), _) => (log, vfs),
-        (None, Durability::Volatile) => (Box::new(MemoryLog::new()), Arc::new(MemVfs::default())),
+    let log: Box<dyn LogStorage> = match (log, config.durability) {
+        (Some(log), _) => log,
+        (None, Durability::Volatile) => Box::new(MemoryLog::new()),
         (None, Durability::Fsync) => {
             succession::finish(&RealVfs, &dir, &dir.join(SNAPSHOTS), id)?;
-            durable(&dir, config, id)
+            durable(vfs.clone(), &dir, config, id)
         }
     };
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SNAPSHOTS));
     let snapshots = snapshots.with_reserve(config.disk_reserve);
     let mut opened = Opened::read(Storage { log, snapshots, dir: dir.clone() }, id)?;
+    opened.lifetime = lifetime.cloned();
     opened.first = succession::first(&*vfs, &dir)?;
     if let Some(lost) = opened.check(given.store_applied)? {
         warn!(shared.logger, "a snapshot is damaged or missing: the node starts from what is intact, \
@@ -141,10 +145,22 @@ pub(super) fn open(
         return Err(unmet(dir, cluster));
     }
     offline::check_addresses(&*vfs, &dir)?;
+    if opened.identity.cluster.is_none() {
+        Notes::new(vfs.clone(), dir.clone()).clear()?;
+    }
     opened.count()?;
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
     shared.assume(membership.as_ref(), moved);
     Ok(opened)
+}
+
+/// The file layer of the data directory: that of the program's own log, or the default.
+pub(super) fn file_layer(config: &Config, own: Option<Arc<dyn Vfs>>) -> Arc<dyn Vfs> {
+    match (own, config.durability) {
+        (Some(vfs), _) => vfs,
+        (None, Durability::Volatile) => Arc::new(MemVfs::default()),
+        (None, Durability::Fsync) => Arc::new(RealVfs),
+    }
 }
 
 /// A node that joined and was stopped before its first snapshot came must ask who the others are.
@@ -156,10 +172,9 @@ fn unmet(dir: PathBuf, cluster: ClusterId) -> Error {
     Error::DataDir { dir, reason }
 }
 
-fn durable(dir: &Path, config: &Config, id: NodeId) -> (Box<dyn LogStorage>, Arc<dyn Vfs>) {
-    let vfs: Arc<dyn Vfs> = Arc::new(RealVfs);
+fn durable(vfs: Arc<dyn Vfs>, dir: &Path, config: &Config, id: NodeId) -> Box<dyn LogStorage> {
     let options = WalOptions { segment_size: config.log_segment_size, ..WalOptions::default() };
-    (Box::new(LateLog::new(vfs.clone(), dir, options, id)), vfs)
+    Box::new(LateLog::new(vfs, dir, options, id))
 }
 
 /// Whether this runtime can run a node. There is no other way to ask for timers than to make one.

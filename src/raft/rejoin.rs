@@ -67,13 +67,13 @@ async fn rejoin(
     let mut new = Identity { incarnation, boot: 0, ..old };
     let joined = join::join(shared, caller, &new, &addr, through).await?;
     new.cluster = Some((joined.cluster_id, joined.raft_id));
-    let opening = shared.clone();
+    let (opening, lifetime) = (shared.clone(), opened.lifetime.clone());
     let opened = blocking(move || {
         let dir = opened.storage.dir.clone();
         // Releases the lock of the directory.
         drop(opened);
         succession::begin(&RealVfs, &dir, &old, new)?;
-        open(&opening, None, Given { others: true, ..given })
+        open(&opening, None, Arc::new(RealVfs), Given { others: true, ..given }, lifetime.as_ref())
     });
     let opened = opened.await?;
     meet(shared, caller, &opened, joined.membership);

@@ -15,11 +15,12 @@ use super::kept_state::{Start, prepare};
 use super::opening::{self, Given, check_id, has_data, open, own_addr, require_runtime, spelled};
 use super::rejoin;
 use crate::config::Config;
+use crate::driver::applier::notes::{Note, Notes};
 use crate::driver::applier::thread::lend;
 use crate::driver::host::Host;
 use crate::driver::lifecycle::enter::{Entry, enter, unique};
 use crate::driver::lifecycle::join;
-use crate::driver::lifecycle::open::blocking;
+use crate::driver::lifecycle::open::{Opened, Storage, blocking};
 use crate::driver::requests::caller::Caller;
 use crate::driver::requests::handler::PeerHandler;
 use crate::driver::shared::{Keeper, Lifetime, Phase, Shared};
@@ -30,13 +31,14 @@ use crate::log::LogStorage;
 use crate::logger;
 use crate::mailbox::Mailbox;
 use crate::mailbox::remote::Remote;
+use crate::node::Boot;
 use crate::pb::raft_server::RaftServer;
 use crate::reply::clock;
 use crate::store::answers::{Remembering, snapshot_check};
 use crate::store::{SnapshotCheck, Store};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
-use crate::types::NodeId;
+use crate::types::{Index, NodeId};
 use crate::vfs::Vfs;
 
 /// What a program brings to a node, whichever transport it uses.
@@ -218,8 +220,10 @@ impl Unstarted {
         let all = entry.given().iter().chain(&known).cloned();
         let store_applied = store.applied();
         let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
-        let opening = shared.clone();
-        let opened = blocking(move || open(&opening, log, given)).await?;
+        let (log, vfs) = log.unzip();
+        let vfs = opening::file_layer(&shared.config, vfs);
+        let (opening, files, lifetime) = (shared.clone(), vfs.clone(), core.lifetime.clone());
+        let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
         shared.status.send_modify(|s| s.id = id);
         shared.update_view(|view| {
             view.addr.clone_from(&addr);
@@ -234,18 +238,7 @@ impl Unstarted {
                 true => rejoin::enter_again(&shared, &caller, opened, entry, known, given).await?,
                 false => enter(&shared, &caller, opened, &addr, entry, known).await?,
             };
-            let directory = opened.known_as();
-            let ready = move || {
-                let (boot, storage) = opened.into_boot(store_applied)?;
-                storage.snapshots.prepare()?;
-                Ok((boot, storage))
-            };
-            let (boot, storage) = blocking(ready).await?;
-            let start = Start::new(&boot, &storage, directory, &shared.logger);
-            let prepared =
-                lend(store, core.lifetime.clone(), |store| prepare(store, start).boxed());
-            let (store, prepared) = prepared.await?;
-            prepared.map(|()| (boot, storage, store))
+            core.make_ready(opened, vfs, store, store_applied).await
         };
         let entered = tokio::select! {
             biased;
@@ -253,7 +246,7 @@ impl Unstarted {
             entered = entering => entered.map(Some),
         };
         let Some(host) = lock(&core.host).take() else { return Err(Error::ShuttingDown) };
-        let (boot, storage, store) = match entered {
+        let (boot, storage, notes, store) = match entered {
             Ok(Some(entered)) => entered,
             Ok(None) => return host.cancel().await,
             Err(e) => return host.cancel().await.and(Err(e)),
@@ -261,13 +254,50 @@ impl Unstarted {
         info!(shared.logger, "starts"; "node" => id, "addr" => &addr,
             "cluster" => boot.identity.cluster.map(|(c, _)| c.to_string()),
             "boot" => boot.identity.boot);
-        let handler = core.handler.clone();
-        let start = driver::Start { shared, transport, handler, store, boot, storage, addr };
+        let (handler, oldest_key) = (core.handler.clone(), store.oldest.clone());
+        let start = driver::Start {
+            shared,
+            transport,
+            handler,
+            store,
+            boot,
+            storage,
+            addr,
+            notes,
+            oldest_key,
+        };
         driver::run(start, host).await
     }
 }
 
+/// What a node runs on.
+type Ready = (Boot, Storage, (Notes, Vec<Note>), Remembering<dyn Store>);
+
 impl Core {
+    /// Prepares the directory and the Store of a node that belongs to a cluster.
+    async fn make_ready(
+        &self,
+        opened: Opened,
+        vfs: Arc<dyn Vfs>,
+        store: Remembering<dyn Store>,
+        store_applied: Option<Index>,
+    ) -> Result<Ready> {
+        let (directory, lifetime) = (opened.known_as(), self.lifetime.clone());
+        let ready = move || {
+            let (boot, storage) = opened.into_boot(store_applied)?;
+            storage.snapshots.prepare()?;
+            let notes = Notes::new(vfs, storage.dir.clone());
+            let found = notes.read()?;
+            // NB: if the start was dropped, the lock goes before the lifetime.
+            Ok((boot, storage, (notes, found), lifetime))
+        };
+        let (boot, storage, notes, lifetime) = blocking(ready).await?;
+        let start = Start::new(&boot, &storage, directory, &self.shared.logger);
+        let (store, prepared) =
+            lend(store, lifetime, |store| prepare(store, start).boxed()).await?;
+        prepared.map(|()| (boot, storage, notes, store))
+    }
+
     /// Starts the node's host, which serves peers, if it does not run yet.
     fn serve(&self, name: String) -> Result<Caller> {
         let mut host = lock(&self.host);

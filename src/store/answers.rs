@@ -10,11 +10,12 @@ use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use sha2::{Digest as _, Sha256};
 
 use super::feed::Feed;
 use super::stream::{Capture, Snapshot};
@@ -26,11 +27,18 @@ use section::{Unmarked, read, scan, write};
 
 /// How long a key is remembered, by the agreed time. In docs/guarantees.md.
 const KEPT_FOR: Duration = Duration::from_secs(24 * 3600);
-/// If there are more keys, or they take more bytes, the oldest are forgotten earlier. In docs/guarantees.md.
+/// If there are more keys, the oldest are forgotten earlier. In docs/guarantees.md.
 const MOST_KEYS: usize = 500_000;
-const MOST_KEY_BYTES: u64 = 64 << 20;
 /// If the answers take more bytes, the oldest ones are dropped. Their keys stay. In docs/guarantees.md.
 const MOST_BYTES: u64 = 64 << 20;
+/// From this protocol version on, the size of a key or an answer does not shorten the life of small ones. Replicas
+/// must forget alike, so older entries follow the rules of release 0.2.
+const FAIR: u32 = 3;
+/// A longer key is remembered by its hash, and only longer answers are dropped. [`MOST_KEYS`] of this size take
+/// 61 MiB. In docs/guarantees.md.
+const SMALL: usize = 128;
+/// Below [`FAIR`], the oldest keys are forgotten if all take more bytes than this.
+const MOST_KEY_BYTES: u64 = 64 << 20;
 const OTHER_BYTES: &str = "this key came before with another command, which was applied. If that was yours, read the \
     state; else use a new key";
 const ANSWERS_UNUSABLE: &str = "the snapshot holds answers to commands with a key, which a Store that is durable by \
@@ -48,7 +56,9 @@ struct Answers {
     key_bytes: u64,
     /// The size of all answers.
     bytes: u64,
-    /// The answers below this number were dropped.
+    /// The size of those that are larger than [`SMALL`].
+    large_bytes: u64,
+    /// The answers below this number were dropped, or are small.
     dropped: u64,
     /// Whether a command may have other bytes when it comes again.
     any_bytes: bool,
@@ -65,20 +75,30 @@ impl Answers {
 
     fn forget_first(&mut self) {
         if let Some(kept) = self.kept.pop_front() {
-            self.bytes -= size_of(&kept);
+            self.release(size_of(&kept));
             self.key_bytes -= kept.key.len() as u64;
             self.by_key.remove(&kept.key);
             self.first += 1;
         }
     }
 
-    fn push(&mut self, kept: pb::Kept) -> u64 {
+    fn hold(&mut self, size: u64) {
+        self.bytes += size;
+        self.large_bytes += large(size);
+    }
+
+    fn release(&mut self, size: u64) {
+        self.bytes -= size;
+        self.large_bytes -= large(size);
+    }
+
+    fn push(&mut self, kept: pb::Kept, protocol: u32) -> u64 {
         let number = self.first + self.kept.len() as u64;
-        self.bytes += size_of(&kept);
+        self.hold(size_of(&kept));
         self.key_bytes += kept.key.len() as u64;
         self.by_key.insert(kept.key.clone(), number);
         self.kept.push_back(Arc::new(kept));
-        while self.kept.len() > MOST_KEYS || self.key_bytes > MOST_KEY_BYTES {
+        while self.kept.len() > MOST_KEYS || (protocol < FAIR && self.key_bytes > MOST_KEY_BYTES) {
             self.forget_first();
         }
         number
@@ -89,7 +109,7 @@ impl Answers {
     }
 
     /// Notes the answer to a command whose key was pushed before.
-    fn fill(&mut self, number: u64, reply: &Result<Vec<u8>>) {
+    fn fill(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
         let answer = match reply {
             Ok(reply) => Answer::Reply(reply.clone().into()),
             Err(Error::Rejected(reason)) => Answer::Rejected(reason.clone()),
@@ -100,20 +120,23 @@ impl Answers {
         let filled = pb::Kept { answer: Some(answer), ..pb::Kept::clone(kept) };
         let size = size_of(&filled);
         *kept = Arc::new(filled);
-        self.bytes += size;
-        self.drop_answers(number);
+        self.hold(size);
+        self.drop_answers(number, protocol >= FAIR);
     }
 
     /// Drops the oldest answers, but not this one, until the others fit.
-    fn drop_answers(&mut self, newest: u64) {
+    fn drop_answers(&mut self, newest: u64, keeps_small: bool) {
         self.dropped = self.dropped.max(self.first);
-        while self.bytes > MOST_BYTES && self.dropped < newest {
+        let counted = |all: &Self| if keeps_small { all.large_bytes } else { all.bytes };
+        while counted(self) > MOST_BYTES && self.dropped < newest {
             let number = self.dropped;
             self.dropped += 1;
             let Some(kept) = self.at(number) else { return };
             let size = size_of(kept);
-            *kept = Arc::new(pb::Kept { answer: None, ..pb::Kept::clone(kept) });
-            self.bytes -= size;
+            if large(size) > 0 || !keeps_small {
+                *kept = Arc::new(pb::Kept { answer: None, ..pb::Kept::clone(kept) });
+                self.release(size);
+            }
         }
     }
 
@@ -123,10 +146,18 @@ impl Answers {
         let (time, check) = (millis(command), fingerprint(command.data));
         let any_bytes = self.any_bytes;
         self.pass(time);
-        match self.by_key.get(key).copied() {
+        // A long key may be known in either form, whatever the version of this entry.
+        let hashed = (key.len() > SMALL).then(|| hashed(key));
+        let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
+        match known.copied() {
             None => {
-                let key = Bytes::copy_from_slice(key);
-                Source::Store(Some(self.push(pb::Kept { key, time, check, answer: None })))
+                let protocol = command.context.protocol;
+                let key = hashed
+                    .filter(|_| protocol >= FAIR)
+                    .unwrap_or_else(|| Bytes::copy_from_slice(key));
+                Source::Store(Some(
+                    self.push(pb::Kept { key, time, check, answer: None }, protocol),
+                ))
             }
             Some(number)
                 if self.at(number).is_some_and(|kept| any_bytes || kept.check == check) =>
@@ -154,6 +185,16 @@ fn size_of(kept: &pb::Kept) -> u64 {
         Some(Answer::Rejected(reason)) => reason.len() as u64,
         None => 0,
     }
+}
+
+/// What an answer of this size adds to [`Answers::large_bytes`].
+fn large(size: u64) -> u64 {
+    if size > SMALL as u64 { size } else { 0 }
+}
+
+/// What is remembered of a long key. The prefix keeps it apart from a short key that is a caller's own hash.
+fn hashed(key: &[u8]) -> Bytes {
+    [&section::MAGIC[..], &Sha256::digest(key)[..]].concat().into()
 }
 
 /// NB: no CRC-32, which is the same for all commands that end with their own.
@@ -186,6 +227,35 @@ pub(crate) struct Remembering<S: ?Sized> {
     feed: Open,
     /// Whether the Store says that its state lives in memory. Some durable ones do so while they are empty.
     pub(crate) in_memory: Arc<AtomicBool>,
+    pub(crate) oldest: Arc<OldestKey>,
+}
+
+/// The agreed time of the oldest remembered key, in milliseconds since 1970. 0: there is none.
+#[derive(Debug, Default)]
+pub(crate) struct OldestKey(AtomicU64);
+
+impl OldestKey {
+    /// Its age at this time. Zero without a key.
+    pub(crate) fn age(&self, now: SystemTime) -> Duration {
+        let time = Some(self.0.load(Ordering::Relaxed)).filter(|time| *time > 0);
+        let now = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        time.map_or(Duration::ZERO, |time| now.saturating_sub(Duration::from_millis(time)))
+    }
+}
+
+/// The commands of the entries that count as applied. After a failure, no part of its entry does.
+fn whole_entries<'a, 'b>(
+    batch: &'a [Command<'b>],
+    replies: &[Result<Vec<u8>>],
+) -> &'a [Command<'b>] {
+    let failed = replies.iter().position(|r| !matches!(r, Ok(_) | Err(Error::Rejected(_))));
+    match failed.and_then(|at| batch.get(at)) {
+        Some(failed) => {
+            batch.split_at(batch.partition_point(|c| c.context.index < failed.context.index)).0
+        }
+        None if replies.len() == batch.len() => batch,
+        None => &[],
+    }
 }
 
 /// The check for the snapshots that a [`Remembering`] around this Store writes.
@@ -224,11 +294,20 @@ impl<S: Store + ?Sized> Remembering<S> {
         let applied = store.applied();
         feed.restored(applied.unwrap_or(0));
         let answers = Answers { any_bytes: !store.repeats_are_equal(), ..Answers::default() };
-        Self { store, answers, feed: Open(feed), in_memory: Arc::new(applied.is_none().into()) }
+        Self {
+            store,
+            answers,
+            feed: Open(feed),
+            in_memory: Arc::new(applied.is_none().into()),
+            oldest: Arc::default(),
+        }
     }
 
-    /// Notes it if the Store has turned out to be durable by itself.
-    fn watch_kind(&self) {
+    /// Publishes the oldest key, and whether the Store has turned out to be durable by itself.
+    fn refresh(&self) {
+        self.oldest
+            .0
+            .store(self.answers.kept.front().map_or(0, |kept| kept.time), Ordering::Relaxed);
         if self.in_memory.load(Ordering::Relaxed) && self.store.applied().is_some() {
             self.in_memory.store(false, Ordering::Relaxed);
         }
@@ -262,11 +341,13 @@ impl<S: Store + ?Sized> Remembering<S> {
         };
         let mut given = given.into_iter();
         let mut replies = Vec::with_capacity(batch.len());
-        for source in sources {
+        for (source, command) in sources.into_iter().zip(batch) {
             let reply = match source {
                 Source::Store(number) => {
                     let Some(reply) = given.next() else { return replies };
-                    number.into_iter().for_each(|number| self.answers.fill(number, &reply));
+                    if let Some(number) = number {
+                        self.answers.fill(number, &reply, command.context.protocol);
+                    }
                     reply
                 }
                 Source::Known(answer) => answer,
@@ -306,8 +387,11 @@ impl<S: Store + ?Sized> Store for Remembering<S> {
         if let Some(last) = batch.last() {
             self.answers.pass(millis(last));
         }
-        self.watch_kind();
-        self.feed.0.push(batch, &replies, &repeated);
+        let whole = whole_entries(batch, &replies);
+        if whole.len() == batch.len() {
+            self.refresh();
+        }
+        self.feed.0.push(whole, &replies, &repeated);
         replies
     }
 
@@ -339,10 +423,10 @@ impl<S: Store + ?Sized> Store for Remembering<S> {
         snapshot.leave_out(bytes);
         self.answers = Answers { any_bytes: self.answers.any_bytes, ..Answers::default() };
         for kept in kept {
-            self.answers.push(kept);
+            self.answers.push(kept, FAIR);
         }
         self.store.restore_from(snapshot).await?;
-        self.watch_kind();
+        self.refresh();
         self.feed.0.restored(snapshot.index());
         Ok(())
     }

@@ -4,7 +4,8 @@
 //! [`Store`] of it, and keeps what every such Store needs: the index and the data directory that its state
 //! belongs to, in one [`Mark`]. Invariants:
 //! - a state is never used beside another data directory than the one that it was written in;
-//! - an error of the database never becomes an answer to a command.
+//! - an error of the database never becomes an answer to a command;
+//! - after `apply`, `restore` or `sync_through` has failed or panicked, the database is not called again (R3).
 
 use async_trait::async_trait;
 
@@ -62,12 +63,12 @@ impl Mark {
 ///
 /// Every function may block: the library calls them on a thread of their own, one at a time. Any error
 /// can be returned with `?`, and says that the database failed. The node then stops, and goes on from the
-/// last [`Mark`] when it is started again. A panic is the same.
+/// last [`Mark`] when it is started again; until then the Store gets no further call. A panic is the same.
 ///
 /// Wrap it in [`Durable`] and give that to [`Raft::new`](crate::Raft::new).
 pub trait DurableStore: Send + Sync + 'static {
-    /// The mark that was written last. None: the database is empty. Called by [`Durable::new`], after
-    /// [`DurableStore::sync_through`], and after an error of [`DurableStore::apply`].
+    /// The mark that was written last. None: the database is empty. Called by [`Durable::new`], and after
+    /// [`DurableStore::sync_through`].
     ///
     /// After a crash it may be an older one, if data and mark are of the same moment. So a database may
     /// commit without a sync: the library applies again what is missing.
@@ -166,6 +167,7 @@ pub struct Durable<D> {
     /// The data directory of this node.
     directory: Incarnation,
     applied: Index,
+    has_failed: bool,
 }
 
 impl<D: DurableStore> Durable<D> {
@@ -176,41 +178,28 @@ impl<D: DurableStore> Durable<D> {
     pub fn new(store: D) -> Result<Self> {
         let found = store.mark().map_err(error)?;
         let applied = found.map_or(0, Mark::index);
-        Ok(Self { store, found, directory: Incarnation::from_u128(0), applied })
+        Ok(Self { store, found, directory: Incarnation::from_u128(0), applied, has_failed: false })
     }
 
     fn mark(&self, index: Index) -> Mark {
         Mark { directory: self.directory, index }
     }
 
-    /// Whether the database is where it was before the last batch.
-    fn has_kept_nothing(&self) -> bool {
-        self.store.mark().is_ok_and(|mark| mark.map_or(0, Mark::index) == self.applied)
+    /// Makes a call that changes the database. After an error or a panic, the memory of the Store may not match its
+    /// database any more, so it gets no further call.
+    fn change<T>(&mut self, call: impl FnOnce(&mut D) -> Result<T, BoxError>) -> Result<T> {
+        self.working()?;
+        self.has_failed = true;
+        let result = call(&mut self.store).map_err(failure)?;
+        self.has_failed = false;
+        Ok(result)
     }
 
-    /// Applies each entry in a transaction of its own, up to the first that fails. So the error names the entry
-    /// that causes it, and everything before it is applied.
-    fn apply_entries(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        let mut answers = Vec::with_capacity(batch.len());
-        for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
-            let index = entry.first().map_or(0, |first| first.context.index);
-            match self.store.apply(entry, self.mark(index)) {
-                Ok(given) if given.len() == entry.len() => {
-                    self.applied = index;
-                    answers.extend(given.into_iter().map(|answer| answer.map_err(Error::Rejected)));
-                }
-                Ok(given) => {
-                    let reason = format!("{} answers to {} commands", given.len(), entry.len());
-                    answers.push(Err(Error::fatal(reason)));
-                    break;
-                }
-                Err(source) => {
-                    answers.push(Err(Error::fatal(InBatch { first: index, last: index, source })));
-                    break;
-                }
-            }
+    fn working(&self) -> Result<&D> {
+        match self.has_failed {
+            true => Err(Error::fatal("the database has failed before: open it again")),
+            false => Ok(&self.store),
         }
-        answers
     }
 }
 
@@ -220,15 +209,6 @@ fn error(e: BoxError) -> Error {
         Ok(own) => *own,
         Err(other) => Error::Fatal(other),
     }
-}
-
-/// Where a database failed, as far as that is known.
-#[derive(Debug, thiserror::Error)]
-#[error("in the batch of entries {first} to {last}")]
-struct InBatch {
-    first: Index,
-    last: Index,
-    source: BoxError,
 }
 
 /// The same, where nobody is to take it for an answer.
@@ -242,30 +222,28 @@ fn failure(e: BoxError) -> Error {
 #[async_trait]
 impl<D: DurableStore> Store for Durable<D> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        let first = batch.first().map_or(self.applied, |first| first.context.index);
-        let index = batch.last().map_or(first, |last| last.context.index);
-        match self.store.apply(batch, self.mark(index)) {
+        let mark = self.mark(batch.last().map_or(self.applied, |last| last.context.index));
+        match self.change(|store| store.apply(batch, mark)) {
             Ok(answers) => {
-                self.applied = index;
+                self.applied = mark.index;
                 answers.into_iter().map(|answer| answer.map_err(Error::Rejected)).collect()
             }
-            Err(_) if first < index && self.has_kept_nothing() => self.apply_entries(batch),
-            Err(source) => vec![Err(Error::fatal(InBatch { first, last: index, source }))],
+            Err(error) => vec![Err(error)],
         }
     }
 
     async fn query(&self, query: &[u8]) -> Result<Vec<u8>> {
-        self.store.query(query).map_err(error)
+        self.working()?.query(query).map_err(error)
     }
 
     async fn capture(&self) -> Result<Capture> {
-        self.store.capture().map_err(failure)
+        self.working()?.capture().map_err(failure)
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let index = snapshot.index();
-        self.store.restore(snapshot, self.mark(index)).map_err(failure)?;
-        self.applied = index;
+        let mark = self.mark(snapshot.index());
+        self.change(|store| store.restore(snapshot, mark))?;
+        self.applied = mark.index;
         Ok(())
     }
 
@@ -277,9 +255,10 @@ impl<D: DurableStore> Store for Durable<D> {
         if zoo::has(Bug::StoreUnsynced) {
             return Ok(true);
         }
-        let synced = self.store.sync_through(self.mark(index)).map_err(failure)?;
+        let mark = self.mark(index);
+        let synced = self.change(|store| store.sync_through(mark))?;
         if synced {
-            self.applied = self.store.mark().map_err(failure)?.map_or(0, Mark::index);
+            self.applied = self.change(|store| store.mark())?.map_or(0, Mark::index);
         }
         Ok(synced)
     }

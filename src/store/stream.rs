@@ -6,6 +6,7 @@ use std::fmt;
 use std::io::{self, Read, Write};
 
 use crate::error::{Error, Result};
+use crate::protocol::NEWEST;
 use crate::tasks;
 use crate::types::Index;
 
@@ -15,7 +16,8 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// The bytes of a snapshot.
 pub(super) type Body = Box<dyn Read + Send>;
 
-type WriteView = Box<dyn FnOnce(&mut dyn Write) -> Result<(), BoxError> + Send>;
+/// The number is the protocol version that the bytes may need.
+type WriteView = Box<dyn FnOnce(&mut dyn Write, u32) -> Result<(), BoxError> + Send>;
 
 /// The state of a Store at one moment, which is written out later.
 ///
@@ -42,6 +44,9 @@ type WriteView = Box<dyn FnOnce(&mut dyn Write) -> Result<(), BoxError> + Send>;
 pub struct Capture {
     write: WriteView,
     size: Option<u64>,
+    protocol: u32,
+    /// Whether the view itself checks that its bytes can be restored.
+    is_checked: bool,
 }
 
 impl Capture {
@@ -53,7 +58,26 @@ impl Capture {
     pub fn new(
         write: impl FnOnce(&mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
-        Self { write: Box::new(write), size: None }
+        let write = Box::new(move |out: &mut dyn Write, _| write(out));
+        Self { write, size: None, protocol: NEWEST, is_checked: false }
+    }
+
+    /// A view of about `size` bytes that writes only what it has read back. It gets the protocol version of the cluster.
+    #[cfg(feature = "typed")]
+    pub(crate) fn checked(
+        size: u64,
+        write: impl FnOnce(&mut dyn Write, u32) -> Result<(), BoxError> + Send + 'static,
+    ) -> Self {
+        Self { write: Box::new(write), size: Some(size), protocol: NEWEST, is_checked: true }
+    }
+
+    pub(crate) fn is_checked(&self) -> bool {
+        self.is_checked
+    }
+
+    /// The same view, for a cluster that uses this protocol version.
+    pub(crate) fn for_protocol(self, protocol: u32) -> Self {
+        Self { protocol, ..self }
     }
 
     /// How many bytes it will write, if that is known.
@@ -66,7 +90,7 @@ impl Capture {
     /// # Errors
     /// Those of the view, and of `out`.
     pub fn write_to(self, out: &mut dyn Write) -> Result<(), BoxError> {
-        (self.write)(out)
+        (self.write)(out, self.protocol)
     }
 }
 
@@ -74,7 +98,7 @@ impl Capture {
 impl From<Vec<u8>> for Capture {
     fn from(state: Vec<u8>) -> Self {
         let size = Some(state.len() as u64);
-        Self { write: Box::new(move |out| Ok(out.write_all(&state)?)), size }
+        Self { size, ..Self::new(move |out| Ok(out.write_all(&state)?)) }
     }
 }
 
@@ -86,7 +110,9 @@ impl Capture {
         write: impl FnOnce(Self, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
         let size = self.size.map(|size| size + more);
-        Self { write: Box::new(move |out| write(self, out)), size }
+        let (protocol, is_checked) = (self.protocol, self.is_checked);
+        let write = move |out: &mut dyn Write, protocol| write(self.for_protocol(protocol), out);
+        Self { write: Box::new(write), size, protocol, is_checked }
     }
 }
 

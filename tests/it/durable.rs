@@ -247,7 +247,11 @@ async fn a_database_refuses_commands_and_queries_and_stops_the_node_when_it_fail
 }
 
 fn start(dir: &Path, store: impl Store) -> Running {
-    let config = Config { data_dir: Some(dir.to_owned()), ..config() };
+    start_with(dir, store, config())
+}
+
+fn start_with(dir: &Path, store: impl Store, config: Config) -> Running {
+    let config = Config { data_dir: Some(dir.to_owned()), ..config };
     let transport = MemoryNetwork::new(1).endpoint("n1:1");
     let raft = Raft::with_transport(Arc::new(transport), "n1:1", store, logger(), config).unwrap();
     Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.lead(1)) }
@@ -346,4 +350,19 @@ async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
     let error = node.mailbox.propose_once("key", "x").await.unwrap_err();
     assert!(matches!(error, Error::Invalid(_)), "{error}");
     node.stop().await;
+}
+
+/// The mark of the database stays below the skipped entry.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_skipped_entry_stays_skipped_without_the_setting() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), Disk::default());
+    let node = start(dir.path(), disk.open());
+    node.mailbox.put("a").await;
+    assert!(node.mailbox.propose("fail").await.unwrap_err().outcome_unknown());
+    let Err(Error::StoreFailed { index, .. }) = node.task.await.unwrap() else { panic!() };
+    for skip_apply in [vec![index], Vec::new()] {
+        let node = start_with(dir.path(), disk.open(), Config { skip_apply, ..config() });
+        assert_eq!(node.count().await, 1);
+        node.crash().await;
+    }
 }

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use raftline::log::{LogBatch, LogStorage, Recovered};
 use raftline::testing::cluster::Cluster;
-use raftline::{Config, Error, Raft, Result, Store, async_trait};
+use raftline::{Config, Error, Identity, Position, Raft, Result, StorageError, Store, async_trait};
 use slog::Logger;
 use tokio::sync::Semaphore;
 
@@ -221,4 +222,52 @@ async fn a_wildcard_address_needs_an_advertised_one() {
     let raft = Raft::new("0.0.0.0:0", Journal::default(), logger(), config()).unwrap();
     let error = raft.lead(1).await.unwrap_err();
     assert!(matches!(error, Error::Config { field: "advertise_addr", .. }), "{error}");
+}
+
+/// A log whose `load` reports that it has begun, and waits for the test.
+#[derive(Debug)]
+struct SlowLog {
+    begun: Arc<Semaphore>,
+    go: std::sync::mpsc::Receiver<()>,
+}
+
+impl LogStorage for SlowLog {
+    fn load(&mut self) -> Result<Recovered, StorageError> {
+        self.begun.add_permits(1);
+        self.go.recv().unwrap();
+        Ok(Recovered::default())
+    }
+
+    fn identify(&mut self, _: &Identity) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    fn append(&mut self, _: &[LogBatch]) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    fn close(&mut self) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    fn compact(&mut self, _: Position) -> Result<(), StorageError> {
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shutdown_waits_for_the_log_that_a_dropped_start_was_reading() {
+    let (begun, (release, go)) = (Arc::new(Semaphore::new(0)), std::sync::mpsc::channel());
+    let log = Box::new(SlowLog { begun: begun.clone(), go });
+    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config()).unwrap();
+    let raft = raft.with_log(log, Arc::new(raftline::vfs::MemVfs::default()));
+    let (mailbox, task) = (raft.mailbox(), tokio::spawn(raft.lead(1)));
+    drop(begun.acquire().await);
+    task.abort();
+    assert!(task.await.unwrap_err().is_cancelled());
+    let early = mailbox.shutdown().now_or_never();
+    release.send(()).unwrap();
+    assert!(early.is_none(), "the log is still open");
+    mailbox.shutdown().await.unwrap();
+    assert_eq!(Arc::strong_count(&begun), 1, "the log is gone");
 }

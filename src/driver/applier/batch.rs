@@ -4,14 +4,16 @@
 //! proposer of an entry that did not count as applied.
 
 use std::any::Any;
-use std::collections::BTreeSet;
-use std::mem;
+use std::collections::{BTreeSet, TryReserveError};
+use std::error::Error as StdError;
+use std::{io, iter, mem};
 
+use super::suspects::{Cause, Failure};
 use crate::error::{Error, Result};
 use crate::node::effect::Committed;
 use crate::node::envelope;
 use crate::node::event::Applied;
-use crate::store::{self, Context, SKIP_REMEDY, panic_text};
+use crate::store::{self, Context, Panicked, SKIP_REMEDY, panic_text};
 use crate::types::Index;
 use crate::zoo::{self, Bug};
 
@@ -50,7 +52,10 @@ impl<'a> Batch<'a> {
             }
             let before = batch.proposals.len();
             if !skip.contains(&index) {
-                let context = Context::at(index, entry.term, entry.time);
+                let context = Context {
+                    protocol: entry.protocol,
+                    ..Context::at(index, entry.term, entry.time)
+                };
                 let commands = envelope::marked_commands(&entry.data);
                 batch.proposals.extend(commands.map(|(data, keyed)| {
                     let (key, data) = match envelope::split_key(data).filter(|_| keyed) {
@@ -68,54 +73,105 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// What to do if one of several entries makes the Store panic.
-const BATCH_REMEDY: &str = "Mend the Store and restart. The log names the first entry of the batch, not the one \
-    that is the cause";
-
 pub(crate) type Panic = Box<dyn Any + Send>;
 pub(crate) type Answers = Vec<Result<Vec<u8>>>;
 
-/// What a Store's answers to a batch amount to: the answers that count, and the entry from which
-/// on nothing counts as applied, with the error that ends the node.
-pub(crate) fn judge(
+/// A batch that ends the node. Nothing counts as applied from the entry `failure.first` on.
+pub(crate) struct Failed {
+    pub(crate) failure: Failure,
+    reason: String,
+    /// The Store's own remedy.
+    remedy: Option<&'static str>,
+}
+
+impl Failed {
+    /// The error that ends the node. Without a remedy, it advises to skip the entry.
+    pub(crate) fn into_error(self, remedy: Option<&'static str>) -> Error {
+        let Self { failure: Failure { first, last, .. }, mut reason, remedy: own } = self;
+        if first < last {
+            reason = format!("{reason} (in the batch of entries {first} to {last})");
+        }
+        Error::StoreFailed { index: first, reason, remedy: own.or(remedy).unwrap_or(SKIP_REMEDY) }
+    }
+}
+
+/// What a Store's answers to a batch amount to: the answers that count, and the failure, if there is one.
+pub(crate) fn examine(
     proposals: &[store::Command<'_>],
     answers: Result<Answers, Panic>,
-) -> (Answers, Option<(Index, Error)>) {
+) -> (Answers, Option<Failed>) {
     let first = proposals.first().map_or(0, |p| p.context.index);
     let last = proposals.last().map_or(0, |p| p.context.index);
     let broken = |reason: String| {
-        // Nobody knows which of several entries it was, and the wrong one must not be skipped.
-        let remedy = if first == last { SKIP_REMEDY } else { BATCH_REMEDY };
-        let error = Error::StoreFailed { index: first, reason, remedy };
-        (Vec::new(), Some((first, error)))
+        let failure = Failure { first, last, cause: Cause::Bug };
+        (Vec::new(), Some(Failed { failure, reason, remedy: None }))
     };
     let mut answers = match answers {
         Ok(answers) => answers,
-        Err(panic) => {
-            let text = panicked("apply_batch", &*panic);
-            return broken(format!("{text} (in the batch of entries {first} to {last})"));
-        }
+        Err(panic) => return broken(panicked("apply_batch", &*panic)),
     };
     let fatal = answers.iter().position(|a| !matches!(a, Ok(_) | Err(Error::Rejected(_))));
     let fatal = fatal.filter(|_| !zoo::has(Bug::StoreErrorIgnored));
     let (given, asked) = (answers.len(), proposals.len());
-    if let Some((at, index)) = fatal.and_then(|at| Some((at, proposals.get(at)?.context.index))) {
-        let failed = answers.drain(at..).next().and_then(Result::err);
-        let error = match failed {
-            Some(error @ Error::StoreFailed { .. }) => error,
-            other => {
-                let reason = other.map(reason_of).unwrap_or_default();
-                Error::StoreFailed { index, reason, remedy: SKIP_REMEDY }
+    if let Some(at) = fatal
+        && let Some(index) = proposals.get(at).map(|p| p.context.index)
+        && let Some(Err(error)) = answers.split_off(at).into_iter().next()
+    {
+        let cause = cause_of(&error);
+        // A Store that works in transactions gives one error for the whole batch. Only answers before the error show
+        // that it does not, and those to commands with a key may be the library's.
+        let is_exact = cause == Cause::Bug || proposals.iter().take(at).any(|p| p.key.is_none());
+        let failure = Failure { first: index, last: if is_exact { index } else { last }, cause };
+        let failed = match error {
+            Error::StoreFailed { reason, remedy, .. } => {
+                Failed { failure: Failure { last: index, ..failure }, reason, remedy: Some(remedy) }
             }
+            other => Failed { failure, reason: reason_of(other), remedy: None },
         };
-        return (answers, Some((index, error)));
+        return (answers, Some(failed));
     }
     if given != asked {
-        return broken(format!(
-            "apply_batch gave {given} answers to {asked} proposals (entries {first} to {last})"
-        ));
+        return broken(format!("apply_batch gave {given} answers to {asked} proposals"));
     }
     (answers, None)
+}
+
+/// [`examine`] for a node without earlier runs: the entry that failed, and the error that ends the node.
+#[cfg(any(test, feature = "testing"))]
+pub(crate) fn judge(
+    proposals: &[store::Command<'_>],
+    answers: Result<Answers, Panic>,
+) -> (Answers, Option<(Index, Error)>) {
+    let (answers, failed) = examine(proposals, answers);
+    let ended = |failed: Failed| {
+        let failure = failed.failure;
+        (failure.first, failed.into_error(failure.own_remedy()))
+    };
+    (answers, failed.map(ended))
+}
+
+/// What an error of the Store and its sources reveal about the cause.
+pub(crate) fn cause_of(error: &Error) -> Cause {
+    let mut chain = iter::successors(Some(error as &(dyn StdError + 'static)), |&e| e.source());
+    let cause = |e: &(dyn StdError + 'static)| match e {
+        _ if e.is::<Panicked>() => Some(Cause::Bug),
+        _ if is_of_resource(e) => Some(Cause::Resource),
+        _ => None,
+    };
+    chain.find_map(cause).unwrap_or(Cause::Other)
+}
+
+fn is_of_resource(error: &(dyn StdError + 'static)) -> bool {
+    // NB: bincode does not give the error that it wraps as its source.
+    #[cfg(feature = "bincode")]
+    if let Some(bincode::ErrorKind::Io(e)) =
+        error.downcast_ref::<bincode::Error>().map(|e| &**e).or_else(|| error.downcast_ref())
+    {
+        return crate::error::is_local(e);
+    }
+    error.is::<io::Error>()
+        || error.is::<TryReserveError>()
+        || matches!(error.downcast_ref(), Some(Error::Storage(_)))
 }
 
 /// Answers the proposers of a batch, up to the entry that failed. The rest stays undecided: an

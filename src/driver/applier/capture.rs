@@ -3,10 +3,11 @@
 //! Invariants:
 //! - exactly one `SnapshotBuilt` or `SnapshotFailed` for each, whatever ends it: a view or a disk that fails
 //!   or hangs, a panic, a runtime that never gets to it;
-//! - a view becomes a snapshot only if it was written to its end without an error (R20);
+//! - a view becomes a snapshot only if it was written to its end without an error, and the Store can read it back
+//!   (R20);
 //! - one view is written at a time: one that hangs holds up the next, and no more than one thread.
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
@@ -21,7 +22,8 @@ use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::node::event::Event;
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
-use crate::store::stream::Capture;
+use crate::store::SnapshotCheck;
+use crate::store::stream::{Capture, Snapshot};
 use crate::types::{Membership, Position, SnapshotMeta};
 use crate::zoo::{self, Bug};
 
@@ -140,11 +142,7 @@ impl Desk {
         let (state, rest) = (lock(&self.state), self.pace.rest(bytes));
         let rested = self.given_up.wait_timeout_while(state, rest, |state| state.pending.is_some());
         let (mut state, _) = rested.unwrap_or_else(PoisonError::into_inner);
-        if state.pending.is_none() {
-            return Err(io::Error::other("the snapshot was given up"));
-        }
-        state.moved = Some(Instant::now());
-        Ok(())
+        moved(&mut state)
     }
 }
 
@@ -154,12 +152,25 @@ pub(crate) struct Seat(Arc<Desk>);
 
 impl Seat {
     /// Writes the view to a file, and tells. Blocks on the disk and on the view.
-    pub(crate) fn write(self, dir: &SnapshotDir, membership: Membership, capture: Capture) {
+    pub(crate) fn write(
+        self,
+        dir: &SnapshotDir,
+        membership: Membership,
+        capture: Capture,
+        check: SnapshotCheck,
+    ) {
         let pending = lock(&self.0.state).pending.as_ref().map(|p| (p.position, p.logger.clone()));
         let Some((position, logger)) = pending else { return };
         info!(logger, "writing a snapshot"; "index" => position.index);
         let go_on = |bytes| self.0.go_on(bytes);
-        let write = || write_snapshot(dir, position, membership, capture, go_on);
+        let write = || {
+            let is_checked = capture.is_checked();
+            let writer = write_view(dir, position, membership, capture, go_on)?;
+            if !is_checked {
+                self.check(&writer, position, check)?;
+            }
+            Ok(writer.finish()?)
+        };
         let written = match catch_unwind(AssertUnwindSafe(write)) {
             Ok(written) => written.map_err(reason_of),
             Err(panic) => Err(panicked("the Store's view", &*panic)),
@@ -168,6 +179,43 @@ impl Seat {
             pending.written = written;
         }
     }
+
+    /// Lets the Store read the unfinished file.
+    fn check(
+        &self,
+        writer: &SnapshotWriter,
+        position: Position,
+        check: SnapshotCheck,
+    ) -> Result<()> {
+        let reader = writer.read_back()?;
+        let size = reader.meta().size;
+        let body = Watched { body: reader.into_body(), desk: self.0.clone() };
+        check(&mut Snapshot::new(position.index, size, body)).map_err(|error| {
+            Error::fatal(format!("the Store cannot read it back: {}", reason_of(error)))
+        })
+    }
+}
+
+/// The body of a snapshot that is being checked. A read counts as progress, and fails once the view was given up.
+struct Watched<R> {
+    body: R,
+    desk: Arc<Desk>,
+}
+
+impl<R: Read> Read for Watched<R> {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        moved(&mut lock(&self.desk.state))?;
+        self.body.read(buf)
+    }
+}
+
+/// Notes that a view has made progress. Fails if it was given up.
+fn moved(state: &mut State) -> io::Result<()> {
+    if state.pending.is_none() {
+        return Err(io::Error::other("the snapshot was given up"));
+    }
+    state.moved = Some(Instant::now());
+    Ok(())
 }
 
 impl Drop for Seat {
@@ -189,6 +237,18 @@ pub(crate) fn write_snapshot(
     capture: Capture,
     go_on: impl Fn(usize) -> io::Result<()>,
 ) -> Result<SnapshotMeta> {
+    Ok(write_view(dir, position, membership, capture, go_on)?.finish()?)
+}
+
+/// As [`write_snapshot`], but the file is not finished.
+fn write_view(
+    dir: &SnapshotDir,
+    position: Position,
+    membership: Membership,
+    capture: Capture,
+    go_on: impl Fn(usize) -> io::Result<()>,
+) -> Result<SnapshotWriter> {
+    let capture = capture.for_protocol(membership.protocol);
     let mut writer = dir.create(position, membership)?;
     if let Some(size) = capture.size() {
         writer.require_room(size)?;
@@ -208,7 +268,7 @@ pub(crate) fn write_snapshot(
     }
     flushed?;
     (file.go_on)(0)?;
-    Ok(file.writer.finish()?)
+    Ok(file.writer)
 }
 
 /// The file of a snapshot, as a view sees it.

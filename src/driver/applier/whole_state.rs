@@ -6,8 +6,9 @@ use std::sync::Arc;
 use futures::FutureExt;
 use slog::{info, warn};
 
-use super::batch::{panicked, reason_of};
+use super::batch::{cause_of, panicked, reason_of};
 use super::capture::Pending;
+use super::suspects::{Cause, Failure};
 use super::{Task, still_shared};
 use crate::driver::resources;
 use crate::error::{Error, Result, StorageError};
@@ -20,12 +21,21 @@ use crate::tasks;
 use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
 const RESTORE_REMEDY: &str =
-    "Mend the Store and restart: the snapshot is kept and will be restored again";
+    "Fix the Store and restart: the snapshot is kept and will be restored again";
 
-const REPLACE_REMEDY: &str = "This entry restores a backup. Mend the Store and restart. If no replica can read the \
-    backup, list this index in Config::skip_apply alike on every node: then the old state stays";
+const REPLACE_REMEDY: &str = "This entry restores a backup. Fix the Store and restart. Only if the backup itself is \
+    the cause, and no replica has restored it: list this index in Config::skip_apply on every node, and the old state stays";
 
-const SYNC_REMEDY: &str = "Mend the Store and restart: the log still holds what the Store lacks";
+const SYNC_REMEDY: &str = "Fix the Store and restart: the log still holds what the Store lacks";
+
+/// How a restore ended.
+enum Restored {
+    /// The Store has taken so many bytes.
+    Whole(u64),
+    /// The file is gone, because a newer snapshot is restored next.
+    Superseded,
+    Failed(String, Cause),
+}
 
 impl<S: Store> Task<S> {
     pub(super) async fn capture(&mut self, position: Position, membership: Membership) {
@@ -41,8 +51,9 @@ impl<S: Store> Task<S> {
             Ok(Err(error)) => return self.desk.give_up(&none(&reason_of(error))),
             Err(panic) => return self.desk.give_up(&none(&panicked("capture", &*panic))),
         };
-        let dir = parts.snapshots.clone();
-        self.writes.spawn_blocking(tasks::boxed(move || seat.write(&dir, membership, capture)));
+        let (dir, check) = (parts.snapshots.clone(), self.check_snapshot);
+        let write = move || seat.write(&dir, membership, capture, check);
+        self.writes.spawn_blocking(tasks::boxed(write));
     }
 
     /// A sync that fails stops the node: a later one may succeed although the data is lost (R5).
@@ -105,22 +116,36 @@ impl<S: Store> Task<S> {
             let mut reader = dir.open_snapshot(position)?;
             reader.verify().map(|()| reader)
         };
-        if let Some(size) = self.restore(position.index, open, RESTORE_REMEDY).await? {
-            info!(self.parts.logger, "snapshot restored"; "index" => position.index,
-                "term" => position.term, "bytes" => size);
-            self.parts.inbox.complete(Event::Installed { index: position.index });
+        let index = position.index;
+        match self.restore(index, open).await? {
+            Restored::Whole(size) => {
+                info!(self.parts.logger, "snapshot restored"; "index" => index,
+                    "term" => position.term, "bytes" => size);
+                self.parts.inbox.complete(Event::Installed { index });
+            }
+            Restored::Superseded => {}
+            Restored::Failed(reason, _) => {
+                return Err(Error::StoreFailed { index, reason, remedy: RESTORE_REMEDY });
+            }
         }
         Ok(())
     }
 
     pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
+        self.note_call(index, index).await?;
         if self.skip.contains(&index) {
             warn!(self.parts.logger, "Config::skip_apply keeps the state that a backup was to replace: empty every \
                 node that has restored the backup"; "index" => index);
         } else {
             let open = move |dir: &SnapshotDir| dir.open_backup(backup);
-            let Some(size) = self.restore(index, open, REPLACE_REMEDY).await? else {
-                return Ok(());
+            let size = match self.restore(index, open).await? {
+                Restored::Whole(size) => size,
+                Restored::Superseded => return Ok(()),
+                Restored::Failed(reason, cause) => {
+                    let remedy = self.note_failure(Failure { first: index, last: index, cause });
+                    let remedy = remedy.await.unwrap_or(REPLACE_REMEDY);
+                    return Err(Error::StoreFailed { index, reason, remedy });
+                }
             };
             if let Some(applied) = self.store.applied().filter(|applied| *applied != index) {
                 let reason =
@@ -133,17 +158,16 @@ impl<S: Store> Task<S> {
         }
         self.applied = index;
         self.parts.inbox.applied(index);
+        self.note_success().await;
         Ok(())
     }
 
-    /// Gives the Store a verified file as its state at `index`, and returns its size. None: the file is gone, because
-    /// a newer snapshot is restored next.
+    /// Gives the Store a verified file as its state at `index`.
     async fn restore(
         &mut self,
         index: Index,
         open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,
-        remedy: &'static str,
-    ) -> Result<Option<u64>> {
+    ) -> Result<Restored> {
         self.drain_queries().await;
         let opened = loop {
             let dir = self.parts.snapshots.clone();
@@ -155,7 +179,7 @@ impl<S: Store> Task<S> {
         };
         let reader = match opened {
             Ok(Ok(reader)) => reader,
-            Ok(Err(_)) if self.queue.covers(index) => return Ok(None),
+            Ok(Err(_)) if self.queue.covers(index) => return Ok(Restored::Superseded),
             Ok(Err(error)) => return Err(Error::Storage(error)),
             Err(error) => {
                 let reason = format!("reading the snapshot at index {index}: {error}");
@@ -168,16 +192,22 @@ impl<S: Store> Task<S> {
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
         let restored = self.patience.watch("restore", index, 0, call.catch_unwind()).await;
-        let reason = match (restored, snapshot.failure()) {
+        let (reason, cause) = match (restored, snapshot.failure()) {
             (Ok(Ok(())), None) => {
                 self.applied = index;
-                return Ok(Some(size));
+                return Ok(Restored::Whole(size));
             }
-            (Ok(Ok(())), Some(reason)) => format!("restore went on without the rest: {reason}"),
-            (Ok(Err(error)), _) => format!("restore failed: {}", reason_of(error)),
-            (Err(panic), _) => panicked("restore", &*panic),
+            (Ok(Ok(())), Some(reason)) => {
+                (format!("restore went on without the rest: {reason}"), Cause::Resource)
+            }
+            (Ok(Err(error)), _) => {
+                let cause = cause_of(&error);
+                (format!("restore failed: {}", reason_of(error)), cause)
+            }
+            (Err(panic), _) => (panicked("restore", &*panic), Cause::Bug),
         };
-        Err(Error::StoreFailed { index, reason, remedy })
+        let is_unread = snapshot.failure().is_some();
+        Ok(Restored::Failed(reason, if is_unread { Cause::Resource } else { cause }))
     }
 }
 

@@ -10,9 +10,11 @@
 //! - a record that was agreed to, but is not in force, has index 0: it is no membership.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::driver::shared::Lifetime;
 use crate::error::{Error, Result, StorageError};
 use crate::log::{LogBatch, LogStorage, Recovered};
 use crate::node::Boot;
@@ -49,6 +51,8 @@ pub(crate) struct Opened {
     pub(crate) first: Option<Incarnation>,
     /// What [`Opened::check`] found the Store to start from.
     reach: Option<Reach>,
+    /// The node has not ended while the log holds the lock of the directory. NB: dropped after `storage`.
+    pub(crate) lifetime: Option<Arc<Lifetime>>,
 }
 
 impl Opened {
@@ -92,7 +96,8 @@ impl Opened {
             ));
         }
         identity.boot += 1;
-        let mut opened = Self { storage, recovered, identity, first: None, reach: None };
+        let mut opened =
+            Self { storage, recovered, identity, first: None, reach: None, lifetime: None };
         opened.finish_recovery()?;
         Ok(opened)
     }

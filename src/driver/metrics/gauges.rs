@@ -3,6 +3,8 @@
 //! Invariant: no gauge goes on saying what is no longer known. Those about members are 0 unless this node leads them.
 //! When the node ends, it is unavailable, and the other gauges here are 0.
 
+use std::time::Duration;
+
 use litemap::LiteMap;
 use metrics::Gauge;
 
@@ -44,6 +46,7 @@ pub(crate) struct Gauges {
     of_status: [Gauge; OF_STATUS.len()],
     requests: Gauge,
     bytes: Gauge,
+    key_age: Gauge,
     members: LiteMap<NodeId, OfMember>,
 }
 
@@ -61,8 +64,14 @@ impl Gauges {
             of_status: OF_STATUS.map(|(name, help, _)| l.gauge(name, help)),
             requests: l.gauge("raftline_pending_requests", "Calls that wait for their answer"),
             bytes: l.gauge("raftline_pending_bytes", "The size of these calls"),
+            key_age: l
+                .gauge("raftline_oldest_key_age_seconds", "The age of the oldest remembered key"),
             members: LiteMap::new(),
         }
+    }
+
+    pub(crate) fn show_key_age(&self, age: Duration) {
+        self.key_age.set(age.as_secs_f64());
     }
 
     pub(crate) fn show(&mut self, status: &Status, (requests, bytes): (u64, u64)) {
@@ -99,6 +108,7 @@ impl Drop for Gauges {
         // If the recorder has panicked, a second panic would abort the program.
         if !std::thread::panicking() {
             self.show(&Status { role: Role::Stopped, ..Status::default() }, (0, 0));
+            self.show_key_age(Duration::ZERO);
         }
     }
 }

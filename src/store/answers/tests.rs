@@ -112,7 +112,7 @@ fn large_answers_are_dropped_and_their_keys_stay() {
         else {
             panic!("{key} is new")
         };
-        answers.fill(number, &Ok(vec![7; 1 << 20]));
+        answers.fill(number, &Ok(vec![7; 1 << 20]), FAIR);
         assert!(answers.bytes <= MOST_BYTES);
     }
     for key in 0..100_u64 {
@@ -215,4 +215,57 @@ async fn a_durable_store_without_answers_stops() {
 fn commands_that_end_with_their_own_checksum_are_told_apart() {
     let sealed = |data: &[u8]| [data, &crc32fast::hash(data).to_le_bytes()].concat();
     assert_ne!(fingerprint(&sealed(b"pay 1")), fingerprint(&sealed(b"pay 2")));
+}
+
+fn long_key(number: u64) -> Vec<u8> {
+    let mut key = vec![b'k'; 1024];
+    key[..8].copy_from_slice(&number.to_le_bytes());
+    key
+}
+
+fn is_known(answers: &mut Answers, key: &[u8], protocol: u32) -> bool {
+    let command = Command::new(b"x", Context { protocol, ..at(1, 1) });
+    matches!(answers.judge(&command, key, &HashMap::new()), Source::Known(_))
+}
+
+#[test]
+fn long_keys_push_others_out_only_while_release_0_2_may_be_a_member() {
+    let fit = MOST_KEY_BYTES / 1024;
+    let mut answers = Answers::default();
+    for number in 0..=fit {
+        assert!(!is_known(&mut answers, &long_key(number), 2));
+    }
+    assert_eq!(answers.first, 1);
+    for number in fit + 1..fit + 10 {
+        assert!(!is_known(&mut answers, &long_key(number), 3));
+    }
+    assert_eq!((answers.first, answers.key_bytes), (1, MOST_KEY_BYTES + 9 * 48));
+    for (number, protocol) in [(1, 3), (fit + 1, 3), (fit + 1, 2)] {
+        assert!(is_known(&mut answers, &long_key(number), protocol), "{number} {protocol}");
+    }
+}
+
+#[test]
+fn large_answers_push_small_ones_out_only_while_release_0_2_may_be_a_member() {
+    for protocol in [2, 3] {
+        let mut answers = Answers::default();
+        for (number, size) in (0..).zip([SMALL, 40 << 20, 40 << 20]) {
+            assert!(!is_known(&mut answers, &long_key(number), protocol));
+            answers.fill(number, &Ok(vec![7; size]), protocol);
+        }
+        assert_eq!(
+            [0, 1, 2].map(|number| answers.answer(number).is_ok()),
+            [protocol == 3, false, true]
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_long_key_and_the_age_of_the_oldest_key_survive_a_snapshot() {
+    let (key, mut store) = ("k".repeat(1024), restored(b"").await);
+    assert_eq!(store.oldest.age(at(1, 9).time), Duration::ZERO);
+    assert_eq!(one(&mut store, &key, "a", 2).await, "1");
+    let mut store = restored(&captured(&store).await).await;
+    assert_eq!(store.oldest.age(at(1, 9).time), Duration::from_secs(7 * 3600));
+    assert_eq!(one(&mut store, &key, "a", 3).await, "1");
 }

@@ -4,6 +4,7 @@
 
 mod applies;
 mod ends;
+mod failures;
 mod reads;
 mod replaced;
 mod views;
@@ -30,6 +31,7 @@ use crate::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::store::Committed as Proposal;
 use crate::store::stream::Snapshot;
 use crate::types::{ClusterId, ConfState, Membership, Position, SnapshotMeta};
+use crate::vfs::{MemVfs, Vfs as _};
 
 const LONG: Duration = Duration::from_secs(3600);
 
@@ -130,13 +132,7 @@ impl Store for Scripted {
         let mut answers = Vec::new();
         for proposal in batch {
             let call = AssertUnwindSafe(self.apply(proposal.data)).catch_unwind().await;
-            let answer = call.unwrap_or_else(|panic| {
-                Err(Error::StoreFailed {
-                    index: proposal.index,
-                    reason: panicked("apply", &*panic),
-                    remedy: crate::store::SKIP_REMEDY,
-                })
-            });
+            let answer = call.unwrap_or_else(|panic| Err(crate::store::Panicked::error(&*panic)));
             let stop = !matches!(answer, Ok(_) | Err(Error::Rejected(_)));
             answers.push(answer);
             if stop {
@@ -175,6 +171,10 @@ impl<S: Store> Rig<S> {
     }
 
     fn with(store: S, config: &Config, logger: Logger) -> Self {
+        Self::from(origin(1, &new_notes()), store, config, logger)
+    }
+
+    fn from(origin: Origin, store: S, config: &Config, logger: Logger) -> Self {
         let disk = FakeDisk::default();
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
         let (fatal, holds) = (FatalSink::default(), mpsc::channel().0);
@@ -187,7 +187,8 @@ impl<S: Store> Rig<S> {
             logger,
             holds,
         };
-        let (applier, task) = Applier::spawn(&Handle::current(), store, 1, config, parts.clone());
+        let (applier, task) =
+            Applier::start(&Handle::current(), store, origin, config, parts.clone());
         Self { applier, task, parts, disk, events: Vec::new() }
     }
 
@@ -251,6 +252,18 @@ impl<S: Store> Rig<S> {
         assert_unknown(waiters.remove(0)).await;
         error
     }
+}
+
+pub(super) fn new_notes() -> Notes {
+    let vfs = MemVfs::default();
+    vfs.create_dir_all("/data".as_ref()).unwrap();
+    Notes::new(Arc::new(vfs), "/data".into())
+}
+
+/// A start with nothing to replay.
+pub(super) fn origin(applied: Index, notes: &Notes) -> Origin {
+    let found = notes.read().unwrap();
+    Origin { applied, last: applied, notes: notes.clone(), found, check_snapshot: |_| Ok(()) }
 }
 
 fn membership() -> Membership {

@@ -1,0 +1,125 @@
+//! What the apply task records in the data directory for later runs: skipped entries, and where the Store failed.
+//!
+//! Each note is an empty file whose name holds its data. So it needs no free block and cannot be torn, and earlier
+//! releases ignore it. `docs/snapshot-format.md` lists the names. Every call blocks on the disk.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::error::StorageError;
+use crate::snapshot::io_error;
+use crate::types::Index;
+use crate::vfs::{OpenMode, Vfs};
+
+/// One note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Note {
+    /// This entry was skipped. The note is never removed.
+    Skipped(Index),
+    /// The Store was given these entries at a replay, and the call has not returned.
+    Applying { first: Index, last: Index },
+    /// The Store failed at one of these entries. This node has never applied an entry from `unapplied` on; 0: unknown.
+    Failed { first: Index, last: Index, unapplied: Index },
+}
+
+impl Note {
+    fn name(self) -> String {
+        match self {
+            Self::Skipped(index) => format!("skipped-{index}"),
+            Self::Applying { first, last } => format!("applying-{first}-{last}"),
+            Self::Failed { first, last, unapplied } => {
+                format!("apply-failed-{first}-{last}-{unapplied}")
+            }
+        }
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        let numbers: Vec<Index> = name.split('-').filter_map(|part| part.parse().ok()).collect();
+        let note = match numbers[..] {
+            [index] => Self::Skipped(index),
+            [first, last] => Self::Applying { first, last },
+            [first, last, unapplied] => Self::Failed { first, last, unapplied },
+            _ => return None,
+        };
+        (note.name() == name).then_some(note)
+    }
+}
+
+/// The notes of one data directory.
+#[derive(Clone, Debug)]
+pub(crate) struct Notes {
+    vfs: Arc<dyn Vfs>,
+    dir: PathBuf,
+}
+
+impl Notes {
+    pub(crate) fn new(vfs: Arc<dyn Vfs>, dir: PathBuf) -> Self {
+        Self { vfs, dir }
+    }
+
+    /// All notes.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn read(&self) -> Result<Vec<Note>, StorageError> {
+        match self.vfs.list(&self.dir) {
+            Ok(names) => Ok(names.iter().filter_map(|name| Note::parse(name)).collect()),
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            Err(e) => Err(io_error("list", &self.dir, e)),
+        }
+    }
+
+    /// Removes all notes durably, because they refer to a log that is gone.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn clear(&self) -> Result<(), StorageError> {
+        let notes = self.read()?;
+        notes.iter().try_for_each(|note| self.remove(*note))?;
+        if notes.is_empty() { Ok(()) } else { self.sync() }
+    }
+
+    /// Adds a note. It survives the end of the process, and after [`Notes::sync`] a loss of power.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(super) fn add(&self, note: Note) -> Result<(), StorageError> {
+        let path = self.dir.join(note.name());
+        let created = self.vfs.open(&path, OpenMode::Create).map(drop);
+        unless(created, ErrorKind::AlreadyExists).map_err(|e| io_error("create", &path, e))
+    }
+
+    /// # Errors
+    /// `Io`.
+    pub(super) fn remove(&self, note: Note) -> Result<(), StorageError> {
+        let path = self.dir.join(note.name());
+        unless(self.vfs.remove(&path), ErrorKind::NotFound)
+            .map_err(|e| io_error("remove", &path, e))
+    }
+
+    /// # Errors
+    /// `Io`.
+    pub(super) fn sync(&self) -> Result<(), StorageError> {
+        self.vfs.sync_dir(&self.dir).map_err(|e| io_error("sync directory", &self.dir, e))
+    }
+
+    /// The free space of the disk in bytes, if it is known.
+    pub(super) fn free_space(&self) -> Option<u64> {
+        self.vfs.free_space(&self.dir)
+    }
+}
+
+/// The indices of the entries that were skipped in earlier runs.
+pub(crate) fn skipped(notes: &[Note]) -> BTreeSet<Index> {
+    let index = |note: &Note| match note {
+        Note::Skipped(index) => Some(*index),
+        Note::Applying { .. } | Note::Failed { .. } => None,
+    };
+    notes.iter().filter_map(index).collect()
+}
+
+fn unless(result: io::Result<()>, harmless: ErrorKind) -> io::Result<()> {
+    result.or_else(|e| if e.kind() == harmless { Ok(()) } else { Err(e) })
+}

@@ -1,0 +1,138 @@
+//! Finds the entry at which a Store fails, over several runs, and decides what the operator is advised to do.
+//!
+//! Pure: the apply task writes the notes. A Store that failed is never called again in that run, so the entries of
+//! a failed batch are applied one at a time after the next start. An abort leaves no note of its own. So a replay
+//! notes each call beforehand, and applies the end of the log one entry at a time.
+//!
+//! Invariant: `Config::skip_apply` is advised only for an entry that is known exactly, that this node has never
+//! applied, and whose failure shows no sign of a lacking resource.
+
+use std::ops::RangeInclusive;
+
+use super::notes::Note;
+use crate::types::Index;
+
+/// So many entries at the end of the log are replayed one at a time. If an earlier entry aborts the process, it takes
+/// one more start to find it.
+const TAIL: u64 = 64;
+
+const RESOURCE_REMEDY: &str = "The disk or another resource has failed or is used up; the entry is not the cause. Free \
+    some space or fix the resource, then restart: the log still holds the entry";
+const BATCH_REMEDY: &str = "Any entry of the batch may be the cause. Restart: the node then applies them one at a \
+    time, and names the entry if the Store fails again";
+const REPLAY_REMEDY: &str = "This node may have applied the entry in an earlier run, or its disk has failed there. Check \
+    that this is the right program and version and that its disk works, or fix the Store; then restart";
+const DATABASE_REMEDY: &str =
+    "Check the database and its disk, then restart: the log still holds the entry";
+
+/// What is known about the cause of a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// An error of the disk or of another resource.
+    Resource,
+    /// A panic, or a broken contract.
+    Bug,
+    /// Any other error.
+    Other,
+}
+
+/// A failed call of the Store.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Failure {
+    /// It failed at one of the entries from `first` to `last`.
+    pub(crate) first: Index,
+    pub(crate) last: Index,
+    pub(crate) cause: Cause,
+}
+
+impl Failure {
+    /// The remedy, if this failure alone rules out skipping.
+    pub(super) fn own_remedy(self) -> Option<&'static str> {
+        match self.cause {
+            Cause::Resource => Some(RESOURCE_REMEDY),
+            Cause::Bug | Cause::Other => (self.first < self.last).then_some(BATCH_REMEDY),
+        }
+    }
+}
+
+/// See the module documentation.
+#[derive(Debug)]
+pub(super) struct Suspects {
+    /// The last index of the log at the start. Entries up to it may have been applied in an earlier run.
+    replay_end: Index,
+    /// This node has never applied an entry from this index on.
+    unapplied: Index,
+    /// The entries at which the last run failed or ended.
+    earlier: Option<RangeInclusive<Index>>,
+    /// The notes in the directory, apart from skipped entries.
+    pub(super) notes: Vec<Note>,
+}
+
+impl Suspects {
+    pub(super) fn new(found: &[Note], replay_end: Index) -> Self {
+        let mut new =
+            Self { replay_end, unapplied: replay_end + 1, earlier: None, notes: Vec::new() };
+        for note in found {
+            match *note {
+                Note::Skipped(_) => continue,
+                Note::Applying { first, last } => new.earlier = Some(first..=last),
+                Note::Failed { first, last, unapplied } => {
+                    new.earlier = Some(first..=last);
+                    if unapplied > 0 {
+                        new.unapplied = new.unapplied.min(unapplied);
+                    }
+                }
+            }
+            new.notes.push(*note);
+        }
+        new
+    }
+
+    /// The last index that may be in one batch with the entry at `first`.
+    pub(super) fn batch_end(&self, first: Index) -> Index {
+        let tail = self.replay_end.saturating_sub(TAIL - 1)..=self.replay_end;
+        let end = |single: &RangeInclusive<Index>| match first > *single.end() {
+            true => Index::MAX,
+            false => first.max(single.start().saturating_sub(1)),
+        };
+        self.earlier.as_ref().map_or(Index::MAX, end).min(end(&tail))
+    }
+
+    /// The notes that the directory must hold while the Store works on these entries. None: they stay as they are.
+    pub(super) fn during(&self, first: Index, last: Index) -> Option<Vec<Note>> {
+        if self.is_ahead(last) {
+            return None;
+        }
+        let wanted = (first <= self.replay_end).then_some(Note::Applying { first, last });
+        (wanted.is_some() || !self.notes.is_empty()).then(|| wanted.into_iter().collect())
+    }
+
+    /// Whether the notes are obsolete once everything up to this index is applied.
+    pub(super) fn is_cleared_at(&self, applied: Index) -> bool {
+        !self.notes.is_empty() && !self.is_ahead(applied)
+    }
+
+    /// Whether the entries at which the last run failed are all above this index.
+    fn is_ahead(&self, index: Index) -> bool {
+        self.earlier.as_ref().is_some_and(|earlier| index < *earlier.start())
+    }
+
+    /// The note for the next run, and the remedy; none if the entry may be skipped. The errors of a database
+    /// (`is_durable`) often hide that its disk is the cause, so they count against an entry only in a second run.
+    pub(super) fn failed(
+        &self,
+        failure: Failure,
+        is_durable: bool,
+    ) -> (Note, Option<&'static str>) {
+        let Failure { first, last, cause } = failure;
+        let is_repeated = self.earlier.as_ref().is_some_and(|earlier| earlier.contains(&first));
+        let remedy = failure.own_remedy().or(match cause {
+            _ if first < self.unapplied => Some(REPLAY_REMEDY),
+            Cause::Other if is_durable && !is_repeated => Some(DATABASE_REMEDY),
+            Cause::Resource | Cause::Bug | Cause::Other => None,
+        });
+        // After an error of its disk, a database may report a mere consequence at the next start.
+        let unapplied = if cause == Cause::Resource { 0 } else { self.unapplied.max(first) };
+        (Note::Failed { first, last, unapplied }, remedy)
+    }
+}

@@ -1,0 +1,187 @@
+//! A Store that fails, over several runs: which entry is named, what is advised, and what stays skipped.
+
+use std::io;
+
+use super::*;
+use crate::store::answers::{Remembering, snapshot_check};
+use crate::store::durable::{Durable, DurableStore, Mark};
+use crate::store::feed::Feed;
+use crate::store::stream::{BoxError, Capture};
+use crate::store::{Command, Context};
+
+/// A database that fails as its commands say, and records each call.
+#[derive(Clone, Debug, Default)]
+struct Database {
+    calls: Arc<Mutex<Vec<String>>>,
+    /// Its notes at each `apply`.
+    seen: Arc<Mutex<Vec<Vec<Note>>>>,
+    notes: Option<Notes>,
+}
+
+impl DurableStore for Database {
+    fn mark(&self) -> Result<Option<Mark>, BoxError> {
+        self.calls.lock().unwrap().push("mark".to_owned());
+        Ok(None)
+    }
+
+    fn apply(
+        &mut self,
+        batch: &[Command<'_>],
+        _: Mark,
+    ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
+        let words: Vec<_> = batch.iter().map(|c| String::from_utf8_lossy(c.data)).collect();
+        self.calls.lock().unwrap().push(words.join(" "));
+        self.seen.lock().unwrap().extend(self.notes.iter().map(|notes| notes.read().unwrap()));
+        for word in &words {
+            match &**word {
+                "error" => return Err("no cause is given".into()),
+                "full" => return Err(io::Error::from(io::ErrorKind::StorageFull).into()),
+                "panic" => panic!("poison"),
+                _ => {}
+            }
+        }
+        Ok(batch.iter().map(|_| Ok(Vec::new())).collect())
+    }
+
+    fn query(&self, _: &[u8]) -> Result<Vec<u8>, BoxError> {
+        self.calls.lock().unwrap().push("query".to_owned());
+        Ok(Vec::new())
+    }
+
+    fn capture(&self) -> Result<Capture, BoxError> {
+        self.calls.lock().unwrap().push("capture".to_owned());
+        Ok(b"state".to_vec().into())
+    }
+
+    fn restore(&mut self, _: &mut Snapshot, _: Mark) -> Result<(), BoxError> {
+        Ok(())
+    }
+
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError> {
+        Err(format!("no use for {}", io::read_to_string(snapshot)?).into())
+    }
+}
+
+/// What one run of a node has done.
+struct Run {
+    /// The index of the failure, and whether the error advises to skip it.
+    failure: Option<(Index, bool)>,
+    calls: Vec<String>,
+    seen: Vec<Vec<Note>>,
+}
+
+/// Applies these entries, from index 2 on. The log ended at `last` when the node started.
+async fn run(notes: &Notes, last: Index, skip_apply: &[Index], commands: &[&str]) -> Run {
+    let database = Database { notes: Some(notes.clone()), ..Database::default() };
+    let store = Durable::new(database.clone()).unwrap();
+    let config = Config { skip_apply: skip_apply.to_vec(), ..Config::default() };
+    let rig =
+        Rig::from(Origin { last, ..origin(1, notes) }, store, &config, Logger::root(Discard, o!()));
+    let entries = commands.iter().zip(2..).map(|(command, index)| entry(index, &[command]).0);
+    rig.applier.push([Job::Apply(entries.collect())]);
+    let fatal = rig.parts.fatal.clone();
+    rig.finish().await;
+    let failure = fatal.wait().now_or_never().map(|error| match error {
+        Error::StoreFailed { index, .. } => (index, error.to_string().contains("skip_apply")),
+        other => panic!("{other}"),
+    });
+    let calls = database.calls.lock().unwrap().split_off(1);
+    Run { failure, calls, seen: database.seen.lock().unwrap().clone() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r3_a_failed_batch_is_not_repeated_and_the_next_start_names_its_entry() {
+    for bad in ["error", "panic"] {
+        let (notes, log) = (new_notes(), ["a", bad, "c"]);
+        let first = run(&notes, 1, &[], &log).await;
+        assert_eq!((first.failure, first.calls), (Some((2, false)), vec![log.join(" ")]));
+        // The batch is far from the end of the log.
+        for _ in 0..2 {
+            let next = run(&notes, 1000, &[], &log).await;
+            assert_eq!(next.failure, Some((3, true)), "{bad}");
+            assert_eq!(next.calls, ["a", bad]);
+        }
+        assert_eq!(run(&notes, 1000, &[], &["a", "b", "c"]).await.failure, None);
+        assert_eq!(notes.read().unwrap(), []);
+    }
+}
+
+#[tokio::test]
+async fn r3_a_database_that_failed_gets_no_further_call() {
+    let database = Database::default();
+    let mut store = Durable::new(database.clone()).unwrap();
+    let batch = [Command::new(b"error", Context::at(2, 1, 0))];
+    for _ in 0..2 {
+        assert!(matches!(store.apply_commands(&batch).await[..], [Err(Error::Fatal(_))]));
+    }
+    assert!(store.query(b"").await.is_err() && store.capture().await.is_err());
+    assert!(store.sync_through(2).await.is_err());
+    assert_eq!(*database.calls.lock().unwrap(), ["mark", "error"]);
+}
+
+/// The notes during a call are what an abort in that call leaves behind.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_notes_each_call_so_that_an_abort_names_its_entry() {
+    let applying = |first, last| vec![Note::Applying { first, last }];
+    let singly = [applying(2, 2), applying(3, 3)];
+    let notes = new_notes();
+    assert_eq!(run(&notes, 3, &[], &["a", "b"]).await.seen, singly);
+    assert_eq!(run(&notes, 1000, &[], &["a", "b"]).await.seen, [applying(2, 3)]);
+    notes.add(Note::Applying { first: 2, last: 3 }).unwrap();
+    assert_eq!(run(&notes, 1000, &[], &["a", "b"]).await.seen, singly);
+    assert_eq!(run(&notes, 1, &[], &["a", "b"]).await.seen, [[]]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn skipping_is_not_advised_after_an_error_of_the_disk_or_its_consequence() {
+    let notes = new_notes();
+    assert_eq!(run(&notes, 1, &[], &["full"]).await.failure, Some((2, false)));
+    for later in ["full", "error", "error"] {
+        assert_eq!(run(&notes, 2, &[], &[later]).await.failure, Some((2, false)));
+    }
+    assert_eq!(run(&new_notes(), 1, &[], &["error"]).await.failure, Some((2, false)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn skipping_is_not_advised_for_an_entry_that_was_applied_before() {
+    let notes = new_notes();
+    assert_eq!(run(&notes, 1, &[], &["panic"]).await.failure, Some((2, true)));
+    assert_eq!(run(&notes, 2, &[], &["fixed"]).await.failure, None);
+    for _ in 0..2 {
+        assert_eq!(run(&notes, 2, &[], &["panic"]).await.failure, Some((2, false)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_skipped_entry_stays_skipped_and_an_index_that_was_not_reached_does_not() {
+    let notes = new_notes();
+    let first = run(&notes, 1, &[3, 5], &["a", "b", "c"]).await;
+    assert_eq!((first.calls, first.seen), (vec!["a c".to_owned()], vec![vec![Note::Skipped(3)]]));
+    assert_eq!(run(&notes, 1, &[], &["a", "b", "c", "d"]).await.calls, ["a c d"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r20_a_snapshot_that_the_store_cannot_read_leaves_no_file() {
+    let store = Durable::new(Database::default()).unwrap();
+    let origin = Origin { check_snapshot: snapshot_check(&store), ..origin(1, &new_notes()) };
+    let mut rig = Rig::from(origin, store, &Config::default(), Logger::root(Discard, o!()));
+    rig.capture(1);
+    let event = rig.event().await;
+    assert!(
+        matches!(&event, Event::SnapshotFailed { reason } if reason.ends_with("no use for state")),
+        "{event:?}"
+    );
+    assert_eq!(rig.parts.snapshots.positions().unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_feed_shows_no_command_of_an_entry_that_failed() {
+    use futures::StreamExt as _;
+    let feed = Arc::new(Feed::default());
+    let changes = feed.follow(0);
+    let rig = Rig::new(Remembering::new(Box::new(Scripted::default()), feed));
+    drop((rig.apply(2, &["a"]), rig.apply(3, &["b", "fatal"])));
+    rig.fatal().await;
+    let commands: Vec<_> = changes.map(|change| change.unwrap().command).collect().await;
+    assert_eq!(commands, [b"a"]);
+}
