@@ -4,8 +4,12 @@
 //! - A command that does not decode never enters the log through a node that knows better.
 //! - If a replica cannot decode a committed command, it stops. It never skips the command, because its state
 //!   would then differ from that of the others.
+//! - No command, reply or snapshot is used before its bytes were decoded again.
 
-mod nil;
+mod codec;
+mod depth;
+mod narrow;
+mod shape;
 
 use std::fmt;
 use std::io::Read as _;
@@ -23,12 +27,14 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
-use crate::store::stream::Snapshot;
+use crate::store::stream::{Capture, Snapshot};
 use crate::store::{self, Context, Store};
 use crate::types::Index;
+pub use codec::MessagePack;
+use codec::{Checked, Unchecked, decode_stored, encode_checked};
 
-/// No MessagePack value begins with this byte. Later versions of the format will, followed by their number.
-const LATER_FORMAT: u8 = 0xc1;
+const UNKNOWN_COMMAND: &str = "The program that proposed the command could decode it, so that was an older or a newer \
+    version of it, or another program. Start that one here";
 
 /// Your state, and what a command does to it.
 ///
@@ -66,10 +72,13 @@ const LATER_FORMAT: u8 = 0xc1;
 /// ```
 ///
 /// `apply` must be deterministic, like [`Store::apply`]: no clock, no random numbers, no order of a `HashMap`.
-/// While a snapshot is encoded, nothing is applied. For a state of many hundred megabytes, implement [`Store`].
+/// While a snapshot is encoded, nothing is applied. It is then decoded on another thread, as a check, which takes the
+/// memory of a second state. For a state of many hundred megabytes, implement [`Store`].
 ///
 /// # New versions of your types
-/// Fields and variants are stored by their names. A field that you add needs `#[serde(default)]`. A command with
+/// Fields and variants are stored by their names. A field that you add needs `#[serde(default)]`. A field or variant
+/// that you rename needs `#[serde(rename = "old name")]`: with a default alone, its stored value is lost without an
+/// error. A field with `#[serde(skip)]` is reset by each snapshot, so `apply` must not depend on it. A command with
 /// a new variant or a new field may be proposed only when every node runs the program that knows it: older programs
 /// ignore the field. [`StateMachine::needs`] holds it back until then.
 /// A node that cannot decode a command stops, and says so.
@@ -104,27 +113,6 @@ pub trait Codec: Send + Sync + 'static {
     /// # Errors
     /// A text that says what is wrong with the bytes.
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String>;
-}
-
-/// The default codec: [MessagePack](https://msgpack.org), with the names of fields and variants.
-///
-/// It refuses to encode `Some(None)` and `Some(())`, because it would read them as `None`.
-#[derive(Clone, Copy, Debug)]
-pub struct MessagePack;
-
-impl Codec for MessagePack {
-    fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
-        nil::check(value).and_then(|()| rmp_serde::to_vec_named(value)).map_err(|e| e.to_string())
-    }
-
-    fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-        if let [LATER_FORMAT, version, ..] = bytes {
-            return Err(format!(
-                "it has format {version}, and this release of raftline reads format 1"
-            ));
-        }
-        rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
-    }
 }
 
 /// A state, and the index of the last entry whose commands it was given.
@@ -167,24 +155,45 @@ impl<M, C> fmt::Debug for Machine<M, C> {
     }
 }
 
-fn apply<M: StateMachine, C: Codec>(
-    state: &mut M,
-    command: &store::Command<'_>,
-) -> Result<Vec<u8>> {
-    let decoded = C::decode(command.data).map_err(|reason| {
-        Error::fatal(format!(
-            "this program cannot decode a command of {} bytes ({reason}): a newer version of it, or another \
-             program, has proposed the command. Start that one here",
-            command.data.len()
-        ))
-    })?;
-    let reply = state.apply(decoded, &command.context);
+/// Decodes the commands of one entry. All are decoded before one is applied, so readers never see half an entry.
+fn decode_entry<M: StateMachine, C: Codec>(
+    entry: &[store::Command<'_>],
+) -> Result<Vec<M::Command>> {
+    let decode = |command: &store::Command<'_>| {
+        decode_stored::<_, C>(command.data).map_err(|reason| Error::StoreFailed {
+            index: command.context.index,
+            reason: format!(
+                "this program cannot decode a command of {} bytes ({reason})",
+                command.data.len()
+            ),
+            remedy: UNKNOWN_COMMAND,
+        })
+    };
+    entry.iter().map(decode).collect()
+}
+
+/// A reply may have any format: a caller that cannot read it could not read an older one either.
+fn encode_reply<M: StateMachine, C: Codec>(reply: &M::Reply) -> Result<Vec<u8>> {
     // Only the caller misses the reply, so the node goes on.
-    C::encode(&reply).map_err(|reason| {
+    encode_checked::<_, C>(reply).map(|checked| checked.bytes).map_err(|reason| {
         Error::rejected(format!(
             "the command was applied, and its reply cannot be encoded: {reason}"
         ))
     })
+}
+
+fn decode_state<M: StateMachine, C: Codec>(snapshot: &[u8]) -> Result<M> {
+    decode_stored::<M, C>(snapshot).map_err(|reason| {
+        Error::fatal(format!(
+            "this program cannot decode the snapshot ({reason}). If the types of the state have changed, start the \
+             version that wrote it, or give each new field #[serde(default)] and each renamed field or variant \
+             #[serde(alias = \"old name\")]: a default in place of an alias loses the data of the field"
+        ))
+    })
+}
+
+fn unencodable(reason: &str) -> String {
+    format!("the state cannot be encoded: {reason}")
 }
 
 #[async_trait]
@@ -196,12 +205,11 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
             let index = entry.first().map_or(0, |first| first.context.index);
             // A panic poisons the lock, so that nobody reads half a command.
             let applied = catch_unwind(AssertUnwindSafe(|| {
+                let commands = decode_entry::<M, C>(entry)?;
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-                for command in entry {
-                    match apply::<M, C>(&mut state.machine, command) {
-                        reply @ (Ok(_) | Err(Error::Rejected(_))) => replies.push(reply),
-                        Err(failure) => return Err(failure),
-                    }
+                for (decoded, command) in commands.into_iter().zip(entry) {
+                    let reply = state.machine.apply(decoded, &command.context);
+                    replies.push(encode_reply::<M, C>(&reply));
                 }
                 state.index = index;
                 Ok(())
@@ -220,19 +228,32 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         ))
     }
 
-    async fn snapshot(&self) -> Result<Vec<u8>> {
+    async fn capture(&self) -> Result<Capture> {
         let state = self.state.read().map_err(|_| Error::fatal("apply has panicked"))?;
-        C::encode(&state.machine)
-            .map_err(|reason| Error::fatal(format!("the state cannot be encoded: {reason}")))
+        let encoded = Unchecked::new::<M, C>(&state.machine);
+        let encoded = encoded.map_err(|reason| Error::fatal(unencodable(&reason)))?;
+        Ok(Capture::checked(encoded.size(), move |out, protocol| {
+            let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
+            if checked.protocol > protocol {
+                return Err(unencodable(&format!(
+                    "it needs protocol version {}, and the cluster uses {protocol}: upgrade every member, and do not \
+                     hold the version back with Config::max_protocol",
+                    checked.protocol
+                ))
+                .into());
+            }
+            Ok(out.write_all(&checked.bytes)?)
+        }))
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.capture().await?.write_to(&mut bytes)?;
+        Ok(bytes)
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        let state = C::decode(snapshot).map_err(|reason| {
-            Error::fatal(format!(
-                "this program cannot decode the snapshot ({reason}): another version of it has written the \
-                 snapshot. Start that version, or give new fields a default"
-            ))
-        })?;
+        let state = decode_state::<M, C>(snapshot)?;
         self.state.write().unwrap_or_else(PoisonError::into_inner).machine = state;
         self.state.clear_poison();
         Ok(())
@@ -241,10 +262,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
         let mut bytes = Vec::new();
         snapshot.read_to_end(&mut bytes)?;
-        let decoded = C::decode::<M>(&bytes).map(drop);
-        decoded.map_err(|reason| {
-            Error::fatal(format!("this program cannot decode the state: {reason}"))
-        })
+        decode_state::<M, C>(&bytes).map(drop)
     }
 
     fn repeats_are_equal(&self) -> bool {
@@ -281,11 +299,11 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     ///
     /// # Errors
     /// As [`Mailbox::propose`]: [`Error::outcome`] says whether the command took effect. `NotReady` if a member runs
-    /// a program that is too old for the command ([`StateMachine::needs`]).
+    /// a program that is too old for the command ([`StateMachine::needs`]), or a release that cannot read it. `Invalid`
+    /// if the command would not come back unchanged from its bytes.
     pub async fn propose(&self, command: M::Command) -> Result<M::Reply> {
-        let left = self.mailbox.await_versions(0, M::needs(&command)).await?;
-        let command = Self::encode(&command)?;
-        Self::decode(&self.mailbox.with_timeout(left).propose(command).await?)
+        let (mailbox, command) = self.prepare(command).await?;
+        Self::decode(&mailbox.propose(command).await?)
     }
 
     /// As [`Handle::propose`], for callers that may ask again themselves. See [`Mailbox::propose_once`].
@@ -298,18 +316,27 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         key: impl AsRef<[u8]>,
         command: M::Command,
     ) -> Result<M::Reply> {
-        let left = self.mailbox.await_versions(0, M::needs(&command)).await?;
-        let command = Self::encode(&command)?;
-        Self::decode(&self.mailbox.with_timeout(left).propose_once(key, command).await?.data)
+        let (mailbox, command) = self.prepare(command).await?;
+        Self::decode(&mailbox.propose_once(key, command).await?.data)
     }
 
-    fn encode(command: &M::Command) -> Result<Vec<u8>> {
-        C::encode(command)
-            .map_err(|reason| Error::Invalid(format!("the command cannot be encoded: {reason}")))
+    /// Encodes a command, and waits until every member can read it. Returns a mailbox with the rest of the deadline.
+    async fn prepare(&self, command: M::Command) -> Result<(Mailbox, Vec<u8>)> {
+        let program = M::needs(&command);
+        let Checked { bytes, protocol } = match encode_checked::<_, C>(&command) {
+            Ok(checked) => checked,
+            Err(reason) => {
+                // Dropping a value recurses, too.
+                depth::with_stack(depth::MAX_STORED_DEPTH, || drop(command));
+                return Err(Error::Invalid(format!("the command cannot be encoded: {reason}")));
+            }
+        };
+        let left = self.mailbox.await_versions(protocol, program).await?;
+        Ok((self.mailbox.with_timeout(left), bytes))
     }
 
     fn decode(reply: &[u8]) -> Result<M::Reply> {
-        C::decode(reply).map_err(|reason| {
+        decode_stored::<_, C>(reply).map_err(|reason| {
             Error::unknown(format!(
                 "the command was applied, and its reply cannot be decoded: {reason}"
             ))

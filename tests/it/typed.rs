@@ -1,6 +1,7 @@
 //! A state machine in the types of a program.
 
 use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -258,7 +259,7 @@ async fn a_value_that_would_arrive_changed_is_an_error_and_the_node_goes_on() {
         assert!(error.outcome() == outcome && error.to_string().contains("Some(None)"), "{error}");
     }
     assert_eq!(patches.read(|p| p.0).await.unwrap(), 1);
-    assert!(MessagePack::decode::<u8>(&[0xc1, 2, 7]).unwrap_err().contains("format 2"));
+    assert!(MessagePack::decode::<u8>(&[0xc1, 3, 7]).unwrap_err().contains("format 3"));
     stop(&patches, task).await;
 }
 
@@ -289,4 +290,92 @@ async fn changes_go_on_where_a_read_has_ended() {
     let next = MessagePack::decode(&changes.next().await.unwrap().unwrap().command).unwrap();
     assert!(tea == 1 && matches!(next, Command::Put { count: 2, .. }));
     stop(&stock, task).await;
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "state")]
+enum Host {
+    Up {
+        ip: IpAddr,
+    },
+    /// serde writes this, and cannot read it.
+    Huge {
+        id: u128,
+    },
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Hosts(Vec<Host>);
+
+#[derive(Serialize, Deserialize)]
+enum Add {
+    Host(Host),
+    Ip(IpAddr),
+    Id(u128),
+}
+
+impl StateMachine for Hosts {
+    type Command = Add;
+    type Reply = Option<Host>;
+
+    fn apply(&mut self, command: Add, _: &Context) -> Option<Host> {
+        self.0.push(match command {
+            Add::Host(host) => host,
+            Add::Ip(ip) => Host::Up { ip },
+            Add::Id(id) => Host::Huge { id },
+        });
+        self.0.first().cloned()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tagged_address_travels_in_commands_replies_and_snapshots() {
+    let dir = tempfile::tempdir().unwrap();
+    let up = Host::Up { ip: [10, 0, 0, 1].into() };
+    let (hosts, task) = start::<Hosts>(dir.path());
+    assert_eq!(hosts.propose(Add::Host(up.clone())).await.unwrap(), Some(up.clone()));
+    hosts.mailbox().snapshot_now().await.unwrap();
+    stop(&hosts, task).await;
+    let (hosts, task) = start::<Hosts>(dir.path());
+    assert_eq!(hosts.read(|hosts| hosts.0.clone()).await.unwrap(), [up]);
+    stop(&hosts, task).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r20_the_log_stays_if_the_state_cannot_be_read_back() {
+    let ip: IpAddr = [10, 0, 0, 1].into();
+    let cases = [(None, Add::Id(1), "u128"), (Some(2), Add::Ip(ip), "needs protocol version 3")];
+    for (max_protocol, command, cause) in cases {
+        let dir = tempfile::tempdir().unwrap();
+        let config = Config { data_dir: Some(dir.path().to_owned()), max_protocol, ..config() };
+        let (raft, hosts) = Raft::typed("127.0.0.1:0", Hosts::default(), logger(), config).unwrap();
+        let task = tokio::spawn(raft.lead(1));
+        let replied = hosts.propose(command).await;
+        assert_eq!(
+            replied.map_err(|e| e.outcome()),
+            max_protocol.map(|_| Some(Host::Up { ip })).ok_or(Outcome::Applied)
+        );
+        let error = hosts.mailbox().snapshot_now().await.unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
+        let status = hosts.mailbox().wait_for(|s| s.health.contains(cause)).await.unwrap();
+        assert!(status.snapshot <= 1, "{status:?}");
+        stop(&hosts, task).await;
+        let (hosts, task) = start::<Hosts>(dir.path());
+        assert_eq!(hosts.read(|hosts| hosts.0.len()).await.unwrap(), 1);
+        stop(&hosts, task).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_in_format_2_waits_for_protocol_version_3() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data_dir, request_timeout) = (Some(dir.path().to_owned()), Duration::from_millis(50));
+    let config = Config { data_dir, request_timeout, max_protocol: Some(2), ..config() };
+    let (raft, hosts) = Raft::typed("127.0.0.1:0", Hosts::default(), logger(), config).unwrap();
+    let task = tokio::spawn(raft.lead(1));
+    let patient = hosts.mailbox().with_timeout(Duration::from_secs(20));
+    patient.wait_for(|s| s.leader_id == 1).await.unwrap();
+    let error = hosts.propose(Add::Host(Host::Up { ip: [10, 0, 0, 1].into() })).await.unwrap_err();
+    assert!(matches!(error, Error::NotReady { .. }), "{error:?}");
+    stop(&hosts, task).await;
 }

@@ -1,0 +1,197 @@
+//! The default codec and its two formats, and the check that a value comes back from its bytes.
+//!
+//! Some types have a compact and a readable form. serde expects the readable one under `tag`, `flatten` and
+//! `untagged`, whatever the codec has written. Format 1 holds the compact form, and format 2 the readable one.
+//!
+//! Invariant: a node writes format 1 wherever that comes back unchanged, because every release reads it.
+
+use std::any::TypeId;
+use std::cell::Cell;
+
+use rmp_serde::{Deserializer, Serializer};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::Codec;
+use super::depth::{self, MAX_DEPTH, MAX_STORED_DEPTH, with_stack};
+use super::narrow::Narrow;
+use super::shape::Shape;
+
+/// No MessagePack value begins with this byte. Formats after the first do, followed by their number.
+const LATER_FORMAT: u8 = 0xc1;
+const READABLE: u8 = 2;
+/// The protocol version from which every member reads format 2.
+const READABLE_PROTOCOL: u32 = 3;
+
+const CHANGED: &str = "it would come back as another value. The usual causes are an untagged enum with an earlier \
+    variant that fits the same data, a flattened Option, and a field that is serialized but not deserialized";
+
+/// The default codec: [MessagePack](https://msgpack.org), with the names of fields and variants.
+///
+/// It refuses `Some(None)` and `Some(())`, because it would read them as `None`, and values that are nested more than
+/// 1023 levels deep.
+#[derive(Clone, Copy, Debug)]
+pub struct MessagePack;
+
+/// What the library exchanges with [`MessagePack`] during one call of a [`Codec`]. It is no argument, because the
+/// codec of a program may wrap the default one.
+#[derive(Clone, Copy, Debug, Default)]
+struct Call {
+    formats: Formats,
+    /// The bytes are in the log or in a snapshot already, so refusing them would lose data.
+    is_stored: bool,
+    /// The value that was encoded last.
+    shape: Option<Shape>,
+}
+
+/// Which formats [`MessagePack`] writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Formats {
+    Compact,
+    Readable,
+    /// Format 1, followed by format 2 if that differs. For a program that calls the codec itself: nothing checks which
+    /// one it needs, and release 0.2 ignores what follows the first value.
+    #[default]
+    Both,
+}
+
+thread_local! {
+    static CALL: Cell<Call> = Cell::default();
+}
+
+impl Call {
+    /// Runs work with these settings. Also returns the shape of what it has encoded.
+    fn run<R>(self, work: impl FnOnce() -> R) -> (R, Option<Shape>) {
+        struct Restore(Call);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                CALL.set(self.0);
+            }
+        }
+        let _restore = Restore(CALL.replace(self));
+        (work(), CALL.get().shape)
+    }
+}
+
+impl Codec for MessagePack {
+    fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
+        let (call, shape) = (CALL.get(), Shape::of(value)?);
+        let mut bytes = Vec::new();
+        let written = with_stack(shape.depth, || {
+            if call.formats != Formats::Readable {
+                value.serialize(Narrow(&mut Serializer::new(&mut bytes).with_struct_map()))?;
+            }
+            if call.formats == Formats::Readable
+                || (call.formats == Formats::Both && shape.has_two_forms)
+            {
+                bytes.extend([LATER_FORMAT, READABLE]);
+                let named = Serializer::new(&mut bytes).with_struct_map();
+                value.serialize(Narrow(&mut named.with_human_readable()))?;
+            }
+            Ok::<_, rmp_serde::encode::Error>(())
+        });
+        CALL.set(Call { shape: Some(shape), ..call });
+        written.map(|()| bytes).map_err(|e| e.to_string())
+    }
+
+    fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+        let limit = if CALL.get().is_stored { MAX_STORED_DEPTH } else { MAX_DEPTH };
+        let (depth, rest) = match bytes {
+            [LATER_FORMAT, format, ..] if *format != READABLE => {
+                return Err(format!(
+                    "it has format {format}, and this release of raftline reads formats 1 and {READABLE}"
+                ));
+            }
+            [LATER_FORMAT, ..] => (0, bytes),
+            _ => depth::of_bytes(bytes, limit)?,
+        };
+        let value = match rest {
+            [LATER_FORMAT, READABLE, readable @ ..] => {
+                let mut reader = Deserializer::from_read_ref(readable).with_human_readable();
+                reader.set_max_depth(MAX_STORED_DEPTH);
+                with_stack(depth::of_bytes(readable, limit)?.0, || T::deserialize(&mut reader))
+            }
+            _ => {
+                let mut reader = Deserializer::from_read_ref(bytes);
+                reader.set_max_depth(MAX_STORED_DEPTH);
+                with_stack(depth, || T::deserialize(&mut reader))
+            }
+        };
+        value.map_err(|e| e.to_string())
+    }
+}
+
+/// Decodes bytes from the log, from a snapshot or from a reply, which an earlier release may have written.
+pub(super) fn decode_stored<T: DeserializeOwned, C: Codec>(bytes: &[u8]) -> Result<T, String> {
+    Call { is_stored: true, ..Call::default() }.run(|| C::decode(bytes)).0
+}
+
+/// A value in each format that may carry it. Checking it does not need the value.
+pub(super) struct Unchecked {
+    compact: Vec<u8>,
+    readable: Option<Vec<u8>>,
+    /// Only the default codec promises to keep every bit.
+    digest: Option<u64>,
+}
+
+/// Bytes from which their value comes back.
+pub(super) struct Checked {
+    pub(super) bytes: Vec<u8>,
+    /// The protocol version from which every member reads them. 0: any.
+    pub(super) protocol: u32,
+}
+
+impl Unchecked {
+    /// # Errors
+    /// Those of the codec.
+    pub(super) fn new<T: Serialize, C: Codec>(value: &T) -> Result<Self, String> {
+        let encode = |formats| Call { formats, ..Call::default() }.run(|| C::encode(value));
+        let (compact, shape) = encode(Formats::Compact);
+        let compact = compact?;
+        let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
+        let readable = has_two_forms.then(|| encode(Formats::Readable).0).transpose()?;
+        let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
+        Ok(Self {
+            compact,
+            readable,
+            digest: shape.filter(|_| is_default).map(|shape| shape.digest),
+        })
+    }
+
+    /// The size in the first format, in bytes.
+    pub(super) fn size(&self) -> u64 {
+        self.compact.len() as u64
+    }
+
+    /// Chooses the oldest format from which the value comes back.
+    ///
+    /// # Errors
+    /// There is none.
+    pub(super) fn check<T: Serialize + DeserializeOwned, C: Codec>(
+        self,
+    ) -> Result<Checked, String> {
+        let checked = |bytes: Vec<u8>, protocol| {
+            let back: T = C::decode(&bytes)
+                .map_err(|reason| format!("its own bytes cannot be decoded ({reason})"))?;
+            match self.digest {
+                Some(digest) if Shape::of(&back)?.digest != digest => Err(CHANGED.to_owned()),
+                _ => Ok(Checked { bytes, protocol }),
+            }
+        };
+        match (checked(self.compact, 0), self.readable) {
+            (Err(_), Some(readable)) => checked(readable, READABLE_PROTOCOL),
+            (compact, _) => compact,
+        }
+    }
+}
+
+/// Encodes a value, and checks that it comes back.
+pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
+    value: &T,
+) -> Result<Checked, String> {
+    Unchecked::new::<T, C>(value)?.check::<T, C>()
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;

@@ -1,0 +1,113 @@
+use std::collections::{HashMap, HashSet};
+use std::fmt::Debug;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use serde::Deserialize;
+
+use super::*;
+
+macro_rules! types {
+    ($($item:item)*) => { $(#[derive(Debug, PartialEq, Serialize, Deserialize)] $item)* };
+}
+
+types! {
+    #[serde(tag = "type")] enum Tagged<T> { One { value: T } }
+    struct Field<T> { value: T }
+    struct Flat<T> { #[serde(flatten)] field: Field<T> }
+    #[serde(untagged)] enum Either<A, B> { A(A), B(B) }
+    struct Sparse { #[serde(skip_serializing_if = "Vec::is_empty")] list: Vec<u8> }
+    enum Filter { All, Not(Box<Filter>) }
+}
+
+const IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
+
+/// The protocol version that the value needs, after a check that it comes back through the node and the bare codec.
+fn carried<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) -> u32 {
+    let checked = encode_checked::<T, MessagePack>(&value).unwrap();
+    for bytes in [checked.bytes, MessagePack::encode(&value).unwrap()] {
+        assert_eq!(MessagePack::decode::<T>(&bytes).unwrap(), value);
+    }
+    checked.protocol
+}
+
+fn refusal<T: Serialize + DeserializeOwned>(value: T) -> String {
+    encode_checked::<T, MessagePack>(&value).map(drop).unwrap_err()
+}
+
+#[test]
+fn types_with_a_text_form_come_back_under_tag_flatten_and_untagged() {
+    assert_eq!(carried(Tagged::One { value: IpAddr::from(IP) }), 3);
+    assert_eq!(carried(Tagged::One { value: SocketAddr::from((IP, 1)) }), 3);
+    assert_eq!(carried(Flat { field: Field { value: IP } }), 3);
+    assert_eq!(carried(Either::<IpAddr, String>::A(IP.into())), 3);
+    assert_eq!(carried(Either::<Ipv4Addr, Vec<u8>>::A(IP)), 3);
+}
+
+#[test]
+fn what_format_1_carries_keeps_that_format() {
+    let value = (IpAddr::from(IP), Field { value: "text".to_owned() });
+    let checked = encode_checked::<_, MessagePack>(&value).unwrap();
+    assert_eq!(checked.bytes, rmp_serde::to_vec_named(&value).unwrap());
+    assert_eq!(
+        rmp_serde::from_slice(&MessagePack::encode(&value).unwrap()).ok().as_ref(),
+        Some(&value)
+    );
+    assert_eq!(carried(value), 0);
+    assert_eq!(carried((1_u128, u128::MAX, -1_i128, i128::MIN)), 0);
+    assert_eq!(
+        carried((0..99).map(|n| (n, (0..n).collect())).collect::<HashMap<u8, HashSet<u8>>>()),
+        0
+    );
+    assert_eq!(MessagePack::decode::<u128>(&rmp_serde::to_vec(&7_u128).unwrap()), Ok(7));
+}
+
+#[test]
+fn a_value_that_would_not_come_back_is_refused() {
+    assert!(refusal(Sparse { list: Vec::new() }).contains("missing field `list`"));
+    assert!(refusal(Tagged::One { value: 1_u128 }).contains("u128 is not supported"));
+    assert_eq!(refusal(Either::<f64, i64>::B(1)), CHANGED);
+    assert_eq!(refusal(Either::<u128, String>::A(1 << 64)), CHANGED);
+    assert_eq!(refusal(Either::<Field<u8>, Vec<u8>>::B(vec![1])), CHANGED);
+    let bytes = MessagePack::encode(&Either::<u128, String>::A(1)).unwrap();
+    assert!(MessagePack::decode::<Either<u128, String>>(&bytes).is_err());
+}
+
+fn nested(depth: usize) -> Filter {
+    (0..depth).fold(Filter::All, |inner, _| Filter::Not(Box::new(inner)))
+}
+
+fn nested_bytes(depth: usize) -> Vec<u8> {
+    [b"\x81\xa3Not".repeat(depth), b"\xa3All".to_vec()].concat()
+}
+
+#[test]
+fn nesting_is_limited_in_values_and_in_bytes_on_a_small_stack() {
+    let checks = || {
+        let bytes = encode_checked::<_, MessagePack>(&nested(MAX_DEPTH)).unwrap().bytes;
+        assert_eq!(bytes, nested_bytes(MAX_DEPTH));
+        assert_eq!(refusal(nested(MAX_DEPTH + 1)), depth::too_deep(MAX_DEPTH));
+        for levels in [MAX_DEPTH + 1, 1_000_000] {
+            let decoded = MessagePack::decode::<Filter>(&nested_bytes(levels));
+            assert_eq!(decoded.map(drop), Err(depth::too_deep(MAX_DEPTH)));
+        }
+        assert!(decode_stored::<Filter, MessagePack>(&nested_bytes(2000)).is_ok());
+        assert!(decode_stored::<Filter, MessagePack>(&nested_bytes(1_000_000)).is_err());
+    };
+    std::thread::Builder::new().stack_size(512 << 10).spawn(checks).unwrap().join().unwrap();
+}
+
+#[test]
+fn the_depth_of_bytes_is_that_of_their_value() {
+    // Each payload holds bytes that look like the head of an array.
+    let texts = [15, 100, 30_000, 40_000].map(|n| "\u{91}".repeat(n));
+    let numbers =
+        (0x91_u8, 0x9191_u16, 0x9191_9191_u32, u64::MAX, u128::MAX, -111_i8, -28_271_i16, i32::MIN);
+    let lists =
+        [0, 20, 70_000].map(|n| (vec![0x91_u8; n], (0..n).zip(0..n).collect::<HashMap<_, _>>()));
+    let value = (texts, numbers, (i64::MIN, 0.1_f32, 0.1_f64, true, ()), lists, nested(9));
+    let bytes = MessagePack::encode(&value).unwrap();
+    assert_eq!(
+        (depth::of_bytes(&bytes, MAX_DEPTH), Shape::of(&value).unwrap().depth),
+        (Ok((10, &[][..])), 10)
+    );
+}

@@ -1,0 +1,85 @@
+//! How deeply MessagePack is nested, and enough stack for that depth. serde recurses once for each level.
+
+/// The most levels of arrays and maps in a new value. An enum variant with data is a map. A deeper value is refused.
+/// Release 0.2 reads no more than this. In docs/embedding.md.
+pub(super) const MAX_DEPTH: usize = 1023;
+/// The most levels in stored data, for which release 0.2 did not count enums. Its stacks overflowed far below this.
+pub(super) const MAX_STORED_DEPTH: usize = 100_000;
+/// So many levels fit on any stack.
+pub(super) const SHALLOW: usize = 16;
+/// Bytes of stack for each level: several times what an unoptimised build takes for a large struct.
+const STACK_PER_LEVEL: usize = 32 << 10;
+/// The largest stack, in bytes. Only the pages that are used take memory.
+const MAX_STACK: usize = 512 << 20;
+
+/// Runs work that recurses so many levels, on a new stack if the present one may be too small.
+pub(super) fn with_stack<R>(depth: usize, work: impl FnOnce() -> R) -> R {
+    if depth <= SHALLOW {
+        return work();
+    }
+    let size = depth.saturating_mul(STACK_PER_LEVEL).min(MAX_STACK);
+    stacker::maybe_grow(size, size, work)
+}
+
+/// Why a value is refused.
+pub(super) fn too_deep(limit: usize) -> String {
+    format!(
+        "it is nested more than {limit} levels deep: keep the parts of a recursive type in a list or a map"
+    )
+}
+
+/// The depth of the first value in these bytes, measured without recursion, and the bytes after it. Malformed bytes count
+/// up to the fault, which the decoder reports.
+///
+/// # Errors
+/// It is above `limit`.
+pub(super) fn of_bytes(mut bytes: &[u8], limit: usize) -> Result<(usize, &[u8]), String> {
+    // How many values the innermost open level still has, and each level around it.
+    let (mut left, mut outer, mut deepest) = (1_u64, Vec::new(), 0);
+    while let Some(item) = next(&mut bytes) {
+        left -= 1;
+        if let Item::Level(values) = item {
+            outer.push(left);
+            left = values;
+            deepest = deepest.max(outer.len());
+            if deepest > limit {
+                return Err(too_deep(limit));
+            }
+        }
+        while left == 0 {
+            let Some(around) = outer.pop() else { return Ok((deepest, bytes)) };
+            left = around;
+        }
+    }
+    Ok((deepest, &[]))
+}
+
+enum Item {
+    Plain,
+    /// The head of an array or a map, with the number of values that follow.
+    Level(u64),
+}
+
+/// Takes one item off the front, by the table of formats in the MessagePack specification.
+fn next(bytes: &mut &[u8]) -> Option<Item> {
+    let marker = *bytes.split_off_first()?;
+    let mut length = |size: usize| {
+        Some(bytes.split_off(..size)?.iter().fold(0, |n, byte| n << 8 | u64::from(*byte)))
+    };
+    let payload = match marker {
+        0x80..=0x8f => return Some(Item::Level(2 * u64::from(marker & 0x0f))),
+        0x90..=0x9f => return Some(Item::Level(u64::from(marker & 0x0f))),
+        0xdc | 0xdd => return Some(Item::Level(length(2 << (marker - 0xdc))?)),
+        0xde | 0xdf => return Some(Item::Level(2 * length(2 << (marker - 0xde))?)),
+        0x00..=0x7f | 0xc0..=0xc3 | 0xe0..=0xff => 0,
+        0xa0..=0xbf => u64::from(marker & 0x1f),
+        0xc4..=0xc6 => length(1 << (marker - 0xc4))?,
+        0xc7..=0xc9 => length(1 << (marker - 0xc7))? + 1,
+        0xca | 0xcb => 4 << (marker - 0xca),
+        0xcc..=0xd3 => 1 << (marker & 0x03),
+        0xd4..=0xd8 => (1 << (marker - 0xd4)) + 1,
+        0xd9..=0xdb => length(1 << (marker - 0xd9))?,
+    };
+    bytes.split_off(..usize::try_from(payload).ok()?)?;
+    Some(Item::Plain)
+}

@@ -1,0 +1,111 @@
+//! Writes a 128-bit number as an ordinary integer if it fits into 64 bits.
+//!
+//! rmp-serde writes 16 bytes otherwise, which an untagged enum may take for a string. It reads both forms.
+
+use serde::ser::{self, Serialize, Serializer};
+
+/// Wraps a value, a serializer, or the serializer of a value with parts.
+pub(super) struct Narrow<T>(pub(super) T);
+
+impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.serialize(Narrow(serializer))
+    }
+}
+
+type Name = &'static str;
+
+/// Methods for values without parts.
+macro_rules! plain {
+    ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
+        fn $name(self, $($arg: $type),*) -> Result<S::Ok, S::Error> { self.0.$name($($arg),*) }
+    )*};
+}
+
+/// Methods for values around one other.
+macro_rules! around {
+    ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
+        fn $name<T: Serialize + ?Sized>(self, $($arg: $type,)* value: &T) -> Result<S::Ok, S::Error> {
+            self.0.$name($($arg,)* &Narrow(value))
+        }
+    )*};
+}
+
+/// Methods that begin a value with parts.
+macro_rules! begin {
+    ($($kind:ident $name:ident($($arg:ident: $type:ty),*))*) => {$(
+        type $kind = Narrow<S::$kind>;
+        fn $name(self, $($arg: $type),*) -> Result<Self::$kind, S::Error> { self.0.$name($($arg),*).map(Narrow) }
+    )*};
+}
+
+/// Wraps each part of such a value.
+macro_rules! parts {
+    ($($kind:ident { $($name:ident($($field:ident)?))* })*) => {$(
+        impl<S: ser::$kind> ser::$kind for Narrow<S> {
+            type Ok = S::Ok;
+            type Error = S::Error;
+            $(fn $name<T: Serialize + ?Sized>(&mut self, $($field: Name,)? part: &T) -> Result<(), S::Error> {
+                self.0.$name($($field,)? &Narrow(part))
+            })*
+            fn end(self) -> Result<S::Ok, S::Error> { self.0.end() }
+        }
+    )*};
+}
+
+impl<S: Serializer> Serializer for Narrow<S> {
+    type Ok = S::Ok;
+    type Error = S::Error;
+
+    plain! {
+        serialize_i8(v: i8) serialize_i16(v: i16) serialize_i32(v: i32) serialize_i64(v: i64)
+        serialize_u8(v: u8) serialize_u16(v: u16) serialize_u32(v: u32) serialize_u64(v: u64)
+        serialize_bool(v: bool) serialize_f32(v: f32) serialize_f64(v: f64) serialize_char(v: char)
+        serialize_str(v: &str) serialize_bytes(v: &[u8]) serialize_none() serialize_unit()
+        serialize_unit_struct(name: Name) serialize_unit_variant(name: Name, at: u32, variant: Name)
+    }
+
+    around! {
+        serialize_some()
+        serialize_newtype_struct(name: Name)
+        serialize_newtype_variant(name: Name, at: u32, variant: Name)
+    }
+
+    begin! {
+        SerializeSeq serialize_seq(len: Option<usize>)
+        SerializeTuple serialize_tuple(len: usize)
+        SerializeTupleStruct serialize_tuple_struct(name: Name, len: usize)
+        SerializeTupleVariant serialize_tuple_variant(name: Name, at: u32, variant: Name, len: usize)
+        SerializeMap serialize_map(len: Option<usize>)
+        SerializeStruct serialize_struct(name: Name, len: usize)
+        SerializeStructVariant serialize_struct_variant(name: Name, at: u32, variant: Name, len: usize)
+    }
+
+    fn serialize_i128(self, value: i128) -> Result<S::Ok, S::Error> {
+        match i64::try_from(value) {
+            Ok(value) => self.0.serialize_i64(value),
+            Err(_) => self.0.serialize_i128(value),
+        }
+    }
+
+    fn serialize_u128(self, value: u128) -> Result<S::Ok, S::Error> {
+        match u64::try_from(value) {
+            Ok(value) => self.0.serialize_u64(value),
+            Err(_) => self.0.serialize_u128(value),
+        }
+    }
+
+    fn is_human_readable(&self) -> bool {
+        self.0.is_human_readable()
+    }
+}
+
+parts! {
+    SerializeSeq { serialize_element() }
+    SerializeTuple { serialize_element() }
+    SerializeTupleStruct { serialize_field() }
+    SerializeTupleVariant { serialize_field() }
+    SerializeMap { serialize_key() serialize_value() }
+    SerializeStruct { serialize_field(field) }
+    SerializeStructVariant { serialize_field(field) }
+}
