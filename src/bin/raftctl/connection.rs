@@ -36,13 +36,32 @@ pub(crate) struct Target {
     #[arg(long, global = true, env = "RAFTCTL_AT", value_delimiter = ',')]
     at: Vec<String>,
     /// Your certificate, if the cluster uses TLS.
-    #[arg(long, global = true, env = "RAFTCTL_CERT")]
+    #[arg(
+        long,
+        global = true,
+        env = "RAFTCTL_CERT",
+        hide_env_values = true,
+        allow_hyphen_values = true
+    )]
     cert: Option<OsString>,
-    /// Its private key.
-    #[arg(long, global = true, env = "RAFTCTL_KEY")]
+    /// The file with its private key.
+    // These attributes keep clap from printing a key that is given in place of its path.
+    #[arg(
+        long,
+        global = true,
+        env = "RAFTCTL_KEY",
+        hide_env_values = true,
+        allow_hyphen_values = true
+    )]
     key: Option<OsString>,
     /// The certificate of the cluster's CA.
-    #[arg(long, global = true, env = "RAFTCTL_CA")]
+    #[arg(
+        long,
+        global = true,
+        env = "RAFTCTL_CA",
+        hide_env_values = true,
+        allow_hyphen_values = true
+    )]
     ca: Option<OsString>,
     /// Seconds to wait for a change.
     #[arg(long, global = true, default_value_t = 30)]
