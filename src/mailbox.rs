@@ -9,10 +9,12 @@
 mod backup;
 mod changes;
 pub(crate) mod listing;
+mod many;
 mod members;
 mod overview;
 pub(crate) mod remote;
 mod restore;
+mod time;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,15 +22,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{self, Stream};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::config::LONGEST_TIMEOUT;
 use crate::driver::metrics::spans;
+use crate::driver::reachability::outcomes::Path;
+use crate::driver::reachability::patience;
 use crate::driver::shared::{Keeper, Phase, Shared};
 use crate::error::{Error, Result};
 use crate::node::envelope::{self, NOTED};
 use crate::node::event::{Again, Applied, Event, Freshness, Proposal, Read};
 use crate::reply::clock::{self, Time};
 use crate::reply::{Reply, Waiter};
+use crate::status::alarm::Kind;
 use crate::status::{LeaderChange, Role, Status};
 use crate::store::answers::ANSWER_DROPPED;
 use crate::types::{Index, NodeId};
@@ -107,7 +113,7 @@ impl Mailbox {
     /// # Errors
     /// As [`Mailbox::propose`].
     pub async fn propose_indexed(&self, message: impl Into<Bytes>) -> Result<Answer> {
-        let waiter = self.submit(message.into(), Again::Allowed)?;
+        let waiter = self.submit(message.into())?;
         Ok(self.settle(waiter, self.timeout).await?.into())
     }
 
@@ -137,7 +143,7 @@ impl Mailbox {
             matches!(self.shared.keeper, Keeper::Store) && !self.shared.status.borrow().uses_keys;
         let program = if is_first { self.shared.config.program_version } else { 0 };
         let left = self.await_versions(NOTED, program).await?;
-        let waiter = self.post(data, true, Again::Allowed)?;
+        let waiter = self.post(data, true)?;
         match self.settle(waiter, left).await {
             Err(Error::Rejected(reason)) if reason == ANSWER_DROPPED => Err(Error::ReplyLost),
             answer => Ok(answer?.into()),
@@ -173,26 +179,6 @@ impl Mailbox {
             Err(e) => return Err(e),
         };
         Err(Error::NotReady { reason })
-    }
-
-    /// Replicates many commands at once, in order; each has an outcome of its own. To keep their order, they are
-    /// sent once: if the leader fails, the outcome of some may be unknown.
-    pub async fn propose_many<M: Into<Bytes>>(
-        &self,
-        messages: impl IntoIterator<Item = M>,
-    ) -> Vec<Result<Vec<u8>>> {
-        let submit = |m: M| self.submit(m.into(), Again::Never);
-        let waiters: Vec<_> = messages.into_iter().map(submit).collect();
-        let deadline = Time::now() + self.timeout;
-        let mut outcomes = Vec::with_capacity(waiters.len());
-        for waiter in waiters {
-            let left = deadline.saturating_duration_since(Time::now());
-            outcomes.push(match waiter {
-                Ok(waiter) => self.settle(waiter, left).await.map(|a| a.data),
-                Err(e) => Err(e),
-            });
-        }
-        outcomes
     }
 
     /// [`Mailbox::propose`] under its older name.
@@ -306,7 +292,8 @@ impl Mailbox {
     /// Hands leadership to this voter, or to the one that is furthest (None).
     ///
     /// # Errors
-    /// `Membership` when it is no voter, or another node was elected; `Unknown` when it did not take
+    /// `Membership` when it is no voter, cannot lead (it is behind, its disk is nearly full, or it does not reach a
+    /// quorum), or another node was elected; `Unknown` when it did not take
     /// over within an election timeout: it still may.
     pub async fn transfer_leadership(&self, to: impl Into<Option<NodeId>>) -> Result<()> {
         let to = to.into();
@@ -321,7 +308,7 @@ impl Mailbox {
     /// it or shut it down.
     ///
     /// # Errors
-    /// `Membership` when there is no other voter that is reachable: this node leads on. `Unknown` when
+    /// `Membership` when there is no other voter that can lead: this node leads on. `Unknown` when
     /// none took over within an election timeout: it leads on, unless one still does. `Timeout` when
     /// neither was known by the deadline.
     pub async fn resign(&self) -> Result<()> {
@@ -344,9 +331,9 @@ impl Mailbox {
         Ok(())
     }
 
-    fn submit(&self, data: Bytes, again: Again) -> Result<Waiter<Applied>> {
+    fn submit(&self, data: Bytes) -> Result<Waiter<Applied>> {
         self.check(&data)?;
-        self.post(data, false, again)
+        self.post(data, false)
     }
 
     fn check(&self, data: &Bytes) -> Result<()> {
@@ -357,15 +344,25 @@ impl Mailbox {
         })
     }
 
-    fn post(&self, data: Bytes, keyed: bool, again: Again) -> Result<Waiter<Applied>> {
-        let size = data.len() as u64;
-        let limit = self.shared.config.max_entry_size;
+    fn post(&self, data: Bytes, keyed: bool) -> Result<Waiter<Applied>> {
+        let admitted = self.admit(&data);
+        let (reply, waiter) =
+            admitted.inspect_err(|e| self.shared.metrics().proposal_ended(Some(e)))?;
+        self.shared.inbox.request(Event::Propose(Proposal {
+            data,
+            keyed,
+            reply,
+            again: Again::Allowed,
+        }));
+        Ok(waiter)
+    }
+
+    fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
+        let (size, limit) = (data.len() as u64, self.shared.config.max_entry_size);
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        let posted =
-            self.shared.post(size, |reply| Event::Propose(Proposal { data, keyed, reply, again }));
-        posted.inspect_err(|error| self.shared.metrics().proposal_ended(Some(error)))
+        self.shared.admit(size)
     }
 
     /// Waits for the end of a proposal, and counts it.
@@ -383,7 +380,30 @@ impl Mailbox {
         let read = self.shared.post(size, |reply| Event::Read(Read { query, freshness, reply }));
         let read = async { read?.wait(self.timeout).await }.await;
         self.shared.metrics().read_ended(read.as_ref().err());
-        if needs_leader { self.explain(read) } else { read }
+        if !needs_leader {
+            return read;
+        }
+        self.note_read(&read);
+        self.explain(read)
+    }
+
+    /// Lets health know what became of a linearizable read. A deadline that is shorter than usual proves nothing.
+    fn note_read(&self, read: &Result<Applied>) {
+        match read {
+            Ok(_) => self.shared.calls.succeeded(Path::Read),
+            Err(Error::Timeout)
+                if self.timeout >= patience(&self.shared) && self.shared.leader().is_some() =>
+            {
+                let now = Instant::now();
+                let began = now.checked_sub(self.timeout).unwrap_or(now);
+                self.shared.calls.failed(
+                    Path::Read,
+                    began,
+                    "linearizable reads time out".to_owned(),
+                );
+            }
+            Err(_) => {}
+        }
     }
 
     /// Where the deadline passed and nobody leads, that is what the caller can act upon.
@@ -397,7 +417,10 @@ impl Mailbox {
             Role::Starting => Error::NotReady { reason: status.waiting.clone() },
             Role::Stopped => Error::Timeout,
             _ if status.leader_id == 0 => Error::NoLeader,
-            _ => Error::Timeout,
+            _ => match status.alarms().into_iter().find(|alarm| alarm.kind == Kind::CallsFail) {
+                Some(alarm) => Error::NotReady { reason: alarm.detail },
+                None => Error::Timeout,
+            },
         })
     }
 

@@ -11,6 +11,9 @@ pub(crate) const NEWEST: u32 = 3;
 /// The oldest version. It is in force where nothing names another one.
 pub(crate) const OLDEST: u32 = 1;
 
+/// The first version in which members report their clocks and links, and the agreed time can be set back.
+pub(crate) const VITALS: u32 = 3;
+
 /// The first release that reads version 1, version 2, and so on.
 const RELEASES: [Release; NEWEST as usize] =
     [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000)];

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::types::{Index, NodeId, Term};
 use alarm::Alarm;
+pub(crate) use health::time as span;
 pub use health::{Health, Level, Problem};
 
 /// What this node is right now (raft-rs `StateRole`, and learners told apart).
@@ -117,9 +118,11 @@ pub struct MemberStatus {
     pub role: VotingRole,
     /// Whether it votes, be it among the old voters or the new.
     pub voter: bool,
-    /// The last entry that it is known to hold; on the leader only.
+    /// The last entry that it is known to hold; on the leader only. None there: it is silent, and has
+    /// acknowledged nothing to this leader.
     pub matched: Option<Index>,
-    /// Entries of the leader's log that it is not known to hold; on the leader only.
+    /// Entries of the leader's log that it is not known to hold; on the leader only. If `matched` is None, only
+    /// those that this leader has appended.
     pub lag: Option<u64>,
     /// The last entry that its Store has applied, as it told a moment ago; on the leader only. None: it
     /// has not told, as members of earlier releases never do.

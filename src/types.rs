@@ -261,6 +261,8 @@ pub struct Message {
     /// Which commands the snapshot holds. None: nothing was ever noted.
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
     pub(crate) aside: Aside,
+    /// A private message between the nodes, from protocol version 3 on: see `node::vitals`.
+    pub(crate) vitals: Option<Bytes>,
     pub(crate) resume: Resume,
 }
 
@@ -303,6 +305,7 @@ impl Message {
             snapshot: None,
             sessions: None,
             aside: Aside::default(),
+            vitals: None,
             resume: Resume::default(),
         }
     }

@@ -51,6 +51,8 @@ bugs! {
     StaleIsHostile "stale-is-hostile" "gate" Sim(100), "a message that comes late counts as an attack";
     TickAlways "tick-always" "R11" Lean(1500, "nodes=3 stall=3000 kill_leader=3000 snapshot_entries=4 trailing=0 cut=4000 disk_us=30000 join=3000 remove=4000 spares=3"), "a node campaigns while its disk holds up what it knows";
 
+    ClockUnchecked "clock-unchecked" "R29" Lean(200, "wrong_clock=1 old=0"), "a leader stamps its own clock, however wrong";
+
     // Reads.
     ReadContextReused "read-context-reused" "H3" Sim(1000), "all ReadIndex rounds share a context";
     ReadAtCommit "read-at-commit" "R15" Sim(500), "a read is served at the engine's commit index, ahead of the Store";

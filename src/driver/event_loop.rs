@@ -170,6 +170,9 @@ impl EventLoop {
                 self.dispatch()?;
                 self.follow_up().await?;
             }
+            if self.node.has_replayed() {
+                self.shared.inbox.end_replay();
+            }
             if self.is_drained() {
                 return Ok(Stop::Drain);
             }

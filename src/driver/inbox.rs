@@ -7,6 +7,7 @@
 //! - requests are bounded by the permits that they carry.
 
 use std::mem;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -28,6 +29,7 @@ const GATHER_FOR: Duration = Duration::from_millis(1);
 pub(crate) struct Inbox {
     classes: Mutex<Classes>,
     wake: Notify,
+    replayed: AtomicBool,
 }
 
 /// How the loop is told to end.
@@ -60,8 +62,19 @@ impl Inbox {
 
     /// Tells what the Store has applied. Does not wake the loop, which learns of it on its next
     /// turn, at the tick at the latest: a wake-up for every batch would cost more than it tells.
+    /// During the replay after a start it does wake the loop, because commands wait for that.
     pub(crate) fn applied(&self, index: Index) {
-        self.lock().completions.push(Event::Applied { index });
+        match self.replayed.load(Ordering::Relaxed) {
+            true => self.lock().completions.push(Event::Applied { index }),
+            false => self.complete(Event::Applied { index }),
+        }
+    }
+
+    /// The node has replayed its log.
+    pub(crate) fn end_replay(&self) {
+        if !self.replayed.load(Ordering::Relaxed) {
+            self.replayed.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Posts messages of an admitted peer; false when the bound dropped them.

@@ -25,6 +25,7 @@ mod log_writer;
 pub(crate) mod metrics;
 mod pace;
 pub(crate) mod peer_reports;
+pub(crate) mod reachability;
 pub(crate) mod requests;
 pub(crate) mod resources;
 pub(crate) mod restore;
@@ -214,6 +215,7 @@ async fn watch(
     };
     let mut whereabouts = pin!(search::keep(shared, addr, pace()));
     let mut reports = pin!(look_around(shared, log, transport, oldest_key, pace()));
+    let mut calls = pin!(reachability::watch(shared, pace()));
     loop {
         tokio::select! {
             biased;
@@ -221,6 +223,7 @@ async fn watch(
             () = shared.reached(Phase::Stopping) => return Ok(()),
             () = &mut whereabouts => {}
             () = &mut reports => {}
+            () = &mut calls => {}
         }
     }
 }
@@ -258,7 +261,7 @@ async fn drain(shared: &Arc<Shared>) {
     shared.inbox.close();
     if shared.leads() && has_other_voters(shared) {
         let (reply, waiter) = reply(None);
-        shared.inbox.complete(Event::Transfer { to: None, reply });
+        shared.inbox.complete(Event::HandOver { reply });
         if let Err(e) = waiter.wait(shared.config.election_timeout() * 2).await {
             warn!(shared.logger, "leadership could not be handed over"; "reason" => %e);
         }

@@ -102,6 +102,11 @@ impl PeerReports {
         before != failure
     }
 
+    /// The members to which this node cannot connect.
+    pub(crate) fn unreached(&self) -> Vec<RaftId> {
+        self.failures.keys().copied().collect()
+    }
+
     /// A member of another cluster than this node's, if it has one, has said hello.
     pub(crate) fn called(&mut self, hello: &pb::Hello) {
         let Some(cluster) = ClusterId::from_slice(&hello.cluster_id) else { return };

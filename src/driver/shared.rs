@@ -21,6 +21,7 @@ use super::inbox::{Inbox, Stop};
 use super::lifecycle::founding::desk::Desk;
 use super::metrics::Metrics;
 use super::peer_reports::{Foreign, PeerReports};
+use super::reachability::outcomes::Outcomes;
 use super::requests::caller::Caller;
 use super::requests::changes;
 use super::restore::staging::Staging;
@@ -30,7 +31,7 @@ use crate::lock::lock;
 use crate::node::event::{Change, Event};
 use crate::offline::Moved;
 use crate::protocol;
-use crate::reply::{Admission, Permit, Reply, Waiter, reply};
+use crate::reply::{Admission, Reply, Waiter, reply};
 use crate::snapshot::dir::SnapshotDir;
 use crate::status::{Role, Status};
 use crate::store::feed::Feed;
@@ -115,6 +116,8 @@ pub(crate) struct Shared {
     /// `Store::check_snapshot` of the user's Store.
     pub(crate) check_snapshot: fn(&mut Snapshot) -> Result<()>,
     alarms: alarms::Alarms,
+    /// What happens to calls through this node.
+    pub(crate) calls: Outcomes,
     /// What the Store has applied.
     pub(crate) feed: Arc<Feed>,
     /// Who keeps the answers to commands with a key.
@@ -154,6 +157,7 @@ impl Shared {
             check,
             check_snapshot: |_| Ok(()),
             alarms: alarms::Alarms::default(),
+            calls: Outcomes::default(),
             feed: Arc::default(),
             keeper: Keeper::Library(Arc::new(true.into())),
             status: watch::Sender::new(before(NOT_STARTED)),
@@ -401,8 +405,18 @@ impl Shared {
         bytes: u64,
         event: impl FnOnce(Reply<T>) -> Event,
     ) -> Result<Waiter<T>> {
+        let (reply, waiter) = self.admit(bytes)?;
+        self.inbox.request(event(reply));
+        Ok(waiter)
+    }
+
+    /// Both ends of a proposal or a read that the caller posts itself.
+    ///
+    /// # Errors
+    /// As [`Shared::post`].
+    pub(crate) fn admit<T>(&self, bytes: u64) -> Result<(Reply<T>, Waiter<T>)> {
         self.check_serving()?;
-        Ok(self.post_with(self.admission.admit(bytes)?, event))
+        Ok(reply(Some(self.admission.admit(bytes)?)))
     }
 
     /// Posts a request of another kind and waits for its answer.
@@ -414,13 +428,9 @@ impl Shared {
         timeout: Duration,
         event: impl FnOnce(Reply<T>) -> Event,
     ) -> Result<T> {
-        self.post_with(self.admission.reserve()?, event).wait(timeout).await
-    }
-
-    fn post_with<T>(&self, permit: Permit, event: impl FnOnce(Reply<T>) -> Event) -> Waiter<T> {
-        let (reply, waiter) = reply(Some(permit));
+        let (reply, waiter) = reply(Some(self.admission.reserve()?));
         self.inbox.request(event(reply));
-        waiter
+        waiter.wait(timeout).await
     }
 
     /// Ends the loop now and refuses everything; callers that wait are answered.

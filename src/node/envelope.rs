@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! byte 0      protocol version
-//! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 replacement of the state
+//! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 replacement of the state, 5 agreed time
 //! commands:   from version 2 on: length of all commands, u32 LE
 //!             { length u32 LE, bytes } *
 //!             from version 2 on: the top bit of a length is set if the bytes begin with a key ([`with_key`])
@@ -12,19 +12,21 @@
 //! membership: pb::MembershipChange
 //! raise:      u32 LE, the first release that reads the version (`protocol::Release`)
 //! replacement: two u64 LE, the fields of [`BackupId`]
+//! agreed time: from version 3 on: u64 LE, milliseconds since 1970
 //! ```
 
 use bytes::Bytes;
 use prost::Message as _;
 
 use crate::pb;
-use crate::protocol::{self, Release};
+use crate::protocol::{self, Release, VITALS};
 use crate::types::{BackupId, sessions};
 
 const COMMANDS: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 const RAISE: u8 = 3;
 const REPLACE: u8 = 4;
+const TIME: u8 = 5;
 /// Version and kind.
 const HEADER: usize = 2;
 /// The first version whose commands have notes.
@@ -49,6 +51,8 @@ pub(crate) enum Envelope {
     Raise(u32),
     /// Every Store restores this backup.
     Replace(BackupId),
+    /// The agreed time is set back to this.
+    Time(u64),
 }
 
 /// Packs commands into one payload.
@@ -157,6 +161,11 @@ pub(crate) fn replace(BackupId { membership, number }: BackupId) -> Bytes {
     [&header[..], &membership.to_le_bytes(), &number.to_le_bytes()].concat().into()
 }
 
+/// The payload of the entry that sets the agreed time back.
+pub(crate) fn set_time(millis: u64) -> Bytes {
+    [&[version_byte(VITALS), TIME], &millis.to_le_bytes()[..]].concat().into()
+}
+
 fn backup_id(body: &[u8]) -> Option<BackupId> {
     let (membership, number) = body.split_first_chunk()?;
     let number = u64::from_le_bytes(number.try_into().ok()?);
@@ -195,6 +204,10 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
             return Ok(Envelope::Replace(
                 backup_id(&body).ok_or("the name of a backup is damaged")?,
             ));
+        }
+        (VITALS.., TIME) => {
+            let millis = body[..].try_into().map_err(|_| "the agreed time is damaged")?;
+            return Ok(Envelope::Time(u64::from_le_bytes(millis)));
         }
         (protocol::OLDEST, COMMANDS) => {
             count_commands(&body, false)?;

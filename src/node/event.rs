@@ -24,6 +24,8 @@ pub(crate) enum Event {
     Unreachable { peer: RaftId },
     /// A command to replicate.
     Propose(Proposal),
+    /// Commands to replicate, which stay together and in this order wherever they are sent.
+    ProposeAll(Vec<Proposal>),
     /// A read.
     Read(Read),
     /// A membership change.
@@ -32,6 +34,12 @@ pub(crate) enum Event {
     Transfer { to: Option<NodeId>, reply: Reply<()> },
     /// Hand leadership to the best voter. Does nothing on a node that does not lead.
     Resign { reply: Reply<()> },
+    /// As `Resign`, before this node ends: any voter that is heard from is better than an election timeout.
+    HandOver { reply: Reply<()> },
+    /// Set the agreed time back to the clocks of the quorum. Only a leader does it.
+    ResetTime { reply: Reply<Applied> },
+    /// The links of this node have changed.
+    Links(Links),
     /// Every batch up to this number is durable.
     Persisted { number: u64 },
     /// The Store has applied everything up to this index.
@@ -72,6 +80,15 @@ pub(crate) enum Event {
     Status { reply: Reply<Status> },
     /// The node will stop: it takes no new requests.
     Stop,
+}
+
+/// Which links of a node fail.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Links {
+    /// Requests to the leader have been failing for as long as a caller waits.
+    pub(crate) calls_fail: bool,
+    /// The members to which it cannot connect.
+    pub(crate) unreached: Vec<RaftId>,
 }
 
 /// How the transfer of a snapshot to a peer ended.

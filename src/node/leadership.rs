@@ -2,7 +2,7 @@
 //! handing over leadership.
 
 use litemap::LiteMap;
-use raft_rs::{ProgressState, StateRole};
+use raft_rs::StateRole;
 
 use super::Node;
 use super::storing::Storing;
@@ -10,14 +10,11 @@ use crate::error::{Error, Leader};
 use crate::reply::Reply;
 use crate::rng::Rng;
 use crate::status::Role;
-use crate::types::{MemberRole, NodeId, RaftId, Term};
+use crate::types::{Index, MemberRole, NodeId, RaftId, Term};
 use crate::zoo::{self, Bug};
 
 /// The term of the founding entry, for which no election is held.
 const FOUNDING_TERM: Term = 1;
-
-/// The reason why leadership cannot be handed over.
-const NOBODY: &str = "no other voter is reachable to lead; start one, or add one with add_voter";
 
 /// See the module documentation.
 #[derive(Debug)]
@@ -29,6 +26,8 @@ pub(super) struct Leadership {
     heard: LiteMap<RaftId, u64>,
     /// The tick at which this node last became leader.
     led_since: u64,
+    /// The last index of its log before that.
+    inherited: Index,
     /// The tick since which the present leader has been known, or none.
     known_since: u64,
     /// The last other node that this one followed, and the tick at which that ended.
@@ -40,13 +39,23 @@ pub(super) struct Leadership {
     pub(super) preferred: super::preference::Preferred,
 }
 
-/// A transfer to a voter that cannot take over yet.
+/// A transfer that waits for a voter that can take over.
 #[derive(Debug)]
 struct Asked {
-    to: RaftId,
+    to: Target,
     /// At this tick the transfer is refused.
     until: u64,
     reply: Reply<()>,
+}
+
+/// Which leader a caller wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Target {
+    Voter(RaftId),
+    /// The best voter.
+    Best,
+    /// Any other node.
+    Other,
 }
 
 #[derive(Debug)]
@@ -66,6 +75,7 @@ impl Leadership {
             seen: (0, StateRole::Follower, 0),
             heard: LiteMap::new(),
             led_since: 0,
+            inherited: 0,
             known_since: 0,
             followed: (0, 0),
             transfer: None,
@@ -129,6 +139,7 @@ impl Node {
         }
         if now.1 == StateRole::Leader {
             self.leadership.led_since = self.tick;
+            self.leadership.inherited = self.last_index().saturating_sub(1);
             // The engine dropped the transfer when this node stepped down.
             if let Some(t) = self.leadership.transfer.take() {
                 fail(t, "this node was elected again");
@@ -176,6 +187,11 @@ impl Node {
         self.leadership.led_since
     }
 
+    /// The last entry that this leader has taken over from earlier ones.
+    pub(super) fn inherited(&self) -> Index {
+        self.leadership.inherited
+    }
+
     /// For how many ticks the present leader has been known, or none.
     pub(super) fn leader_ticks(&self) -> u64 {
         self.tick - self.leadership.known_since
@@ -210,94 +226,86 @@ impl Node {
         id == self.raft_id || self.silent_ticks(id).is_some_and(|t| t <= self.limits.election_tick)
     }
 
-    /// Hands leadership over and answers when that is done. This node must lead. If the requested voter
-    /// cannot take over now, the transfer waits for up to an election timeout before it begins. Proposals
-    /// go on meanwhile, whereas a transfer that fails would stop them for that time.
+    /// Hands leadership over and answers when that is done. This node must lead. If the voter cannot take
+    /// over now, the transfer waits for up to an election timeout before it begins. Proposals go on
+    /// meanwhile, whereas a transfer that fails would stop them for that time.
     pub(super) fn transfer(&mut self, to: Option<NodeId>, reply: Reply<()>) {
-        let to = match to.map(|node| self.transfer_target(node)).transpose() {
-            Ok(to) => to,
-            Err(error) => return reply.send(Err(error)),
-        };
-        match to.map(|to| (to, self.unfit(to))) {
-            Some((to, Some(unfit))) if unfit.may_pass => {
-                let until = self.tick + self.limits.election_tick;
-                self.leadership.asked.push(Asked { to, until, reply });
-            }
-            Some((_, Some(unfit))) => reply.send(Err(unfit.refusal())),
-            Some((_, None)) | None => self.transfer_now(to, reply),
-        }
-    }
-
-    fn transfer_now(&mut self, to: Option<RaftId>, reply: Reply<()>) {
-        match self.begin_transfer(to) {
-            Ok(()) => match &mut self.leadership.transfer {
-                Some(t) => t.replies.push(reply),
-                None => reply.send(Ok(())),
-            },
+        match to.map(|node| self.transfer_target(node)).transpose() {
+            Ok(to) => self.ask_transfer(to.map_or(Target::Best, Target::Voter), reply),
             Err(error) => reply.send(Err(error)),
-        }
-    }
-
-    /// Called on each tick: begins transfers whose target can take over now, and refuses those that
-    /// have waited for too long.
-    pub(super) fn begin_asked(&mut self) {
-        for asked in std::mem::take(&mut self.leadership.asked) {
-            let unfit = if self.is_leader() { self.unfit(asked.to) } else { None };
-            match unfit {
-                _ if asked.reply.is_closed() => {}
-                _ if !self.is_leader() => {
-                    let done = self.raw.raft.leader_id == asked.to;
-                    let leader = self.leader();
-                    asked.reply.send(if done { Ok(()) } else { Err(Error::NotLeader { leader }) });
-                }
-                None => self.transfer_now(Some(asked.to), asked.reply),
-                Some(unfit) if unfit.may_pass && self.tick < asked.until => {
-                    self.leadership.asked.push(asked);
-                }
-                Some(unfit) => asked.reply.send(Err(unfit.refusal())),
-            }
         }
     }
 
     /// Hands leadership over and answers when another node leads. If a transfer is already running,
     /// waits for it: any other leader satisfies the caller.
     pub(super) fn resign(&mut self, reply: Reply<()>) {
-        if !self.is_leader() {
-            reply.send(Ok(()));
-            return;
-        }
-        let begun = match self.leadership.transfer {
-            Some(_) => Ok(()),
-            None => self.begin_transfer(None),
-        };
-        match (begun, &mut self.leadership.transfer) {
-            (Ok(()), Some(t)) => t.resigns.push(reply),
-            (Ok(()), None) => reply.send(Err(Error::Membership(NOBODY.to_owned()))),
-            (Err(error), _) => reply.send(Err(error)),
-        }
+        self.ask_transfer(Target::Other, reply);
     }
 
-    /// Begins a transfer to this voter, or to the best one.
-    fn begin_transfer(&mut self, to: Option<RaftId>) -> Result<(), Error> {
-        let target = match to {
-            Some(target) => target,
-            None => {
-                let conf = self.membership.as_ref().map(|m| m.conf_state.voters.clone());
-                self.best_voter(conf.unwrap_or_default())?
+    /// As [`Node::resign`], without waiting for a fit voter.
+    pub(super) fn hand_over(&mut self, reply: Reply<()>) {
+        if self.is_leader()
+            && !self.hands_over()
+            && let Err(error) = self.begin_transfer_among(self.lasting_voters().to_vec())
+        {
+            return reply.send(Err(error));
+        }
+        self.resign(reply);
+    }
+
+    fn ask_transfer(&mut self, to: Target, reply: Reply<()>) {
+        self.try_transfer(Asked { to, until: self.tick + self.limits.election_tick, reply });
+    }
+
+    /// Called on each tick.
+    pub(super) fn begin_asked(&mut self) {
+        let waiting = std::mem::take(&mut self.leadership.asked).into_iter();
+        waiting.filter(|asked| !asked.reply.is_closed()).for_each(|asked| self.try_transfer(asked));
+    }
+
+    /// Begins a transfer if its target can take over, and refuses one that has waited for too long.
+    fn try_transfer(&mut self, asked: Asked) {
+        let target = match (asked.to, &mut self.leadership.transfer) {
+            _ if self.raw.raft.state != StateRole::Leader => {
+                let done =
+                    [Target::Other, Target::Voter(self.raw.raft.leader_id)].contains(&asked.to);
+                let leader = self.leader();
+                return asked.reply.send(if done {
+                    Ok(())
+                } else {
+                    Err(Error::NotLeader { leader })
+                });
             }
+            (Target::Other, Some(running)) => return running.resigns.push(asked.reply),
+            (Target::Voter(id), _) => id,
+            (Target::Best | Target::Other, _) => match self.best_voter(self.lasting_voters()) {
+                Ok(best) => best,
+                Err(error) => return asked.reply.send(Err(error)),
+            },
         };
-        self.begin_transfer_to(target);
-        Ok(())
+        match self.unfit(target) {
+            Some(unfit) if unfit.may_pass && self.tick < asked.until => {
+                return self.leadership.asked.push(asked);
+            }
+            Some(unfit) => return asked.reply.send(Err(unfit.refusal())),
+            None => self.begin_transfer_to(target),
+        }
+        match &mut self.leadership.transfer {
+            Some(t) if asked.to == Target::Other => t.resigns.push(asked.reply),
+            Some(t) => t.replies.push(asked.reply),
+            None => asked.reply.send(Ok(())),
+        }
     }
 
-    /// Begins a transfer to the best of these voters.
+    /// Begins a transfer to the best of these voters, even if none is fit: this node is about to end or to lose
+    /// its vote.
     pub(super) fn begin_transfer_among(&mut self, voters: Vec<RaftId>) -> Result<(), Error> {
-        let target = self.best_voter(voters)?;
+        let target = self.best_voter(&voters)?;
         self.begin_transfer_to(target);
         Ok(())
     }
 
-    fn begin_transfer_to(&mut self, target: RaftId) {
+    pub(super) fn begin_transfer_to(&mut self, target: RaftId) {
         if target == self.raft_id
             || self.leadership.transfer.as_ref().is_some_and(|t| t.to == target)
         {
@@ -327,55 +335,6 @@ impl Node {
             return Err(Error::Membership(format!("node {node} is a learner and cannot lead")));
         }
         Ok(member.raft_id)
-    }
-
-    /// The best voter to take over: one that can do so at once if there is any, then the one with
-    /// the longest log. Only voters that are heard from count.
-    fn best_voter(&self, voters: Vec<RaftId>) -> Result<RaftId, Error> {
-        let prs = self.raw.raft.prs();
-        let others = voters.into_iter().filter(|id| *id != self.raft_id);
-        others
-            .filter(|id| self.is_heard(*id))
-            .max_by_key(|id| (self.unfit(*id).is_none(), prs.get(*id).map_or(0, |p| p.matched)))
-            .ok_or_else(|| Error::Membership(NOBODY.to_owned()))
-    }
-
-    /// The reason why a voter cannot take over now. None if it can.
-    fn unfit(&self, id: RaftId) -> Option<Unfit> {
-        if id == self.raft_id {
-            return None;
-        }
-        let node = self.node_of(id);
-        let progress = self.raw.raft.prs().get(id);
-        let matched = progress.map_or(0, |p| p.matched);
-        let behind = self.last_index().saturating_sub(matched);
-        let timeout = self.limits.election_tick;
-        if !self.is_heard(id) {
-            let silent = self.tick - self.last_sign(id).min(self.tick);
-            let reason = format!(
-                "node {node} is not heard from: start it again, or choose a node that runs"
-            );
-            return Some(Unfit { may_pass: silent <= timeout, reason });
-        }
-        if progress.is_some_and(|p| p.state == ProgressState::Snapshot) {
-            let reason = format!(
-                "node {node} is behind the log and receives a snapshot: choose another node, or try \
-                 again when it has it"
-            );
-            return Some(Unfit { may_pass: false, reason });
-        }
-        if !self.acknowledges(id) {
-            let reason = format!(
-                "node {node} does not acknowledge new entries, and is {behind} behind: look at its \
-                 disk and its Store, or choose another node"
-            );
-            return Some(Unfit { may_pass: true, reason });
-        }
-        let reason = format!(
-            "the Store of node {node} does not keep up with what is committed: choose another node, or \
-             try again when it has caught up"
-        );
-        self.store_lags(id).then_some(Unfit { may_pass: true, reason })
     }
 
     /// If a follower has not heard from its leader for so long that any voter would have
@@ -458,19 +417,6 @@ impl Node {
             (StateRole::Candidate, _) => Role::Candidate,
             (StateRole::Leader, _) => Role::Leader,
         }
-    }
-}
-
-/// The reason why a voter cannot take over.
-struct Unfit {
-    /// Whether the reason may disappear soon.
-    may_pass: bool,
-    reason: String,
-}
-
-impl Unfit {
-    fn refusal(self) -> Error {
-        Error::Membership(format!("leadership stays where it is: {}", self.reason))
     }
 }
 

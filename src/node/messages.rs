@@ -114,6 +114,8 @@ impl Node {
                 }
                 let (ours, commit) = (self.membership.as_ref(), self.raw.raft.raft_log.committed);
                 let read = self.check_version(&meta.membership);
+                let read =
+                    read.and_then(|()| self.check_sessions(&meta, message.sessions.is_some()));
                 if let Err(reject) =
                     read.and_then(|()| gate::membership_goes_on(&meta, ours, commit))
                 {
@@ -146,6 +148,7 @@ impl Node {
         let _ = self.raw.step(message.inner);
         self.agree(told);
         self.take_aside(from, kind, aside);
+        self.take_vitals(from, kind, message.vitals.as_deref());
         if kind == MessageType::MsgAppend && term == self.raw.raft.term {
             self.leadership.storing.leader_is_at(commit);
         }
@@ -207,6 +210,16 @@ impl Node {
         }
         let reason = protocol::too_new(version, speaks, Release::of(version));
         Err(gate::Reject::Membership { reason: format!("a snapshot {reason}") })
+    }
+
+    /// Refuses a newer snapshot that does not say which commands it holds, although the log before it does (R23).
+    fn check_sessions(&self, meta: &SnapshotMeta, given: bool) -> Result<(), gate::Reject> {
+        let is_newer = meta.position.index > self.raw.raft.raft_log.committed;
+        if given || !is_newer || self.once.sessions().is_blank() || zoo::has(Bug::SessionsLeftOut) {
+            return Ok(());
+        }
+        let reason = "a snapshot comes without the numbers of its commands".to_owned();
+        Err(gate::Reject::Membership { reason })
     }
 
     fn term_of(&self, index: Index) -> Option<Term> {

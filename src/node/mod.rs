@@ -9,6 +9,7 @@
 //! `handle` passes one event to the engine. `poll` proposes what is queued, takes every Ready, and
 //! returns the effects in the order in which the driver must carry them out.
 
+mod clocks;
 pub(crate) mod conf_change;
 pub(crate) mod context;
 pub(crate) mod effect;
@@ -16,6 +17,7 @@ pub(crate) mod envelope;
 pub(crate) mod event;
 mod gate;
 mod leadership;
+mod limits;
 mod membership;
 mod messages;
 mod on_demand;
@@ -28,6 +30,7 @@ mod probing;
 mod proposals;
 mod reads;
 mod ready;
+mod replay;
 mod report;
 pub(crate) mod resume;
 pub(crate) mod retention;
@@ -35,83 +38,27 @@ pub(crate) mod room;
 mod snapshots;
 mod start;
 mod storing;
+mod successor;
 mod syncing;
 #[cfg(test)]
 mod tests;
 mod unloading;
+mod vitals;
 
 use raft_rs::RawNode;
 
-use crate::config::Config;
 use crate::error::Error;
 use crate::log::cache::LogCache;
-use crate::log::{LogBatch, MUCH_TO_WRITE, Room};
+use crate::log::{LogBatch, Room};
 use crate::status::{Role, Status};
 use crate::types::sessions::Sessions;
 use crate::types::{HardState, Identity, Index, Membership, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
 use effect::{Effect, Forward};
 use event::Event;
+use limits::Limits;
 pub(crate) use membership::versions;
 pub(crate) use start::Boot;
-
-/// The parts of the configuration that a node needs, in ticks and bytes.
-#[derive(Clone, Debug)]
-struct Limits {
-    heartbeat: std::time::Duration,
-    heartbeat_tick: u64,
-    election_tick: u64,
-    min_members: usize,
-    max_size_per_msg: u64,
-    /// The size up to which this node fills messages, in bytes (`Config::message_size`).
-    message_size: u64,
-    /// A batch for the disk takes no more entries once it holds this many bytes.
-    max_batch: u64,
-    max_apply_lag: u64,
-    remove_dead_after: Option<u64>,
-    snapshot_entries: u64,
-    snapshot_bytes: u64,
-    snapshot_trailing_entries: u64,
-    snapshot_trailing_bytes: u64,
-    skip_apply: Vec<Index>,
-    /// The newest protocol version that this program reads.
-    speaks: u32,
-    /// The newest protocol version to which this node lets the cluster rise.
-    protocol: u32,
-    /// The version of the user's program.
-    program: u32,
-    gate: gate::Limits,
-}
-
-impl Limits {
-    /// The shortest and the longest time to wait for the answer to a ReadIndex round, in ticks.
-    fn round_timeout(&self) -> (u64, u64) {
-        (2 * self.heartbeat_tick, self.election_tick)
-    }
-
-    fn new(c: &Config, speaks: u32) -> Self {
-        Self {
-            heartbeat: c.heartbeat,
-            heartbeat_tick: c.heartbeat_tick as u64,
-            election_tick: c.election_tick as u64,
-            min_members: c.min_members,
-            max_size_per_msg: c.max_size_per_msg,
-            message_size: c.message_size(),
-            max_batch: c.max_size_per_msg.saturating_mul(4).min(MUCH_TO_WRITE),
-            max_apply_lag: c.max_apply_lag,
-            remove_dead_after: c.remove_dead_after.map(|after| c.ticks(after)),
-            snapshot_entries: c.snapshot_entries,
-            snapshot_bytes: c.snapshot_bytes,
-            snapshot_trailing_entries: c.snapshot_trailing_entries,
-            snapshot_trailing_bytes: c.snapshot_trailing_bytes,
-            skip_apply: c.skip_apply.clone(),
-            speaks,
-            protocol: c.newest_protocol().min(speaks),
-            program: if speaks >= envelope::NOTED { c.program_version } else { 0 },
-            gate: gate::Limits::new(c),
-        }
-    }
-}
 
 /// The state of a node. See the module documentation.
 pub(crate) struct Node {
@@ -123,8 +70,11 @@ pub(crate) struct Node {
     membership: Option<Membership>,
     /// Ticks since the start.
     tick: u64,
-    /// What the clock of the machine says, in milliseconds since 1970. Only for the notes of a leader.
+    /// What the clock of the machine says, in milliseconds since 1970.
     clock: u64,
+    clocks: clocks::Clocks,
+    reports: vitals::Reports,
+    replay: replay::Replay,
     /// The hard state that the last batch for the log contained.
     logged: HardState,
     pipeline: pipeline::Pipeline,
@@ -230,7 +180,8 @@ impl Node {
             Event::Status { reply } => reply.send(Ok(self.status())),
             Event::Stop => self.on_stop(),
             // A stopping node drops the requests below. Dropping a request answers its caller.
-            Event::Propose(proposal) if !self.stopping => self.on_propose(proposal),
+            Event::Propose(proposal) => self.on_propose(proposal),
+            Event::ProposeAll(all) => all.into_iter().for_each(|p| self.on_propose(p)),
             Event::Read(read) if !self.stopping => {
                 if let Some(now) = self.reads.push(read, self.emitted) {
                     self.fifo(Effect::Query(vec![now]));
@@ -241,16 +192,19 @@ impl Node {
             }
             Event::Transfer { to, reply } => self.on_transfer(to, reply),
             Event::Resign { reply } => self.resign(reply),
+            Event::HandOver { reply } => self.hand_over(reply),
+            Event::ResetTime { reply } if !self.stopping => self.reset_time(reply),
+            Event::Links(links) => self.reports.links = links,
             Event::Snapshot { reply } if !self.stopping => self.ask_for_snapshot(reply),
             Event::ReplaceState { backup, reply } if !self.stopping => {
                 self.replace_state(backup, reply)
             }
             Event::RaiseTerm { term } => self.raise_term(term),
             Event::SnapshotUnreadable { position } => self.lose_snapshot(position),
-            Event::Propose(proposal) => self.proposals.abandon(proposal),
             Event::Read(_)
             | Event::Change { .. }
             | Event::Snapshot { .. }
+            | Event::ResetTime { .. }
             | Event::ReplaceState { .. } => {}
         }
         self.settle();
@@ -259,6 +213,7 @@ impl Node {
     /// Does all work that is due and appends the effects to `out`, in order.
     pub(crate) fn poll(&mut self, out: &mut Vec<Effect>) {
         if !self.failed {
+            self.follow_replay();
             self.route_requests();
             self.propose_queued();
             self.start_change();
@@ -310,6 +265,7 @@ impl Node {
             unstable.shrink_to_fit();
         }
         self.proposals.sweep();
+        self.replay.held.retain(|proposal| !proposal.reply.is_closed());
         self.reads.sweep();
         // A leader drops a ReadIndex round that arrives before its first commit. So late rounds are
         // repeated.
@@ -326,7 +282,8 @@ impl Node {
         self.tend_members();
         self.watch_store();
         self.follow_weights();
-        self.watch_clock();
+        self.expire_vitals();
+        self.watch_clocks();
         self.notice_progress();
     }
 
@@ -425,6 +382,7 @@ impl Node {
     fn on_stop(&mut self) {
         self.stopping = true;
         self.proposals.abandon_all();
+        self.replay.held.clear();
         self.changes.stop();
         self.reads.clear();
         self.refuse_snapshot("this node ends");

@@ -19,9 +19,6 @@ use crate::zoo::{self, Bug};
 /// So many times are the sessions remembered between two snapshots.
 const REMEMBERED: u64 = 64;
 
-/// How far the clock of a leader may be behind the agreed time before it says so, in milliseconds.
-const SLOW_CLOCK: u64 = 5000;
-
 /// See the module documentation.
 #[derive(Debug)]
 pub(super) struct Once {
@@ -34,7 +31,6 @@ pub(super) struct Once {
     bytes: u64,
     /// They are remembered at this index as well.
     snapshot: Index,
-    slow_clock: bool,
 }
 
 /// The session of this start.
@@ -58,7 +54,6 @@ impl Once {
             step: ((kept / REMEMBERED).max(1), limits.snapshot_trailing_bytes / 4),
             bytes: 0,
             snapshot: snapshot.map_or(0, |meta| meta.position.index),
-            slow_clock: false,
         };
         once.reset(compacted, sessions);
         once
@@ -66,6 +61,11 @@ impl Once {
 
     pub(super) fn sessions(&self) -> &Sessions {
         &self.sessions
+    }
+
+    /// An entry sets the agreed time back.
+    pub(super) fn set_time(&mut self, millis: u64) {
+        self.sessions.set_time(millis);
     }
 
     /// The entry at this index replaces the state. The log will be compacted up to there.
@@ -102,10 +102,6 @@ impl Once {
     /// The last index up to `wanted` at which the sessions are known.
     fn floor(&self, wanted: Index) -> Index {
         self.remembered.keys().copied().rfind(|index| *index <= wanted).unwrap_or(wanted)
-    }
-
-    fn at(&self, index: Index) -> Sessions {
-        self.remembered.get(&index).cloned().unwrap_or_default()
     }
 }
 
@@ -146,9 +142,14 @@ impl Node {
     }
 
     /// Which commands the snapshot at this index holds, for a peer. None: nothing was ever noted.
-    pub(super) fn sessions_for_peer(&self, index: Index) -> Option<Box<Sessions>> {
-        let sessions = self.once.at(index);
-        (!sessions.is_blank() && !zoo::has(Bug::SessionsLeftOut)).then(|| Box::new(sessions))
+    pub(super) fn sessions_for_peer(&mut self, index: Index) -> Option<Box<Sessions>> {
+        let known = self.once.remembered.get(&index).cloned();
+        if known.is_none() && self.once.floor(index) != index {
+            let reason =
+                format!("the applied commands of the snapshot at index {index} are not known");
+            self.fail(Error::Internal { part: "node", reason });
+        }
+        known.filter(|_| !zoo::has(Bug::SessionsLeftOut)).map(Box::new)
     }
 
     /// A snapshot of the leader takes the place of the log.
@@ -156,18 +157,6 @@ impl Node {
         self.once.snapshot = meta.position.index;
         self.once.reset(meta.position.index, sessions);
         self.proposals.own.adopt(&self.once.sessions);
-    }
-
-    /// Says in the log when the agreed time stands still, because the clock of this leader is slow.
-    pub(super) fn watch_clock(&mut self) {
-        let agreed = self.once.sessions.pass(0);
-        let slow = self.is_leader() && self.clock + SLOW_CLOCK < agreed;
-        if slow && !self.once.slow_clock {
-            slog::warn!(self.logger, "the clock of this machine is slow, or that of an earlier leader was fast: the time \
-                that commands see stands still until this clock has caught up. Synchronise the clocks of all machines";
-                "milliseconds" => agreed - self.clock);
-        }
-        self.once.slow_clock = slow;
     }
 
     /// Everything up to this entry was handled. Returns the agreed time.

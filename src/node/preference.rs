@@ -42,9 +42,8 @@ impl Node {
         let Some((_, best)) = heavier.into_iter().filter(is_steady).max() else { return };
         since.clear();
         *tried = (best, DOUBLINGS.min(tries(best) + 1), tick);
-        if self.begin_transfer_among(vec![best]).is_ok() {
-            slog::info!(self.logger, "hands leadership to the voter with the highest weight"; "to" => self.node_of(best));
-        }
+        self.begin_transfer_to(best);
+        slog::info!(self.logger, "hands leadership to the voter with the highest weight"; "to" => self.node_of(best));
     }
 
     /// The weights and ids of those that keep up. None if this node cannot hand over now.
@@ -54,8 +53,9 @@ impl Node {
         let m = self.membership.as_ref().filter(|m| calm && !sends && !m.is_joint())?;
         let own = m.by_raft(self.raft_id)?.leader_weight();
         let fit = |id: RaftId| {
-            let keeps_up = self.acknowledges(id) && !self.store_lags(id) && !self.disk_is_short(id);
-            keeps_up && m.conf_state.voters.contains(&id)
+            // Nothing forces this transfer, so it must not cost any member its leader.
+            let is_linked = self.reaches_all(id) && !self.calls_fail(id);
+            m.conf_state.voters.contains(&id) && self.unfit(id).is_none() && is_linked
         };
         let better = |member: &&Member| member.leader_weight() > own && fit(member.raft_id);
         Some(m.members.iter().filter(better).map(|m| (m.leader_weight(), m.raft_id)).collect())

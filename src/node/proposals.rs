@@ -315,6 +315,14 @@ pub(super) fn entry(data: Bytes) -> eraftpb::Entry {
 impl Node {
     /// A caller, or another member for one of its own, proposes a command.
     pub(super) fn on_propose(&mut self, proposal: Proposal) {
+        if self.stopping {
+            return self.proposals.abandon(proposal);
+        }
+        // A command with a number comes from a node that has replayed its own log.
+        let is_numbered = matches!(proposal.again, Again::Own(_) | Again::Of(..));
+        if !self.has_replayed() && !is_numbered {
+            return self.replay.held.push(proposal);
+        }
         // From a peer that has applied more of the log. Own ones always may come again.
         if proposal.keyed && self.protocol() < NOTED && proposal.again == Again::Never {
             return proposal.reply.send(Err(Error::NotLeader { leader: None }));
@@ -360,8 +368,8 @@ impl Node {
                 true => self.limits.speaks,
                 false => self.protocol(),
             };
-            let packed =
-                self.proposals.pack(self.limits.max_size_per_msg as usize, protocol, self.clock);
+            let Some(time) = self.stamp() else { return };
+            let packed = self.proposals.pack(self.limits.max_size_per_msg as usize, protocol, time);
             if packed.is_empty() {
                 continue;
             }

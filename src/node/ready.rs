@@ -27,6 +27,8 @@ struct Folded {
     commands: Bytes,
     notes: pb::Notes,
     backup: Option<BackupId>,
+    /// The entry has no commands, and its caller waits for the commit.
+    is_order: bool,
 }
 
 impl Node {
@@ -215,6 +217,7 @@ impl Node {
         let silent = self.is_leader() && self.stalled() && !zoo::has(Bug::SendWhileStalled);
         messages.retain_mut(|message| {
             self.add_aside(message);
+            self.add_vitals(message);
             match message.inner.get_msg_type() {
                 T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
                 T::MsgAppend if self.holds_back(message.to()) => false,
@@ -244,10 +247,11 @@ impl Node {
             let position = Position { index: entry.index, term: entry.term };
             let proposals = self.proposals.decide(position.term, position.index);
             let known = self.membership.as_ref().map_or(0, |m| m.index);
-            let Folded { changed, commands, notes, backup } = match self.fold_entry(&entry, known) {
+            let folded = match self.fold_entry(&entry, known) {
                 Ok(folded) => folded,
                 Err(error) => return self.fail(error),
             };
+            let Folded { changed, commands, notes, backup, is_order } = folded;
             let (data, mut replies) = self.judge_commands(commands, &notes, proposals);
             let time = self.pass_entry(&entry, &notes, &data);
             if changed {
@@ -270,7 +274,7 @@ impl Node {
             let members = self.membership.as_ref().filter(|_| changed);
             self.changes.decide(position, members, number, late);
             let Position { index, term } = position;
-            if let Some(reply) = replies.pop_if(|_| backup.is_some()) {
+            if let Some(reply) = replies.pop_if(|_| is_order) {
                 reply.send(Ok(Applied { index, data: Vec::new() }));
             }
             if index <= self.store_floor && !zoo::has(Bug::ApplyAgain) {
@@ -316,7 +320,16 @@ impl Node {
                 }
                 Ok(Envelope::Replace(backup)) => {
                     let changed = self.apply_replacement(entry.index, backup);
-                    Ok(Folded { changed, backup: Some(backup), ..Folded::default() })
+                    Ok(Folded {
+                        changed,
+                        backup: Some(backup),
+                        is_order: true,
+                        ..Folded::default()
+                    })
+                }
+                Ok(Envelope::Time(millis)) => {
+                    self.once.set_time(millis);
+                    Ok(Folded { is_order: true, ..Folded::default() })
                 }
                 Err(reason) => Err(Error::StoreFailed {
                     index: entry.index,

@@ -39,7 +39,7 @@ impl Node {
     /// The present status.
     pub(crate) fn status(&self) -> Status {
         let mut status = self.facts();
-        status.reword();
+        status.set_alarms(&self.alarms());
         status
     }
 
@@ -105,6 +105,10 @@ impl Node {
             ProgressState::Replicate => Replication::Replicate,
             ProgressState::Snapshot => Replication::Snapshot,
         });
+        // A new leader does not know the log of a silent member, only that it lacks what came since.
+        let is_known = |matched: &_| *matched > 0 || self.is_heard(id) || !member.has_joined();
+        let matched = progress.map(|p| p.matched).filter(is_known);
+        let held = matched.unwrap_or(self.inherited());
         let sent = self.snapshots.percent(id);
         let incarnation = match member.has_joined() {
             true => member.incarnation.to_string(),
@@ -116,8 +120,8 @@ impl Node {
             incarnation,
             role: voting_role(m, id),
             voter: m.role(id) == Some(MemberRole::Voter),
-            matched: progress.map(|p| p.matched),
-            lag: progress.map(|p| self.last_index().saturating_sub(p.matched)),
+            matched,
+            lag: progress.map(|_| self.last_index().saturating_sub(held)),
             applied: self.applied_by(id),
             store_lags: self.is_leader() && self.store_lags(id),
             disk_short: self.is_leader() && self.disk_is_short(id),
@@ -143,7 +147,7 @@ impl Node {
     }
 
     /// Converts ticks to milliseconds.
-    fn ms(&self, ticks: u64) -> u64 {
+    pub(super) fn ms(&self, ticks: u64) -> u64 {
         let micros = self.limits.heartbeat.as_micros().saturating_mul(u128::from(ticks));
         u64::try_from(micros / 1000).unwrap_or(u64::MAX)
     }

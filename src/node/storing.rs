@@ -203,7 +203,7 @@ impl Node {
         match self.leadership.storing.verdict {
             Some((tick, level)) if tick == self.tick => level,
             _ => {
-                let level = self.facts().health().level;
+                let level = self.facts().health_with(&self.alarms()).level;
                 self.leadership.storing.verdict = Some((self.tick, level));
                 level
             }
@@ -252,15 +252,22 @@ impl Node {
         }
     }
 
-    /// Hands leadership over if this leader's Store does not keep up, because then callers get no
-    /// answers, or if its disk is nearly full, because then it refuses proposals. The new leader
-    /// must be a voter that acknowledges and is not known to have a late Store or a nearly full
-    /// disk. Another Store that hangs at the same entry counts as late, too.
+    /// Hands leadership over if callers get no answers from this leader: its Store does not keep up, its disk is nearly
+    /// full, or the voters whose calls reach it are no quorum. Without a fit successor, it stays. Another Store that
+    /// hangs at the same entry counts as late, too.
     fn yield_office(&mut self) {
+        if !self.is_leader() || self.hands_over() {
+            return;
+        }
         let (state, ticks) = self.store_state();
         let full = self.lacks_room();
+        let refused =
+            self.lasting_voters().iter().any(|id| self.is_heard(*id) && self.calls_fail(*id))
+                && !self.is_quorum(|id| {
+                    id == self.raft_id || self.is_heard(id) && !self.calls_fail(id)
+                });
         let (ticks, timeouts) = match state {
-            _ if full => (u64::MAX, IDLE_TIMEOUTS),
+            _ if full || refused => (u64::MAX, IDLE_TIMEOUTS),
             StoreState::Current => return,
             StoreState::Hanging => (ticks, IDLE_TIMEOUTS),
             StoreState::Restoring | StoreState::Replaying | StoreState::Behind => {
@@ -269,28 +276,22 @@ impl Node {
         };
         let patience = timeouts * self.limits.election_tick;
         let led = self.tick - self.led_since().min(self.tick);
-        let due =
-            ticks > patience && led > patience && self.tick >= self.leadership.storing.not_before;
-        if !self.is_leader() || !due || self.hands_over() {
+        if ticks <= patience || led <= patience || self.tick < self.leadership.storing.not_before {
             return;
         }
-        let voters =
-            self.membership.as_ref().map_or_else(Vec::new, |m| m.conf_state.voters.clone());
-        let better = |id: &RaftId| {
-            let fit = self.acknowledges(*id) && !self.store_lags(*id);
-            *id != self.raft_id && fit && !self.leadership.storing.full.contains(id)
-        };
-        let better: Vec<RaftId> = voters.into_iter().filter(better).collect();
-        if better.is_empty() {
-            return;
-        }
+        let best = self.best_voter(self.lasting_voters());
+        let Some(best) = best.ok().filter(|id| self.unfit(*id).is_none()) else { return };
         self.leadership.storing.not_before = self.tick + LATE_TIMEOUTS * self.limits.election_tick;
-        if self.begin_transfer_among(better).is_err() {
-            return;
-        }
+        self.begin_transfer_to(best);
         if full {
             slog::warn!(self.logger, "the disk of this node is nearly full, so another node shall lead: \
                 free some space"; "free" => self.room.free, "reserve" => self.room.reserve);
+        } else if refused {
+            slog::warn!(
+                self.logger,
+                "the followers cannot forward calls to this node, so another node shall \
+                lead: their health has the reason"
+            );
         } else {
             slog::warn!(self.logger, "the Store of this node does not keep up, so another node shall \
                 lead: see what Store::apply or Store::restore waits for"; "store" => %state,

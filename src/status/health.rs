@@ -418,12 +418,13 @@ fn leaderless(s: &Status) -> Health {
 }
 
 /// A span of time as a person says it.
-fn time(ms: u64) -> String {
+pub(crate) fn time(ms: u64) -> String {
     match ms / 1000 {
         seconds @ 0..10 => format!("{seconds}.{} s", ms % 1000 / 100),
         seconds @ 10..120 => format!("{seconds} s"),
         seconds @ 120..7200 => format!("{} min", seconds / 60),
-        seconds => format!("{} h", seconds / 3600),
+        seconds @ 7200..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
     }
 }
 

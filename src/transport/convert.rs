@@ -8,15 +8,22 @@
 //! - the body of a snapshot is never in a message: its header is, and the engine's view of the
 //!   snapshot is rebuilt from that.
 
+use bytes::Bytes;
+
 use crate::pb;
 use crate::transport::Refusal;
 use crate::types::sessions::Sessions;
 use crate::types::{Aside, Message, SnapshotMeta, eraftpb};
 use eraftpb::{EntryType, MessageType};
 
+/// The type of a last entry that is no part of the log, and holds [`Message::vitals`].
+const VITALS: u32 = 100;
+/// Larger vitals are malformed.
+const MAX_VITALS: usize = 16 << 10;
+
 /// The wire form of a message.
 pub(crate) fn to_wire(message: Message) -> pb::Message {
-    let Message { inner, snapshot, sessions, aside, resume: _ } = message;
+    let Message { inner, snapshot, sessions, aside, vitals, resume: _ } = message;
     pb::Message {
         msg_type: inner.get_msg_type() as u32,
         to: inner.to,
@@ -24,7 +31,12 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
         term: inner.term,
         log_term: inner.log_term,
         index: inner.index,
-        entries: inner.entries.into_iter().map(entry_to_wire).collect(),
+        entries: inner
+            .entries
+            .into_iter()
+            .map(entry_to_wire)
+            .chain(vitals.map(vitals_entry))
+            .collect(),
         commit: inner.commit,
         commit_term: inner.commit_term,
         snapshot: snapshot.map(|meta| pb::SnapshotHeader {
@@ -49,6 +61,12 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
 /// `Malformed` when a type is unknown, or a snapshot and its header do not go together.
 pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     let msg_type = message_type(wire.msg_type)?;
+    let is_vitals = |entry: &mut pb::Entry| {
+        entry.entry_type == VITALS
+            && entry.data.len() <= MAX_VITALS
+            && *entry == vitals_entry(entry.data.clone())
+    };
+    let vitals = wire.entries.pop_if(is_vitals).map(|entry| entry.data);
     let entries =
         wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, Refusal>>()?;
     let mut inner = eraftpb::Message::default();
@@ -85,7 +103,7 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
         protocol: wire.protocol,
         program: wire.program,
     };
-    Ok(Message { snapshot, sessions, aside, ..Message::new(inner) })
+    Ok(Message { snapshot, sessions, aside, vitals, ..Message::new(inner) })
 }
 
 /// What the engine wants to know about a snapshot; the data stays in its file.
@@ -96,6 +114,10 @@ fn engine_snapshot(meta: &SnapshotMeta) -> eraftpb::Snapshot {
     metadata.term = meta.position.term;
     metadata.set_conf_state((&meta.membership.conf_state).into());
     snapshot
+}
+
+fn vitals_entry(data: Bytes) -> pb::Entry {
+    pb::Entry { entry_type: VITALS, data, ..pb::Entry::default() }
 }
 
 fn entry_to_wire(entry: eraftpb::Entry) -> pb::Entry {
@@ -157,7 +179,6 @@ fn malformed(reason: impl Into<String>) -> Refusal {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use bytes::Bytes;
     use proptest::prelude::*;
     use prost::Message as _;
 

@@ -97,6 +97,16 @@ impl Sessions {
         self.time
     }
 
+    /// The agreed time.
+    pub(crate) fn time(&self) -> u64 {
+        self.time
+    }
+
+    /// An operator has set the agreed time back. It stays above 0, which would mean that nothing was noted.
+    pub(crate) fn set_time(&mut self, time: u64) {
+        self.time = time.max(1);
+    }
+
     /// The version of the user's program that every member runs. A leader has noted this one; it never falls.
     pub(crate) fn raise_program(&mut self, version: u32) -> u32 {
         self.program = self.program.max(version);
@@ -250,12 +260,19 @@ pub(crate) fn record<'a>(
 /// The sessions at the entry where a log begins, from its membership record.
 ///
 /// # Errors
-/// If the record does not decode.
+/// If the record does not decode, or does not have the sessions of that entry.
 pub(crate) fn recorded(record: Bytes, compacted: Index) -> Result<Sessions, String> {
     let record = pb::Membership::decode(record).map_err(|e| e.to_string())?;
     // Those of the entry where it was to begin next, if a crash came before that.
     let known = record.sessions.into_iter().filter(|s| s.index <= compacted);
-    Sessions::from_pb(known.max_by_key(|s| s.index).unwrap_or_default())
+    match known.max_by_key(|s| s.index) {
+        Some(older) if older.index < compacted => Err(format!(
+            "the log begins after entry {compacted}, and the applied commands are recorded as of entry {}: \
+             LogStorage::compact must drop exactly the entries that it is given",
+            older.index
+        )),
+        known => Sessions::from_pb(known.unwrap_or_default()),
+    }
 }
 
 impl Session {

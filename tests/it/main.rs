@@ -3,6 +3,7 @@
 
 mod backup;
 mod basics;
+mod calls;
 mod certificates;
 mod common_name;
 mod durable;

@@ -117,7 +117,7 @@ async fn step(
     }
     let left = deadline.saturating_duration_since(Instant::now());
     if shared.leads() {
-        let handed = shared.ask(left, |reply| Event::Transfer { to: None, reply }).await;
+        let handed = shared.ask(left, |reply| Event::HandOver { reply }).await;
         // Whether leadership may still go is of no matter: no removal was asked for.
         handed.map_err(|e| if e.outcome_unknown() { Error::Timeout } else { e })?;
         let mut watch = shared.status.subscribe();
@@ -311,7 +311,7 @@ mod tests {
                 let error = first.take().unwrap_or(Error::NoLeader);
                 match event {
                     Event::Change { reply, .. } => reply.send(Err(error)),
-                    Event::Transfer { reply, .. } => reply.send(Err(error)),
+                    Event::HandOver { reply } => reply.send(Err(error)),
                     other => panic!("{other:?}"),
                 }
             }

@@ -4,6 +4,8 @@
 //! - a request is done at most once: it is claimed before it is sent, and given back to the node only
 //!   when it surely did nothing (never sent, or refused) (R14), or when every replica recognises it (R23);
 //! - otherwise, what was lost after it was sent is answered as unknown;
+//! - commands that must keep their order leave in one request after the other, and none is sent or given back
+//!   once a later one may have been applied;
 //! - nothing here is awaited by the loop: each request is a task of its own, bounded by the
 //!   permits that the requests carry.
 
@@ -11,10 +13,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::{changes, outcomes};
+use crate::driver::reachability::outcomes::Path;
 use crate::driver::shared::Shared;
-use crate::error::{Error, Leader, Result};
+use crate::error::{Error, Leader, Outcome, Result};
 use crate::node::effect::Forward;
 use crate::node::event::{Again, Applied, Change, Changed, Event, Proposal};
 use crate::pb;
@@ -47,9 +51,14 @@ impl Forwarder {
         match work {
             Forward::Propose(proposals) => {
                 let most = self.shared.config.message_size().saturating_sub(REQUEST_OVERHEAD);
-                let (numbered, others) = proposals.into_iter().partition(is_numbered);
+                let (ordered, free): (Vec<_>, _) =
+                    proposals.into_iter().partition(|p| p.again == Again::Never);
+                let (numbered, others) = free.into_iter().partition(is_numbered);
                 for chunk in split(numbered, most).into_iter().chain(split(others, most)) {
                     tasks::spawn(this.clone().propose(leader.clone(), chunk));
+                }
+                if !ordered.is_empty() {
+                    tasks::spawn(this.propose_in_order(leader, split(ordered, most)));
                 }
             }
             Forward::Change { change, reply } => {
@@ -61,21 +70,59 @@ impl Forwarder {
         }
     }
 
-    async fn propose(self, leader: Leader, mut chunk: Vec<Proposal>) {
-        if !self.reach(&leader).await {
-            return self.give_back(chunk, |p| &p.reply, Event::Propose).await;
+    async fn propose(self, leader: Leader, chunk: Vec<Proposal>) {
+        let answered = self.send(&leader, chunk).await.into_iter();
+        let again = answered.filter_map(|(p, answer)| outcomes::settle(p, answer)).collect();
+        self.give_back(again, |p| &p.reply, Event::Propose).await;
+    }
+
+    async fn propose_in_order(self, leader: Leader, chunks: Vec<Vec<Proposal>>) {
+        let mut chunks = chunks.into_iter();
+        let (mut again, mut in_doubt) = (Vec::new(), false);
+        while again.is_empty()
+            && !in_doubt
+            && let Some(chunk) = chunks.next()
+        {
+            let mut answered = self.send(&leader, chunk).await;
+            let did_nothing = |e: &Error| e.outcome() == Outcome::NotApplied;
+            let last = answered.iter().rposition(|(_, a)| !a.as_ref().is_err_and(did_nothing));
+            let refused = answered.split_off(last.map_or(0, |last| last + 1));
+            for (p, answer) in answered {
+                in_doubt |= answer.as_ref().is_err_and(Error::outcome_unknown);
+                p.reply.send(answer);
+            }
+            again.extend(refused.into_iter().filter_map(|(p, answer)| outcomes::settle(p, answer)));
         }
-        // Who gave up before has been answered by that.
+        again.extend(chunks.flatten());
+        again.iter().for_each(|p| p.reply.retract());
+        if in_doubt {
+            again.into_iter().for_each(|p| p.reply.send(Err(Error::Dropped)));
+        } else if !again.is_empty() {
+            tokio::time::sleep(self.pause()).await;
+            self.shared.inbox.request(Event::ProposeAll(again));
+        }
+    }
+
+    /// Sends one request. Returns each command whose caller still waits, with its outcome.
+    async fn send(
+        &self,
+        leader: &Leader,
+        mut chunk: Vec<Proposal>,
+    ) -> Vec<(Proposal, Result<Applied>)> {
+        if !self.reach(leader).await {
+            return chunk.into_iter().map(|p| (p, Err(Error::NoLeader))).collect();
+        }
+        // A caller that gave up has its answer already.
         chunk.retain(|p| p.reply.begin());
         if chunk.is_empty() {
-            return;
+            return Vec::new();
         }
         let limit = self.shared.config.max_entry_size;
         let answer = tokio::select! {
             biased;
-            answer = self.call(&leader, Kind::Propose(to_request(&chunk))) => answer,
+            answer = self.call(leader, Kind::Propose(to_request(&chunk))) => answer,
             // Commands without a number cannot be sent again, so they wait for the old leader.
-            () = self.replaced(&leader), if chunk.iter().all(is_numbered) => {
+            () = self.replaced(leader), if chunk.iter().all(is_numbered) => {
                 Err(Error::unknown("another leader was elected before the old one answered"))
             }
         };
@@ -97,9 +144,7 @@ impl Forwarder {
             }
             Err(e) => chunk.iter().map(|_| Err(copy(&e))).collect(),
         };
-        let answered = chunk.into_iter().zip(answers);
-        let again = answered.filter_map(|(p, answer)| outcomes::settle(p, answer)).collect();
-        self.give_back(again, |p| &p.reply, Event::Propose).await;
+        chunk.into_iter().zip(answers).collect()
     }
 
     async fn change(self, leader: Leader, change: Change, reply: Reply<Changed>) {
@@ -155,12 +200,18 @@ impl Forwarder {
     /// Connects before anything is claimed: a caller that gives up while the leader cannot be reached
     /// hears that nothing was done.
     async fn reach(&self, leader: &Leader) -> bool {
+        let began = Instant::now();
         let reached = self.transport.reach(&leader.addr, self.shared.config.request_timeout);
         tokio::select! {
             biased;
-            reached = reached => reached.is_ok(),
+            reached = reached => reached.inspect_err(|e| self.note_failure(leader, began, e)).is_ok(),
             () = self.replaced(leader) => false,
         }
+    }
+
+    fn note_failure(&self, leader: &Leader, began: Instant, error: &TransportError) {
+        let reason = format!("writes do not reach the leader, node {}: {error}", leader.id);
+        self.shared.calls.failed(Path::Forward, began, reason);
     }
 
     /// Waits until another node leads. A leader that hangs, is cut off or has lost power closes no connection.
@@ -180,7 +231,15 @@ impl Forwarder {
             ..pb::Request::default()
         };
         let timeout = self.shared.config.request_timeout;
-        match self.transport.call(&leader.addr, request, timeout).await {
+        let began = Instant::now();
+        let response = self.transport.call(&leader.addr, request, timeout).await;
+        match &response {
+            // The probe judges a refusal.
+            Ok(pb::Response { kind: Some(pb::response::Kind::Refused(_)) }) => {}
+            Ok(_) => self.shared.calls.succeeded(Path::Forward),
+            Err(error) => self.note_failure(leader, began, error),
+        }
+        match response {
             Ok(pb::Response { kind: Some(kind) }) => Ok(kind),
             Ok(pb::Response { kind: None }) => Err(Error::unknown("the leader's answer is empty")),
             Err(TransportError::Unreachable { addr, reason }) => {

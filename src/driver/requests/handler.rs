@@ -9,35 +9,34 @@
 //! - a request that reached a node that does not lead is refused with a hint, never passed on: a
 //!   circle of nodes that each believe another one leads cannot form.
 
-use std::collections::BTreeSet;
+mod propose;
+
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use slog::{info, warn};
-use tokio::time::Instant;
 
 use super::outcomes::respond;
 use super::{changes, outcomes};
 use crate::driver::lifecycle::leave;
-use crate::driver::metrics::spans;
 use crate::driver::restore::staging;
 use crate::driver::shared::{Shared, View};
 use crate::driver::snapshot_transfer::Snapshotter;
 use crate::error::{Error, Result};
-use crate::node::envelope;
-use crate::node::event::{Again, Applied, Change, Changed, Event, Proposal};
+use crate::node::event::{Applied, Change, Changed, Event};
 use crate::node::versions;
 use crate::pb;
-use crate::pb::Session;
 use crate::pb::request::Kind;
 use crate::pb::response::Kind as Answer;
 use crate::protocol;
-use crate::reply::{Reply, Waiter};
+use crate::reply::Reply;
 use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
-use crate::types::sessions::{self, Sender, SessionId};
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
 use crate::zoo::{self, Bug};
+
+/// The request of a member for [`Event::ResetTime`].
+pub(crate) const RESET_TIME: &str = "reset-time";
 
 /// Carries out the orders of `raftctl`.
 #[async_trait]
@@ -162,61 +161,6 @@ impl PeerHandler {
             raft_id,
             membership: Some(membership.to_pb()),
         }))
-    }
-
-    async fn propose(&self, propose: pb::Propose) -> Answer {
-        let numbers = propose.numbers.iter().copied().chain(std::iter::repeat(0));
-        let sender = propose.session.as_ref().map(|s| {
-            let session = SessionId { origin: s.origin, start: s.start, token: s.token };
-            Arc::new(Sender { session, settled: s.settled })
-        });
-        let again = |number| match &sender {
-            Some(sender) if number > 0 => Again::Of(sender.clone(), number),
-            _ => Again::Never,
-        };
-        let possible = propose.session.iter().all(|s| {
-            let Session { origin, start, token, settled, .. } = *s;
-            let run = |first| pb::Run { origin, start, token, settled, first, count: 1 };
-            propose.numbers.iter().all(|n| *n == 0 || sessions::is_possible(&run(*n)))
-        });
-        let keyed: BTreeSet<u64> = propose.keyed.into_iter().map(u64::from).collect();
-        let waiters: Vec<Result<Waiter<Applied>>> = (0..)
-            .zip(propose.commands)
-            .zip(numbers)
-            .map(|((place, command), number)| {
-                let keyed = keyed.contains(&place);
-                if !possible || keyed && envelope::split_key(&command).is_none() {
-                    let reason = "a command with an impossible number or key".to_owned();
-                    return Err(Error::Invalid(reason));
-                }
-                self.propose_one(command, keyed, again(number))
-            })
-            .collect();
-        let deadline = Instant::now() + self.shared.config.request_timeout;
-        let mut outcomes = Vec::with_capacity(waiters.len());
-        let span = spans::lead(&self.shared, propose.session.as_ref().map_or(0, |s| s.origin));
-        for waiter in waiters {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let result = match waiter {
-                Ok(waiter) => waiter.wait(left).await,
-                Err(e) => Err(e),
-            };
-            spans::ended(&span, &result);
-            outcomes.push(outcomes::outcome(result, self.hint()));
-        }
-        outcomes::proposed(outcomes, self.shared.config.message_size())
-    }
-
-    fn propose_one(&self, data: Bytes, keyed: bool, again: Again) -> Result<Waiter<Applied>> {
-        if keyed {
-            self.shared.keeper.check()?;
-        }
-        let size = data.len() as u64;
-        let limit = self.shared.config.max_entry_size;
-        if size > limit {
-            return Err(Error::TooLarge { size, limit });
-        }
-        self.shared.post(size, |reply| Event::Propose(Proposal { data, keyed, reply, again }))
     }
 
     async fn change(&self, change: pb::Change) -> Result<Answer> {
@@ -346,6 +290,12 @@ impl Handler for PeerHandler {
     async fn call(&self, request: pb::Request) -> pb::Response {
         if let Err(e) = self.check_request(&request, &self.shared.view()) {
             return outcomes::refused(&e, self.hint());
+        }
+        if request.order == RESET_TIME && !request.cluster_id.is_empty() {
+            return match self.ask(|reply| Event::ResetTime { reply }).await {
+                Ok(Applied { index, .. }) => respond(Answer::Done(pb::Done { index, waits: None })),
+                Err(e) => outcomes::refused(&e, self.hint()),
+            };
         }
         if let Some(orders) = self.orders.as_ref().filter(|_| is_order(&request)) {
             return orders.carry_out(&request.order).await;

@@ -10,7 +10,6 @@ use crate::config::Config;
 use crate::driver::inbox::Classes;
 use crate::driver::shared::Shared;
 use crate::error::Outcome;
-use crate::node::event::Again;
 use crate::node::event::Applied;
 use crate::types::{ClusterId, ConfState, Member, Membership};
 
@@ -213,7 +212,7 @@ async fn load_keeps_nobody_from_asking_for_the_status_or_a_change() {
     let shared = Arc::new(Shared::new(config, logger, |_| Ok(())));
     shared.status.send_modify(|s| s.role = crate::status::Role::Leader);
     let mailbox = Mailbox::new(shared);
-    let waiting = mailbox.submit("a command".into(), Again::Never).expect("it is the first");
+    let waiting = mailbox.submit("a command".into()).expect("it is the first");
     let refused = mailbox.propose("another").await.expect_err("there is no place");
     assert!(matches!(refused, Error::Overloaded { .. }), "{refused}");
     let refused = mailbox.query(Vec::new()).await.expect_err("there is no place");

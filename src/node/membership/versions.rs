@@ -16,7 +16,7 @@ use super::super::envelope::{NOTED, Packer};
 use super::super::{Node, envelope, proposals};
 use crate::error::Error;
 use crate::pb;
-use crate::protocol::{OLDEST, or_oldest};
+use crate::protocol::{OLDEST, VITALS, or_oldest};
 use crate::types::{Index, RaftId};
 use crate::zoo::{self, Bug};
 
@@ -86,6 +86,9 @@ impl Node {
         if self.limits.protocol <= self.protocol() || !self.may_change() || self.is_joint() {
             return;
         }
+        if !self.has_replayed() {
+            return;
+        }
         // The entry makes each log begin a new file.
         let full = self.lacks_room()
             || self
@@ -111,7 +114,7 @@ impl Node {
             return;
         }
         // A node that is joining may run an older program.
-        if !self.may_change() {
+        if !self.may_change() || !self.has_replayed() {
             return;
         }
         let common = self.common(|id| self.runs_program(id));
@@ -153,6 +156,9 @@ impl Node {
         let Some(m) = &mut self.membership else { return false };
         slog::info!(self.logger, "the cluster uses a newer protocol version from now on: earlier releases \
             cannot run its members any more"; "version" => version, "before" => m.protocol);
+        if m.protocol < VITALS {
+            self.clocks.unreported_until = self.tick + self.limits.election_tick;
+        }
         m.index = index;
         m.protocol = m.protocol.max(version);
         true

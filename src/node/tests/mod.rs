@@ -17,13 +17,16 @@
 //! - H17: `probing.rs`.
 
 mod calls;
+mod clocks;
 mod cluster;
 mod copies;
 mod disk;
 mod probing;
 mod repeats;
+mod replay;
 mod script;
 mod snapshots;
+mod successor;
 mod text;
 mod told;
 mod unloading;

@@ -108,6 +108,7 @@ fn entry(e: &Entry) -> String {
         (EntryKind::Normal, Ok(Envelope::Membership(_))) => "address".to_owned(),
         (EntryKind::Normal, Ok(Envelope::Replace(backup))) => format!("{backup:?}"),
         (EntryKind::Normal, Ok(Envelope::Raise(version))) => format!("protocol {version}"),
+        (EntryKind::Normal, Ok(Envelope::Time(millis))) => format!("time {millis}"),
         (EntryKind::Normal, Err(reason)) => reason,
     };
     format!("{}:{}:{what}", e.index, e.term)

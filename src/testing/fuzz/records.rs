@@ -44,6 +44,7 @@ fn payload(data: &Bytes) {
         }
         Ok(Envelope::Empty) => assert!(data.is_empty()),
         Ok(Envelope::Replace(backup)) => assert_eq!(envelope::replace(backup), *data),
+        Ok(Envelope::Time(millis)) => assert_eq!(envelope::set_time(millis), *data),
         Ok(Envelope::Raise(version)) => assert_eq!(version, protocol::of_entry(data)),
         Err(_) => {}
     }

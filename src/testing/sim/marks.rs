@@ -136,6 +136,7 @@ marks! {
     MixedAtOne "a healed cluster of different releases works with protocol version 1";
     MixedAtTwo "a healed cluster of different releases works with protocol version 2";
     ThreeReleases "a healed cluster of three different releases works";
+    FastClockLeads "a node whose clock is an hour ahead leads other voters";
 }
 
 /// How often each situation occurred.

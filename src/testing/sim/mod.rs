@@ -84,6 +84,7 @@ mod calls;
 mod check;
 mod churn;
 mod clients;
+mod clocks;
 mod disk;
 mod disk_model;
 mod ledger;

@@ -2,6 +2,7 @@
 //! run catches it and reports which plan repeats it.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 
@@ -43,6 +44,8 @@ pub(super) struct Oracle {
     pub(super) log: BTreeMap<Index, Vec<Bytes>>,
     /// The commands that stand for backups.
     pub(super) backups: Vec<Bytes>,
+    /// No command may have a later time, in milliseconds since 1970.
+    pub(super) latest_time: u64,
     /// The context of each entry with commands.
     pub(super) contexts: BTreeMap<Index, Context>,
     /// For each entry that a Store was given, whether it held no command to apply.
@@ -361,6 +364,8 @@ impl Oracle {
             assert_eq!(known, p.context, "I5: node {id} applies {index} with another context");
             let before = self.contexts.range(..index).next_back().map(|(_, before)| before.time);
             assert!(before.is_none_or(|t| t <= time), "R23: the agreed time goes back at {index}");
+            let latest = UNIX_EPOCH + Duration::from_millis(self.latest_time);
+            assert!(time <= latest, "R29: a wrong clock has moved the agreed time at {index}");
         }
         for index in indices {
             let empty = batch.proposals.iter().all(|p| p.context.index != index);

@@ -105,6 +105,7 @@ knobs! {
     Restore "restore" 0 "Mean milliseconds between backups that replace the state. Only with the simulator's own Store.";
     Oldest "oldest" 1 "The protocol version of the earliest release, if `old` is not 0.";
     StayMixed "stay_mixed" 0 "1: every second machine is never upgraded; 0: all are, at the latest when the faults end.";
+    WrongClock "wrong_clock" 0 "0: all clocks are right; n: the clock of node n jumps an hour ahead and behind.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -199,6 +200,9 @@ impl Plan {
         if plan.get(Knob::Old) > 0 {
             plan.set(Knob::Oldest, [1, 1, 2][rng.below(3) as usize]);
             plan.set(Knob::StayMixed, rng.below(2));
+        }
+        if !plan.faults().is_empty() && rng.one_in(3) {
+            plan.set(Knob::WrongClock, 1 + rng.below(plan.get(Knob::Nodes)));
         }
         plan
     }

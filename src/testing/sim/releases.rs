@@ -76,9 +76,7 @@ impl World {
         let Some((index, used)) = members.map(|m| (m.index, m.protocol)) else { return };
         let before = self.oracle.memberships.range(..index).next_back();
         let before = before.map_or(used, |(_, m)| m.protocol);
-        if before < used
-            && self.oracle.membership_record(id) < index
-            && self.chance.fault.one_in(3)
+        if before < used && self.oracle.membership_record(id) < index && self.chance.fault.one_in(3)
         {
             self.crash(id, Crash::Kill);
             self.install_release(id, before);

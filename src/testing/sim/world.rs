@@ -235,7 +235,8 @@ impl World {
 
     /// One turn of the event loop: completions, messages, requests, then at most one tick.
     fn turn(&mut self, id: NodeId, epoch: u64) {
-        let now = self.now();
+        let (now, clock) = (self.now(), self.wall_clock(id));
+        self.bound_agreed_time(id);
         let paused_until = self.at(id).paused_until;
         let Some(r) = self.alive(id, epoch) else { return };
         if paused_until > now {
@@ -243,8 +244,7 @@ impl World {
             return;
         }
         r.woken = false;
-        // Clocks differ by up to three seconds.
-        r.node.set_clock(now / 1000 + 1 + id % 4 * 1000);
+        r.node.set_clock(clock);
         if let Some(drain) = r.drain.as_mut().filter(|d| !d.told) {
             drain.told = true;
             r.node.handle(Event::Stop);
@@ -265,6 +265,7 @@ impl World {
             r.node.handle(Event::Tick);
             self.dispatch(id, epoch);
         }
+        self.bound_agreed_time(id);
         self.crash_after_send(id, epoch);
         self.crash_in_change(id, epoch);
         self.collect(id);

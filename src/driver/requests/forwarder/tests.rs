@@ -152,7 +152,7 @@ async fn what_was_never_sent_comes_back_unclaimed_after_a_pause() {
         TransportError::Unreachable { addr: "n2:1".to_owned(), reason: "refused".to_owned() };
     let s = setup([Err(unreachable)]);
     let (p, waiter) = proposal(b"a");
-    let before = tokio::time::Instant::now();
+    let before = Instant::now();
     s.forwarder.clone().propose(leader(), vec![p]).await;
     assert!(before.elapsed() >= s.forwarder.pause());
     let events = returned(&s.shared);
@@ -206,7 +206,8 @@ async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads
     for cut_off in [false, true] {
         let s = setup_with(Scripted { cut_off, ..Scripted::default() });
         let session = SessionId { origin: 1, start: 2, token: 3 };
-        let ((mut numbered, _a), (plain, _b)) = (proposal(b"a"), proposal(b"b"));
+        let ((mut numbered, _a), (mut plain, _b)) = (proposal(b"a"), proposal(b"b"));
+        plain.again = Again::Allowed;
         numbered.again = Again::Of(Arc::new(Sender { session, settled: 5 }), 7);
         s.forwarder.forward(leader(), Forward::Propose(vec![plain, numbered]));
         // The command without a number comes back only if it was never sent.
@@ -279,4 +280,44 @@ fn batches_are_split_below_the_message_size_and_a_lone_one_passes() {
     assert_eq!(sizes(250), [2, 2, 1]);
     assert_eq!(sizes(10), [1, 1, 1, 1, 1]);
     assert_eq!(sizes(1000), [5]);
+}
+
+/// Forwards three commands that need a request each, or one for all. Returns their outcomes, the number of
+/// requests, and the number of commands that came back.
+async fn in_order(answers: Vec<Answer>, large: bool) -> (Vec<Option<Outcome>>, usize, usize) {
+    let s = setup(answers);
+    let data =
+        Bytes::from(vec![0; if large { s.shared.config.message_size() as usize / 2 } else { 1 }]);
+    let command = |_| proposal(b"");
+    let (mut all, waiters): (Vec<_>, Vec<_>) = (0..3).map(command).unzip();
+    all.iter_mut().for_each(|p| p.data = data.clone());
+    s.forwarder.forward(leader(), Forward::Propose(all));
+    tokio::time::advance(SECOND).await;
+    tokio::time::timeout(SECOND, std::future::pending::<()>()).await.unwrap_err();
+    let outcome = |mut w: Waiter<Applied>| {
+        Some(w.answer()?.map_or_else(|e| e.outcome(), |_| Outcome::Applied))
+    };
+    let outcomes = waiters.into_iter().map(outcome).collect();
+    let back = match &returned(&s.shared)[..] {
+        [Event::ProposeAll(all)] => all.len(),
+        other => other.len(),
+    };
+    let requests = s.transport.calls.lock().unwrap().len();
+    (outcomes, requests, back)
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_command_is_sent_or_sent_again_once_that_could_change_the_order() {
+    use Outcome::{Applied, NotApplied, Unknown};
+    let not_leader = || outcomes::outcome(Err(Error::NotLeader { leader: None }), None);
+    let lost = Err(TransportError::Lost { addr: String::new(), reason: String::new() });
+    let after_a_refusal = vec![proposed(vec![applied(5)]), proposed(vec![not_leader()])];
+    assert_eq!(in_order(after_a_refusal, true).await, (vec![Some(Applied), None, None], 2, 2));
+    let expected = vec![Some(Unknown), Some(NotApplied), Some(NotApplied)];
+    assert_eq!(in_order(vec![lost], true).await, (expected, 1, 0));
+    let overtaken = vec![proposed(vec![not_leader(), applied(5), not_leader()])];
+    assert_eq!(
+        in_order(overtaken, false).await,
+        (vec![Some(NotApplied), Some(Applied), None], 1, 1)
+    );
 }

@@ -1,0 +1,121 @@
+//! Finds out whether calls through this node work, from the outcomes of real calls and of a periodic probe.
+//!
+//! It knows no causes: a firewall, a refused certificate and a wrong address all show as calls that fail, and
+//! health gets the error of the last one. It judges only while the node follows one leader, because the status
+//! shows everything else.
+
+pub(crate) mod outcomes;
+
+use std::time::Duration;
+
+use tokio::time::{Instant, Interval};
+
+use super::shared::Shared;
+use crate::error::Leader;
+use crate::node::event::{Event, Freshness, Links, Read};
+use crate::pb;
+use crate::pb::response::Kind as Answer;
+use crate::reply::reply;
+use crate::status::alarm::Kind;
+use crate::status::{Status, StoreState};
+use outcomes::Path;
+
+/// While all is well, a probe is sent after so many election timeouts, unless a real call has succeeded.
+const QUIET_TIMEOUTS: u32 = 3;
+
+/// The longest time for which calls may fail unreported, unless the election timeout is longer than half of it.
+const MAX_PATIENCE: Duration = Duration::from_secs(10);
+
+/// For how long calls must fail before health reports it: about as long as a caller waits.
+pub(crate) fn patience(shared: &Shared) -> Duration {
+    shared.config.request_timeout.min(MAX_PATIENCE).max(2 * shared.config.election_timeout())
+}
+
+/// Probes, and sets the alarm. Never ends.
+pub(super) async fn watch(shared: &Shared, mut pace: Interval) {
+    let (mut links, mut rounds) = (Links::default(), 0);
+    loop {
+        pace.tick().await;
+        rounds = (rounds + 1) % QUIET_TIMEOUTS;
+        if rounds == 0 || shared.calls.has_failures() {
+            probe(shared).await;
+        }
+        let (now, patience) = (Instant::now(), patience(shared));
+        shared.set_alarm(Kind::CallsFail, shared.calls.failure(now, patience));
+        let calls_fail = shared.calls.probe_fails(Path::Forward, patience);
+        let found = Links { calls_fail, unreached: shared.reports().unreached() };
+        if found != links {
+            links = found;
+            shared.inbox.complete(Event::Links(links.clone()));
+        }
+    }
+}
+
+/// Tries both paths once, unless the leader changes meanwhile.
+async fn probe(shared: &Shared) {
+    let mut status = shared.status.subscribe();
+    let (own, leader_id, term) = {
+        let now = status.borrow();
+        (now.id, now.leader_id, now.term)
+    };
+    shared.calls.follow(term, leader_id == own, patience(shared));
+    let Some(leader) = shared.leader() else { return };
+    let paths = async {
+        tokio::join!(
+            async {
+                if leader.id != own {
+                    try_path(shared, Path::Forward, forward(shared, &leader)).await;
+                }
+            },
+            async {
+                // A read would make a starting node restore a snapshot that is about to be replaced.
+                if shared.status.borrow().store == StoreState::Current {
+                    try_path(shared, Path::Read, read(shared)).await;
+                } else {
+                    shared.calls.succeeded(Path::Read);
+                }
+            }
+        )
+    };
+    let changed = |s: &Status| (s.leader_id, s.term) != (leader_id, term);
+    tokio::select! {
+        biased;
+        () = async { drop(status.wait_for(changed).await) } => {}
+        _ = paths => {}
+    }
+}
+
+async fn try_path(shared: &Shared, path: Path, call: impl Future<Output = Result<(), String>>) {
+    if !shared.calls.take_success(path) {
+        let began = Instant::now();
+        shared.calls.probed(path, began, call.await);
+    }
+}
+
+/// Forwards a request without commands, on the connection that real ones take.
+async fn forward(shared: &Shared, Leader { id, addr }: &Leader) -> Result<(), String> {
+    let Some(caller) = shared.caller() else { return Ok(()) };
+    let cluster = shared.view().cluster().map(|(cluster, _)| cluster);
+    let request = pb::request::Kind::Propose(pb::Propose::default());
+    let reason = match caller.call(addr, cluster, request, patience(shared)).await {
+        Ok(Some(Answer::Proposed(_))) => return Ok(()),
+        Ok(Some(Answer::Refused(refused))) => format!("{addr} refuses: {}", refused.message),
+        Ok(_) => format!("{addr} gives an answer that does not fit"),
+        Err(error) => error.to_string(),
+    };
+    Err(format!("writes do not reach the leader, node {id}: {reason}"))
+}
+
+/// Passes the barrier of a linearizable read. It takes no permit, so it also works under overload.
+async fn read(shared: &Shared) -> Result<(), String> {
+    let (reply, waiter) = reply(None);
+    shared.inbox.request(Event::Read(Read {
+        query: None,
+        freshness: Freshness::Linearizable,
+        reply,
+    }));
+    match waiter.wait(patience(shared)).await {
+        Ok(_) => Ok(()),
+        Err(error) => Err(format!("linearizable reads fail: {error}")),
+    }
+}

@@ -1,0 +1,40 @@
+//! Sets the agreed time back.
+
+use super::Mailbox;
+use crate::driver::requests::handler::RESET_TIME;
+use crate::driver::requests::outcomes;
+use crate::error::{Error, Result};
+use crate::node::event::Event;
+use crate::pb::{self, response::Kind as Answer};
+use crate::protocol::VITALS;
+use crate::transport::TransportError;
+
+impl Mailbox {
+    /// Sets the [agreed time](crate::Context::time) back to the clocks of the quorum, if it is more than five seconds
+    /// ahead of them. Otherwise it does nothing, so it is safe to repeat. Correct the clocks first.
+    ///
+    /// This is the only case in which the agreed time goes back. Times that your state has stored since the jump,
+    /// such as the end of a lease, stay in the future.
+    ///
+    /// # Errors
+    /// `NotReady` if a member runs an earlier release; `Membership` if the clocks of no quorum agree. After any other error, call it again.
+    pub async fn reset_time(&self) -> Result<()> {
+        let left = self.await_versions(VITALS, 0).await?;
+        // So that the leader is known, and has applied the stamps of earlier leaders.
+        self.read_index().await?;
+        if self.shared.leads() {
+            return self.ask(|reply| Event::ResetTime { reply }).await.map(drop);
+        }
+        let addr = self.shared.leader().ok_or(Error::NoLeader)?.addr;
+        let caller = self.shared.caller().ok_or(Error::ShuttingDown)?;
+        let cluster = self.shared.view().cluster().map(|(cluster, _)| cluster);
+        let request = pb::Request { order: RESET_TIME.into(), ..pb::Request::default() };
+        match caller.send(&addr, cluster, request, left).await {
+            Ok(Some(Answer::Done(_))) => Ok(()),
+            Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
+            Ok(_) => Err(Error::unknown("the leader's answer does not fit")),
+            Err(error @ TransportError::Lost { .. }) => Err(Error::unknown(error.to_string())),
+            Err(error) => Err(Error::Unreachable { addr, reason: error.to_string() }),
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The wall clocks of the machines. They differ by up to three seconds, and one of them may jump (R29).
+
+use super::marks::Mark;
+use super::plan::Knob;
+use super::world::World;
+use crate::types::NodeId;
+
+/// How far the wrong clock is ahead or behind, in milliseconds. Keys last longer than this.
+const JUMP: u64 = 3_600_000;
+/// For how long it stays ahead, right or behind, in milliseconds.
+const SPELL: u64 = 7000;
+/// No right clock, and no stamp that a quorum allows, is further ahead of the true time, in milliseconds.
+const MAX_AHEAD: u64 = 8000;
+
+impl World {
+    /// The true time, in milliseconds since 1970.
+    fn true_time(&self) -> u64 {
+        2 * JUMP + self.now() / 1000
+    }
+
+    pub(super) fn wall_clock(&self, id: NodeId) -> u64 {
+        let right = self.true_time() + id % 4 * 1000;
+        match (self.plan.get(Knob::WrongClock) == id).then_some(self.true_time() / SPELL % 3) {
+            Some(0) => right + JUMP,
+            Some(1) => right - JUMP,
+            Some(_) | None => right,
+        }
+    }
+
+    /// Tells the oracle which agreed time is possible after a turn of this node. A wrong clock may move it if its node
+    /// is a quorum by itself, or if earlier releases take part.
+    pub(super) fn bound_agreed_time(&mut self, id: NodeId) {
+        let (clock, bound) = (self.wall_clock(id), self.true_time() + MAX_AHEAD);
+        let node = self.machines.get(&id).and_then(|m| m.node());
+        let leader = node.filter(|node| clock > bound && node.is_leader());
+        let alone = leader.and_then(|n| n.members()).map(|m| m.conf_state.voters.len() == 1);
+        let unchecked = alone.is_some_and(|alone| alone || self.plan.get(Knob::Old) > 0);
+        self.marks.hit_if(Mark::FastClockLeads, alone.is_some() && !unchecked);
+        let bound = if unchecked { clock + MAX_AHEAD } else { bound };
+        self.oracle.latest_time = self.oracle.latest_time.max(bound);
+    }
+}

@@ -1,0 +1,147 @@
+//! Calls through a follower: their order, and what health says when they do not reach the leader.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use raftline::testing::cluster::addr;
+use raftline::transport::memory::{MemoryNetwork, MemoryTransport};
+use raftline::transport::{Handler, Peers, SnapshotStream, Transport, TransportError};
+use raftline::{
+    Config, Durability, Error, Level, Mailbox, Message, NodeId, Raft, Status, async_trait, pb,
+};
+
+use crate::support::{Journal, config, logger, number};
+
+/// Pairs of nodes between which requests fail, while Raft messages pass.
+type Blocked = Arc<Mutex<Vec<(NodeId, NodeId)>>>;
+
+/// A transport behind a firewall, on which large requests take longer than small ones.
+#[derive(Debug)]
+struct Filtered {
+    id: NodeId,
+    memory: MemoryTransport,
+    blocked: Blocked,
+}
+
+#[async_trait]
+impl Transport for Filtered {
+    fn start(&self, handler: Arc<dyn Handler>) -> std::io::Result<()> {
+        self.memory.start(handler)
+    }
+
+    fn set_peers(&self, peers: Peers) {
+        self.memory.set_peers(peers);
+    }
+
+    fn send(&self, messages: Vec<Message>) {
+        self.memory.send(messages);
+    }
+
+    async fn send_snapshot(&self, m: Message, body: SnapshotStream) -> Result<(), TransportError> {
+        self.memory.send_snapshot(m, body).await
+    }
+
+    async fn call(
+        &self,
+        to: &str,
+        request: pb::Request,
+        timeout: Duration,
+    ) -> Result<pb::Response, TransportError> {
+        if self.blocked.lock().unwrap().iter().any(|(a, b)| *a == self.id && addr(*b) == to) {
+            let (addr, reason) = (to.to_owned(), "blocked by the firewall".to_owned());
+            return Err(TransportError::Unreachable { addr, reason });
+        }
+        if let Some(pb::request::Kind::Propose(propose)) = &request.kind {
+            let bytes: usize = propose.commands.iter().map(|command| command.len()).sum();
+            for _ in 0..bytes >> 12 {
+                tokio::task::yield_now().await;
+            }
+        }
+        self.memory.call(to, request, timeout).await
+    }
+
+    async fn close(&self) {
+        self.memory.close().await;
+    }
+}
+
+/// Three nodes on the paused clock, led by node 1.
+async fn cluster(config: Config) -> ([Mailbox; 3], Blocked) {
+    let (network, blocked) = (MemoryNetwork::new(1), Blocked::default());
+    let config = Config { own_thread: false, durability: Durability::Volatile, ..config };
+    let nodes = [1, 2, 3].map(|id| {
+        let memory = network.endpoint(addr(id));
+        let transport = Arc::new(Filtered { id, memory, blocked: blocked.clone() });
+        let raft =
+            Raft::with_transport(transport, addr(id), Journal::default(), logger(), config.clone());
+        let raft = raft.unwrap();
+        let mailbox = raft.mailbox();
+        tokio::spawn(raft.start(id, [1, 2, 3].map(addr).to_vec()));
+        mailbox
+    });
+    for node in &nodes {
+        until(node, is_healthy).await;
+    }
+    nodes[0].transfer_leadership(1).await.unwrap();
+    for node in &nodes {
+        until(node, |s| s.leader_id == 1 && is_healthy(s)).await;
+    }
+    (nodes, blocked)
+}
+
+fn is_healthy(status: &Status) -> bool {
+    status.health().level == Level::Healthy
+}
+
+async fn until(node: &Mailbox, wanted: impl FnMut(&Status) -> bool) -> Status {
+    let status = node.with_timeout(Duration::from_secs(120)).wait_for(wanted).await;
+    status.unwrap_or_else(|e| panic!("{e}: {}", node.watch().borrow().health))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_whose_calls_fail_is_unavailable_and_gives_the_reason() {
+    let ([leader, follower, _third], blocked) = cluster(config()).await;
+    blocked.lock().unwrap().push((2, 1));
+    let status = until(&follower, |s| s.health().level == Level::Unavailable).await;
+    assert!(status.health.contains("blocked by the firewall"), "{}", status.health);
+    let error = follower.with_timeout(Duration::from_secs(1)).propose("a").await.unwrap_err();
+    assert!(matches!(&error, Error::NotReady { reason } if reason.contains("firewall")), "{error}");
+    let status = until(&leader, |s| s.health.contains("cannot forward calls")).await;
+    assert_eq!((status.health().level, status.leader_id), (Level::Degraded, 1));
+    blocked.lock().unwrap().clear();
+    until(&follower, is_healthy).await;
+    assert_eq!(number(&follower.propose("a").await.unwrap()), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_no_follower_can_call_steps_down() {
+    let (nodes, blocked) = cluster(config()).await;
+    blocked.lock().unwrap().extend([(2, 1), (3, 1)]);
+    for (count, node) in (1..).zip(&nodes) {
+        until(node, |s| s.leader_id > 1 && is_healthy(s)).await;
+        assert_eq!(number(&node.propose("a").await.unwrap()), count);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn propose_many_keeps_its_order_through_any_node_and_beyond_the_bounds() {
+    let small = Config { max_entry_size: 256 << 10, max_size_per_msg: 256 << 10, ..config() };
+    let (nodes, _) = cluster(Config { max_pending_requests: 32, ..small }).await;
+    for (round, node) in (0..).zip(&nodes) {
+        let commands = (0..100).map(|n| vec![0; if n % 3 == 0 { 256 << 10 } else { n << 10 }]);
+        let answers = node.propose_many(commands).await;
+        let places: Vec<u64> = answers.into_iter().map(|answer| number(&answer.unwrap())).collect();
+        assert_eq!(places, (round * 100 + 1..).take(100).collect::<Vec<u64>>());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reset_time_works_through_any_node_and_leaves_a_right_time_alone() {
+    let (nodes, _) = cluster(config()).await;
+    nodes[0].propose("a").await.unwrap();
+    let last = nodes[0].status().await.unwrap().last_index;
+    for node in &nodes {
+        node.reset_time().await.unwrap();
+    }
+    assert_eq!(nodes[0].status().await.unwrap().last_index, last);
+}
