@@ -62,6 +62,10 @@ async fn metrics_follow_the_calls_and_a_leader_that_ends() {
     }
     assert!(sum("snapshots_total", "restored") >= 2.0);
 
+    assert_eq!(sum("oldest_key_age_seconds", ""), 0.0);
+    first.propose_once("key", "a").await.unwrap();
+    until(&first, || sum("oldest_key_age_seconds", r#"node="1""#) > 0.0).await;
+
     let old = cluster.leader().await.unwrap();
     let (ended, other) = (cluster.mailbox(old).unwrap(), cluster.mailbox(old % 3 + 1).unwrap());
     cluster.crash(old).await.unwrap();

@@ -8,6 +8,7 @@ use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::feed::Feed;
 use crate::store::stream::{BoxError, Capture};
 use crate::store::{Command, Context};
+use crate::testing::vfs::{CrashStyle, FaultyVfs};
 
 /// A database that fails as its commands say, and records each call.
 #[derive(Clone, Debug, Default)]
@@ -184,4 +185,25 @@ async fn the_feed_shows_no_command_of_an_entry_that_failed() {
     rig.fatal().await;
     let commands: Vec<_> = changes.map(|change| change.unwrap().command).collect().await;
     assert_eq!(commands, [b"a"]);
+}
+
+fn notes_on(vfs: &FaultyVfs) -> Notes {
+    vfs.create_dir_all("/data".as_ref()).unwrap();
+    Notes::new(Arc::new(vfs.clone()), "/data".into())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn skipping_is_not_advised_on_a_full_disk_whatever_the_store_reports() {
+    let vfs = FaultyVfs::new();
+    let notes = notes_on(&vfs);
+    vfs.leave_room(Some(4096));
+    assert_eq!(run(&notes, 1, &[], &["panic"]).await.failure, Some((2, false)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_skip_survives_a_loss_of_power() {
+    let vfs = FaultyVfs::new();
+    run(&notes_on(&vfs), 1, &[2], &["a", "b"]).await;
+    let notes = notes_on(&vfs.crash(CrashStyle::LoseAll));
+    assert_eq!(run(&notes, 3, &[], &["a", "b"]).await.calls, ["b"]);
 }
