@@ -4,8 +4,10 @@
 //! - The log is compacted only below a snapshot whose file and record are durable (R10), or below a sync
 //!   (R26). A trailing window of entries stays for followers that lag a little.
 //! - A file is removed only if a newer one is readable and its record is durable (R10).
-//! - Besides the files that peers are being sent (R24), at most two exist: the newest, and either the one that is
-//!   being written or the previous one. A start falls back on that one if the newest is damaged.
+//! - Besides the files that peers are being sent (R24), at most two remain: the newest and the previous one, on which
+//!   a start falls back if the newest is damaged.
+//! - The previous one is removed before the next one is written, unless that is a periodic one and the disk has
+//!   plenty of free space. So a node needs space for two, and a caller finds no third when its call returns.
 
 use super::Node;
 use super::effect::Effect;
