@@ -222,7 +222,7 @@ pub struct Status {
     pub disk_lacks: u64,
     /// Whether this node knows that it was removed from its cluster: it ends once the others know, too.
     pub removed: bool,
-    /// What is wrong with the TLS certificate of this node, or will be within 30 days. Empty: nothing.
+    /// What is wrong with the TLS certificate of this node, or that it expires soon. Empty: nothing.
     pub certificate: String,
     /// Whether this node still accepts connections without TLS (`Tls::allow_plain`), although every other
     /// member speaks it.

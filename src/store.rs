@@ -77,9 +77,10 @@ pub struct Context {
     pub index: Index,
     /// The term of the leader that has appended the entry.
     pub term: Term,
-    /// The agreed time: the clock of the leader when it appended the entry, in milliseconds. It never goes
-    /// back. If the clock of a leader is slow, it stands still until that clock has caught up. So keep the
-    /// clocks of all machines in step (NTP). In a cluster that was restored from a backup, it begins anew.
+    /// The agreed time when the leader appended the entry, in milliseconds: its clock, kept within a quarter of a
+    /// second of the time that a quorum of the voters has reached. Only
+    /// [`Mailbox::reset_time`](crate::Mailbox::reset_time) sets it back. In a cluster that was founded from a backup,
+    /// it begins anew.
     /// `UNIX_EPOCH` as long as a member runs release 0.1.
     pub time: SystemTime,
     /// The protocol version that the entry was written with.

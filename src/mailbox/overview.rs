@@ -17,13 +17,14 @@ const NULL: &str = "null";
 const PATIENCE: Duration = Duration::from_millis(1500);
 
 /// Calls of the library, and the commands of `raftctl` that make them. A longer name stands before its prefix.
-const COMMANDS: [(&str, &str); 11] = [
+const COMMANDS: [(&str, &str); 12] = [
     (", another)", ", NEW)"),
     ("Mailbox::add_voter", "raftctl add ID ADDR"),
     ("Mailbox::promote", "raftctl promote"),
     ("Mailbox::remove", "raftctl remove"),
     ("Mailbox::replace", "raftctl replace"),
     ("Mailbox::restore_foreign", "raftctl restore --foreign"),
+    ("Mailbox::reset_time", "raftctl reset-time"),
     ("Mailbox::transfer_leadership to", "raftctl transfer ID, with the id of"),
     ("Mailbox::transfer_leadership", "raftctl transfer"),
     ("raftline::offline::recover_as", "raftctl recover --node"),

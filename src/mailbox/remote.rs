@@ -93,6 +93,7 @@ impl Remote {
             ["prefer", id, weight] => {
                 mailbox.set_leader_weight(number(id)?, number(weight)?).await?
             }
+            ["reset-time"] => mailbox.reset_time().await?,
             ["snapshot"] => return mailbox.snapshot_now().await,
             ["backup"] => return self.downloads.begin(mailbox),
             ["restore"] => return self.uploads.begin(mailbox, false),

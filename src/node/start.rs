@@ -14,7 +14,7 @@ use crate::log::{Room, SnapshotRecord};
 use crate::protocol;
 use crate::status::Status;
 use crate::types::sessions::Sessions;
-use crate::types::{Entry, HardState, Identity, Index, Membership, Position, SnapshotMeta};
+use crate::types::{Entry, HardState, Identity, Index, Membership, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
 
 /// The state from which a node starts.
@@ -94,6 +94,13 @@ impl Boot {
         Ok(())
     }
 
+    fn raft_id(&self) -> Result<RaftId, Error> {
+        let reason = || "a node was started without a cluster".to_owned();
+        let cluster =
+            self.identity.cluster.ok_or_else(|| Error::Internal { part: "node", reason: reason() });
+        Ok(cluster?.1)
+    }
+
     /// The hard state, with the commit index raised to everything that is known to be committed (R4).
     fn loaded(&self, known: Index) -> HardState {
         let mut hs = self.hard_state;
@@ -126,10 +133,7 @@ impl Node {
         seed: u64,
         logger: &slog::Logger,
     ) -> Result<Self, Error> {
-        let Some((_, raft_id)) = boot.identity.cluster else {
-            let reason = "a node was started without a cluster".to_owned();
-            return Err(Error::Internal { part: "node", reason });
-        };
+        let raft_id = boot.raft_id()?;
         boot.check_versions(config)?;
         let install = boot.install();
         let store_floor = boot.store_floor(install.as_ref())?;
@@ -191,11 +195,11 @@ impl Node {
             published: Status::default(),
         };
         node.first_steps(install, boot.snapshot_lost);
-        node.proposals.own.check(node.once.sessions());
         Ok(node)
     }
 
     fn first_steps(&mut self, install: Option<SnapshotMeta>, lost: bool) {
+        self.proposals.own.check(self.once.sessions());
         if lost {
             self.raw.mut_store().lose_snapshot();
         }

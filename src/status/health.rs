@@ -26,7 +26,8 @@ pub enum Level {
     /// The cluster works, and stands no further failure.
     AtRisk,
     /// Seen from this node, there is no leader that could commit anything; or this node cannot answer,
-    /// because its Store hangs, restores a snapshot, or applies what was committed before the start.
+    /// because its Store hangs, restores a snapshot, or applies what was committed before the start; or
+    /// writes or reads through this node fail, for whatever reason.
     Unavailable,
 }
 

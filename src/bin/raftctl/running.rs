@@ -24,6 +24,8 @@ pub(crate) enum Command {
     Change(Change),
     /// Let the node take a snapshot, which shortens its log.
     Snapshot,
+    /// Set the agreed time back to the clocks, if it has jumped ahead. Correct the clocks first.
+    ResetTime,
     /// Write a backup of the state to a file, and verify it.
     Backup {
         /// A file, a named pipe or a device; `-` is the standard output.
@@ -139,6 +141,12 @@ pub(crate) async fn run(
             let (index, id) = (node.act("snapshot").await?, node.id());
             let text = format!("Node {} has a snapshot at index {index}.", tables::text(id));
             tell(&json!({ "index": index, "node": id }), text)?;
+        }
+        Command::ResetTime => {
+            target
+                .insist(node, Repeat::IfNotApplied, async |node| node.act("reset-time").await)
+                .await?;
+            tell(&json!({ "done": true }), "The agreed time follows the clocks.".to_owned())?;
         }
         Command::Change(change) => {
             let (action, done) = order(change);
