@@ -23,7 +23,7 @@ use crate::answers::{Answer, Failed};
 use crate::client::OUTCOME;
 use crate::key::{Key, propose};
 use crate::queue::Command;
-use crate::{backup, members, metrics};
+use crate::{backup, members, metrics, upgrade};
 
 /// Serves until `stop` resolves.
 pub(crate) async fn serve(
@@ -31,6 +31,7 @@ pub(crate) async fn serve(
     mailbox: Mailbox,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
+    let upgrading = tokio::spawn(upgrade::when_possible(mailbox.clone()));
     let app = Router::new()
         .route_service("/", members::page(mailbox.clone()))
         .route("/jobs", get(list).post(enqueue))
@@ -41,12 +42,15 @@ pub(crate) async fn serve(
         .merge(backup::routes())
         .route("/metrics", get(metrics::render))
         .with_state(mailbox);
-    axum::serve(listener, app).with_graceful_shutdown(stop).await
+    let served = axum::serve(listener, app).with_graceful_shutdown(stop).await;
+    upgrading.abort();
+    served
 }
 
 const JSON: (axum::http::HeaderName, &str) = (CONTENT_TYPE, "application/json");
 
 async fn run(mailbox: &Mailbox, key: Key, command: Command) -> Answer<Response> {
+    upgrade::before_command(mailbox).await?;
     let command = serde_json::to_vec(&command).map_err(|e| Failed::Bad(e.to_string()))?;
     let answer = propose(mailbox, key, command).await?;
     Ok(([JSON], [(OUTCOME, "applied")], answer.data).into_response())

@@ -11,8 +11,8 @@
 //! ```
 //!
 //! `store.rs` keeps the jobs in the database, and `smooth.rs` and `shrinking.rs` keep its commits short. `queue.rs`
-//! carries out the commands, `once.rs` remembers their answers, and `http.rs` serves the requests.
-//! The other modules are those of the kv example.
+//! carries out the commands, `once.rs` remembers their answers, `upgrade.rs` turns on what older versions of this
+//! program do not know, and `http.rs` serves the requests. The other modules are those of the kv example.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program talks to its user")]
 
 #[path = "../kv/answers.rs"]
@@ -41,6 +41,7 @@ mod queue;
 mod shrinking;
 mod smooth;
 mod store;
+mod upgrade;
 
 use std::process::ExitCode;
 

@@ -6,12 +6,80 @@ use raftline::BoxError;
 use redb::{ReadableTable, Table};
 use serde::{Deserialize, Serialize};
 
-/// What is replicated.
+/// A log index from which on ids and leases follow the index. A cluster that is founded from a backup begins above it.
+pub(crate) const RAISED_INDEX: u64 = 1 << 40;
+
+/// What is replicated. An unknown field is an error, because a newer program would act on it.
 #[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(crate) enum Command {
-    Enqueue { text: String },
-    Take { seconds: u64 },
-    Finish { id: u64, lease: u64 },
+    Enqueue {
+        text: String,
+    },
+    Take {
+        seconds: u64,
+    },
+    Finish {
+        id: u64,
+        lease: u64,
+    },
+    /// Creates [`Counters::unique`]. It is proposed once every member knows it, so that older programs and their
+    /// logs give the same results as this one.
+    Upgrade,
+}
+
+/// The numbers that were handed out.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Counters {
+    /// The id of the next job.
+    pub(crate) next: u64,
+    /// None before [`Command::Upgrade`]: each job counts its own leases, and a restore sets `next` back.
+    pub(crate) unique: Option<Unique>,
+}
+
+/// What keeps ids and leases unique across restores.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Unique {
+    /// The last lease of any job.
+    lease: u64,
+    /// The agreed time of the upgrade, in microseconds since 1970. It tells clusters apart, and is above the numbers
+    /// that earlier clusters have handed out.
+    origin: u64,
+}
+
+impl Counters {
+    /// The counters after a state with these has been replaced by a snapshot. They never go back, because workers
+    /// may still hold numbers from before. A snapshot of a peer is ahead of this state, so its counters win.
+    pub(crate) fn replaced_by(self, snapshot: Self) -> Self {
+        let Some(Unique { lease, origin }) = self.unique else { return snapshot };
+        // Another cluster may have handed out any number since its backup was taken.
+        let is_own = snapshot.unique.is_some_and(|theirs| theirs.origin == origin);
+        let floor = if is_own { 0 } else { origin };
+        let lease = lease.max(snapshot.unique.map_or(0, |theirs| theirs.lease)).max(floor);
+        Self {
+            next: self.next.max(snapshot.next).max(floor),
+            unique: Some(Unique { lease, origin }),
+        }
+    }
+
+    /// The least number for the command at this index. Small numbers are easier to read, so only a cluster that has
+    /// taken over the state of another one uses its index.
+    fn floor(&self, index: u64) -> u64 {
+        if self.unique.is_some() && index >= RAISED_INDEX { index } else { 0 }
+    }
+
+    fn next_id(&mut self, index: u64) -> u64 {
+        let id = self.next.max(self.floor(index));
+        self.next = id + 1;
+        id
+    }
+
+    fn next_lease(&mut self, index: u64, job: &Job) -> u64 {
+        let lease = self.floor(index).max(job.lease + 1);
+        let Some(unique) = &mut self.unique else { return lease };
+        unique.lease = lease.max(unique.lease + 1);
+        unique.lease
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -20,7 +88,7 @@ pub(crate) struct Job {
     pub(crate) text: String,
     /// Nobody else can take it before this time, in seconds since 1970.
     until: u64,
-    /// How often it was taken. Only the last one who did can finish it.
+    /// Grows each time it is taken, so it can serve as a fencing token. Only the last lease finishes the job.
     pub(crate) lease: u64,
 }
 
@@ -31,29 +99,38 @@ pub(crate) fn put(jobs: &mut Table<'_, u64, &[u8]>, job: &Job) -> Result<usize, 
     Ok(json.len())
 }
 
-/// An error says that the database failed. What a command cannot do is an answer.
+/// Decodes a command. If that fails in `apply`, the node must stop: a refusal would leave it with another state than
+/// the newer programs that know the command.
+pub(crate) fn decode(command: &[u8]) -> Result<Command, BoxError> {
+    serde_json::from_slice(command).map_err(|e| {
+        format!(
+            "cannot decode the command ({e}): if a newer program proposed it, upgrade this node"
+        )
+        .into()
+    })
+}
+
+/// An error stops the node. What a command cannot do is an answer.
 pub(crate) fn run(
-    jobs: &mut Table<'_, u64, &[u8]>,
-    next: &mut Table<'_, (), u64>,
+    jobs: &mut Table<'_, u64, &'static [u8]>,
+    counters: &mut Counters,
     command: &raftline::Command<'_>,
 ) -> Result<Result<Vec<u8>, String>, BoxError> {
     // The time that all nodes agree on. Their clocks differ.
-    let now = command.context.time.duration_since(SystemTime::UNIX_EPOCH)?.as_secs();
-    let job = match serde_json::from_slice(command.data) {
-        Ok(Command::Enqueue { text }) => {
-            let id = next.get(())?.map_or(1, |next| next.value());
-            next.insert((), id + 1)?;
-            Some(Job { id, text, until: 0, lease: 0 })
+    let time = command.context.time.duration_since(SystemTime::UNIX_EPOCH)?;
+    let (now, index) = (time.as_secs(), command.context.index);
+    let job = match decode(command.data)? {
+        Command::Enqueue { text } => {
+            Some(Job { id: counters.next_id(index), text, until: 0, lease: 0 })
         }
-        Ok(Command::Take { seconds }) => {
-            let all = jobs.iter()?.map(|job| Ok(serde_json::from_slice::<Job>(job?.1.value())?));
-            let mut free = all.filter(|job: &Result<_, BoxError>| {
-                job.as_ref().map_or(true, |job: &Job| job.until <= now)
-            });
+        Command::Take { seconds } => {
+            let mut free =
+                all(jobs)?.filter(|job| job.as_ref().map_or(true, |job| job.until <= now));
             let until = now.saturating_add(seconds);
-            free.next().transpose()?.map(|job| Job { until, lease: job.lease + 1, ..job })
+            let job = free.next().transpose()?;
+            job.map(|job| Job { until, lease: counters.next_lease(index, &job), ..job })
         }
-        Ok(Command::Finish { id, lease }) => {
+        Command::Finish { id, lease } => {
             let job = jobs.get(id)?.map(|job| serde_json::from_slice::<Job>(job.value()));
             let Some(job) = job.transpose()?.filter(|job| job.lease == lease) else {
                 return Ok(Err(format!("job {id} was finished, or taken again by somebody else")));
@@ -61,10 +138,24 @@ pub(crate) fn run(
             jobs.remove(id)?;
             return Ok(Ok(serde_json::to_vec(&job)?));
         }
-        Err(e) => return Ok(Err(format!("no command: {e}"))),
+        Command::Upgrade if counters.unique.is_none() => {
+            // Jobs are taken in the order of their ids.
+            let mut taken =
+                all(jobs)?.take_while(|job| job.as_ref().map_or(true, |job| job.lease > 0));
+            let lease = taken.try_fold(0, |last, job| job.map(|job| job.lease.max(last)))?;
+            counters.unique = Some(Unique { lease, origin: time.as_micros().try_into()? });
+            None
+        }
+        Command::Upgrade => None,
     };
     if let Some(job) = &job {
         put(jobs, job)?;
     }
     Ok(Ok(serde_json::to_vec(&job)?))
+}
+
+fn all(
+    jobs: &Table<'_, u64, &'static [u8]>,
+) -> Result<impl Iterator<Item = Result<Job, BoxError>>, BoxError> {
+    Ok(jobs.iter()?.map(|job| Ok(serde_json::from_slice(job?.1.value())?)))
 }

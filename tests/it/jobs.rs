@@ -10,6 +10,7 @@ mod shrinking;
 mod smooth;
 #[path = "../../examples/jobs/store.rs"]
 pub(crate) mod store;
+mod upgrade;
 
 use std::io::Cursor;
 use std::ops::Range;
