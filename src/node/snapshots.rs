@@ -214,9 +214,10 @@ impl Node {
         self.fifo(effect);
     }
 
-    /// Whether a snapshot is being taken or received.
+    /// Whether a snapshot is being received, or taken for a caller.
     pub(super) fn awaits_file(&self) -> bool {
-        self.snapshots.capturing || self.snapshots.receiving.is_some()
+        let is_asked = self.snapshots.capturing && !self.snapshots.asked.is_empty();
+        is_asked || self.snapshots.receiving.is_some()
     }
 
     /// The indices of the snapshots that are being sent, or are pinned.
