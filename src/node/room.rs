@@ -141,13 +141,14 @@ impl Node {
     /// `more` bytes besides, have been written.
     pub(super) fn room_after(&self, more: u64) -> Room {
         let unstable = self.raw.raft.raft_log.unstable.entries_size as u64 + more;
-        let unmeasured = self.cache().bytes_between(self.measured.applied, self.cache().last());
-        let for_store = unstable + unmeasured + self.measured.compacted;
-        self.room_less(unstable + self.pipeline.taken(), for_store)
+        self.room_less(unstable + self.pipeline.taken(), unstable)
     }
 
-    /// The free space that is left after the log has written `logged` bytes, and the Store has applied `applied`.
-    fn room_less(&self, logged: u64, applied: u64) -> Room {
+    /// The free space that is left after the log has written `logged` bytes, and the Store has applied `more` bytes
+    /// besides the entries that its last measurement does not include.
+    fn room_less(&self, logged: u64, more: u64) -> Room {
+        let unmeasured = self.cache().bytes_between(self.measured.applied, self.cache().last());
+        let applied = unmeasured + self.measured.compacted + more;
         let less = |room: Room, bytes| Room { free: room.free.saturating_sub(bytes), ..room };
         let log = self.measured.log.map(|room| less(room, logged));
         let grown = applied.saturating_mul(GROWTH);
