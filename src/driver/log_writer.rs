@@ -273,10 +273,10 @@ impl LogQueue {
                 state.retries = false;
                 let room = found.and_then(|found| state.gauge.looked(found));
                 drop(state);
-                self.tell(room);
                 if is_due || retried {
                     self.measure();
                 }
+                self.tell(room);
             }
             Err(Error::Storage(error)) if error.is_out_of_files() => {
                 let mut state = self.lock();
@@ -312,12 +312,13 @@ impl LogQueue {
         state.writing = false;
         let room = state.gauge.looked(found?);
         drop(state);
-        self.tell(room);
         self.measure();
+        self.tell(room);
         Ok(())
     }
 
-    /// Reports the resources besides the log.
+    /// Reports the resources besides the log. This goes first: when the node learns that its log lacks space, it
+    /// asks the Store for a sync, unless it knows that the disk of the Store is full.
     fn measure(&self) {
         let Some(monitor) = &self.monitor else { return };
         // A log in memory needs no descriptors.
