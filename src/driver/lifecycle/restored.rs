@@ -21,6 +21,9 @@ use crate::types::{ClusterId, Term};
 /// The alarm ends after this many rounds in a row without another cluster. So one lost answer does not end it.
 const QUIET_ROUNDS: u32 = 3;
 
+const WAITING: &str =
+    "this node was restored, and does not start while another cluster is on its list";
+
 /// Returns when the node may start, and goes on checking until another member has joined. `term` is that of its log.
 pub(super) async fn guard(shared: &Arc<Shared>, caller: &Caller, addrs: Vec<String>, term: Term) {
     if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&shared.view()) {
@@ -29,6 +32,7 @@ pub(super) async fn guard(shared: &Arc<Shared>, caller: &Caller, addrs: Vec<Stri
     let mut guard = Guard { shared: shared.clone(), caller: caller.clone(), addrs, rounds_left: 0 };
     let period = shared.config.election_timeout();
     while guard.round().await {
+        shared.say_waiting(WAITING);
         sleep(period).await;
     }
     tasks::spawn(async move {

@@ -43,6 +43,7 @@ async fn restored_nodes_that_find_each_other_serve_nothing_until_one_is_left() {
         assert!(matches!(node.mailbox.query(Vec::new()).await, Err(Error::NotReady { .. })));
     }
 
+    second.says("does not start while another cluster").await;
     second.stop().await;
     let second = start(&network, 2, &dir("empty"));
     first

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::config::Config;
+use crate::store::stream::Snapshot;
 use crate::testing::vfs::FaultyVfs;
 use crate::types::{ClusterId, ConfState, Identity, Incarnation, Membership, Position};
 use crate::vfs::Vfs;
@@ -30,10 +31,13 @@ fn piece(offset: u64, data: &'static [u8]) -> Step {
 
 impl Rig {
     fn new() -> Self {
+        Self::checking(Config::default(), |_| Ok(()))
+    }
+
+    fn checking(config: Config, check: fn(&mut Snapshot) -> Result<()>) -> Self {
         let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let (mut shared, vfs) =
-            (Shared::new(Config::default(), logger, |_| Ok(())), FaultyVfs::new());
-        shared.staging.store_takes_it = true;
+        let (mut shared, vfs) = (Shared::new(config, logger, |_| Ok(())), FaultyVfs::new());
+        (shared.staging.store_takes_it, shared.check_snapshot) = (true, check);
         shared.snapshots.set(SnapshotDir::open(Arc::new(vfs.clone()), "/s").unwrap()).unwrap();
         let (incarnation, cluster) =
             (Incarnation::from_u128(1), Some((ClusterId::from_u128(9), 1)));
@@ -89,4 +93,23 @@ async fn a_backup_is_refused_without_room_or_after_a_change_of_the_members() {
     assert!(rig.take(7, [Step::Finish(true)]).await.contains(LATE) && rig.files().is_empty());
     rig.1.leave_room(Some(11));
     assert!(rig.take(8, [begin()]).await.contains(LACKS_ROOM));
+}
+
+#[tokio::test]
+async fn a_backup_gets_no_entry_while_its_check_runs_or_after_it_has_failed() {
+    static CHECKING: std::sync::Barrier = std::sync::Barrier::new(2);
+    let config = Config { request_timeout: Duration::from_millis(10), ..Config::default() };
+    let rig = Rig::checking(config, |_| {
+        CHECKING.wait();
+        Err("another format".into())
+    });
+    assert_eq!(rig.take(7, [begin(), piece(0, BODY)]).await, "");
+    for step in [Step::Finish(true), Step::Finish(true), Step::Commit(7)] {
+        assert!(rig.take(7, [step]).await.contains("the check of a backup"));
+    }
+    CHECKING.wait();
+    while rig.take(7, [Step::Finish(true)]).await.contains("the check of a backup") {}
+    for step in [Step::Finish(true), Step::Commit(7)] {
+        assert!(rig.take(7, [step]).await.contains("another format"));
+    }
 }
