@@ -171,7 +171,7 @@ async fn a_recovery_uses_what_is_intact_and_a_person_names_the_node() {
         files
     };
     let mut count = number(&mailbox.put("first").await);
-    while snapshots().len() < 3 {
+    while snapshots().len() < 2 || mailbox.status().await.unwrap().snapshot < 20 {
         count = number(&mailbox.put("more").await);
     }
     task.abort();
