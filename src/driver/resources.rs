@@ -56,7 +56,7 @@ impl StoreDisk {
     }
 
     /// Why the Store must not write now. None: it may.
-    fn lack(&self) -> Option<String> {
+    pub(crate) fn lack(&self) -> Option<String> {
         let (room, awaited) = (self.room()?, self.0.as_ref()?.awaited.load(Ordering::Relaxed));
         let left = Room { free: room.free.saturating_sub(awaited), ..room };
         left.is_exhausted().then(|| {
@@ -65,7 +65,7 @@ impl StoreDisk {
         })
     }
 
-    /// Waits until the Store may apply commands of this size. 0 is for a sync.
+    /// Waits until the Store may apply commands of this size.
     ///
     /// # Errors
     /// If `stops` returns true meanwhile.

@@ -283,7 +283,12 @@ impl Node {
         let Some(best) = best.ok().filter(|id| self.unfit(*id).is_none()) else { return };
         self.leadership.storing.not_before = self.tick + LATE_TIMEOUTS * self.limits.election_tick;
         self.begin_transfer_to(best);
-        if full {
+        if full && !self.lacks_space() {
+            slog::warn!(
+                self.logger,
+                "this process has no free file descriptors, so another node shall lead"
+            );
+        } else if full {
             slog::warn!(self.logger, "the disk of this node is nearly full, so another node shall lead: \
                 free some space"; "free" => self.room.free, "reserve" => self.room.reserve);
         } else if refused {

@@ -82,8 +82,9 @@ impl Node {
             let remedy = "choose another node, or try again when it has it";
             (false, format!("node {node} is behind the log and receives a snapshot: {remedy}"))
         } else if self.disk_is_short(id) {
-            let remedy = "free some space there, or choose another node";
-            (true, format!("the disk of node {node} is nearly full: {remedy}"))
+            let remedy = "free some space or descriptors there, or choose another node";
+            let what = "is nearly full, or its process has no free file descriptors";
+            (true, format!("the disk of node {node} {what}: {remedy}"))
         } else if !self.acknowledges(id) {
             let behind = self.last_index().saturating_sub(progress.map_or(0, |p| p.matched));
             let what = format!("does not acknowledge new entries, and is {behind} behind");

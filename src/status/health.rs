@@ -298,9 +298,10 @@ fn unacknowledged(m: &MemberStatus) -> Problem {
         let what = format!("the connection to node {id} at {addr} broke: {unreachable}");
         (what, "wait a moment: it comes back, or counts as silent")
     } else if m.disk_short {
-        let what =
-            format!("the disk of node {id} at {addr} is nearly full, and it takes no new commands");
-        (what, "free some space there")
+        let what = format!(
+            "the disk of node {id} at {addr} is nearly full, or its process has no free file descriptors"
+        );
+        (what, "the health of that node says which: free some space or descriptors there")
     } else {
         let lag = m.lag.map_or(String::new(), |lag| format!(", and is {lag} entries behind"));
         let what =

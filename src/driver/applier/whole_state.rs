@@ -44,6 +44,10 @@ impl<S: Store> Task<S> {
         let parts = &self.parts;
         let pending = Pending::new(position, &parts.inbox, &parts.logger);
         let Some(seat) = self.desk.sit(pending) else { return };
+        // A database may write even for a view.
+        if let Some(reason) = self.parts.disk.lack() {
+            return self.desk.give_up(&reason);
+        }
         let call = async { self.store.capture().await };
         let call = AssertUnwindSafe(call).catch_unwind();
         let capture = match self.patience.watch("capture", position.index, 0, call).await {
@@ -59,7 +63,11 @@ impl<S: Store> Task<S> {
     /// A sync that fails stops the node: a later one may succeed although the data is lost (R5).
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
         self.drain_queries().await;
-        self.parts.disk.wait_to_apply(0, || self.queue.is_closed()).await?;
+        // If the sync waited for disk space, so would the queries behind it.
+        if let Some(reason) = self.parts.disk.lack() {
+            self.parts.inbox.complete(Event::SnapshotFailed { reason });
+            return Ok(());
+        }
         let index = position.index;
         self.applied = self.applied.max(index);
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
