@@ -117,3 +117,16 @@ async fn reads_never_go_back_on_a_multi_thread_runtime() {
     }
     assert_eq!(rig.finish().await.unwrap().state.len(), 2 * 498);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_waits_for_a_free_file_descriptor() {
+    let mut rig = Rig::new(Scripted::default());
+    let meta = rig.snapshot(9, b"state");
+    rig.disk.fail(Some(Failing::Descriptor));
+    rig.applier.push([Job::Install { meta }]);
+    let ended = tokio::time::timeout(Duration::from_secs(5), rig.parts.fatal.wait()).await;
+    assert!(ended.is_err(), "{ended:?}");
+    rig.disk.fail(None);
+    tokio::time::advance(crate::driver::resources::RETRY).await;
+    assert!(matches!(rig.event().await, Event::Installed { index: 9 }));
+}
