@@ -65,8 +65,16 @@ struct Answers {
 }
 
 impl Answers {
-    /// Forgets what is too old at this time.
-    fn pass(&mut self, now: u64) {
+    /// Forgets what is too old at the time of this command. It must see every entry: the agreed time can be set back,
+    /// and the batches of replicas differ.
+    fn pass(&mut self, command: &Command<'_>) {
+        let Some(newest) = self.kept.back() else { return };
+        let now = millis(command);
+        if newest.time > now && command.context.protocol >= FAIR {
+            for kept in self.kept.iter_mut().rev().take_while(|kept| kept.time > now) {
+                Arc::make_mut(kept).time = now;
+            }
+        }
         let oldest = now.saturating_sub(KEPT_FOR.as_millis() as u64);
         while self.kept.front().is_some_and(|kept| kept.time < oldest) {
             self.forget_first();
@@ -145,7 +153,6 @@ impl Answers {
     fn judge(&mut self, command: &Command<'_>, key: &[u8], begun: &HashMap<u64, usize>) -> Source {
         let (time, check) = (millis(command), fingerprint(command.data));
         let any_bytes = self.any_bytes;
-        self.pass(time);
         // A long key may be known in either form, whatever the version of this entry.
         let hashed = (key.len() > SMALL).then(|| hashed(key));
         let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
@@ -322,6 +329,7 @@ impl<S: Store + ?Sized> Remembering<S> {
         let (mut sources, mut firsts) = (Vec::with_capacity(batch.len()), Vec::new());
         let mut begun = HashMap::new();
         for (place, command) in batch.iter().enumerate() {
+            self.answers.pass(command);
             let source = match command.key {
                 Some(key) => self.answers.judge(command, key, &begun),
                 None => Source::Store(None),
@@ -384,8 +392,9 @@ impl<S: Store + ?Sized> Store for Remembering<S> {
                 remedy: "Start the version of the program whose Store does (Store::remembers_answers)",
             })],
         };
-        if let Some(last) = batch.last() {
-            self.answers.pass(millis(last));
+        if keyed.is_none() && !self.answers.kept.is_empty() {
+            let entries = batch.chunk_by(|a, b| a.context.index == b.context.index);
+            entries.filter_map(<[_]>::first).for_each(|command| self.answers.pass(command));
         }
         let whole = whole_entries(batch, &replies);
         if whole.len() == batch.len() {

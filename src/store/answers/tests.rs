@@ -269,3 +269,25 @@ async fn a_long_key_and_the_age_of_the_oldest_key_survive_a_snapshot() {
     assert_eq!(store.oldest.age(at(1, 9).time), Duration::from_secs(7 * 3600));
     assert_eq!(one(&mut store, &key, "a", 3).await, "1");
 }
+
+#[tokio::test]
+async fn replicas_forget_alike_whatever_their_batches_when_the_time_is_set_back() {
+    let command = |index, hours| Command::new(b"x", Context { protocol: FAIR, ..at(index, hours) });
+    let log = [
+        command(1, 100).with_key(b"early"),
+        command(2, 9000),
+        command(3, 101),
+        command(4, 101).with_key(b"early"),
+        command(5, 9000).with_key(b"ahead"),
+        command(6, 102),
+        command(7, 125).with_key(b"ahead"),
+        command(8, 127).with_key(b"ahead"),
+    ];
+    for size in 1..=log.len() {
+        let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
+        for batch in log.chunks(size) {
+            store.apply_commands(batch).await;
+        }
+        assert_eq!(store.store.0.len(), 7, "only entry 7 is a repetition, in batches of {size}");
+    }
+}
