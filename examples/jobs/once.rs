@@ -51,7 +51,15 @@ pub(crate) fn once_as(
     let Some(key) = command.key else { return run() };
     let today = command.context.time.duration_since(SystemTime::UNIX_EPOCH)?.as_secs() / DAY;
     let yesterday = today.saturating_sub(1);
-    for day in [today, yesterday] {
+    let mut days = vec![yesterday, today];
+    // Later days exist if the agreed time was set back.
+    while format == Format::Binary
+        && let Some(last) = days.last()
+        && let Some(row) = answers.range((last + 1, &[][..])..)?.next()
+    {
+        days.push(row?.0.value().0);
+    }
+    for day in days.into_iter().rev() {
         if let Some(kept) = answers.get((day, key))? {
             let (data, answer) = decode(kept.value())?;
             let same = data == command.data;

@@ -2,12 +2,15 @@
 
 use std::time::SystemTime;
 
-use raftline::BoxError;
+use raftline::{BoxError, Context};
 use redb::{ReadableTable, Table};
 use serde::{Deserialize, Serialize};
 
 /// A log index from which on ids and leases follow the index. A cluster that is founded from a backup begins above it.
 pub(crate) const RAISED_INDEX: u64 = 1 << 40;
+
+/// A term from which on they follow the term, which then counts seconds since 1970. A recovery raises only the term.
+const RAISED_TERM: u64 = 1 << 20;
 
 /// What is replicated. An unknown field is an error, because a newer program would act on it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -62,20 +65,22 @@ impl Counters {
         }
     }
 
-    /// The least number for the command at this index. Small numbers are easier to read, so only a cluster that has
-    /// taken over the state of another one uses its index.
-    fn floor(&self, index: u64) -> u64 {
-        if self.unique.is_some() && index >= RAISED_INDEX { index } else { 0 }
+    /// The least number for a command. Small numbers are easier to read, so only a cluster that has taken over the
+    /// state of another one uses its index and term.
+    fn floor(&self, at: &Context) -> u64 {
+        let index = if at.index >= RAISED_INDEX { at.index } else { 0 };
+        let micros = if at.term >= RAISED_TERM { at.term.saturating_mul(1_000_000) } else { 0 };
+        if self.unique.is_some() { index.max(micros) } else { 0 }
     }
 
-    fn next_id(&mut self, index: u64) -> u64 {
-        let id = self.next.max(self.floor(index));
+    fn next_id(&mut self, at: &Context) -> u64 {
+        let id = self.next.max(self.floor(at));
         self.next = id + 1;
         id
     }
 
-    fn next_lease(&mut self, index: u64, job: &Job) -> u64 {
-        let lease = self.floor(index).max(job.lease + 1);
+    fn next_lease(&mut self, at: &Context, job: &Job) -> u64 {
+        let lease = self.floor(at).max(job.lease + 1);
         let Some(unique) = &mut self.unique else { return lease };
         unique.lease = lease.max(unique.lease + 1);
         unique.lease
@@ -88,6 +93,9 @@ pub(crate) struct Job {
     pub(crate) text: String,
     /// Nobody else can take it before this time, in seconds since 1970.
     until: u64,
+    /// When it was taken. If the agreed time is set back behind that, the lease ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    taken: Option<u64>,
     /// Grows each time it is taken, so it can serve as a fencing token. Only the last lease finishes the job.
     pub(crate) lease: u64,
 }
@@ -118,17 +126,17 @@ pub(crate) fn run(
 ) -> Result<Result<Vec<u8>, String>, BoxError> {
     // The time that all nodes agree on. Their clocks differ.
     let time = command.context.time.duration_since(SystemTime::UNIX_EPOCH)?;
-    let (now, index) = (time.as_secs(), command.context.index);
+    let (now, at) = (time.as_secs(), &command.context);
     let job = match decode(command.data)? {
         Command::Enqueue { text } => {
-            Some(Job { id: counters.next_id(index), text, until: 0, lease: 0 })
+            Some(Job { id: counters.next_id(at), text, until: 0, taken: None, lease: 0 })
         }
         Command::Take { seconds } => {
-            let mut free =
-                all(jobs)?.filter(|job| job.as_ref().map_or(true, |job| job.until <= now));
-            let until = now.saturating_add(seconds);
+            let is_free = |job: &Job| job.until <= now || job.taken > Some(now);
+            let mut free = all(jobs)?.filter(|job| job.as_ref().map_or(true, is_free));
+            let (until, taken) = (now.saturating_add(seconds), counters.unique.map(|_| now));
             let job = free.next().transpose()?;
-            job.map(|job| Job { until, lease: counters.next_lease(index, &job), ..job })
+            job.map(|job| Job { until, taken, lease: counters.next_lease(at, &job), ..job })
         }
         Command::Finish { id, lease } => {
             let job = jobs.get(id)?.map(|job| serde_json::from_slice::<Job>(job.value()));

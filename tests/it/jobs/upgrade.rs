@@ -8,6 +8,7 @@ use queue::RAISED_INDEX;
 struct Replica {
     jobs: Durable<Jobs>,
     index: Index,
+    term: u64,
     /// The agreed time, in seconds.
     time: u64,
     _dir: tempfile::TempDir,
@@ -16,7 +17,7 @@ struct Replica {
 impl Replica {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self { jobs: open(dir.path()).await, index: 1, time: 1000, _dir: dir }
+        Self { jobs: open(dir.path()).await, index: 1, term: 1, time: 1000, _dir: dir }
     }
 
     async fn upgraded(time: u64) -> Self {
@@ -28,7 +29,9 @@ impl Replica {
     async fn apply(&mut self, data: &[u8], key: Option<&[u8]>) -> raftline::Result<Vec<u8>> {
         self.index += 1;
         let time = SystemTime::UNIX_EPOCH + Duration::from_secs(self.time);
-        let command = raftline::Command::new(data, Context::new(self.index, time));
+        let mut context = Context::new(self.index, time);
+        context.term = self.term;
+        let command = raftline::Command::new(data, context);
         let command = key.map_or(command, |key| command.with_key(key));
         self.jobs.apply_commands(&[command]).await.remove(0)
     }
@@ -149,4 +152,24 @@ async fn a_snapshot_holds_keyed_commands_and_answers_at_their_own_size() {
     for wrong in [&bytes[..bytes.len() - 1], &bytes[..15_000], b"", b"\x01\0\0\0\0\0\0\0"] {
         Durable::<Jobs>::check_snapshot(&mut snapshot(9, wrong)).unwrap_err();
     }
+}
+
+#[tokio::test]
+async fn no_id_or_lease_of_a_lost_majority_is_repeated_after_a_recovery() {
+    let mut survivor = Replica::upgraded(1000).await;
+    assert_eq!(survivor.work().await, [1, 1]);
+    survivor.term = 1_800_000_000;
+    assert_eq!(survivor.work().await, [1_800_000_000_000_000; 2]);
+}
+
+#[tokio::test]
+async fn keys_stay_and_leases_end_when_the_agreed_time_is_set_back() {
+    let mut replica = Replica::upgraded(1000).await;
+    replica.time += 365 * 24 * 3600;
+    let add = serde_json::to_vec(&Command::Enqueue { text: "once".to_owned() }).unwrap();
+    let added = replica.apply(&add, Some(b"add")).await.unwrap();
+    assert_eq!(replica.run(Command::Take { seconds: 9 }).await["lease"], 1);
+    replica.time = 1001;
+    assert_eq!(replica.apply(&add, Some(b"add")).await.unwrap(), added);
+    assert_eq!(replica.run(Command::Take { seconds: 9 }).await["lease"], 2);
 }
