@@ -52,14 +52,6 @@ struct Skew {
     ahead: bool,
 }
 
-/// See the module documentation.
-#[derive(Debug, Default)]
-pub(super) struct Clocks {
-    pub(super) findings: Findings,
-    /// Until this tick a leader may stamp its own clock, because members have only just begun to report theirs.
-    pub(super) unreported_until: u64,
-}
-
 impl Findings {
     pub(super) fn alarms(&self) -> Vec<Alarm> {
         let skew = |Skew { node, reference, millis, ahead }: &Skew| {
@@ -85,10 +77,8 @@ impl Node {
         if self.protocol() < VITALS || zoo::has(Bug::ClockUnchecked) {
             return Some(self.clock);
         }
-        match self.quorum_time() {
-            Some((time, _)) => Some(self.clock.clamp(time, time.saturating_add(SLACK))),
-            None => (self.tick < self.clocks.unreported_until).then_some(self.clock),
-        }
+        let (time, _) = self.quorum_time()?;
+        Some(self.clock.clamp(time, time.saturating_add(SLACK)))
     }
 
     /// The quorum time, and the voter whose clock shows it. In a joint configuration, the earlier of both halves.
@@ -146,11 +136,11 @@ impl Node {
     }
 
     pub(super) fn set_findings(&mut self, findings: Findings) {
-        let before = std::mem::replace(&mut self.clocks.findings, findings);
-        if before == self.clocks.findings {
+        let before = std::mem::replace(&mut self.reports.findings, findings);
+        if before == self.reports.findings {
             return;
         }
-        let (before, now) = (before.alarms(), self.clocks.findings.alarms());
+        let (before, now) = (before.alarms(), self.reports.findings.alarms());
         self.status_changed |= before.len() != now.len();
         let is_new = |a: &&Alarm| !before.iter().any(|b| (a.kind, a.node) == (b.kind, b.node));
         for alarm in now.iter().filter(is_new) {

@@ -72,7 +72,6 @@ pub(crate) struct Node {
     tick: u64,
     /// What the clock of the machine says, in milliseconds since 1970.
     clock: u64,
-    clocks: clocks::Clocks,
     reports: vitals::Reports,
     replay: replay::Replay,
     /// The hard state that the last batch for the log contained.

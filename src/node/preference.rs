@@ -54,7 +54,7 @@ impl Node {
         let own = m.by_raft(self.raft_id)?.leader_weight();
         let fit = |id: RaftId| {
             // Nothing forces this transfer, so it must not cost any member its leader.
-            let is_linked = self.reaches_all(id) && !self.calls_fail(id);
+            let is_linked = self.reaches_all(id) && !self.calls_fail(id) && !self.was_refused(id);
             m.conf_state.voters.contains(&id) && self.unfit(id).is_none() && is_linked
         };
         let better = |member: &&Member| member.leader_weight() > own && fit(member.raft_id);

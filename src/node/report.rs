@@ -108,7 +108,10 @@ impl Node {
         // A new leader does not know the log of a silent member, only that it lacks what came since.
         let is_known = |matched: &_| *matched > 0 || self.is_heard(id) || !member.has_joined();
         let matched = progress.map(|p| p.matched).filter(is_known);
-        let held = matched.unwrap_or(self.inherited());
+        // The log of a restored cluster begins at a very high index.
+        let first = self.cache().compacted().index;
+        let held =
+            matched.map_or(self.inherited(), |matched| if matched == 0 { first } else { matched });
         let sent = self.snapshots.percent(id);
         let incarnation = match member.has_joined() {
             true => member.incarnation.to_string(),

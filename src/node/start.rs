@@ -161,7 +161,6 @@ impl Node {
             membership: boot.membership,
             tick: 0,
             clock: 0,
-            clocks: Default::default(),
             reports: Default::default(),
             replay: Default::default(),
             logged: hs,

@@ -279,7 +279,10 @@ impl Node {
         if ticks <= patience || led <= patience || self.tick < self.leadership.storing.not_before {
             return;
         }
-        let best = self.best_voter(self.lasting_voters());
+        // If no node can be called, leadership must not go round for ever.
+        let mut voters = self.lasting_voters().to_vec();
+        voters.retain(|id| !self.was_refused(*id));
+        let best = self.best_voter(&voters);
         let Some(best) = best.ok().filter(|id| self.unfit(*id).is_none()) else { return };
         self.leadership.storing.not_before = self.tick + LATE_TIMEOUTS * self.limits.election_tick;
         self.begin_transfer_to(best);
@@ -292,6 +295,7 @@ impl Node {
             slog::warn!(self.logger, "the disk of this node is nearly full, so another node shall lead: \
                 free some space"; "free" => self.room.free, "reserve" => self.room.reserve);
         } else if refused {
+            self.note_refused();
             slog::warn!(
                 self.logger,
                 "the followers cannot forward calls to this node, so another node shall \

@@ -18,6 +18,11 @@ use crate::types::{Message, RaftId};
 /// For how many election timeouts a report counts.
 const KEPT_TIMEOUTS: u64 = 3;
 
+/// For how many election timeouts a node reports that it was refused as the leader. Only leading again can show that
+/// it can be called, so this ends; it doubles each time, up to [`DOUBLINGS`] times.
+const REFUSED_TIMEOUTS: u64 = 300;
+const DOUBLINGS: u32 = 8;
+
 /// The most members that a report lists. Further ones are left out.
 pub(super) const MAX_LISTED: usize = 128;
 
@@ -33,6 +38,9 @@ pub(super) struct Vitals {
     /// See [`Links::unreached`].
     #[prost(uint64, repeated, tag = "3")]
     unreached: Vec<RaftId>,
+    /// It has lately stepped down because its followers could not call it.
+    #[prost(bool, tag = "4")]
+    was_refused: bool,
 }
 
 /// A report, and when it arrived by the ticks and the clock of this node.
@@ -51,6 +59,11 @@ pub(super) struct Reports {
     pub(super) links: Links,
     /// The tick and the receiver of this node's last report.
     sent: (u64, RaftId),
+    /// What this leader, or the leader of this node, finds wrong with the clocks.
+    pub(super) findings: Findings,
+    /// How often this node has stepped down because its followers could not call it, and until which tick it reports
+    /// that.
+    refused: (u32, u64),
 }
 
 impl Node {
@@ -61,8 +74,8 @@ impl Node {
             return;
         }
         let kind = message.inner.get_msg_type();
-        if kind == T::MsgHeartbeat && self.clocks.findings != Findings::default() {
-            message.vitals = Some(self.clocks.findings.encode_to_vec().into());
+        if kind == T::MsgHeartbeat && self.reports.findings != Findings::default() {
+            message.vitals = Some(self.reports.findings.encode_to_vec().into());
         }
         let sent = (self.tick, message.to());
         let answers = matches!(kind, T::MsgHeartbeatResponse | T::MsgAppendResponse);
@@ -75,7 +88,9 @@ impl Node {
             self.reports.sent = sent;
             let Links { calls_fail, unreached } = &self.reports.links;
             let unreached = unreached.iter().copied().take(MAX_LISTED).collect();
-            let vitals = Vitals { clock: self.clock, calls_fail: *calls_fail, unreached };
+            let was_refused = self.tick < self.reports.refused.1;
+            let vitals =
+                Vitals { clock: self.clock, calls_fail: *calls_fail, unreached, was_refused };
             message.vitals = Some(vitals.encode_to_vec().into());
         }
     }
@@ -105,6 +120,18 @@ impl Node {
         self.reports.received.get(&id).is_some_and(|received| received.vitals.calls_fail)
     }
 
+    /// This leader steps down because its followers cannot call it.
+    pub(super) fn note_refused(&mut self) {
+        let count = self.reports.refused.0;
+        let until = self.tick + (REFUSED_TIMEOUTS << count) * self.limits.election_tick;
+        self.reports.refused = (DOUBLINGS.min(count + 1), until);
+    }
+
+    /// Whether a member reports that its followers could not call it when it led.
+    pub(super) fn was_refused(&self, id: RaftId) -> bool {
+        self.reports.received.get(&id).is_some_and(|received| received.vitals.was_refused)
+    }
+
     /// Whether neither of two members reports that it cannot connect to the other.
     pub(super) fn are_linked(&self, a: RaftId, b: RaftId) -> bool {
         let fails = |from, to| {
@@ -115,7 +142,7 @@ impl Node {
 
     /// The health problems that this node knows and no field of its status shows.
     pub(super) fn alarms(&self) -> Vec<Alarm> {
-        let mut alarms = self.clocks.findings.alarms();
+        let mut alarms = self.reports.findings.alarms();
         let members = self.membership.iter().flat_map(|m| &m.members);
         let failing = members
             .filter(|m| self.is_leader() && self.is_heard(m.raft_id) && self.calls_fail(m.raft_id));

@@ -16,7 +16,7 @@ use super::super::envelope::{NOTED, Packer};
 use super::super::{Node, envelope, proposals};
 use crate::error::Error;
 use crate::pb;
-use crate::protocol::{OLDEST, VITALS, or_oldest};
+use crate::protocol::{OLDEST, or_oldest};
 use crate::types::{Index, RaftId};
 use crate::zoo::{self, Bug};
 
@@ -156,9 +156,6 @@ impl Node {
         let Some(m) = &mut self.membership else { return false };
         slog::info!(self.logger, "the cluster uses a newer protocol version from now on: earlier releases \
             cannot run its members any more"; "version" => version, "before" => m.protocol);
-        if m.protocol < VITALS {
-            self.clocks.unreported_until = self.tick + self.limits.election_tick;
-        }
         m.index = index;
         m.protocol = m.protocol.max(version);
         true

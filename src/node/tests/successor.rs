@@ -105,3 +105,19 @@ fn a_dead_member_does_not_lag_by_the_whole_log_under_a_new_leader() {
     let dead = c.node(2).status().members.swap_remove(2);
     assert_eq!((dead.id, dead.matched, dead.lag), (3, None, Some(2)));
 }
+
+#[test]
+fn r30_leadership_does_not_go_round_if_no_node_can_be_called() {
+    let mut c = led_by_one(3);
+    let metadata = Some("leader-weight=2".into());
+    c.change(1, Change::UpdateMember { node_id: 1, addr: None, metadata }, String::new());
+    let first = c.node(1).raw.raft.term;
+    (1..=3).for_each(|id| report(&mut c, id, true, &[]));
+    c.tick_all(500);
+    assert_eq!(c.node(1).raw.raft.term, first + 2, "each of the others has one try");
+    (1..=3).for_each(|id| report(&mut c, id, false, &[]));
+    c.tick_all(500);
+    assert_ne!(c.leader(), Some(1), "its weight waits, too");
+    c.tick_all(2500);
+    assert_eq!(c.leader(), Some(1));
+}
