@@ -192,8 +192,8 @@ pub fn restore_backup(
     backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(|_| numbering::pause())
 }
 
-/// As [`restore_backup`], for a backup that comes from a reader. If it is damaged, `dir` may have been created, but
-/// holds no node.
+/// As [`restore_backup`], for a backup that comes from a reader. If it is damaged or breaks off, no node starts on
+/// `dir` until a repeated call has completed it.
 ///
 /// # Errors
 /// As [`restore_backup`].

@@ -84,7 +84,8 @@ impl Mailbox {
     }
 
     async fn replace_state(&self, source: Source, foreign: bool) -> Result<Index> {
-        self.await_versions(NOTED, 0).await?;
+        // A member of an earlier release would take a newer file, and stop at it.
+        self.await_versions(NOTED.max(source.meta.membership.protocol), 0).await?;
         let caller = self.shared.caller().ok_or(Error::ShuttingDown)?;
         let theirs = source.meta.membership.cluster_id;
         let ours = self.shared.view().cluster().ok_or(Error::NoLeader)?.0;

@@ -3,7 +3,7 @@
 //! A backup is a snapshot file outside of a data directory; `docs/snapshot-format.md` describes it.
 //!
 //! Invariants:
-//! - The whole backup is verified before the identity or the log is written.
+//! - A file is verified before anything is written. A stream is verified before the snapshot gets its name.
 //! - The log names the snapshot before its file is there, unlike in a running node (R1). So a node that is started
 //!   after an interrupted restore is refused, because the file is missing, and does not begin an empty cluster. A
 //!   repeated call completes the directory.
@@ -128,11 +128,10 @@ pub(super) fn restore<R: Read>(
     let position = Position { index, term: backup.position.term };
     let membership = alone(reader.meta(), &identity, addr, cluster, index);
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
-    let snapshot = copy(&snapshots, reader, position, membership.clone())?;
     wal.identify(&identity)?;
     let term = numbering::term_above(position.term.max(found.hard_state.term), numbering::now());
     write_log(&mut wal, position, term, &membership)?;
-    snapshot.finish()?;
+    copy(&snapshots, reader, position, membership)?.finish()?;
     // An interrupted call may have left a snapshot.
     snapshots.retain(index, |_| false)?;
     identity.cluster = Some((cluster, RAFT_ID));

@@ -213,3 +213,22 @@ async fn an_interrupted_restore_is_completed_by_the_next_one() {
     assert_eq!(second, first);
     offline::restore_backup(&file, &dir, 1, "a:1").unwrap_err();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_breaks_off_does_not_leave_an_empty_cluster() {
+    let root = tempfile::tempdir().unwrap();
+    let (node, _) = start(1, &root.path().join("1"), "127.0.0.1:0", None);
+    node.mailbox.put(vec![7; 5000]).await;
+    let file = root.path().join("backup");
+    node.mailbox.backup(fs::File::create(&file).unwrap()).await.unwrap();
+    node.stop().await;
+    let (dir, bytes) = (root.path().join("new"), fs::read(&file).unwrap());
+    offline::restore_backup_from(&bytes[..bytes.len() - 2000], &dir, 1, "a:1").unwrap_err();
+    let (refused, _) = start(1, &dir, "127.0.0.1:0", None);
+    assert!(refused.mailbox.query(Vec::new()).await.is_err(), "it serves an empty state");
+    refused.error().await;
+    offline::restore_backup_from(&bytes[..], &dir, 1, "a:1").unwrap();
+    let (node, _) = start(1, &dir, "127.0.0.1:0", None);
+    assert_eq!(node.count().await, 1);
+    node.stop().await;
+}
