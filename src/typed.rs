@@ -31,7 +31,7 @@ use crate::store::stream::{Capture, Snapshot};
 use crate::store::{self, Context, Store};
 use crate::types::Index;
 pub use codec::MessagePack;
-use codec::{Checked, Unchecked, decode_stored, encode_checked};
+use codec::{Checked, Subject, Unchecked, decode_as, decode_stored, encode_checked};
 
 const UNKNOWN_COMMAND: &str = "The program that proposed the command could decode it, so that was an older or a newer \
     version of it, or another program. Start that one here";
@@ -175,7 +175,7 @@ fn decode_entry<M: StateMachine, C: Codec>(
 /// A reply may have any format: a caller that cannot read it could not read an older one either.
 fn encode_reply<M: StateMachine, C: Codec>(reply: &M::Reply) -> Result<Vec<u8>> {
     // Only the caller misses the reply, so the node goes on.
-    encode_checked::<_, C>(reply).map(|checked| checked.bytes).map_err(|reason| {
+    codec::encode_reply::<_, C>(reply).map_err(|reason| {
         Error::rejected(format!(
             "the command was applied, and its reply cannot be encoded: {reason}"
         ))
@@ -230,7 +230,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn capture(&self) -> Result<Capture> {
         let state = self.state.read().map_err(|_| Error::fatal("apply has panicked"))?;
-        let encoded = Unchecked::new::<M, C>(&state.machine);
+        let encoded = Unchecked::new::<M, C>(Subject::State, &state.machine);
         let encoded = encoded.map_err(|reason| Error::fatal(unencodable(&reason)))?;
         Ok(Capture::checked(encoded.size(), move |out, protocol| {
             let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
@@ -270,7 +270,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     fn check(message: &[u8]) -> Result<()> {
-        let decoded = C::decode::<M::Command>(message);
+        let decoded = decode_as::<M::Command, C>(Subject::Message, message);
         decoded.map(drop).map_err(|reason| Error::Rejected(format!("not a command: {reason}")))
     }
 }
@@ -337,7 +337,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
 
     fn decode(reply: &[u8]) -> Result<M::Reply> {
         decode_stored::<_, C>(reply).map_err(|reason| {
-            Error::unknown(format!(
+            Error::rejected(format!(
                 "the command was applied, and its reply cannot be decoded: {reason}"
             ))
         })

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Codec;
-use super::depth::{self, MAX_DEPTH, MAX_STORED_DEPTH, with_stack};
+use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stack};
 use super::narrow::Narrow;
 use super::shape::Shape;
 
@@ -38,10 +38,32 @@ pub struct MessagePack;
 #[derive(Clone, Copy, Debug, Default)]
 struct Call {
     formats: Formats,
-    /// The bytes are in the log or in a snapshot already, so refusing them would lose data.
-    is_stored: bool,
+    subject: Subject,
     /// The value that was encoded last.
     shape: Option<Shape>,
+}
+
+/// What is encoded or decoded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Subject {
+    /// Any value of a program that calls the codec itself.
+    #[default]
+    Own,
+    /// A new command or reply.
+    Message,
+    State,
+    /// Bytes in the log or in a snapshot. Refusing them would lose data.
+    Stored,
+}
+
+impl Subject {
+    fn max_depth(self) -> usize {
+        match self {
+            Self::Own | Self::Message => MAX_DEPTH,
+            Self::State => MAX_STATE_DEPTH,
+            Self::Stored => MAX_STORED_DEPTH,
+        }
+    }
 }
 
 /// Which formats [`MessagePack`] writes.
@@ -50,7 +72,8 @@ enum Formats {
     Compact,
     Readable,
     /// Format 1, followed by format 2 if that differs. For a program that calls the codec itself: nothing checks which
-    /// one it needs, and release 0.2 ignores what follows the first value.
+    /// one it needs, and release 0.2 ignores what follows the first value. So does a state machine, or replicas of
+    /// the two releases would differ.
     #[default]
     Both,
 }
@@ -75,7 +98,8 @@ impl Call {
 
 impl Codec for MessagePack {
     fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
-        let (call, shape) = (CALL.get(), Shape::of(value)?);
+        let call = CALL.get();
+        let shape = Shape::of(value, call.subject.max_depth())?;
         let mut bytes = Vec::new();
         let written = with_stack(shape.depth, || {
             if call.formats != Formats::Readable {
@@ -95,7 +119,8 @@ impl Codec for MessagePack {
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-        let limit = if CALL.get().is_stored { MAX_STORED_DEPTH } else { MAX_DEPTH };
+        let subject = CALL.get().subject;
+        let limit = subject.max_depth();
         let (depth, rest) = match bytes {
             [LATER_FORMAT, format, ..] if *format != READABLE => {
                 return Err(format!(
@@ -106,7 +131,9 @@ impl Codec for MessagePack {
             _ => depth::of_bytes(bytes, limit)?,
         };
         let value = match rest {
-            [LATER_FORMAT, READABLE, readable @ ..] => {
+            [LATER_FORMAT, READABLE, readable @ ..]
+                if subject == Subject::Own || rest.len() == bytes.len() =>
+            {
                 let mut reader = Deserializer::from_read_ref(readable).with_human_readable();
                 reader.set_max_depth(MAX_STORED_DEPTH);
                 with_stack(depth::of_bytes(readable, limit)?.0, || T::deserialize(&mut reader))
@@ -123,11 +150,19 @@ impl Codec for MessagePack {
 
 /// Decodes bytes from the log, from a snapshot or from a reply, which an earlier release may have written.
 pub(super) fn decode_stored<T: DeserializeOwned, C: Codec>(bytes: &[u8]) -> Result<T, String> {
-    Call { is_stored: true, ..Call::default() }.run(|| C::decode(bytes)).0
+    decode_as::<T, C>(Subject::Stored, bytes)
+}
+
+pub(super) fn decode_as<T: DeserializeOwned, C: Codec>(
+    subject: Subject,
+    bytes: &[u8],
+) -> Result<T, String> {
+    Call { subject, ..Call::default() }.run(|| C::decode(bytes)).0
 }
 
 /// A value in each format that may carry it. Checking it does not need the value.
 pub(super) struct Unchecked {
+    subject: Subject,
     compact: Vec<u8>,
     readable: Option<Vec<u8>>,
     /// Only the default codec promises to keep every bit.
@@ -144,14 +179,15 @@ pub(super) struct Checked {
 impl Unchecked {
     /// # Errors
     /// Those of the codec.
-    pub(super) fn new<T: Serialize, C: Codec>(value: &T) -> Result<Self, String> {
-        let encode = |formats| Call { formats, ..Call::default() }.run(|| C::encode(value));
+    pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
+        let encode = |formats| Call { formats, subject, shape: None }.run(|| C::encode(value));
         let (compact, shape) = encode(Formats::Compact);
         let compact = compact?;
         let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
         let readable = has_two_forms.then(|| encode(Formats::Readable).0).transpose()?;
         let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
         Ok(Self {
+            subject,
             compact,
             readable,
             digest: shape.filter(|_| is_default).map(|shape| shape.digest),
@@ -171,10 +207,12 @@ impl Unchecked {
         self,
     ) -> Result<Checked, String> {
         let checked = |bytes: Vec<u8>, protocol| {
-            let back: T = C::decode(&bytes)
+            let back = decode_as::<T, C>(self.subject, &bytes)
                 .map_err(|reason| format!("its own bytes cannot be decoded ({reason})"))?;
             match self.digest {
-                Some(digest) if Shape::of(&back)?.digest != digest => Err(CHANGED.to_owned()),
+                Some(digest) if Shape::of(&back, self.subject.max_depth())?.digest != digest => {
+                    Err(CHANGED.to_owned())
+                }
                 _ => Ok(Checked { bytes, protocol }),
             }
         };
@@ -189,7 +227,19 @@ impl Unchecked {
 pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
     value: &T,
 ) -> Result<Checked, String> {
-    Unchecked::new::<T, C>(value)?.check::<T, C>()
+    Unchecked::new::<T, C>(Subject::Message, value)?.check::<T, C>()
+}
+
+/// Encodes a reply. Every replica does that for each command, and a refusal would undo nothing. So it is checked only
+/// to choose between two formats.
+pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
+    reply: &T,
+) -> Result<Vec<u8>, String> {
+    let encoded = Unchecked::new::<T, C>(Subject::Message, reply)?;
+    let Some(compact) = encoded.readable.as_ref().map(|_| encoded.compact.clone()) else {
+        return Ok(encoded.compact);
+    };
+    Ok(encoded.check::<T, C>().map_or(compact, |checked| checked.bytes))
 }
 
 #[cfg(test)]

@@ -1,8 +1,11 @@
 //! How deeply MessagePack is nested, and enough stack for that depth. serde recurses once for each level.
 
 /// The most levels of arrays and maps in a new value. An enum variant with data is a map. A deeper value is refused.
-/// Release 0.2 reads no more than this. In docs/embedding.md.
+/// In docs/embedding.md.
 pub(super) const MAX_DEPTH: usize = 1023;
+/// The same for a state, which cannot be refused before the log. Release 0.2 read [`MAX_DEPTH`] levels and did not count
+/// enums, so this is above what it has stored.
+pub(super) const MAX_STATE_DEPTH: usize = 4095;
 /// The most levels in stored data, for which release 0.2 did not count enums. Its stacks overflowed far below this.
 pub(super) const MAX_STORED_DEPTH: usize = 100_000;
 /// So many levels fit on any stack.

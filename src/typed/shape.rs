@@ -8,10 +8,10 @@ use std::cell::Cell;
 use rmp_serde::encode::Error;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 
-use super::depth::{MAX_DEPTH, SHALLOW, too_deep};
+use super::depth::{SHALLOW, too_deep};
 
-/// The most calls inside each other. Options and newtypes are calls, but no levels.
-const MAX_CALLS: usize = 8 * MAX_DEPTH;
+/// The most calls inside each other for each level. Options and newtypes are calls, but no levels.
+const CALLS_PER_LEVEL: usize = 8;
 /// With fewer bytes of stack left, the walk goes on with a new stack of `NEW_STACK` bytes.
 const LITTLE_STACK: usize = 128 << 10;
 const NEW_STACK: usize = 2 << 20;
@@ -30,9 +30,9 @@ pub(super) struct Shape {
 
 impl Shape {
     /// # Errors
-    /// The value is nested too deeply, holds a `Some` that would be read as `None`, or fails to serialize.
-    pub(super) fn of<T: Serialize + ?Sized>(value: &T) -> Result<Self, String> {
-        let found = Found::default();
+    /// The value has more levels than `limit`, holds a `Some` that would be read as `None`, or fails to serialize.
+    pub(super) fn of<T: Serialize + ?Sized>(value: &T, limit: usize) -> Result<Self, String> {
+        let found = Found { limit, ..Found::default() };
         let walk = Walk { found: &found, depth: 0, calls: 0, in_some: false };
         let digest = value.serialize(walk).map_err(|e| e.to_string())?;
         Ok(Self { depth: found.depth.get(), has_two_forms: found.has_two_forms.get(), digest })
@@ -41,6 +41,7 @@ impl Shape {
 
 #[derive(Default)]
 struct Found {
+    limit: usize,
     depth: Cell<usize>,
     has_two_forms: Cell<bool>,
 }
@@ -58,8 +59,8 @@ impl<'a> Walk<'a> {
     /// Enters a value with parts, which takes so many levels.
     fn begin(self, levels: usize, digest: u64) -> Result<Parts<'a>, Error> {
         let depth = self.depth + levels;
-        if depth > MAX_DEPTH {
-            return Err(Error::custom(too_deep(MAX_DEPTH)));
+        if depth > self.found.limit {
+            return Err(Error::custom(too_deep(self.found.limit)));
         }
         self.found.depth.set(self.found.depth.get().max(depth));
         Ok(Parts { walk: Self { depth, in_some: false, ..self }, digest, key: 0 })
@@ -69,7 +70,9 @@ impl<'a> Walk<'a> {
         let walk = Self { calls: self.calls + 1, ..self };
         match walk.calls {
             ..=SHALLOW => part.serialize(walk),
-            calls if calls > MAX_CALLS => Err(Error::custom(too_deep(MAX_DEPTH))),
+            calls if calls > CALLS_PER_LEVEL * self.found.limit => {
+                Err(Error::custom(too_deep(self.found.limit)))
+            }
             _ => stacker::maybe_grow(LITTLE_STACK, NEW_STACK, || part.serialize(walk)),
         }
     }
@@ -310,7 +313,7 @@ mod tests {
 
     fn judge<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) {
         let back: T = rmp_serde::from_slice(&rmp_serde::to_vec_named(&value).unwrap()).unwrap();
-        assert_eq!(super::Shape::of(&value).is_ok(), back == value, "{value:?}");
+        assert_eq!(super::Shape::of(&value, 9).is_ok(), back == value, "{value:?}");
     }
 
     #[test]

@@ -107,7 +107,28 @@ fn the_depth_of_bytes_is_that_of_their_value() {
     let value = (texts, numbers, (i64::MIN, 0.1_f32, 0.1_f64, true, ()), lists, nested(9));
     let bytes = MessagePack::encode(&value).unwrap();
     assert_eq!(
-        (depth::of_bytes(&bytes, MAX_DEPTH), Shape::of(&value).unwrap().depth),
+        (depth::of_bytes(&bytes, MAX_DEPTH), Shape::of(&value, MAX_DEPTH).unwrap().depth),
         (Ok((10, &[][..])), 10)
     );
+}
+
+/// Release 0.2 reads only the first value, so a replica must not prefer the second.
+#[test]
+fn a_state_machine_reads_bytes_of_the_bare_codec_as_release_0_2_does() {
+    let bytes = MessagePack::encode(&Either::<Ipv4Addr, Vec<u8>>::A(IP)).unwrap();
+    let earlier: Either<Ipv4Addr, Vec<u8>> = rmp_serde::from_slice(&bytes).unwrap();
+    assert_eq!(decode_stored::<_, MessagePack>(&bytes), Ok(earlier));
+    let bytes = MessagePack::encode(&Tagged::One { value: IpAddr::from(IP) }).unwrap();
+    assert!(decode_as::<Tagged<IpAddr>, MessagePack>(Subject::Message, &bytes).is_err());
+}
+
+#[test]
+fn replies_and_deep_states_that_release_0_2_carried_still_pass() {
+    let reply = encode_reply::<_, MessagePack>(&Either::<f64, i64>::B(1));
+    assert_eq!(reply, Ok(vec![1]));
+    let tagged = Tagged::One { value: IpAddr::from(IP) };
+    let reply = encode_reply::<_, MessagePack>(&tagged).unwrap();
+    assert_eq!(decode_stored::<_, MessagePack>(&reply), Ok(tagged));
+    let state = Unchecked::new::<_, MessagePack>(Subject::State, &nested(2 * MAX_DEPTH)).unwrap();
+    assert!(state.check::<Filter, MessagePack>().is_ok());
 }
