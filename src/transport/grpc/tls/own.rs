@@ -53,7 +53,9 @@ pub(super) fn verify(
             valid.ok_or_else(|| refused(explain(tls, chain, &error)))?
         }
     };
-    Names::of(&leaf.der).check().map_err(refused)?;
+    if roles.iter().any(|role| matches!(role, Role::Server)) {
+        Names::of(&leaf.der).check().map_err(refused)?;
+    }
     Ok(Validity { chain: trust.needed(chain, time), root: trust.root_of(chain, time) })
 }
 
