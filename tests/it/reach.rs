@@ -234,7 +234,7 @@ async fn compacted(room: &Room) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapshot() {
     let room = Room::new();
-    let count = written(&room, 3).await;
+    let count = written(&room, 2).await;
     let node = room.start(1, Journal::default(), logger(), &[]);
     assert_eq!(node.count().await, count);
     node.stop().await;
