@@ -172,7 +172,8 @@ pub struct Config {
     /// Bytes that the log keeps free on its disk for votes, membership changes and a restart. When less
     /// is left, a leader refuses proposals with [`Error::DiskFull`](crate::Error::DiskFull) until there
     /// is room again. When less than half of it is left, a follower stores no more commands. So a disk
-    /// must be larger than this. Default 8 MiB; 0: the log keeps nothing free.
+    /// must be larger than this. Default 8 MiB; 0: the log keeps nothing free. For a Store that is durable by
+    /// itself, it also applies to the free space on the Store's disk.
     #[serde(with = "size")]
     pub disk_reserve: u64,
     /// Log indices whose entry is applied as a rejection, without asking the Store: the way out
