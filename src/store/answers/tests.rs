@@ -283,11 +283,12 @@ async fn replicas_forget_alike_whatever_their_batches_when_the_time_is_set_back(
         command(7, 125).with_key(b"ahead"),
         command(8, 127).with_key(b"ahead"),
     ];
-    for size in 1..=log.len() {
+    // Each bit of `ends` ends a batch after one entry.
+    for ends in 0..1_u32 << log.len() {
         let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
-        for batch in log.chunks(size) {
+        for batch in log.chunk_by(|entry, _| ends >> (entry.context.index - 1) & 1 == 0) {
             store.apply_commands(batch).await;
         }
-        assert_eq!(store.store.0.len(), 7, "only entry 7 is a repetition, in batches of {size}");
+        assert_eq!(store.store.0.len(), 7, "only entry 7 is a repetition, with the ends {ends:b}");
     }
 }
