@@ -24,7 +24,7 @@ use crate::zoo::{self, Bug};
 /// The time before a snapshot that failed or was lost is taken again, in election timeouts.
 const RETRY_TIMEOUTS: u64 = 5;
 
-/// The time between two snapshots that are taken because the disk is nearly full, in election timeouts.
+/// The time between two snapshots that are taken because the disk is nearly full or the last one failed, in election timeouts.
 const PRESS_TIMEOUTS: u64 = 60;
 
 /// Members take a periodic snapshot earlier than the limits say, by less than one part in so many.
@@ -180,7 +180,10 @@ impl Node {
         let grown = self.emitted.saturating_sub(newest);
         // If the disk is nearly full, a snapshot helps: the log below it can be dropped.
         let fits = self.room.free > self.snapshots.too_little || self.may_sync();
-        let pressed = self.lacks_space() && fits && self.tick >= self.snapshots.press_after;
+        // A failed one is retried at the same pace, or health would report it until the next periodic one.
+        let failed = !self.snapshots.failure.is_empty() && !self.lacks_space() && !self.may_sync();
+        let pressed =
+            (self.lacks_space() && fits || failed) && self.tick >= self.snapshots.press_after;
         let due = self.is_due(newest) || (pressed && grown > 0);
         let Some(membership) = &self.membership else { return };
         let low = u64::from(zoo::has(Bug::SnapshotIndexLow));

@@ -161,7 +161,7 @@ impl<R: Read> Input<R> {
         });
         let reason = match wrapper {
             Some((.., format, command)) => format!(
-                "it is {format}: unpack it first, or pass it through a pipe, as in `{command} FILE | raftctl verify -`"
+                "it is {format}: unpack it first, or pass it through a pipe, as in `{command} FILE | raftctl verify -` or `restore -`"
             ),
             None if sample.is_empty() => return self.corrupt(0, "it is empty"),
             None => return self.corrupt(0, "it does not begin as a backup does"),

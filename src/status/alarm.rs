@@ -56,8 +56,8 @@ impl Kind {
                 code: "calls-fail",
                 level: Level::Unavailable,
                 summary: "calls through this node fail",
-                remedy: "check firewalls, certificates and DNS between this node and the leader; \
-                    send calls to another node meanwhile",
+                remedy: "send calls to another node; if no other problem explains it, check firewalls, \
+                    certificates and DNS between this node and the leader",
             },
             Self::MemberCallsFail => Wording {
                 code: "member-calls-fail",
@@ -88,7 +88,8 @@ impl Kind {
                 code: "restored-alone",
                 level: Level::Unavailable,
                 summary: "this node was restored from a backup and has found another cluster",
-                remedy: "restore on one node only, and start the others with empty data directories",
+                remedy: "restore on one node only, and start the others with empty data directories; keep the \
+                    node that has taken writes, if there is one: docs/recovery.md",
             },
             Self::StoreDiskFull => Wording {
                 code: "store-disk-full",

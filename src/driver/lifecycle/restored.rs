@@ -14,6 +14,7 @@ use super::join::INFO_TIMEOUT;
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared, View};
 use crate::offline::numbering;
+use crate::status::Role;
 use crate::status::alarm::Kind;
 use crate::tasks;
 use crate::types::{ClusterId, Term};
@@ -73,9 +74,13 @@ impl Guard {
         });
         match others.min_by_key(|(addr, _)| *addr).filter(|_| is_alone(&shared.view())) {
             Some((addr, theirs)) => {
+                let served = match shared.status.borrow().role {
+                    Role::Starting => "",
+                    _ => "; this node served calls before it found that, so it may hold new writes",
+                };
                 let found = format!(
                     "this node was restored as the only member of cluster {own}, and {addr}, which is on its list, \
-                     belongs to cluster {theirs}"
+                     belongs to cluster {theirs}{served}"
                 );
                 *rounds_left = QUIET_ROUNDS;
                 shared.set_alarm(Kind::RestoredAlone, Some(found));

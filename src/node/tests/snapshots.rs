@@ -420,3 +420,17 @@ fn a_leader_without_file_descriptors_refuses_proposals_until_it_has_some() {
         assert_eq!(c.at(1).store.state.len(), applied);
     }
 }
+
+#[test]
+fn a_failed_snapshot_is_retried_although_none_is_due() {
+    let mut c = uncompacted();
+    write(&mut c, 1);
+    c.at(1).store.views_fail = true;
+    snapshot_now(&mut c);
+    pass(&mut c, 100);
+    assert_eq!(c.node(1).status().snapshot_failure, "as told");
+    c.at(1).store.views_fail = false;
+    pass(&mut c, 600);
+    let status = c.node(1).status();
+    assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, ""));
+}
