@@ -46,16 +46,13 @@ pub(crate) struct Args {
 /// Seeds that meet situations which thousands of fresh ones may miss; `--all-marks` runs them first. A change of the
 /// node can change what they meet. Each run prints the seeds that could take their place.
 const RARE: &[u64] = &[
-    9_100_000_275,
-    9_100_000_298,
-    9_100_000_488,
-    9_100_000_532,
-    9_100_000_693,
-    9_101_000_459,
-    9_101_000_825,
-    9_102_000_363,
-    9_103_000_333,
-    9_103_000_446,
+    479_872_303_020,
+    479_872_303_071,
+    479_872_303_146,
+    479_872_303_319,
+    479_872_303_756,
+    479_872_305_333,
+    479_872_306_024,
 ];
 /// If so many seeds have not met a situation, it counts as rare.
 const RARE_AFTER: u64 = 200;
