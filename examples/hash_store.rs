@@ -21,7 +21,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
 use bincode::{deserialize, serialize};
-use raftline::{Config, Error, Mailbox, Raft, Result as RaftResult, Status, Store};
+use raftline::{Config, Mailbox, Raft, Result as RaftResult, Status, Store};
 use serde::{Deserialize, Serialize};
 use slog::{Drain, info, o};
 use structopt::StructOpt;
@@ -65,8 +65,7 @@ impl HashStore {
 #[async_trait]
 impl Store for HashStore {
     async fn apply(&mut self, message: &[u8]) -> RaftResult<Vec<u8>> {
-        // `check` has passed, so a newer program knows this command. A rejection would let the replicas differ.
-        match deserialize(message).map_err(Error::fatal)? {
+        match deserialize(message)? {
             Message::Insert { key, value } => {
                 let reply = serialize(&value)?;
                 self.0.write().unwrap_or_else(PoisonError::into_inner).insert(key, value);
@@ -74,11 +73,6 @@ impl Store for HashStore {
             }
             Message::Get { .. } => Ok(Vec::new()),
         }
-    }
-
-    fn check(message: &[u8]) -> RaftResult<()> {
-        deserialize::<Message>(message)?;
-        Ok(())
     }
 
     async fn query(&self, query: &[u8]) -> RaftResult<Vec<u8>> {
