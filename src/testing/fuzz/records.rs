@@ -43,7 +43,8 @@ fn payload(data: &Bytes) {
             address_change(&body);
         }
         Ok(Envelope::Empty) => assert!(data.is_empty()),
-        Ok(Envelope::Replace(backup)) => assert_eq!(envelope::replace(backup), *data),
+        // Its first byte may name any version that has this kind of entry.
+        Ok(Envelope::Replace(backup)) => assert_eq!(envelope::replace(backup)[1..], data[1..]),
         Ok(Envelope::Time(millis)) => assert_eq!(envelope::set_time(millis), *data),
         Ok(Envelope::Raise(version)) => assert_eq!(version, protocol::of_entry(data)),
         Err(_) => {}
