@@ -95,7 +95,7 @@ impl Node {
         }
     }
 
-    /// Takes what [`Node::add_vitals`] has added. What does not decode counts as not sent.
+    /// Records a member's report or the leader's findings. Bytes that do not decode count as absent.
     pub(super) fn take_vitals(&mut self, from: RaftId, kind: MessageType, bytes: Option<&[u8]>) {
         if kind == MessageType::MsgHeartbeat {
             if from == self.raw.raft.leader_id {

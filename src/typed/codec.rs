@@ -202,7 +202,7 @@ impl Unchecked {
     /// Chooses the oldest format from which the value comes back.
     ///
     /// # Errors
-    /// There is none.
+    /// If the value comes back from neither format.
     pub(super) fn check<T: Serialize + DeserializeOwned, C: Codec>(
         self,
     ) -> Result<Checked, String> {

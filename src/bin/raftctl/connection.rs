@@ -87,7 +87,7 @@ pub(crate) struct Connection {
 }
 
 impl Target {
-    /// The first node that is in touch with its leader and available. If there is none, the best that answers.
+    /// Connects to the first available node that reaches its leader, or else to the best node that answers.
     pub(crate) async fn connect(&self) -> Result<Connection, BoxError> {
         let options = GrpcOptions::from(&Config { tls: self.tls()?, ..Config::default() });
         let transport = Arc::new(GrpcTransport::mounted(options));

@@ -24,7 +24,7 @@ const MAX_ASTRAY: Duration = Duration::from_secs(3);
 /// A channel gets no new requests once the answer to a keepalive ping is overdue by this much.
 const OVERDUE: Duration = Duration::from_secs(1);
 
-/// Channels for requests, by address: one each, whoever asks and however many do. Invariants:
+/// One channel for each address, shared by all requests to it. Invariants:
 /// - at most one connection to an address is being made at a time, and all who want it wait for that
 ///   one: a leader that comes back is not met by a connection per request;
 /// - a failure outlives nobody: it is forgotten as it happens, and who had come to an attempt that

@@ -31,7 +31,7 @@ pub(super) fn was_refused(_: &str) -> bool {
     false
 }
 
-/// When a certificate of the connection expires; there is none.
+/// Always `None`: without TLS, a connection has no certificate that expires.
 pub(super) fn time_left(_: &Io) -> Option<std::time::Duration> {
     None
 }
