@@ -30,7 +30,8 @@ sources() {
 # Writes today's manifest into a directory, so that the dependencies need no second build. The version carries a
 # label: without it, Cargo would take the results of one directory for those of the other.
 manifest() {
-  awk -v label="+$1" '
+  awk -v label="+$1" -v root="$root" '
+    /^protobuf-build = / { $0 = "protobuf-build = { path = \"" root "/protobuf-build\" }" }
     /^\[/ { package = $0 == "[package]"; target = /^\[\[/ }
     package && /^version = / { sub(/"$/, label "\"") }
     !target' "$root/Cargo.toml" >"$2/Cargo.toml"
