@@ -63,6 +63,7 @@ mod lock;
 mod logger;
 pub mod pb;
 mod protocol;
+mod replica;
 mod reply;
 mod rng;
 mod status;

@@ -21,6 +21,7 @@ const LAYERS: &[&[&str]] = &[
     &["transport"],
     &["log::memory", "log::wal", "snapshot::dir", "transport::memory"],
     &["node", "offline"],
+    &["replica"],
     &["driver", "transport::grpc"],
     &["mailbox"],
     &["raft", "status_page"],

@@ -20,13 +20,11 @@
 //! - when the task ends other than by [`Applier::finish`], the node ends too: the fatal sink is
 //!   told, also when the user's runtime is dropped under it.
 
-pub(crate) mod batch;
 pub(crate) mod capture;
 pub(crate) mod notes;
 pub(crate) mod queue;
 mod recording;
 mod slow_calls;
-mod suspects;
 pub(crate) mod thread;
 mod whole_state;
 
@@ -47,18 +45,18 @@ use super::metrics::Metrics;
 use super::resources::StoreDisk;
 use crate::config::Config;
 use crate::error::{Error, Result};
-use crate::node::effect::Committed;
+use crate::node::effect::{Committed, Job};
 use crate::node::event::{Applied, Event, Read};
+use crate::replica::batch::{Batch, Panic, answer, examine, panicked};
+use crate::replica::suspects::Suspects;
 use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::{SnapshotCheck, Store};
 use crate::types::Index;
-use batch::{Batch, Panic, answer, examine, panicked};
 use capture::Desk;
 use notes::{Note, Notes};
-use queue::{Job, StoreQueue};
+use queue::StoreQueue;
 use slow_calls::{Limiter, Patience};
-use suspects::Suspects;
 
 /// Proposals and queries after which the task lets others of its runtime run.
 const WORK_PER_TURN: usize = 4096;

@@ -21,7 +21,6 @@ use slog::warn;
 use tokio::time::Instant;
 
 use super::applier::Applier;
-use super::applier::queue::Job;
 use super::inbox::{Classes, Stop};
 use super::lifecycle::leave;
 use super::log_writer::{Close, LogQueue};
@@ -31,7 +30,7 @@ use super::shared::Shared;
 use super::snapshot_transfer::Snapshotter;
 use crate::error::Error;
 use crate::node::Node;
-use crate::node::effect::{Committed, Effect};
+use crate::node::effect::{Committed, Effect, Job};
 use crate::node::event::Event;
 use crate::reply::Reply;
 use crate::tasks;
@@ -361,17 +360,7 @@ impl EventLoop {
             Effect::Persist { number, batch } => ports.log.append(number, batch),
             Effect::UseProtocol(version) => ports.log.use_protocol(version),
             Effect::ReadLog { from } => ports.log.read(from),
-            Effect::Apply(entries) => self.for_store.push(Job::Apply(entries)),
-            Effect::Query(reads) => self.for_store.push(Job::Query(reads)),
-            Effect::Capture { position, membership } => {
-                self.for_store.push(Job::Capture { position, membership });
-            }
-            Effect::Install { meta } => self.for_store.push(Job::Install { meta }),
-            Effect::Sync { position } => self.for_store.push(Job::Sync { position }),
-            Effect::Replace { index, backup } => {
-                self.for_store.push(Job::Replace { index, backup })
-            }
-            Effect::DropBackups { below } => self.for_store.push(Job::DropBackups { below }),
+            Effect::Store(job) => self.for_store.push(job),
             Effect::SendSnapshot { to, message } => {
                 self.sent = true;
                 ports.snapshotter.send(to, message);

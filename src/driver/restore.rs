@@ -16,11 +16,11 @@ use tokio::time::{Instant, sleep};
 
 use super::lifecycle::open::random_number;
 use super::requests::caller::Caller;
-use super::requests::outcomes;
 use super::shared::Shared;
 use crate::error::{Error, Leader, Result};
 use crate::pb::restore::Step;
 use crate::pb::{self, refused::Code, response::Kind as Answer};
+use crate::replica::outcomes;
 use crate::transport::TransportError;
 use crate::types::{Index, Member, Membership};
 use source::Source;

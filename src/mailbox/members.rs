@@ -19,10 +19,10 @@ use bytes::Bytes;
 
 use super::Mailbox;
 use crate::driver::lifecycle::leave;
-use crate::driver::requests::changes;
 use crate::driver::shared::Phase;
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Changed, Event};
+use crate::replica::changes;
 use crate::reply::clock::{self, Time};
 use crate::types::{Member, MemberRole, Membership, NodeId, Progress};
 

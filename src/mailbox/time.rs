@@ -2,11 +2,11 @@
 
 use super::Mailbox;
 use crate::driver::requests::handler::RESET_TIME;
-use crate::driver::requests::outcomes;
 use crate::error::{Error, Result};
 use crate::node::event::Event;
 use crate::pb::{self, response::Kind as Answer};
 use crate::protocol::VITALS;
+use crate::replica::outcomes;
 use crate::transport::TransportError;
 
 impl Mailbox {

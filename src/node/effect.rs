@@ -1,5 +1,4 @@
 //! The effects that a node returns. The driver carries out the effects of one poll in their order.
-//! Those from `Apply` to `DropBackups` go through one FIFO queue.
 
 use bytes::Bytes;
 
@@ -23,22 +22,8 @@ pub(crate) enum Effect {
     UseProtocol(u32),
     /// Read entries of the log back, from this index on. Then report `LogRead`.
     ReadLog { from: Index },
-    /// Apply these entries to the Store in order, answer their proposers, then report `Applied`.
-    Apply(Vec<Committed>),
-    /// Answer these reads from the Store, after all earlier `Apply` effects.
-    Query(Vec<Read>),
-    /// Take a snapshot of the Store after all earlier `Apply` effects: it is exactly at this
-    /// position and has this membership. Then report `SnapshotBuilt` or `SnapshotFailed`.
-    Capture { position: Position, membership: Membership },
-    /// Restore the Store from this snapshot, whose file is durable here. Then report `Installed`.
-    Install { meta: SnapshotMeta },
-    /// Let the Store make its state durable at this position. Then report `Synced`, `SyncDeclined` or
-    /// `SnapshotFailed`.
-    Sync { position: Position },
-    /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
-    Replace { index: Index, backup: BackupId },
-    /// Remove the backups that were sent to memberships below this index.
-    DropBackups { below: Index },
+    /// Work for the Store. It is done in order.
+    Store(Job),
     /// Stream this `MsgSnapshot` and the file that it names, then report `SnapshotSent`.
     SendSnapshot { to: RaftId, message: Message },
     /// Drop the log up to `through`, and all snapshots older than `keep_snapshot`.
@@ -53,6 +38,27 @@ pub(crate) enum Effect {
     Publish(Box<Status>),
     /// The node cannot go on.
     Fatal(crate::error::Error),
+}
+
+/// Work for the Store.
+#[derive(Debug)]
+pub(crate) enum Job {
+    /// Apply these entries to the Store in order, answer their proposers, then report `Applied`.
+    Apply(Vec<Committed>),
+    /// Answer these reads from the Store, after all earlier `Apply` jobs.
+    Query(Vec<Read>),
+    /// Take a snapshot of the Store after all earlier `Apply` jobs: it is exactly at this
+    /// position and has this membership. Then report `SnapshotBuilt` or `SnapshotFailed`.
+    Capture { position: Position, membership: Membership },
+    /// Restore the Store from this snapshot, whose file is durable here. Then report `Installed`.
+    Install { meta: SnapshotMeta },
+    /// Let the Store make its state durable at this position. Then report `Synced`, `SyncDeclined` or
+    /// `SnapshotFailed`.
+    Sync { position: Position },
+    /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
+    Replace { index: Index, backup: BackupId },
+    /// Remove the backups that were sent to memberships below this index.
+    DropBackups { below: Index },
 }
 
 /// A committed entry that holds commands.

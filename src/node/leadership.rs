@@ -95,7 +95,7 @@ impl Node {
     }
 
     /// The node id and the address of the leader.
-    pub(super) fn leader(&self) -> Option<Leader> {
+    pub(crate) fn leader(&self) -> Option<Leader> {
         let member = self.membership.as_ref()?.by_raft(self.raw.raft.leader_id)?;
         Some(Leader { id: member.node_id, addr: member.addr.clone() })
     }

@@ -54,7 +54,7 @@ use crate::status::{Role, Status};
 use crate::types::sessions::Sessions;
 use crate::types::{HardState, Identity, Index, Membership, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
-use effect::{Effect, Forward};
+use effect::{Effect, Forward, Job};
 use event::Event;
 use limits::Limits;
 pub(crate) use membership::versions;
@@ -183,7 +183,7 @@ impl Node {
             Event::ProposeAll(all) => all.into_iter().for_each(|p| self.on_propose(p)),
             Event::Read(read) if !self.stopping => {
                 if let Some(now) = self.reads.push(read, self.emitted) {
-                    self.fifo(Effect::Query(vec![now]));
+                    self.fifo(Effect::Store(Job::Query(vec![now])));
                 }
             }
             Event::Change { change, reply } if !self.stopping => {
@@ -360,7 +360,7 @@ impl Node {
         let given = if zoo::has(Bug::ReadAtCommit) { commit } else { self.emitted };
         let reads = self.reads.take_ready(given);
         if !reads.is_empty() {
-            self.fifo(Effect::Query(reads));
+            self.fifo(Effect::Store(Job::Query(reads)));
         }
     }
 
@@ -403,7 +403,8 @@ impl Node {
     /// Queues an effect for the Store, in order. If a membership record that must be durable first
     /// is not durable yet, the effect waits (R7).
     fn fifo(&mut self, effect: Effect) {
-        let overtakes = zoo::has(Bug::ReadOvertakes) && matches!(effect, Effect::Query(_));
+        let overtakes =
+            zoo::has(Bug::ReadOvertakes) && matches!(effect, Effect::Store(Job::Query(_)));
         if self.gate > self.pipeline.durable() && !overtakes {
             self.held.push(effect);
         } else {

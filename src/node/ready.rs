@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft_rs::eraftpb;
 
 use super::Node;
-use super::effect::{Committed, Effect};
+use super::effect::{Committed, Effect, Job};
 use super::envelope::{self, Envelope};
 use super::event::Applied;
 use super::pipeline::{Pending, Released};
@@ -284,7 +284,7 @@ impl Node {
             match backup.filter(|backup| backup.names_a_file() && !skipped) {
                 Some(backup) => {
                     self.queue_apply(std::mem::take(&mut items));
-                    self.fifo(Effect::Replace { index, backup });
+                    self.fifo(Effect::Store(Job::Replace { index, backup }));
                 }
                 None => {
                     let protocol = if data.is_empty() { OLDEST } else { of_entry(&entry.data) };
@@ -366,7 +366,7 @@ impl Node {
 
     fn queue_apply(&mut self, items: Vec<Committed>) {
         if !items.is_empty() {
-            self.fifo(Effect::Apply(items));
+            self.fifo(Effect::Store(Job::Apply(items)));
         }
     }
 
@@ -383,7 +383,7 @@ impl Node {
         }
         let index = meta.position.index;
         self.gate = if zoo::has(Bug::RestoreUnrecorded) { 0 } else { number };
-        self.fifo(Effect::Install { meta: meta.clone() });
+        self.fifo(Effect::Store(Job::Install { meta: meta.clone() }));
         slog::info!(self.logger, "installing snapshot"; "index" => index, "bytes" => meta.size);
         self.installing = Some(index);
         if !zoo::has(Bug::InstallUncounted) {

@@ -11,7 +11,7 @@ use litemap::LiteMap;
 use raft_rs::{ProgressState, SnapshotStatus};
 
 use super::Node;
-use super::effect::Effect;
+use super::effect::{Effect, Job};
 use super::event::Transferred;
 use super::on_demand::Asked;
 use super::resume::Pin;
@@ -202,8 +202,8 @@ impl Node {
         let position = Position { index, term };
         self.snapshots.syncing.was_last = self.may_sync() && !wanted && !asked && !mend;
         let effect = match self.snapshots.syncing.was_last {
-            true => Effect::Sync { position },
-            false => Effect::Capture { position, membership: membership.clone() },
+            true => Effect::Store(Job::Sync { position }),
+            false => Effect::Store(Job::Capture { position, membership: membership.clone() }),
         };
         self.snapshots.capturing = true;
         if pressed {

@@ -2,7 +2,7 @@
 
 use raft_rs::{RawNode, ReadOnlyOption};
 
-use super::effect::Effect;
+use super::effect::{Effect, Job};
 use super::membership::versions;
 use super::once::{self, Once};
 use super::snapshots::Snapshots;
@@ -207,7 +207,7 @@ impl Node {
         }
         if let Some(meta) = install {
             self.installing = Some(meta.position.index);
-            self.for_store.push(Effect::Install { meta });
+            self.for_store.push(Effect::Store(Job::Install { meta }));
         }
         // Committed entries are applied before the first tick, because a campaign would load them
         // all. If one cannot be applied, the node stops: the Store would miss that entry.

@@ -16,11 +16,11 @@ use std::path::PathBuf;
 use futures::FutureExt;
 use slog::{Logger, debug, warn};
 
-use crate::driver::applier::batch::{panicked, reason_of};
 use crate::driver::applier::capture::write_snapshot;
 use crate::driver::lifecycle::open::{FOUNDING, Storage, blocking};
 use crate::error::{Error, Result};
 use crate::node::Boot;
+use crate::replica::batch::{panicked, reason_of};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;

@@ -18,13 +18,13 @@ use tokio::time::{Instant, Interval};
 
 use crate::driver::lifecycle::leave;
 use crate::driver::requests::caller::Caller;
-use crate::driver::requests::{changes, outcomes};
 use crate::driver::shared::{Shared, View};
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Event};
 use crate::pb::InfoAnswer;
 use crate::pb::request::Kind;
 use crate::pb::response::Kind as Answer;
+use crate::replica::{changes, outcomes};
 use crate::status::{MemberStatus, Role, Status};
 use crate::transport::Peer;
 use crate::types::{ClusterId, Identity, Incarnation, Membership, RaftId};

@@ -15,12 +15,12 @@ use std::time::Duration;
 use slog::{Logger, info, warn};
 use tokio::time::Instant;
 
-use super::batch::{panicked, reason_of};
 use crate::driver::inbox::Inbox;
 use crate::driver::pace::Pace;
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::node::event::Event;
+use crate::replica::batch::{panicked, reason_of};
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::SnapshotCheck;
 use crate::store::stream::{Capture, Snapshot};

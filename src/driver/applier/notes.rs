@@ -9,20 +9,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::error::StorageError;
+pub(crate) use crate::replica::suspects::Note;
 use crate::snapshot::io_error;
 use crate::types::Index;
 use crate::vfs::{OpenMode, Vfs};
-
-/// One note.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Note {
-    /// This entry was skipped. The note is never removed.
-    Skipped(Index),
-    /// The Store was given these entries at a replay, and the call has not returned.
-    Applying { first: Index, last: Index },
-    /// The Store failed at one of these entries. This node has never applied an entry from `unapplied` on; 0: unknown.
-    Failed { first: Index, last: Index, unapplied: Index },
-}
 
 impl Note {
     fn name(self) -> String {

@@ -16,23 +16,10 @@ use std::sync::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::batch::{MAX_BATCH, MAX_BATCH_BYTES};
 use crate::lock::lock;
-use crate::node::effect::Committed;
-use crate::node::event::Read;
-use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
-
-/// What the apply task does; the effects of the same names.
-#[derive(Debug)]
-pub(crate) enum Job {
-    Apply(Vec<Committed>),
-    Query(Vec<Read>),
-    Capture { position: Position, membership: Membership },
-    Install { meta: SnapshotMeta },
-    Sync { position: Position },
-    Replace { index: Index, backup: BackupId },
-    DropBackups { below: Index },
-}
+use crate::node::effect::{Committed, Job};
+use crate::replica::batch::{MAX_BATCH, MAX_BATCH_BYTES};
+use crate::types::Index;
 
 #[derive(Debug, Default)]
 pub(crate) struct StoreQueue {

@@ -4,9 +4,9 @@ use slog::warn;
 
 use super::Task;
 use super::notes::{Note, Notes};
-use super::suspects::{Cause, Failure};
 use crate::driver::resources;
 use crate::error::{Error, Result, StorageError};
+use crate::replica::suspects::{Cause, Failure};
 use crate::store::Store;
 use crate::tasks;
 use crate::types::Index;

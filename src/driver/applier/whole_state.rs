@@ -6,13 +6,13 @@ use std::sync::Arc;
 use futures::FutureExt;
 use slog::{info, warn};
 
-use super::batch::{cause_of, panicked, reason_of};
 use super::capture::Pending;
-use super::suspects::{Cause, Failure};
 use super::{Task, still_shared};
 use crate::driver::resources;
 use crate::error::{Error, Result, StorageError};
 use crate::node::event::Event;
+use crate::replica::batch::{cause_of, panicked, reason_of};
+use crate::replica::suspects::{Cause, Failure};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;

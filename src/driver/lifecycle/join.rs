@@ -17,11 +17,11 @@ use slog::{info, warn};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::driver::requests::caller::Caller;
-use crate::driver::requests::outcomes;
 use crate::driver::shared::Shared;
 use crate::error::{Error, Result};
 use crate::pb::{self, request::Kind, response::Kind as Answer};
 use crate::protocol;
+use crate::replica::outcomes;
 use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Identity, Membership, RaftId};
 

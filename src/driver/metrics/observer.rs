@@ -10,7 +10,7 @@ use metrics::{Counter, Gauge, Histogram};
 
 use super::{History, Labels, Metrics};
 use crate::node::Node;
-use crate::node::effect::Effect;
+use crate::node::effect::{Effect, Job};
 use crate::node::event::{Event, Transferred};
 use crate::status::{Role, Status};
 use crate::types::{Index, Message, NodeId, RaftId, Term};
@@ -118,7 +118,7 @@ impl Observer {
             {
                 self.appended.extend(batch.entries.last().map(|e| (e.index, Instant::now())));
             }
-            Effect::Apply(entries) => {
+            Effect::Store(Job::Apply(entries)) => {
                 let last = entries.last().map_or(0, |entry| entry.index);
                 let committed = self.appended.partition_point(|(index, _)| *index <= last);
                 for (_, at) in self.appended.drain(..committed) {
@@ -127,7 +127,7 @@ impl Observer {
                     self.history.committed(took);
                 }
             }
-            Effect::Replace { .. } => self.appended.clear(),
+            Effect::Store(Job::Replace { .. }) => self.appended.clear(),
             Effect::Publish(status) => self.published(status, node),
             // No other effect is timed.
             _ => {}

@@ -15,7 +15,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{changes, outcomes};
 use crate::driver::reachability::outcomes::Path;
 use crate::driver::shared::Shared;
 use crate::error::{Error, Leader, Outcome, Result};
@@ -23,6 +22,7 @@ use crate::node::effect::Forward;
 use crate::node::event::{Again, Applied, Change, Changed, Event, Proposal};
 use crate::pb;
 use crate::pb::request::Kind;
+use crate::replica::{changes, outcomes};
 use crate::reply::Reply;
 use crate::tasks;
 use crate::transport::{Transport, TransportError};

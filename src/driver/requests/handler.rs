@@ -17,8 +17,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use slog::{info, warn};
 
-use super::outcomes::respond;
-use super::{changes, outcomes};
 use crate::driver::lifecycle::leave;
 use crate::driver::restore::staging;
 use crate::driver::shared::{Shared, View};
@@ -30,6 +28,8 @@ use crate::pb;
 use crate::pb::request::Kind;
 use crate::pb::response::Kind as Answer;
 use crate::protocol;
+use crate::replica::outcomes::respond;
+use crate::replica::{changes, outcomes};
 use crate::reply::Reply;
 use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::driver::applier::batch::reason_of;
 use crate::error::{Error, Result};
+use crate::replica::batch::reason_of;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::stream::Snapshot;
 use crate::tasks;

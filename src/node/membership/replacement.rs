@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use litemap::LiteMap;
 
-use super::super::effect::Effect;
+use super::super::effect::{Effect, Job};
 use super::super::event::{Again, Applied, Proposal};
 use super::super::{Node, envelope, proposals};
 use crate::error::Error;
@@ -96,7 +96,7 @@ impl Node {
         let below = known.entries.values().next().map_or(present, |backup| backup.membership);
         if below > known.dropped_below && self.emitted >= present {
             known.dropped_below = below;
-            self.fifo(Effect::DropBackups { below });
+            self.fifo(Effect::Store(Job::DropBackups { below }));
         }
     }
 }

@@ -13,11 +13,11 @@ use bytes::Bytes;
 use super::calls::Call;
 use super::disk::{Disk, File, Store, Write};
 use crate::config::Config;
-use crate::driver::requests::outcomes;
 use crate::error::{Error, Result};
-use crate::node::effect::{Effect, Forward};
+use crate::node::effect::{Effect, Forward, Job};
 use crate::node::event::{Event, Transferred};
 use crate::node::{Boot, Node};
+use crate::replica::outcomes;
 use crate::types::eraftpb::MessageType;
 use crate::types::{
     ClusterId, ConfState, HardState, Identity, Incarnation, Index, Member, Membership, Message,
@@ -30,7 +30,7 @@ pub(super) struct Machine {
     pub(super) node: Option<Node>,
     pub(super) disk: Disk,
     pub(super) store: Store,
-    pub(super) fifo: VecDeque<Effect>,
+    pub(super) fifo: VecDeque<Job>,
     pub(super) disk_held: bool,
     pub(super) store_held: bool,
     pub(super) fatal: Option<String>,
@@ -290,18 +290,17 @@ impl Cluster {
             Effect::Compact { through, keep_snapshot } => {
                 self.at(id).disk.queue.push_back(Write::Compact { through, keep_snapshot });
             }
-            Effect::Apply(_)
-            | Effect::Query(_)
-            | Effect::Capture { .. }
-            | Effect::Install { .. } => self.at(id).fifo.push_back(effect),
             Effect::Forward { leader, work } => {
                 self.net.push_back(Packet { from: id, to: leader.id, load: Load::Forward(work) });
             }
             Effect::SetPeers(m) => {
                 self.changes.insert(m.index);
             }
-            Effect::Sync { .. } if self.at(id).store.syncs => self.at(id).fifo.push_back(effect),
-            Effect::Sync { .. } => self.tell(id, Event::SyncDeclined),
+            Effect::Store(Job::Sync { .. }) if !self.at(id).store.syncs => {
+                self.tell(id, Event::SyncDeclined);
+            }
+            Effect::Store(Job::DropBackups { .. }) => {}
+            Effect::Store(job) => self.at(id).fifo.push_back(job),
             Effect::ReadLog { from } if self.failing_reads > 0 => {
                 self.failing_reads -= 1;
                 self.tell(id, Event::LogRead(from, Err("as asked".to_owned())));
@@ -318,8 +317,7 @@ impl Cluster {
                     .collect();
                 self.tell(id, Event::LogRead(from, Ok(read)));
             }
-            Effect::Replace { .. } => unreachable!("no script restores a backup"),
-            Effect::Publish(_) | Effect::UseProtocol(_) | Effect::DropBackups { .. } => {}
+            Effect::Publish(_) | Effect::UseProtocol(_) => {}
             Effect::Fatal(error) => {
                 self.crash(id);
                 self.at(id).fatal = Some(error.to_string());

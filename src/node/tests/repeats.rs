@@ -5,7 +5,7 @@ use raft_rs::Storage as _;
 
 use super::cluster::{Cluster, Load};
 use crate::node::Node;
-use crate::node::effect::Effect;
+use crate::node::effect::Job;
 use crate::node::event::Event;
 
 /// Three nodes, led by node 1. It takes a snapshot every four entries and keeps no entries below it.
@@ -39,7 +39,7 @@ fn a_snapshot_of_the_same_entry_is_not_taken_twice() {
     assert!(c.node(1).raw.store().snapshot(beyond, 3).is_err());
     c.at(1).store_held = true;
     c.tick_all(3);
-    let asked = |effect: &Effect| matches!(effect, Effect::Capture { .. });
+    let asked = |effect: &Job| matches!(effect, Job::Capture { .. });
     assert!(!c.at(1).fifo.iter().any(asked), "the Store has given it");
 }
 

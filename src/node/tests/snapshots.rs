@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::cluster::{Cluster, Load, Packet, addr, incarnation};
 use crate::config::Config;
 use crate::log::Room;
-use crate::node::effect::Effect;
+use crate::node::effect::Job;
 use crate::node::event::{Change, Event};
 use crate::node::resume::RESUME_WITHIN;
 use crate::node::room::Resources;
@@ -255,7 +255,7 @@ fn no_periodic_snapshot_begins_just_before_the_transfer_of_the_last_one() {
 
 /// How many snapshots the Store of node 1 is still to take.
 fn captures(c: &mut Cluster) -> usize {
-    c.at(1).fifo.iter().filter(|effect| matches!(effect, Effect::Capture { .. })).count()
+    c.at(1).fifo.iter().filter(|effect| matches!(effect, Job::Capture { .. })).count()
 }
 
 fn pass(c: &mut Cluster, ticks: usize) {

@@ -8,11 +8,11 @@ use super::marks::Mark;
 use super::refusals::{Refusals, Refused};
 use super::schedule::{MS, Time};
 use super::world::{What, World};
-use crate::driver::requests::outcomes;
 use crate::error::{Error, Leader, Result};
 use crate::node::effect::Forward;
 use crate::node::event::{Again, Applied, Change, Changed, Event, Proposal};
 use crate::pb;
+use crate::replica::outcomes;
 use crate::reply::{Reply, Waiter, reply};
 use crate::types::NodeId;
 

@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::log::LogStorage;
 use crate::log::wal::{Wal, WalOptions};
 use crate::node::Node;
-use crate::node::effect::Effect;
+use crate::node::effect::Job;
 use crate::node::event::Event;
 use crate::snapshot::dir::SnapshotDir;
 use crate::status::Status;
@@ -56,7 +56,7 @@ pub(super) struct Running {
     /// When the log thread began with them.
     pub(super) writing_since: Time,
     pub(super) store: Box<dyn Store>,
-    pub(super) jobs: VecDeque<Effect>,
+    pub(super) jobs: VecDeque<Job>,
     pub(super) store_busy: bool,
     /// The index that the Store has applied since the process started.
     pub(super) applied: Index,

@@ -12,10 +12,10 @@ use super::machine::LogJob;
 use super::marks::{Mark, Marks};
 use super::schedule::Time;
 use super::subject::{DIGEST, mix};
-use crate::driver::applier::batch::{Answers, Batch};
 use crate::error::Error;
 use crate::node::probe::Probe;
 use crate::node::{Node, envelope};
+use crate::replica::batch::{Answers, Batch};
 use crate::store::Context;
 use crate::testing::text::{Answer, shown};
 use crate::types::{

@@ -11,11 +11,11 @@ use super::schedule::Time;
 use super::stopping::Cause;
 use super::subject::{DIGEST, mix};
 use super::world::{What, World};
-use crate::driver::applier::batch::{Answers, Batch, Panic, answer, judge};
 use crate::driver::applier::capture::write_snapshot;
 use crate::error::Error;
-use crate::node::effect::{Committed, Effect};
+use crate::node::effect::{Committed, Job};
 use crate::node::event::{Applied, Event, Read};
+use crate::replica::batch::{Answers, Batch, Panic, answer, judge};
 use crate::rng::Rng;
 use crate::store::stream::{Capture, Snapshot};
 use crate::testing::contain::last_place;
@@ -26,7 +26,7 @@ use crate::types::{Membership, NodeId, Position, SnapshotMeta};
 type Ended = Result<(), Cause>;
 
 impl World {
-    pub(super) fn store_job(&mut self, id: NodeId, job: Effect) {
+    pub(super) fn store_job(&mut self, id: NodeId, job: Job) {
         let Some(r) = self.at(id).running() else { return };
         r.jobs.push_back(job);
         self.start_store(id);
@@ -54,20 +54,19 @@ impl World {
         }
         r.store_busy = false;
         let ended = match r.jobs.pop_front() {
-            Some(Effect::Apply(entries)) => self.apply(id, epoch, entries),
-            Some(Effect::Query(reads)) => self.query(id, reads),
-            Some(Effect::Capture { position, membership }) => {
+            Some(Job::Apply(entries)) => self.apply(id, epoch, entries),
+            Some(Job::Query(reads)) => self.query(id, reads),
+            Some(Job::Capture { position, membership }) => {
                 self.capture(id, epoch, position, membership)
             }
-            Some(Effect::Install { meta }) => self.install(id, epoch, &meta),
-            Some(Effect::Sync { position }) => self.sync_store(id, epoch, position),
-            Some(Effect::Replace { index, backup }) => self.reach_backup(id, epoch, index, backup),
-            Some(Effect::DropBackups { below }) => {
+            Some(Job::Install { meta }) => self.install(id, epoch, &meta),
+            Some(Job::Sync { position }) => self.sync_store(id, epoch, position),
+            Some(Job::Replace { index, backup }) => self.reach_backup(id, epoch, index, backup),
+            Some(Job::DropBackups { below }) => {
                 // NB: if a file cannot be removed, the next start tries again.
                 let _ = r.snapshots.drop_backups(below);
                 Ok(())
             }
-            Some(other) => unreachable!("not a job of the Store: {other:?}"),
             None => Ok(()),
         };
         match ended {

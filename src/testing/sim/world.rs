@@ -23,7 +23,7 @@ use super::subject::Subject;
 use super::trace::Trace;
 use super::transfers::Transfers;
 use crate::config::Config;
-use crate::node::effect::Effect;
+use crate::node::effect::{Effect, Job};
 use crate::node::event::Event;
 use crate::rng::Rng;
 use crate::store::stream::Capture;
@@ -345,16 +345,8 @@ impl World {
                 let keep = files.kept.into_iter().fold(files.below, Index::min);
                 self.schedule.after(MS, What::Retain(id, epoch, keep));
             }
-            Effect::DropBackups { .. } if self.oracle.backups.is_empty() => {}
-            Effect::Apply(_)
-            | Effect::Sync { .. }
-            | Effect::Replace { .. }
-            | Effect::DropBackups { .. }
-            | Effect::Query(_)
-            | Effect::Capture { .. }
-            | Effect::Install { .. } => {
-                self.store_job(id, effect);
-            }
+            Effect::Store(Job::DropBackups { .. }) if self.oracle.backups.is_empty() => {}
+            Effect::Store(job) => self.store_job(id, job),
             Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, message),
             Effect::Forward { leader, work } => self.forward(id, &leader, work),
             Effect::SetPeers(membership) => self.set_peers(id, epoch, membership),

@@ -18,7 +18,6 @@ use slog::{Discard, Drain, o};
 use tokio::sync::{Barrier, Semaphore};
 
 use super::*;
-use crate::driver::applier::batch::MAX_BATCH;
 use crate::driver::applier::capture::write_snapshot;
 use crate::driver::inbox::Classes;
 use crate::driver::wait_for::wait_for;
@@ -26,6 +25,7 @@ use crate::error::StorageError;
 use crate::node::envelope::{Envelope, Packer, open};
 use crate::node::event::Freshness;
 use crate::pb;
+use crate::replica::batch::MAX_BATCH;
 use crate::reply::{Waiter, reply};
 use crate::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::store::Committed as Proposal;

@@ -13,9 +13,9 @@ use super::decide::says_enough;
 use super::terms::Terms;
 use super::words::{self, Failures};
 use crate::driver::requests::caller::Caller;
-use crate::driver::requests::changes::check_addr;
 use crate::pb::{self, request::Kind, response::Kind as Reply};
 use crate::protocol;
+use crate::replica::changes::check_addr;
 use crate::types::{ClusterId, Incarnation, Membership};
 
 /// What a round has brought.

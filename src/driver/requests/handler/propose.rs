@@ -7,12 +7,12 @@ use tokio::time::Instant;
 
 use super::PeerHandler;
 use crate::driver::metrics::spans;
-use crate::driver::requests::outcomes;
 use crate::error::{Error, Result};
 use crate::node::envelope;
 use crate::node::event::{Again, Applied, Event, Proposal};
 use crate::pb::response::Kind as Answer;
 use crate::pb::{self, Session};
+use crate::replica::outcomes;
 use crate::reply::{Reply, Waiter};
 use crate::types::sessions::{self, Sender, SessionId};
 

@@ -1,7 +1,7 @@
 //! The Store of each machine: it applies, answers, captures and installs, and checks its invariants.
 
 use super::Cluster;
-use crate::node::effect::{Committed, Effect};
+use crate::node::effect::{Committed, Job};
 use crate::node::envelope;
 use crate::node::event::{Applied, Event};
 use crate::node::tests::disk::File;
@@ -15,24 +15,26 @@ impl Cluster {
             let Some(effect) = self.at(id).fifo.pop_front() else { break };
             any = true;
             match effect {
-                Effect::Apply(items) => self.apply(id, items),
-                Effect::Query(reads) => {
+                Job::Apply(items) => self.apply(id, items),
+                Job::Query(reads) => {
                     let store = &self.at(id).store;
                     let (index, data) = (store.applied, store.state.join(" ").into_bytes());
                     for read in reads {
                         read.reply.send(Ok(Applied { index, data: data.clone() }));
                     }
                 }
-                Effect::Sync { position } => {
+                Job::Sync { position } => {
                     self.at(id).disk.synced = position.index;
                     self.tell(id, Event::Synced { position });
                 }
-                Effect::Capture { .. } if self.at(id).store.views_fail => {
+                Job::Capture { .. } if self.at(id).store.views_fail => {
                     self.tell(id, Event::SnapshotFailed { reason: "as told".to_owned() });
                 }
-                Effect::Capture { position, membership } => self.capture(id, position, membership),
-                Effect::Install { meta } => self.install(id, &meta),
-                _ => unreachable!("not the Store's"),
+                Job::Capture { position, membership } => self.capture(id, position, membership),
+                Job::Install { meta } => self.install(id, &meta),
+                Job::Replace { .. } | Job::DropBackups { .. } => {
+                    unreachable!("no script restores a backup")
+                }
             }
         }
         any

@@ -10,7 +10,7 @@ use super::disk::{Disk, Files, Write, name};
 use super::forge::{honest_answer, kind};
 use crate::config::Config;
 use crate::error::{Error, StorageError};
-use crate::node::effect::{Committed, Effect};
+use crate::node::effect::{Committed, Effect, Job};
 use crate::node::envelope::{self, Envelope};
 use crate::node::event::{Applied, Changed, Event, Freshness, Read};
 use crate::node::{Boot, Node};
@@ -31,7 +31,7 @@ pub(super) struct World {
     durable: Disk,
     queue: VecDeque<Write>,
     files: Files,
-    fifo: VecDeque<Effect>,
+    fifo: VecDeque<Job>,
     store_applied: Index,
     store_durable: bool,
     pub(super) outbox: Vec<pb::Message>,
@@ -197,7 +197,7 @@ impl World {
         let members = self.written.members();
         let joint = members.is_some_and(|m| !m.conf_state.voters_outgoing.is_empty());
         seen.joint += u64::from(joint);
-        let installs = self.fifo.iter().any(|e| matches!(e, Effect::Install { .. }));
+        let installs = self.fifo.iter().any(|e| matches!(e, Job::Install { .. }));
         seen.installing += u64::from(installs);
         self.status = now;
     }
@@ -226,16 +226,10 @@ impl World {
             Effect::Compact { through, keep_snapshot } => {
                 self.write(Write::Compact { through, keep_snapshot });
             }
-            Effect::Apply(_)
-            | Effect::Query(_)
-            | Effect::Capture { .. }
-            | Effect::Sync { .. }
-            | Effect::Replace { .. }
-            | Effect::Install { .. } => self.fifo.push_back(effect),
+            Effect::Store(job) => self.fifo.push_back(job),
             Effect::Forward { .. }
             | Effect::SetPeers(_)
             | Effect::Publish(_)
-            | Effect::DropBackups { .. }
             | Effect::DropSnapshots(_)
             | Effect::ReadLog { .. }
             | Effect::UseProtocol(_) => {}
@@ -317,10 +311,10 @@ impl World {
         for _ in 0..count {
             let Some(effect) = self.fifo.pop_front() else { break };
             match effect {
-                Effect::Apply(items) => self.apply(items),
-                Effect::Query(reads) => self.query(reads),
-                Effect::Capture { position, membership } => self.capture(position, membership),
-                Effect::Install { meta } => {
+                Job::Apply(items) => self.apply(items),
+                Job::Query(reads) => self.query(reads),
+                Job::Capture { position, membership } => self.capture(position, membership),
+                Job::Install { meta } => {
                     let recorded = self.durable.snapshot.map_or(0, |s| s.position.index);
                     assert!(recorded >= meta.position.index, "R11: installed, not recorded");
                     // If the Store had applied more before a crash, it goes back: it restores the
@@ -328,12 +322,12 @@ impl World {
                     self.store_applied = meta.position.index;
                     self.tell(Event::Installed { index: meta.position.index });
                 }
-                Effect::Sync { .. } => self.tell(Event::SyncDeclined),
-                Effect::Replace { index, .. } => {
+                Job::Sync { .. } => self.tell(Event::SyncDeclined),
+                Job::Replace { index, .. } => {
                     self.store_applied = index;
                     self.tell(Event::Applied { index });
                 }
-                other => panic!("not the Store's: {other:?}"),
+                Job::DropBackups { .. } => {}
             }
         }
     }

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::config::Config;
-use crate::driver::applier::batch::Batch;
 use crate::error::{Error, Result};
 use crate::log::{LogBatch, Recovered, SnapshotRecord};
 use crate::node::{Boot, Node};
+use crate::replica::batch::Batch;
 use crate::store::{Command, Context};
 use crate::testing::contain::contained;
 use crate::testing::sim::disk_model::{Contents, DiskModel, Write};

@@ -9,7 +9,6 @@
 
 use std::ops::RangeInclusive;
 
-use super::notes::Note;
 use crate::types::Index;
 
 /// So many entries at the end of the log are replayed one at a time. If an earlier entry aborts the process, it takes
@@ -24,6 +23,17 @@ const REPLAY_REMEDY: &str = "This node may have applied the entry in an earlier 
     that this is the right program and version and that its disk works, or fix the Store; then restart";
 const DATABASE_REMEDY: &str =
     "Check the database and its disk, then restart: the log still holds the entry";
+
+/// What a run records in the data directory for later runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Note {
+    /// This entry was skipped. The note is never removed.
+    Skipped(Index),
+    /// The Store was given these entries at a replay, and the call has not returned.
+    Applying { first: Index, last: Index },
+    /// The Store failed at one of these entries. This node has never applied an entry from `unapplied` on; 0: unknown.
+    Failed { first: Index, last: Index, unapplied: Index },
+}
 
 /// What is known about the cause of a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +57,7 @@ pub(crate) struct Failure {
 
 impl Failure {
     /// The remedy, if this failure alone rules out skipping.
-    pub(super) fn own_remedy(self) -> Option<&'static str> {
+    pub(crate) fn own_remedy(self) -> Option<&'static str> {
         match self.cause {
             Cause::Resource => Some(RESOURCE_REMEDY),
             Cause::Bug | Cause::Other => (self.first < self.last).then_some(BATCH_REMEDY),
@@ -57,7 +67,7 @@ impl Failure {
 
 /// See the module documentation.
 #[derive(Debug)]
-pub(super) struct Suspects {
+pub(crate) struct Suspects {
     /// The last index of the log at the start. Entries up to it may have been applied in an earlier run.
     replay_end: Index,
     /// This node has never applied an entry from this index on.
@@ -65,11 +75,11 @@ pub(super) struct Suspects {
     /// The entries at which the last run failed or ended.
     earlier: Option<RangeInclusive<Index>>,
     /// The notes in the directory, apart from skipped entries.
-    pub(super) notes: Vec<Note>,
+    pub(crate) notes: Vec<Note>,
 }
 
 impl Suspects {
-    pub(super) fn new(found: &[Note], replay_end: Index) -> Self {
+    pub(crate) fn new(found: &[Note], replay_end: Index) -> Self {
         let mut new =
             Self { replay_end, unapplied: replay_end + 1, earlier: None, notes: Vec::new() };
         for note in found {
@@ -89,7 +99,7 @@ impl Suspects {
     }
 
     /// The last index that may be in one batch with the entry at `first`.
-    pub(super) fn batch_end(&self, first: Index) -> Index {
+    pub(crate) fn batch_end(&self, first: Index) -> Index {
         let tail = self.replay_end.saturating_sub(TAIL - 1)..=self.replay_end;
         let end = |single: &RangeInclusive<Index>| match first > *single.end() {
             true => Index::MAX,
@@ -99,7 +109,7 @@ impl Suspects {
     }
 
     /// The notes that the directory must hold while the Store works on these entries. None: they stay as they are.
-    pub(super) fn during(&self, first: Index, last: Index) -> Option<Vec<Note>> {
+    pub(crate) fn during(&self, first: Index, last: Index) -> Option<Vec<Note>> {
         if self.is_ahead(last) {
             return None;
         }
@@ -108,7 +118,7 @@ impl Suspects {
     }
 
     /// Whether the notes are obsolete once everything up to this index is applied.
-    pub(super) fn is_cleared_at(&self, applied: Index) -> bool {
+    pub(crate) fn is_cleared_at(&self, applied: Index) -> bool {
         !self.notes.is_empty() && !self.is_ahead(applied)
     }
 
@@ -119,7 +129,7 @@ impl Suspects {
 
     /// The note for the next run, and the remedy; none if the entry may be skipped. The errors of a database
     /// (`is_durable`) often hide that its disk is the cause, so they count against an entry only in a second run.
-    pub(super) fn failed(
+    pub(crate) fn failed(
         &self,
         failure: Failure,
         is_durable: bool,
