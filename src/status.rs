@@ -8,9 +8,9 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::types::{Index, NodeId, Term};
-use alarm::Alarm;
-pub(crate) use health::time as span;
+use alarm::{Alarm, Kind};
 pub use health::{Health, Level, Problem};
+pub(crate) use health::{NO_FIRST_SNAPSHOT, time as span};
 
 /// What this node is right now (raft-rs `StateRole`, and learners told apart).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
@@ -243,6 +243,18 @@ pub struct Status {
 }
 
 impl Status {
+    /// Whether this node is the leader, as far as it knows. A leader that is cut off learns late that
+    /// it was replaced, so fence work outside the cluster with [`Status::term`].
+    pub fn is_leader(&self) -> bool {
+        self.role == Role::Leader
+    }
+
+    /// Whether this node knows a leader, which may be itself.
+    #[doc(alias = "is_started", alias = "available")]
+    pub fn has_leader(&self) -> bool {
+        self.leader_id != 0
+    }
+
     /// How well the cluster is, as far as this node knows: who is unreachable and since when, how
     /// many more failures it stands, what to do. The leader knows most.
     pub fn health(&self) -> Health {
@@ -251,7 +263,8 @@ impl Status {
 
     /// The health that follows from the other fields and these alarms.
     pub(crate) fn health_with(&self, alarms: &[Alarm]) -> Health {
-        let mut health = health::judge(self);
+        let mut health =
+            health::evaluate(self, alarms.iter().any(|a| a.kind == Kind::VolatileNoQuorum));
         alarm::add(if self.role == Role::Stopped { &[] } else { alarms }, &mut health);
         health
     }
@@ -263,6 +276,20 @@ impl Status {
     /// Replaces the alarms, and writes the health anew.
     pub(crate) fn set_alarms(&mut self, alarms: &[Alarm]) {
         self.health = self.health_with(alarms).to_string();
+    }
+
+    /// For a node with `Durability::Volatile`: if it lacks a quorum, replaces the advice to recover
+    /// from a data directory, because there is none.
+    pub(crate) fn advise_volatile(&mut self) {
+        if !health::lacks_quorum(self) {
+            return;
+        }
+        let (kind, mut alarms) = (Kind::VolatileNoQuorum, self.alarms());
+        alarms.retain(|alarm| alarm.kind != kind);
+        let detail = "with Durability::Volatile, a voter that restarts loses its state, and cannot \
+                      rejoin without a quorum of the others";
+        alarms.push(Alarm { kind, node: self.id, detail: detail.to_owned() });
+        self.set_alarms(&alarms);
     }
 
     /// The same with its health in words, which must follow every change of it.

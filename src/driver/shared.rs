@@ -24,7 +24,7 @@ use super::peer_reports::{Foreign, PeerReports};
 use super::reachability::outcomes::Outcomes;
 use super::requests::caller::Caller;
 use super::restore::staging::Staging;
-use crate::config::Config;
+use crate::config::{Config, Durability};
 use crate::error::{Error, Leader, Result};
 use crate::lock::lock;
 use crate::node::event::{Change, Event};
@@ -297,6 +297,9 @@ impl Shared {
             status.reword();
         }
         self.alarms.complete(status);
+        if self.config.durability == Durability::Volatile {
+            status.advise_volatile();
+        }
     }
 
     /// The transport is connected to a peer, or failed to connect for this reason.

@@ -29,6 +29,8 @@ pub(crate) enum Kind {
     RestoredAlone,
     /// The Store has no free disk space.
     StoreDiskFull,
+    /// A node with `Durability::Volatile` lacks a quorum.
+    VolatileNoQuorum,
 }
 
 /// How health presents a kind of alarm.
@@ -40,7 +42,7 @@ struct Wording {
 }
 
 impl Kind {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::CallsFail,
         Self::MemberCallsFail,
         Self::ClockSkew,
@@ -48,6 +50,7 @@ impl Kind {
         Self::OutOfFiles,
         Self::RestoredAlone,
         Self::StoreDiskFull,
+        Self::VolatileNoQuorum,
     ];
 
     fn wording(self) -> Wording {
@@ -96,6 +99,13 @@ impl Kind {
                 level: Level::Unavailable,
                 summary: "the disk of the Store is full",
                 remedy: "free some space on that disk, or enlarge it",
+            },
+            Self::VolatileNoQuorum => Wording {
+                code: "volatile-no-quorum",
+                level: Level::Unavailable,
+                summary: "no quorum is reachable",
+                remedy: "if the missing voters have stopped or restarted, stop all nodes, then start \
+                    them again; the new cluster is empty",
             },
         }
     }

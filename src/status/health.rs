@@ -13,6 +13,11 @@ use serde::Serialize;
 use super::{MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::NodeId;
 
+/// What to do if a node has joined and no snapshot arrives.
+pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to the address of this \
+    node, Config::advertise_addr; the health of the leader has the reason";
+const CHECK_NETWORK: &str = "if they are still running, check the network between the nodes";
+
 /// How well a cluster is, the worst last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -84,14 +89,15 @@ impl fmt::Display for Health {
     }
 }
 
-pub(super) fn judge(s: &Status) -> Health {
+/// `volatile`: the cluster has no data directories to recover from.
+pub(super) fn evaluate(s: &Status, volatile: bool) -> Health {
     let mut health = match s.role {
         Role::Stopped => said(Level::Unavailable, "stopped"),
         _ if s.removed => removed(s),
         Role::Starting => starting(s),
-        Role::Leader => leading(s),
+        Role::Leader => leading(s, volatile),
         Role::Follower | Role::Learner | Role::PreCandidate | Role::Candidate => {
-            if s.leader_id == 0 { leaderless(s) } else { following(s) }
+            if s.leader_id == 0 { leaderless(s, volatile) } else { following(s) }
         }
     };
     own::add(s, &mut health);
@@ -110,8 +116,11 @@ fn starting(s: &Status) -> Health {
         return said(Level::Unavailable, "not in a cluster yet");
     }
     if s.members.is_empty() {
-        let percent = s.receives_percent.map_or(String::new(), |p| format!(", {p} % are here"));
-        let waits = format!("waiting for the first snapshot from the cluster{percent}");
+        let detail = match s.receives_percent {
+            Some(percent) => format!(", {percent} % received"),
+            None => format!(" (if this persists, {NO_FIRST_SNAPSHOT})"),
+        };
+        let waits = format!("waiting for the first snapshot from the cluster{detail}");
         return said(Level::Unavailable, waits);
     }
     removed(s)
@@ -151,7 +160,13 @@ fn spare(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
     spare.min().unwrap_or(0)
 }
 
-fn leading(s: &Status) -> Health {
+/// Whether this node leads, or knows no leader, and reaches no quorum.
+pub(super) fn lacks_quorum(s: &Status) -> bool {
+    let is_member = !matches!(s.role, Role::Starting | Role::Stopped) && !s.removed;
+    is_member && (s.is_leader() || !s.has_leader()) && spare(s, |m| m.reachable != Some(false)) < 0
+}
+
+fn leading(s: &Status, volatile: bool) -> Health {
     let receives = |m: &MemberStatus| m.replication == Some(Replication::Snapshot);
     let there = |m: &MemberStatus| m.reachable != Some(false) && !receives(m);
     let sure = spare(s, |m| there(m) && m.acknowledges == Some(true));
@@ -183,7 +198,7 @@ fn leading(s: &Status) -> Health {
     if is_joint(s) {
         summary += ", while the members change: the old and the new voters each need a majority";
     }
-    let lost = (spare < 0).then(|| majority_missing(-spare));
+    let lost = (spare < 0).then(|| majority_missing(-spare, volatile));
     let problems = lost.into_iter().chain(problems).collect();
     Health { level, spare: Some(usize::try_from(spare).unwrap_or(0)), summary, problems }
 }
@@ -203,16 +218,16 @@ fn left_over(s: &Status) -> Option<Problem> {
 }
 
 /// No majority, whoever leads: so many more are needed.
-fn majority_missing(lacking: i64) -> Problem {
+fn majority_missing(lacking: i64, volatile: bool) -> Problem {
     let what = format!("a majority of the voters is missing: {lacking} more must be reached");
     let remedy = "start them again, or mend the network; if they run at new addresses that nobody here \
         knows, tell where: raftline::offline::set_addresses; if they are lost for good, stop all and \
         recover from the most advanced data directory: raftline::offline::recover, docs/recovery.md";
-    Problem { node: 0, what, remedy: remedy.to_owned() }
+    Problem { node: 0, what, remedy: if volatile { CHECK_NETWORK } else { remedy }.to_owned() }
 }
 
 /// Too few answer when this node asks for votes. That is no proof: who hears a leader does not answer.
-fn unanswered(lacking: i64) -> Problem {
+fn unanswered(lacking: i64, volatile: bool) -> Problem {
     let what = format!(
         "too few voters answer this node, {lacking} more must: they are down, cannot be reached, or follow \
          a leader that this node cannot hear"
@@ -221,7 +236,7 @@ fn unanswered(lacking: i64) -> Problem {
         this node; if they are down, start them; if they run at new addresses that nobody here knows, \
         tell where: raftline::offline::set_addresses; only if a majority is lost for good, stop all \
         and recover: raftline::offline::recover, docs/recovery.md";
-    Problem { node: 0, what, remedy: remedy.to_owned() }
+    Problem { node: 0, what, remedy: if volatile { CHECK_NETWORK } else { remedy }.to_owned() }
 }
 
 /// What the leader finds wrong with a member.
@@ -382,7 +397,7 @@ fn following(s: &Status) -> Health {
     health
 }
 
-fn leaderless(s: &Status) -> Health {
+fn leaderless(s: &Status, volatile: bool) -> Health {
     // Before a restart there may have been none either.
     let since = if s.leader_ms >= s.up_ms { " since this node started," } else { "" };
     let none = format!("no leader is known{since} for {}", time(s.leader_ms));
@@ -399,7 +414,7 @@ fn leaderless(s: &Status) -> Health {
     }
     let lacking = -spare(s, |m| m.reachable != Some(false));
     health.problems.push(if lacking > 0 {
-        unanswered(lacking)
+        unanswered(lacking, volatile)
     } else if s.role == Role::Learner {
         let what = "a learner takes no part in elections and cannot tell why".to_owned();
         Problem { node: 0, what, remedy: "ask a voter for its status".to_owned() }

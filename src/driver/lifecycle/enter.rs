@@ -219,7 +219,7 @@ fn warn_of_unseen(shared: &Shared, look: &Look) {
     let Look { cluster: _, empty, silent } = look;
     if !silent.is_empty() {
         warn!(shared.logger, "founds a cluster of one although not every address answered: if one \
-            of them belongs to a cluster, there are two now. Raft::start waits for them instead";
+            of them belongs to a cluster, also one of another library, there are two now. Raft::start waits for them instead";
             "silent" => silent.join(" "));
     }
     if !empty.is_empty() {

@@ -4,6 +4,8 @@
 //! any order. Joining is idempotent by (node id, incarnation), so that an answer that was lost
 //! does no harm.
 
+mod advice;
+
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,11 +21,13 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::Shared;
 use crate::error::{Error, Result};
-use crate::pb::{self, request::Kind, response::Kind as Answer};
+use crate::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
 use crate::protocol;
 use crate::replica::outcomes;
+use crate::tasks;
 use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Identity, Membership, RaftId};
+pub(super) use advice::CHECK_PEER;
 
 /// Hints that are followed before the list of known addresses is tried again.
 const MAX_HOPS: usize = 8;
@@ -31,10 +35,15 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// How long an answer is waited for before another node is asked to let this one in as well.
 const PATIENCE: Duration = Duration::from_millis(250);
-/// How long one node is waited for when many are asked.
-pub(crate) const INFO_TIMEOUT: Duration = Duration::from_secs(2);
-/// A member tries again at least this often to reach one that it has lost.
-pub(super) const REDIALLED: Duration = Duration::from_millis(1500);
+/// How long a connection to a closed port may take to fail. Windows repeats the attempt for about two
+/// seconds, even on loopback.
+const REFUSAL_DELAY: Duration = Duration::from_millis(if cfg!(windows) { 2200 } else { 0 });
+/// Timeout for one node when many are asked. It is longer than [`REFUSAL_DELAY`], so that a closed
+/// port is reported as such, and a name whose first IP address is closed still gets an answer.
+pub(crate) const INFO_TIMEOUT: Duration = Duration::from_secs(2).saturating_add(REFUSAL_DELAY);
+/// The longest time between two attempts of a member to reconnect to a peer: its backoff, and the
+/// attempt that fails.
+pub(super) const REDIALLED: Duration = Duration::from_millis(1500).saturating_add(REFUSAL_DELAY);
 
 /// Shortest election timeouts after which a refusal of a cluster is final.
 const SETTLED: u32 = 4;
@@ -167,8 +176,10 @@ enum Attempt {
     Joined(Joined),
     /// Ask this one instead.
     Hint(String),
-    /// Not now.
+    /// The node that was asked may be outside the cluster. Retry; the text has the reason.
     Later(String),
+    /// The cluster has no leader. Retry; the text has the advice.
+    NoLeader(String),
 }
 
 /// The cluster that a node wants to join, if it has to be a certain one, and what the node says.
@@ -201,12 +212,14 @@ pub(crate) async fn join(
         program: shared.config.program_version,
     });
     let request = (identity.cluster.map(|(cluster, _)| cluster), request);
-    let mut judge = Judge { shared, refused_since: None, logged: LiteMap::new() };
+    let mut judge = Judge { shared, refused_since: None, reasons: LiteMap::new() };
     let mut pauses = Pauses::default();
     let mut asked = FuturesUnordered::new();
     let mut silent: BTreeSet<String> = BTreeSet::new();
     loop {
-        for first in caller.places(known.iter().cloned()).await {
+        let places = caller.places(known.iter().cloned()).await;
+        judge.reasons.retain(|first, _| places.contains(first));
+        for first in places {
             if !silent.insert(first.clone()) {
                 continue;
             }
@@ -253,25 +266,28 @@ async fn follow(shared: &Shared, caller: &Caller, first: String, request: Reques
 
 /// What this node makes of the answers.
 struct Judge<'a> {
-    shared: &'a Shared,
+    shared: &'a Arc<Shared>,
     /// Since when the cluster does not want it.
     refused_since: Option<Instant>,
-    /// The reason that was logged last, by the address that was asked first.
-    logged: LiteMap<String, String>,
+    /// Why the last attempt failed, by the address that was asked first; and whether that is because
+    /// the cluster has no leader.
+    reasons: LiteMap<String, (bool, String)>,
 }
 
 impl Judge<'_> {
     fn hear(&mut self, (first, target, answer): Told) -> Result<Option<Joined>> {
         let shared = self.shared;
+        let no_leader = matches!(answer, Ok(Attempt::NoLeader(_)));
         let reason = match answer {
             Ok(Attempt::Joined(joined)) => {
                 info!(shared.logger, "joined the cluster"; "through" => target,
                     "cluster" => %joined.cluster_id);
                 shared.say_waiting("");
+                tasks::spawn(advice::warn_without_snapshot(shared.clone()));
                 return Ok(Some(joined));
             }
             Ok(Attempt::Hint(_)) => return Ok(None),
-            Ok(Attempt::Later(reason)) => reason,
+            Ok(Attempt::Later(reason) | Attempt::NoLeader(reason)) => reason,
             Err(e @ Error::Membership(_)) => {
                 let since = *self.refused_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= shared.config.election_timeout() * SETTLED {
@@ -281,10 +297,13 @@ impl Judge<'_> {
             }
             Err(e) => return Err(e),
         };
-        if self.logged.insert(first, reason.clone()).as_ref() != Some(&reason) {
+        let current = (no_leader, format!("cannot join through {target} yet: {reason}"));
+        if self.reasons.insert(first, current.clone()).as_ref() != Some(&current) {
             warn!(shared.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
         }
-        shared.say_waiting(&format!("cannot join through {target} yet: {reason}"));
+        // A member without a leader explains more than an address that is down or empty.
+        let shown = self.reasons.values().find(|(no_leader, _)| *no_leader).unwrap_or(&current);
+        shared.say_waiting(&shown.1);
         Ok(None)
     }
 }
@@ -299,6 +318,9 @@ async fn attempt(
     let (cluster, kind) = request;
     match caller.call(target, cluster, kind, timeout).await {
         Ok(Some(Answer::Joined(joined))) => read(joined).map(Attempt::Joined),
+        Ok(Some(Answer::Refused(refused))) if names_no_leader(&refused) => {
+            Ok(advice::no_leader(shared, caller, target).await)
+        }
         Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
             // Another cluster may have got the address of one member. The others can still answer.
             Err(e @ Error::WrongCluster(_)) if cluster.is_some() => {
@@ -310,8 +332,13 @@ async fn attempt(
         Err(TransportError::Refused(r @ (Refusal::Protocol { .. } | Refusal::Cluster { .. }))) => {
             Err(Error::WrongCluster(format!("{target}: {r}")))
         }
-        Err(e) => Ok(Attempt::Later(e.to_string())),
+        Err(e @ TransportError::Refused(_)) => Ok(Attempt::Later(e.to_string())),
+        Err(e) => Ok(Attempt::Later(format!("{e}. {CHECK_PEER}"))),
     }
+}
+
+fn names_no_leader(refused: &pb::Refused) -> bool {
+    matches!(refused.code(), Code::NotLeader | Code::NoLeader) && refused.leader_addr.is_empty()
 }
 
 fn refusal(target: &str, refused: &pb::Refused) -> Result<Attempt> {
@@ -322,7 +349,7 @@ fn refusal(target: &str, refused: &pb::Refused) -> Result<Attempt> {
     }
     match outcomes::error(refused, 0, 0) {
         e @ (Error::Membership(_) | Error::WrongCluster(_)) => Err(e),
-        e => Ok(Attempt::Later(e.to_string())),
+        e => Ok(Attempt::Later(format!("{e}. If this persists, check the health of that node"))),
     }
 }
 

@@ -265,7 +265,7 @@ fn before_and_after_its_membership_it_says_so() {
     let cluster_id = "c".to_owned();
     let joined = Status { cluster_id, ..Status::default() };
     let words = joined.health().to_string();
-    assert_eq!(words, "unavailable: waiting for the first snapshot from the cluster");
+    assert!(words.starts_with("unavailable: waiting for the first snapshot from"), "{words}");
     let removed = Status { role: Role::Starting, ..leads(vec![member(2)]) };
     let words = removed.health().to_string();
     assert!(words.contains("was removed from its cluster"), "{words}");

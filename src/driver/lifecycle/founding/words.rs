@@ -4,11 +4,12 @@
 use litemap::LiteMap;
 
 use super::candidate::{Answer, Answers, Candidate, candidates, proposer};
+use crate::driver::lifecycle::join::CHECK_PEER;
 use crate::error::Error;
 use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Membership, NodeId};
 
-/// By address, why there was no answer, where more is known than that nobody is there.
+/// Why a request failed, by address.
 pub(super) type Failures = LiteMap<String, String>;
 
 /// Why nobody is expected at an address itself.
@@ -27,27 +28,24 @@ fn list<'a>(addrs: impl Iterator<Item = &'a String>) -> String {
     }
 }
 
-/// What a failed question tells beyond silence; None: the node may just not run yet.
+/// Why a request failed. None if the peer is only busy.
 pub(super) fn cause(error: TransportError) -> Option<String> {
     match error {
         TransportError::Refused(Refusal::Busy(_)) => None,
         TransportError::Refused(refusal) => Some(refusal.to_string()),
         TransportError::Unreachable { reason, .. } | TransportError::Lost { reason, .. } => {
-            let telling = ["TLS", "certificate", "does not resolve", "something else"];
-            telling.iter().any(|word| reason.contains(word)).then_some(reason)
+            Some(reason)
         }
     }
 }
 
-/// For whom this node waits, and why it may wait in vain.
-pub(super) fn explained(words: String, failures: &Failures) -> String {
-    failures.iter().take(MOST).fold(words, |words, (addr, cause)| {
-        let silent = format!("{addr} (no answer)");
-        match words.contains(&silent) {
-            true => words.replace(&silent, &format!("{addr} ({cause})")),
-            false => format!("{words}; {addr}: {cause}"),
-        }
-    })
+/// Appends the failed requests to the description of what this node waits for.
+pub(super) fn explained(waiting: String, failures: &Failures) -> String {
+    if failures.is_empty() {
+        return waiting;
+    }
+    let causes = failures.iter().take(MOST).map(|(addr, cause)| format!("{addr}: {cause}"));
+    format!("{waiting}; {}. {CHECK_PEER}", causes.collect::<Vec<_>>().join("; "))
 }
 
 /// Two nodes were started with different lists, or numbers of founding members.

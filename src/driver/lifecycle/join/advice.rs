@@ -1,0 +1,75 @@
+//! Explains why a node cannot join, and what the operator can do about it.
+
+use std::sync::Arc;
+
+use slog::warn;
+use tokio::time::timeout;
+
+use super::{Attempt, INFO_TIMEOUT};
+use crate::config::Durability;
+use crate::driver::requests::caller::Caller;
+use crate::driver::shared::{Phase, Shared};
+use crate::status::{NO_FIRST_SNAPSHOT, Role};
+use crate::types::{Member, Membership};
+
+/// Advice for an address that gives no usable answer.
+pub(crate) const CHECK_PEER: &str = "Check that a raftline node is running there, and that this is \
+    its Raft port. Nodes of another library, such as rmqtt-raft, cannot be in the same cluster";
+
+/// Election timeouts after a join until a missing first snapshot is logged.
+const SNAPSHOT_OVERDUE: u32 = 10;
+
+/// The node at `target` knows no leader. Asks it for its membership, to find out why.
+pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) -> Attempt {
+    let Some((_, info)) = caller.infos(&[target.to_owned()], INFO_TIMEOUT).await.pop() else {
+        return Attempt::Later("that node knows no leader".to_owned());
+    };
+    if info.cluster_id.is_empty() {
+        let reason = "that node is not in a cluster either. If no node is, stop all nodes, then \
+                      start them again with Raft::start, or one of them with Raft::lead";
+        return Attempt::Later(reason.to_owned());
+    }
+    let own = shared.view().identity;
+    let was_voter = |m: Membership| {
+        let is_lost = |old: &Member| {
+            let is_own = own.is_some_and(|own| {
+                old.node_id == own.node_id && old.incarnation != own.incarnation
+            });
+            is_own && m.conf_state.voters.contains(&old.raft_id)
+        };
+        m.members.iter().any(is_lost)
+    };
+    let membership = info.membership.and_then(|m| Membership::from_pb(m).ok());
+    let history = match membership.is_some_and(was_voter) {
+        true => " This node was a voter and has lost its state, so it cannot vote.",
+        false => "",
+    };
+    let remedy = match shared.config.durability {
+        Durability::Volatile => {
+            "If a quorum of the voters has stopped or restarted, no leader can be elected again \
+             (Durability::Volatile): stop all nodes, then start them again; the new cluster is empty"
+        }
+        Durability::Fsync => {
+            "If this persists, start a quorum of the voters with their data directories. If those \
+             are lost, stop all nodes and recover from a remaining one: raftline::offline::recover, \
+             docs/recovery.md"
+        }
+    };
+    Attempt::NoLeader(format!(
+        "the cluster has no leader, and only a leader can admit a node.{history} {remedy}"
+    ))
+}
+
+/// Logs a warning if this node has joined and then receives nothing: it can reach the leader, but
+/// probably the leader cannot reach it.
+pub(super) async fn warn_without_snapshot(shared: Arc<Shared>) {
+    let overdue = shared.config.election_timeout() * SNAPSHOT_OVERDUE;
+    if timeout(overdue, shared.reached(Phase::Stopping)).await.is_ok() {
+        return;
+    }
+    let status = shared.status.borrow().clone();
+    if status.role == Role::Starting && status.receives_percent.is_none() {
+        warn!(shared.logger, "joined the cluster, but no snapshot has arrived";
+            "addr" => &shared.view().addr, "remedy" => NO_FIRST_SNAPSHOT);
+    }
+}
