@@ -20,7 +20,14 @@ const MIB: u64 = 1 << 20;
 const ENVELOPE: u64 = 64 << 10;
 /// Every node accepts messages up to this size, even if its own limits are lower: each member must receive
 /// each committed entry. It is no higher, because a stranger could make a node allocate that much memory.
-const ALWAYS_TAKEN: u64 = 256 * MIB + ENVELOPE;
+const ALWAYS_TAKEN: u64 = MAX_APPEND + ENVELOPE;
+/// The largest `max_size_per_msg` that is used as given.
+const MAX_APPEND: u64 = 256 * MIB;
+/// What a larger one stands for. raft-rs does not count the framing of each entry, so this stays well
+/// below the size that every node accepts.
+const UNLIMITED_APPEND: u64 = 64 * MIB;
+/// raft-rs allocates a buffer of `max_inflight_msgs` slots for each peer.
+const MAX_INFLIGHT: usize = 1 << 16;
 
 /// Whether an acknowledged write survives the loss of power of every node at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -29,8 +36,10 @@ pub enum Durability {
     /// Every entry and vote is synced to disk before it is acknowledged. The default.
     #[default]
     Fsync,
-    /// Nothing is written to disk. A restarted node is an empty one: it must be removed and join
-    /// again. For caches and tests.
+    /// Nothing is written to disk. A restarted node is empty. While a quorum of the others is running,
+    /// it takes its old place automatically and gets the state from them. If a quorum is down at the
+    /// same time, the state is lost: stop all nodes, then start them again. For caches, for state
+    /// that describes live connections, and for tests.
     Volatile,
 }
 
@@ -78,14 +87,17 @@ pub struct Config {
     pub election_tick: usize,
     /// Ticks between heartbeats of a leader (raft-rs `heartbeat_tick`). Default 1: 100 ms.
     pub heartbeat_tick: usize,
-    /// Bytes of entries in one append message (raft-rs `max_size_per_msg`). Default 1 MiB.
+    /// Bytes of entries in one append message (raft-rs `max_size_per_msg`). 0 means one entry per
+    /// message. A value above 256 MiB, such as `u64::MAX`, sets no limit of its own: messages then hold
+    /// up to 64 MiB, or what `grpc_message_size` allows. Default 1 MiB.
     #[serde(with = "size")]
     pub max_size_per_msg: u64,
-    /// Append messages in flight to one peer (raft-rs `max_inflight_msgs`), 65,536 at most. Default
-    /// 256.
+    /// Append messages in flight to one peer (raft-rs `max_inflight_msgs`). Values above 65,536 count
+    /// as 65,536. Default 256.
     pub max_inflight_msgs: usize,
     /// Bytes of proposals that may be waiting or undecided on one node; above it proposals are
-    /// refused as `Overloaded`. Default 64 MiB.
+    /// refused as `Overloaded`. 0 admits one proposal at a time, and `u64::MAX` is no limit. Default
+    /// 64 MiB.
     #[serde(with = "size")]
     pub max_uncommitted_size: u64,
     /// Requests that may be waiting or undecided on one node; above it proposals and reads are refused
@@ -98,7 +110,7 @@ pub struct Config {
     #[serde(with = "size")]
     pub max_entry_size: u64,
     /// Bytes of committed entries given to the Store at a time (raft-rs
-    /// `max_committed_size_per_ready`). Default 4 MiB.
+    /// `max_committed_size_per_ready`). 0 means one entry, and `u64::MAX` no limit. Default 4 MiB.
     #[serde(with = "size")]
     pub max_committed_size_per_ready: u64,
     /// Bytes of log above the Store's last applied entry at which the node takes nothing more: a
@@ -243,8 +255,28 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Replaces the special values of raft-rs by the limits that they stand for.
+    pub(crate) fn effective(self) -> Self {
+        Self {
+            // A message holds at least one entry, so 1 has the effect of 0.
+            max_size_per_msg: self.append_size().max(1),
+            max_inflight_msgs: self.max_inflight_msgs.min(MAX_INFLIGHT),
+            ..self
+        }
+    }
+
+    /// `max_size_per_msg`, within the limits of the transport.
+    fn append_size(&self) -> u64 {
+        let beside_entries = self.max_entry_size.saturating_add(ENVELOPE);
+        match (self.max_size_per_msg, self.grpc_message_size) {
+            (size @ ..=MAX_APPEND, _) => size,
+            (_, 0) => UNLIMITED_APPEND,
+            (_, message) => message.saturating_sub(beside_entries).min(UNLIMITED_APPEND),
+        }
+    }
+
     fn needed_message_size(&self) -> u64 {
-        self.max_size_per_msg + self.max_entry_size + ENVELOPE
+        self.append_size().saturating_add(self.max_entry_size).saturating_add(ENVELOPE)
     }
 
     /// The size up to which this node fills gRPC messages, with the automatic value worked out.
@@ -302,7 +334,7 @@ mod tests {
             ("election_tick", Config { election_tick: 1, ..Config::default() }),
             ("max_entry_size", Config { max_entry_size: 0, ..Config::default() }),
             ("max_apply_lag", Config { max_apply_lag: 5, ..Config::default() }),
-            ("max_inflight_msgs", Config { max_inflight_msgs: usize::MAX, ..Config::default() }),
+            ("max_inflight_msgs", Config { max_inflight_msgs: 0, ..Config::default() }),
             ("max_connections", Config { max_connections: usize::MAX, ..Config::default() }),
             ("grpc_message_size", Config { grpc_message_size: u64::MAX, ..Config::default() }),
             ("grpc_message_size", Config { grpc_message_size: 100, ..Config::default() }),
@@ -316,6 +348,22 @@ mod tests {
                 Err(Error::Config { field, .. }) => assert_eq!(field, name),
                 other => panic!("{name}: {other:?}"),
             }
+        }
+    }
+
+    #[test]
+    fn special_values_of_raft_rs_stay_within_the_limits_of_the_transport() {
+        for (given, grpc_message_size, used) in [
+            (0, 0, 1),
+            (256 * MIB, 0, 256 * MIB),
+            (u64::MAX, 0, 64 * MIB),
+            (u64::MAX, 50 * MIB, 42 * MIB - ENVELOPE),
+        ] {
+            let sizes = Config { max_size_per_msg: given, grpc_message_size, ..Config::default() };
+            let config = Config { max_inflight_msgs: usize::MAX, ..sizes };
+            config.validate().unwrap();
+            let config = config.effective();
+            assert_eq!((config.max_size_per_msg, config.max_inflight_msgs), (used, 65_536));
         }
     }
 

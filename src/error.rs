@@ -5,6 +5,7 @@
 
 mod codes;
 
+use std::fmt::Display;
 use std::path::PathBuf;
 
 use crate::types::{ClusterId, Index, NodeId};
@@ -42,7 +43,7 @@ pub struct Leader {
 pub enum Error {
     /// The Store refused the command; it counts as applied on every replica. Or it refused a
     /// query, which changed nothing. Build it with
-    /// [`Error::rejected`], or by `?` from `String`, `&str` and `bincode::Error`.
+    /// [`Error::rejected`], [`Error::reject`], or by `?` from `String`, `&str` and `bincode::Error`.
     #[error("rejected by the store: {0}")]
     Rejected(String),
     /// `Store::check` refused the command before anything was appended, or a query panicked.
@@ -138,6 +139,14 @@ pub enum Error {
          answers have replaced the one under its key. Do not repeat the command; read the state to see its effect"
     )]
     ReplyLost,
+    /// The Store called the [`Mailbox`](crate::Mailbox) of its own node, and the call would have
+    /// waited for that Store. Not applied. Make the call from a task that the Store does not wait for.
+    #[error(
+        "the Store called the Mailbox of its own node, and the call would wait for that Store \
+         (deadlock), so nothing was done. Make the call from a separate task, and do not wait for \
+         that task in the Store. Note that apply runs on every node, and again after a restart"
+    )]
+    Reentrant,
     /// A membership change or leadership transfer was refused. Nothing was changed.
     #[error("membership: {0}")]
     Membership(String),
@@ -291,6 +300,23 @@ impl Error {
         Self::Rejected(reason.into())
     }
 
+    /// Turns any error into a [rejection](Error::Rejected), for use with `map_err`. The text is the
+    /// alternate form (`{:#}`), which for `anyhow` includes the causes.
+    ///
+    /// Use it for errors that every replica gets alike, such as a command that cannot be decoded.
+    /// For a failure of this replica alone, such as a disk error, use [`Error::fatal`].
+    ///
+    /// ```
+    /// # use raftline::{Error, Result};
+    /// fn decode(command: &[u8]) -> Result<Vec<u32>> {
+    ///     serde_json::from_slice(command).map_err(Error::reject)
+    /// }
+    /// assert!(matches!(decode(b"[1,"), Err(Error::Rejected(_))));
+    /// ```
+    pub fn reject(error: impl Display) -> Self {
+        Self::Rejected(format!("{error:#}"))
+    }
+
     /// A failure of this replica's Store: the node stops without counting the entry as applied.
     pub fn fatal(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         Self::Fatal(source.into())
@@ -319,6 +345,7 @@ impl Error {
             | Self::DiskFull { .. }
             | Self::ShuttingDown
             | Self::Timeout
+            | Self::Reentrant
             | Self::Membership(_)
             | Self::Removed { .. }
             | Self::WrongCluster(_)

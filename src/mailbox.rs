@@ -25,6 +25,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::LONGEST_TIMEOUT;
+use crate::driver::applier::reentry::{self, Access};
 use crate::driver::metrics::spans;
 use crate::driver::reachability::outcomes::Path;
 use crate::driver::reachability::patience;
@@ -74,6 +75,12 @@ impl From<Applied> for Answer {
 ///
 /// It works before the node starts: calls wait then, until their deadline. After the node has
 /// ended, they fail with [`Error::ShuttingDown`].
+///
+/// # Calls from the Store
+/// If the Store of this node makes a call that would wait for that Store, the call fails at once with
+/// [`Error::Reentrant`], on a leader and on a follower alike. These are proposals, reads (including
+/// [`Mailbox::members`]), snapshots, backups and restores. `Store::query` may make reads. Tasks that
+/// the Store spawns may make any call, but if the Store waits for such a task, the call times out.
 #[derive(Clone, Debug)]
 pub struct Mailbox {
     shared: Arc<Shared>,
@@ -153,6 +160,7 @@ impl Mailbox {
     /// Waits until every member knows these versions of the protocol and of the user's program. Returns what is left
     /// of the deadline.
     pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
+        self.check_caller(Access::Exclusive)?;
         let knows = |s: &Status| s.protocol >= protocol && s.program_version >= program;
         if knows(&self.shared.status.borrow()) {
             return Ok(self.timeout);
@@ -316,7 +324,8 @@ impl Mailbox {
     }
 
     /// Stops the node: refuses new requests, hands leadership over, finishes what is in flight,
-    /// seals the log. Returns when everything of it is gone: threads, listener, lock.
+    /// seals the log. Returns when everything of it is gone: threads, listener, lock. If the
+    /// Store of this node calls it, it starts the shutdown and returns at once.
     ///
     /// # Errors
     /// None so far; what stopped a node otherwise is returned by `start`, `lead` or `join`.
@@ -327,8 +336,15 @@ impl Mailbox {
             self.shared.inbox.close();
             return Ok(());
         }
-        self.shared.reached(Phase::Ended).await;
+        if !reentry::is_store(&self.shared.inbox) {
+            self.shared.reached(Phase::Ended).await;
+        }
         Ok(())
+    }
+
+    /// Fails if the caller is this node's Store, and the call would wait for it.
+    fn check_caller(&self, access: Access) -> Result<()> {
+        reentry::check(&self.shared.inbox, access)
     }
 
     fn submit(&self, data: Bytes) -> Result<Waiter<Applied>> {
@@ -358,6 +374,7 @@ impl Mailbox {
     }
 
     fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
+        self.check_caller(Access::Exclusive)?;
         let (size, limit) = (data.len() as u64, self.shared.config.max_entry_size);
         if size > limit {
             return Err(Error::TooLarge { size, limit });
@@ -375,6 +392,7 @@ impl Mailbox {
     }
 
     async fn read(&self, query: Option<Vec<u8>>, freshness: Freshness) -> Result<Applied> {
+        self.check_caller(Access::Shared)?;
         let size = query.as_ref().map_or(0, Vec::len) as u64;
         let needs_leader = freshness == Freshness::Linearizable;
         let read = self.shared.post(size, |reply| Event::Read(Read { query, freshness, reply }));

@@ -124,7 +124,7 @@ impl<S: Store> Raft<S> {
     /// directory of this file layer.
     #[must_use]
     pub fn with_log(mut self, log: Box<dyn LogStorage>, vfs: Arc<dyn Vfs>) -> Self {
-        self.node.log = Some((log, vfs));
+        self.node.log = Some((log.into(), vfs));
         self
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{ALWAYS_TAKEN, Config, ENVELOPE, MIB};
+use super::{Config, MIB};
 use crate::error::{Error, Result};
 
 /// No timer is finer.
@@ -12,14 +12,10 @@ const LONGEST_TICK: Duration = Duration::from_secs(3600);
 /// The longest that anything waits for an answer.
 pub(crate) const LONGEST_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// The engine allocates a buffer with so many places for each peer.
-const MOST_INFLIGHT: usize = 1 << 16;
 /// No machine has so many connections open, and a semaphore has a bound, too.
 const MOST_CONNECTIONS: usize = 1 << 20;
 /// The largest command that a configuration allows.
 const LARGEST_ENTRY: u64 = 1024 * MIB;
-/// The most bytes of entries in a message that a configuration allows.
-const LARGEST_PER_MSG: u64 = ALWAYS_TAKEN - ENVELOPE;
 
 impl Config {
     /// Checks every field against the others. `Raft::new` calls it.
@@ -73,11 +69,7 @@ impl Config {
     }
 
     fn check_counts(&self) -> Result<()> {
-        check(
-            (1..=MOST_INFLIGHT).contains(&self.max_inflight_msgs),
-            "max_inflight_msgs",
-            "must be between 1 and 65536",
-        )?;
+        check(self.max_inflight_msgs > 0, "max_inflight_msgs", "must be at least 1")?;
         check(self.max_pending_requests > 0, "max_pending_requests", "must be at least 1")?;
         check(self.snapshot_entries > 0, "snapshot_entries", "must be at least 1")?;
         check(
@@ -94,16 +86,10 @@ impl Config {
 
     fn check_sizes(&self) -> Result<()> {
         check(
-            (1..=LARGEST_PER_MSG).contains(&self.max_size_per_msg),
-            "max_size_per_msg",
-            "must be between 1 byte and 256 MiB",
-        )?;
-        check(
             (1..=LARGEST_ENTRY).contains(&self.max_entry_size),
             "max_entry_size",
             "must be between 1 byte and 1 GiB",
         )?;
-        check(self.max_uncommitted_size > 0, "max_uncommitted_size", "must be at least 1")?;
         check(
             self.max_apply_lag > self.max_entry_size,
             "max_apply_lag",

@@ -24,6 +24,7 @@ pub(crate) mod capture;
 pub(crate) mod notes;
 pub(crate) mod queue;
 mod recording;
+pub(crate) mod reentry;
 mod slow_calls;
 pub(crate) mod thread;
 mod whole_state;
@@ -56,6 +57,7 @@ use crate::types::Index;
 use capture::Desk;
 use notes::{Note, Notes};
 use queue::StoreQueue;
+use reentry::Access;
 use slow_calls::{Limiter, Patience};
 
 /// Proposals and queries after which the task lets others of its runtime run.
@@ -160,7 +162,8 @@ impl Applier {
             queue: applier.queue.clone(),
             parts,
         };
-        let task = supervise(task, ending).boxed();
+        let task = supervise(task, ending);
+        let task = reentry::scope(applier.inbox.clone(), Access::Exclusive, task).boxed();
         let handle = match blocks {
             true => thread::spawn(runtime, task, &fatal, holds),
             false => runtime.spawn(task),
@@ -381,7 +384,7 @@ impl<S: Store> Task<S> {
         };
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
-        let mut call = Box::pin(call);
+        let mut call = Box::pin(reentry::scope(self.parts.inbox.clone(), Access::Shared, call));
         // Whoever polls it next registers its own waker, so this one need not wake anybody.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {

@@ -23,6 +23,7 @@ impl Error {
             | Self::Timeout
             | Self::Unreachable { .. } => 503,
             Self::ReplyLost
+            | Self::Reentrant
             | Self::Fatal(_)
             | Self::Storage(_)
             | Self::StoreFailed { .. }
@@ -60,6 +61,13 @@ mod tests {
         assert!(matches!(short, Err(Error::Rejected(_))), "{short:?}");
         let full = bincode::Error::from(std::io::Error::from(std::io::ErrorKind::StorageFull));
         assert!(matches!(Error::from(full), Error::Fatal(_)));
+    }
+
+    #[test]
+    fn any_error_becomes_a_rejection_with_its_text() {
+        let boxed: Box<dyn std::error::Error> = "no such key".into();
+        let rejected = Err::<(), _>(boxed).map_err(Error::reject);
+        assert!(matches!(&rejected, Err(Error::Rejected(text)) if text == "no such key"));
     }
 
     #[test]

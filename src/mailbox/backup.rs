@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::oneshot;
 
-use super::Mailbox;
+use super::{Access, Mailbox};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
@@ -70,6 +70,7 @@ impl Mailbox {
     }
 
     async fn take_snapshot(&self) -> Result<SnapshotMeta> {
+        self.check_caller(Access::Exclusive)?;
         self.ask(|reply| Event::Snapshot { reply }).await
     }
 

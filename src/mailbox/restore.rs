@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::Mailbox;
+use super::{Access, Mailbox};
 use crate::config::LONGEST_TIMEOUT;
 use crate::driver::restore::Restore;
 use crate::driver::restore::source::Source;
@@ -70,6 +70,7 @@ impl Mailbox {
     }
 
     async fn restore_file(&self, path: &Path, foreign: bool) -> Result<Index> {
+        self.check_caller(Access::Exclusive)?;
         let path = path.to_owned();
         self.replace_state(Source::open(move || BackupReader::open(&path)).await?, foreign).await
     }
@@ -79,6 +80,7 @@ impl Mailbox {
         backup: impl Read + Send + 'static,
         foreign: bool,
     ) -> Result<Index> {
+        self.check_caller(Access::Exclusive)?;
         let source = Source::open(move || BackupReader::new(backup, Path::new(STREAM))).await?;
         self.replace_state(source, foreign).await
     }

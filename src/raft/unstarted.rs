@@ -4,7 +4,7 @@
 //! once with the library, and not with each build of a program.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::{fmt, io};
 
 use futures::FutureExt;
@@ -16,6 +16,7 @@ use super::opening::{self, Given, check_id, has_data, open, own_addr, require_ru
 use super::rejoin;
 use crate::config::Config;
 use crate::driver::applier::notes::{Note, Notes};
+use crate::driver::applier::reentry::{self, Access};
 use crate::driver::applier::thread::lend;
 use crate::driver::host::Host;
 use crate::driver::lifecycle::enter::{Entry, enter, unique};
@@ -63,6 +64,9 @@ impl Program {
     }
 }
 
+/// The mutex only makes `Raft` `Sync`, which a `LogStorage` need not be.
+type SyncLog = Mutex<Box<dyn LogStorage>>;
+
 /// A node before its start.
 pub(super) struct Unstarted {
     store: Remembering<dyn Store>,
@@ -71,7 +75,7 @@ pub(super) struct Unstarted {
     pub(super) listen: Option<String>,
     /// Whether others may know its address from an earlier run.
     is_known: bool,
-    pub(super) log: Option<(Box<dyn LogStorage>, Arc<dyn Vfs>)>,
+    pub(super) log: Option<(SyncLog, Arc<dyn Vfs>)>,
     /// What `find_leader_info` was given; `lead` asks them again before it founds a cluster.
     asked: Mutex<Vec<String>>,
 }
@@ -137,7 +141,7 @@ impl Unstarted {
         program: Program,
     ) -> Self {
         let Program { store, check, check_snapshot, logger, config } = program;
-        let mut shared = Shared::new(config, logger::harmless(logger), check);
+        let mut shared = Shared::new(config.effective(), logger::harmless(logger), check);
         shared.check_snapshot = check_snapshot;
         let store = Remembering::new(store, shared.feed.clone());
         shared.keeper = match (store.applied(), store.remembers_answers()) {
@@ -221,6 +225,7 @@ impl Unstarted {
         let store_applied = store.applied();
         let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
         let (log, vfs) = log.unzip();
+        let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
         let vfs = opening::file_layer(&shared.config, vfs);
         let (opening, files, lifetime) = (shared.clone(), vfs.clone(), core.lifetime.clone());
         let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
@@ -293,8 +298,11 @@ impl Core {
         };
         let (boot, storage, notes, lifetime) = blocking(ready).await?;
         let start = Start::new(&boot, &storage, directory, &self.shared.logger);
-        let (store, prepared) =
-            lend(store, lifetime, |store| prepare(store, start).boxed()).await?;
+        let inbox = self.shared.inbox.clone();
+        let prepared = lend(store, lifetime, |store| {
+            reentry::scope(inbox, Access::Exclusive, prepare(store, start)).boxed()
+        });
+        let (store, prepared) = prepared.await?;
         prepared.map(|()| (boot, storage, notes, store))
     }
 

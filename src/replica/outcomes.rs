@@ -33,6 +33,7 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         Error::ReplyLost => Code::AppliedBefore,
         Error::Rejected(_)
         | Error::Invalid(_)
+        | Error::Reentrant
         | Error::Removed { .. }
         | Error::ClusterExists { .. }
         | Error::Config { .. }

@@ -20,6 +20,7 @@ mod membership;
 mod monitoring;
 mod offline;
 mod parts;
+mod ported;
 mod raftctl;
 mod reach;
 mod rejoin;

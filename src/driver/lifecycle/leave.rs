@@ -16,6 +16,7 @@ use slog::info;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::driver::addresses::known::KnownAddresses;
+use crate::driver::applier::reentry;
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared};
 use crate::error::{Error, Result};
@@ -42,7 +43,10 @@ pub(crate) async fn leave(shared: &Arc<Shared>, timeout: Duration) -> Result<()>
         ));
     }
     shared.enter(Phase::Stopping);
-    shared.reached(Phase::Ended).await;
+    // The node ends only after its Store has.
+    if !reentry::is_store(&shared.inbox) {
+        shared.reached(Phase::Ended).await;
+    }
     Ok(())
 }
 
