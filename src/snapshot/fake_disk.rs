@@ -47,7 +47,7 @@ struct State {
 impl State {
     fn check(&self, op: Failing) -> io::Result<()> {
         if (self.failing, op) == (Some(Failing::Descriptor), Failing::Open) {
-            return Err(rustix::io::Errno::MFILE.into());
+            return Err(crate::vfs::out_of_files());
         }
         if self.failing == Some(op) {
             return Err(io::Error::other(format!("the test's disk fails at {op:?}")));

@@ -118,12 +118,10 @@ fn missing(path: &Path) -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, format!("no file {}", path.display()))
 }
 
-/// EIO and ENOSPC, by their numbers on Linux.
+/// The operating system's error for a failed device or a full disk.
 fn os_error(fault: Fault) -> io::Error {
-    match fault {
-        Fault::Io | Fault::Short | Fault::PowerOff => io::Error::from_raw_os_error(5),
-        Fault::Full => io::Error::from_raw_os_error(28),
-    }
+    let (io, full) = if cfg!(windows) { (1117, 112) } else { (5, 28) };
+    io::Error::from_raw_os_error(if fault == Fault::Full { full } else { io })
 }
 
 /// How much of a call takes effect, and the error that it returns.
@@ -216,7 +214,7 @@ impl FaultyVfs {
     }
 
     fn require_descriptor(&self) -> io::Result<()> {
-        if self.disk().out_of_files { Err(rustix::io::Errno::MFILE.into()) } else { Ok(()) }
+        if self.disk().out_of_files { Err(crate::vfs::out_of_files()) } else { Ok(()) }
     }
 
     /// Cancels a planned failure that has not happened yet.

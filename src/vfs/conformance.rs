@@ -55,11 +55,16 @@ fn names(vfs: &dyn Vfs, dir: &Path) {
     assert_eq!(vfs.list(dir).unwrap(), ["two"]);
     assert_eq!(vfs.open(&two, OpenMode::Read).unwrap().len().unwrap(), 6);
     vfs.open(&one, OpenMode::Create).unwrap();
-    vfs.exchange(&one, &two).unwrap();
+    let exchanged = vfs.exchange(&one, &two).map_err(|e| e.kind());
     let length = |path| vfs.open(path, OpenMode::Read).unwrap().len().unwrap();
-    assert_eq!((length(&one), length(&two)), (6, 0));
+    let lengths = (length(&one), length(&two));
     vfs.remove(&one).unwrap();
-    assert_eq!(vfs.exchange(&two, &one).unwrap_err().kind(), ErrorKind::NotFound);
+    if exchanged == Err(ErrorKind::Unsupported) {
+        assert_eq!(lengths, (0, 6));
+    } else {
+        assert_eq!((exchanged, lengths), (Ok(()), (6, 0)));
+        assert_eq!(vfs.exchange(&two, &one).unwrap_err().kind(), ErrorKind::NotFound);
+    }
     vfs.remove(&two).unwrap();
     assert_eq!(vfs.remove(&two).unwrap_err().kind(), ErrorKind::NotFound);
     assert!(vfs.list(dir).unwrap().is_empty());

@@ -14,6 +14,8 @@ use std::{fmt, io};
 
 pub use memory::MemVfs;
 pub use real::RealVfs;
+#[cfg(any(test, feature = "testing"))]
+pub(crate) use real::out_of_files;
 pub(crate) use real::{check_descriptors, is_out_of_files};
 
 /// The mode in which a file is opened.

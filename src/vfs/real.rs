@@ -1,28 +1,42 @@
 //! The file system of the operating system.
 //!
-//! Writes go to explicit offsets (`pwrite`), and syncs are `fdatasync`. The lock of a directory is
-//! `flock` on a file, so it ends with the process, even after a crash. Files (0600) and directories
-//! (0700) are accessible only to their owner.
+//! This module has what is common to all systems; `unix` and `windows` have the rest. Reads and
+//! writes are positional. A lock belongs to an open file, so it ends with the process, even after a
+//! crash.
 //!
-//! Some network and FUSE file systems cannot sync a directory. They are used anyway: on such a
-//! system there is no way to make names more durable, so refusing it would not help.
+//! Some network and FUSE file systems cannot sync a directory. They are used anyway, because they
+//! offer no other way to make a name durable.
 
+#[cfg(any(windows, test))]
+mod busy;
+#[cfg(unix)]
 mod removal;
+#[cfg(test)]
+mod tests;
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
 
-use std::fs::{DirBuilder, File, OpenOptions};
-use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use rustix::fs::FlockOperation;
-use rustix::io::Errno;
-
+#[cfg(unix)]
+use self::unix as os;
+#[cfg(windows)]
+use self::windows as os;
 use super::{OpenMode, Vfs, VfsFile, VfsLock};
 
-/// How often to try again if the previous owner removes the lock file at the same moment.
+/// How often to lock again if the previous owner removes the lock file at the same moment. After
+/// that the file counts as locked.
 const LOCK_TRIES: usize = 16;
 
 /// The real file system.
+///
+/// On Unix, new files (0600) and directories (0700) are accessible only to their owner. On Windows
+/// they inherit the access control list of their directory, and a call is retried for about two
+/// seconds while another program, such as a virus scanner, holds the file.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealVfs;
 
@@ -42,47 +56,46 @@ fn parent(path: &Path) -> Option<&Path> {
     path.parent().map(|p| if p.as_os_str().is_empty() { Path::new(".") } else { p })
 }
 
+/// Whether the operating system returned one of these error codes.
+fn has_code(error: &io::Error, codes: &[i32]) -> bool {
+    error.raw_os_error().is_some_and(|code| codes.contains(&code))
+}
+
 /// Whether the file system does not support the operation, as opposed to an operation that failed.
-fn is_unsupported(e: &io::Error) -> bool {
-    let known = [Errno::INVAL, Errno::NOSYS, Errno::NOTSUP, Errno::OPNOTSUPP];
-    Errno::from_io_error(e).is_some_and(|errno| known.contains(&errno))
+fn is_unsupported(error: &io::Error) -> bool {
+    has_code(error, &os::UNSUPPORTED)
 }
 
-/// Whether a call failed because the process or the system has no free file descriptor. Such a call has changed
-/// nothing, and can be retried.
+/// Whether a call failed because the process or the system has no free file descriptor. Such a call
+/// has changed nothing and can be retried.
 pub(crate) fn is_out_of_files(error: &io::Error) -> bool {
-    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+    has_code(error, &os::OUT_OF_FILES)
 }
 
-/// Checks that two file descriptors are free: a new file needs one, and the sync of its directory another.
+/// An error for which [`is_out_of_files`] is true.
+#[cfg(any(test, feature = "testing"))]
+pub(crate) fn out_of_files() -> io::Error {
+    io::Error::from_raw_os_error(os::OUT_OF_FILES[0])
+}
+
+/// Checks that two file descriptors are free: one for a new file, one to sync its directory.
 ///
 /// # Errors
 /// Only those for which [`is_out_of_files`] is true.
 pub(crate) fn check_descriptors() -> io::Result<()> {
     // A sandbox may forbid this path, but the system allocates the descriptor first.
-    let open = || File::open("/dev/null");
+    let open = || File::open(os::NULL_DEVICE);
     [open(), open()].into_iter().filter_map(Result::err).find(is_out_of_files).map_or(Ok(()), Err)
 }
 
 /// Adds a remedy to the error if the file system does not support locks.
-fn explain_lock(errno: Errno) -> io::Error {
-    let e = io::Error::from(errno);
-    if !is_unsupported(&e) && errno != Errno::NOLCK {
-        return e;
+fn explain_lock(error: io::Error) -> io::Error {
+    if !is_unsupported(&error) && !has_code(&error, &os::NO_LOCKS) {
+        return error;
     }
-    let advice = "this file system takes no locks (flock), without which two processes could use the \
-                  directory at a time: mount it with locks, or use a local disk";
-    io::Error::new(io::ErrorKind::Unsupported, format!("{e}; {advice}"))
-}
-
-/// Whether the path still refers to this file.
-fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    let held = file.metadata()?;
-    match std::fs::metadata(path) {
-        Ok(there) => Ok((there.dev(), there.ino()) == (held.dev(), held.ino())),
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(e) => Err(e),
-    }
+    let advice = "this file system does not support locks, so two processes could use the \
+                  directory at once: mount it with locks, or use a local disk";
+    io::Error::new(ErrorKind::Unsupported, format!("{error}; {advice}"))
 }
 
 impl Vfs for RealVfs {
@@ -94,22 +107,20 @@ impl Vfs for RealVfs {
         if let Some(above) = above {
             self.create_dir_all(above)?;
         }
-        match DirBuilder::new().mode(0o700).create(dir) {
-            // The parent is synced, because otherwise a crash could remove the new directory with
-            // all its files.
+        match os::create_dir(dir) {
+            // Without this sync, a crash could remove the new directory with all its files.
             Ok(()) => above.map_or(Ok(()), |above| self.sync_dir(above)),
-            Err(e) if e.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => Ok(()),
+            Err(e) if e.kind() == ErrorKind::AlreadyExists && dir.is_dir() => Ok(()),
             Err(e) => Err(e),
         }
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in std::fs::read_dir(dir)? {
+        for entry in fs::read_dir(dir)? {
             let entry = entry?;
             if !entry.file_type()?.is_dir() {
-                // No file of this crate has a name that is not UTF-8, but such a file still counts
-                // as foreign.
+                // A name that is not UTF-8 is listed too, because it marks a foreign directory.
                 names.push(entry.file_name().to_string_lossy().into_owned());
             }
         }
@@ -117,53 +128,45 @@ impl Vfs for RealVfs {
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Box<dyn VfsFile>> {
-        let mut options = OpenOptions::new();
-        options.read(true).mode(0o600);
-        match mode {
-            OpenMode::Read => {}
-            OpenMode::Write => {
-                options.write(true);
-            }
-            OpenMode::Create => {
-                options.write(true).create_new(true);
-            }
-        }
-        let file = options.open(path)?;
+        let mut options = File::options();
+        options.read(true).write(mode != OpenMode::Read).create_new(mode == OpenMode::Create);
+        let file = os::open(&mut options, path)?;
+        #[cfg(unix)]
         if mode == OpenMode::Read {
-            removal::keep_whole(&file);
+            removal::prevent_truncation(&file);
         }
         Ok(Box::new(RealFile(file)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        std::fs::rename(from, to)
+        os::rename(from, to)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        removal::remove(path)
+        os::remove(path)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        match File::open(dir)?.sync_all() {
+        match os::sync_all(&os::open_dir(dir)?) {
             Err(e) if is_unsupported(&e) => Ok(()),
             synced => synced,
         }
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn VfsLock>>> {
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false).mode(0o600);
+        let mut options = File::options();
+        options.read(true).write(true).create(true).truncate(false);
         for _ in 0..LOCK_TRIES {
-            let file = options.open(path)?;
-            match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
-                Ok(()) => {}
-                Err(Errno::WOULDBLOCK) => return Ok(None),
-                Err(e) => return Err(explain_lock(e)),
+            let file = os::open(&mut options, path)?;
+            if !os::try_lock(&file).map_err(explain_lock)? {
+                return Ok(None);
             }
-            // The previous owner may have removed the file. Another process may then lock a new
-            // file of this name.
-            if is_at(&file, path)? {
-                return Ok(Some(Box::new(RealLock { _file: file })));
+            // The previous owner may have removed the file, and another process may then lock a new
+            // file of the same name.
+            match os::is_at(&file, path) {
+                Ok(true) => return Ok(Some(Box::new(RealLock { _file: file }))),
+                Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
+                Ok(false) | Err(_) => {}
             }
         }
         Ok(None)
@@ -174,40 +177,33 @@ impl Vfs for RealVfs {
         use rustix::fs::{CWD, RenameFlags, renameat_with};
         match renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(io::Error::from) {
             // Some sandboxes forbid system calls that they do not know.
-            Err(e) if is_unsupported(&e) || e.kind() == io::ErrorKind::PermissionDenied => {
-                Err(io::ErrorKind::Unsupported.into())
+            Err(e) if is_unsupported(&e) || e.kind() == ErrorKind::PermissionDenied => {
+                Err(ErrorKind::Unsupported.into())
             }
             done => done,
         }
     }
 
     fn remove_dir(&self, dir: &Path) -> io::Result<()> {
-        std::fs::remove_dir(dir)
+        os::remove_dir(dir)
     }
 
     fn free_space(&self, dir: &Path) -> Option<u64> {
-        let disk = rustix::fs::statvfs(dir).ok().filter(|disk| disk.f_blocks > 0)?;
-        // Without a free inode no file can be created, whatever else is free.
-        let no_files = disk.f_files > 0 && disk.f_favail == 0;
-        Some(if no_files { 0 } else { disk.f_bavail.saturating_mul(disk.f_frsize) })
+        os::free_space(dir)
     }
 }
 
-/// File systems that never overwrite data in place, by their `statfs` type: btrfs, ZFS, bcachefs.
-#[cfg(target_os = "linux")]
-const COPY_ON_WRITE: [u64; 3] = [0x9123_683e, 0x2fc1_2fc1, 0xca45_1a4e];
-
 impl VfsFile for RealFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.0.read_at(buf, offset)
+        os::read_at(&self.0, buf, offset)
     }
 
     fn write_all_at(&mut self, buf: &[u8], offset: u64) -> io::Result<()> {
-        self.0.write_all_at(buf, offset)
+        os::write_all_at(&self.0, buf, offset)
     }
 
     fn sync_data(&mut self) -> io::Result<()> {
-        self.0.sync_data()
+        os::sync_data(&self.0)
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -215,98 +211,24 @@ impl VfsFile for RealFile {
     }
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        os::set_len(&self.0, len)
     }
 
     fn is_deleted(&self) -> bool {
-        self.0.metadata().is_ok_and(|file| file.nlink() == 0)
+        os::links(&self.0).is_ok_and(|links| links == 0)
     }
 
     fn held(&self) -> Option<u64> {
-        #[cfg(target_os = "linux")]
-        if let Ok(disk) = rustix::fs::fstatfs(&self.0) {
-            // The type is signed on some machines, and has 32 bits on others.
-            if COPY_ON_WRITE.contains(&(disk.f_type as u64 & 0xffff_ffff)) {
-                return Some(0);
-            }
-        }
-        self.0.metadata().ok().map(|file| file.blocks().saturating_mul(512))
+        os::overwritable(&self.0)
     }
 
     #[cfg(target_os = "linux")]
     fn prefetch(&self, bytes: std::ops::Range<u64>) {
-        advise(&self.0, bytes, rustix::fs::Advice::WillNeed);
+        os::advise(&self.0, bytes, rustix::fs::Advice::WillNeed);
     }
 
     #[cfg(target_os = "linux")]
     fn evict(&self, bytes: std::ops::Range<u64>) {
-        advise(&self.0, bytes, rustix::fs::Advice::DontNeed);
-    }
-}
-
-#[cfg(target_os = "linux")]
-fn advise(file: &File, bytes: std::ops::Range<u64>, advice: rustix::fs::Advice) {
-    // To the system, no length means the rest of the file.
-    if let len @ Some(_) = std::num::NonZero::new(bytes.end.saturating_sub(bytes.start)) {
-        // If it refuses a hint, the node is only slower.
-        let _ = rustix::fs::fadvise(file, bytes.start, len, advice);
-    }
-}
-
-#[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "tests")]
-mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
-    use super::*;
-    use crate::vfs::conformance;
-
-    #[test]
-    fn behaves_as_every_vfs() {
-        let dir = tempfile::tempdir().unwrap();
-        conformance::run(&RealVfs, &dir.path().join("a/b"));
-    }
-
-    /// The directories of `/proc` cannot be synced (EINVAL), like those of some network file systems.
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn a_file_system_that_cannot_sync_a_directory_is_used_all_the_same() {
-        let proc = Path::new("/proc");
-        assert!(is_unsupported(&File::open(proc).unwrap().sync_all().unwrap_err()));
-        RealVfs.sync_dir(proc).unwrap();
-        assert!(RealVfs.sync_dir(Path::new("/proc/none")).is_err());
-    }
-
-    #[test]
-    fn a_file_system_without_locks_is_named() {
-        for errno in [Errno::NOSYS, Errno::NOTSUP, Errno::NOLCK] {
-            let text = explain_lock(errno).to_string();
-            assert!(text.contains("takes no locks") && text.contains("local disk"), "{text}");
-        }
-        assert_eq!(explain_lock(Errno::IO).raw_os_error(), Some(Errno::IO.raw_os_error()));
-    }
-
-    #[test]
-    fn room_on_the_disk_and_in_a_file_is_told() {
-        let dir = tempfile::tempdir().unwrap();
-        assert!(RealVfs.free_space(dir.path()).is_some());
-        assert_eq!(RealVfs.free_space(&dir.path().join("none")), None);
-        let mut file = RealVfs.open(&dir.path().join("sparse"), OpenMode::Create).unwrap();
-        file.set_len(1 << 20).unwrap();
-        assert!(file.held().unwrap() < 1 << 20, "a hole is no room");
-    }
-
-    #[test]
-    fn files_and_directories_are_for_their_owner_only() {
-        let dir = tempfile::tempdir().unwrap();
-        let made = dir.path().join("x/y");
-        RealVfs.create_dir_all(&made).unwrap();
-        RealVfs.open(&made.join("f"), OpenMode::Create).unwrap();
-        let _lock = RealVfs.lock(&made.join("LOCK")).unwrap().unwrap();
-        let mode = |p: &Path| std::fs::metadata(p).unwrap().permissions().mode() & 0o777;
-        assert_eq!(mode(&dir.path().join("x")), 0o700);
-        assert_eq!(mode(&made), 0o700);
-        assert_eq!(mode(&made.join("f")), 0o600);
-        assert_eq!(mode(&made.join("LOCK")), 0o600);
+        os::advise(&self.0, bytes, rustix::fs::Advice::DontNeed);
     }
 }

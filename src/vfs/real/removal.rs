@@ -1,6 +1,8 @@
-//! Removes a large file in steps. If gigabytes are freed at once, every sync on that disk waits for seconds.
+//! Removes a large file in steps. Freeing gigabytes at once stalls every sync on that disk for
+//! seconds.
 //!
-//! Invariant: a file is shortened only if it has no name any more, also after a crash, and no reader of this crate.
+//! Invariant: a file is truncated only if it has no name, even after a crash, and this crate is not
+//! reading it. Windows can guarantee neither, so this is for Unix only.
 
 use std::fs::{self, File};
 use std::io;
@@ -9,14 +11,17 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 
+use super::unix::{sync_all, sync_data};
+
 /// A file up to this size is removed at once, in bytes.
 const SMALL: u64 = 64 << 20;
-/// If the disk discards what is freed, each request of the log may wait for one step, and a write makes several.
+/// Bytes freed per step. On a disk that discards freed blocks, each request of the log may wait for
+/// one step, and a write consists of several requests.
 const STEP: u64 = 2 << 20;
 
-/// Keeps [`remove`] from shortening a file as long as this handle is open.
-pub(super) fn keep_whole(file: &File) {
-    // If the file system has no locks, `remove` gets none either.
+/// Keeps [`remove`] from truncating a file as long as this handle is open.
+pub(super) fn prevent_truncation(file: &File) {
+    // If the file system has no locks, `remove` cannot lock the file either, and does not truncate.
     let _ = flock(file, FlockOperation::NonBlockingLockShared);
 }
 
@@ -37,10 +42,10 @@ fn shorten(file: &File, dir: &Path) -> io::Result<()> {
         return Ok(());
     }
     flock(file, FlockOperation::NonBlockingLockExclusive)?;
-    File::open(dir)?.sync_all()?;
+    sync_all(&File::open(dir)?)?;
     for step in (0..found.len() / STEP).rev() {
         file.set_len(step * STEP)?;
-        file.sync_data()?;
+        sync_data(file)?;
     }
     Ok(())
 }
