@@ -1,5 +1,6 @@
-//! The getting-started program that users of rmqtt-raft 0.4 know, on raftline: a map of strings,
-//! replicated, behind a small web server. Only the crate's name in the imports is another.
+//! A replicated map of strings behind a small web server, in the shape of a program for
+//! rmqtt-raft 0.4: `find_leader_info`, then `join` or `lead(id)`, and bincode. Later versions of
+//! rmqtt-raft pass an address to `lead` and use postcard; `docs/coming-from.md` ports those.
 //!
 //! ```text
 //! hash_store --id 1 --raft-laddr 127.0.0.1:5001 --peer-addr 127.0.0.1:5002 \
@@ -8,9 +9,9 @@
 //! curl http://127.0.0.1:8001/get/name
 //! ```
 //!
-//! NB: a node that finds no leader leads. Start the first node alone, and the others once it
-//! runs; two empty nodes started at the same moment would otherwise found a cluster each. The kv
-//! example shows a start that cannot go wrong this way.
+//! A node that finds no leader creates a cluster. So start the first node alone, and the others
+//! once it runs: two empty nodes that start at the same moment would each create their own. New
+//! programs avoid this by calling `Raft::start`, as the counter and kv examples do.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};

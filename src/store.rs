@@ -121,11 +121,19 @@ impl Context {
 /// If your state is in a database, implement [`DurableStore`](crate::DurableStore) instead.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
-    /// Applies one proposal; the bytes go back to its proposer. Never cancelled, never timed out,
-    /// never skipped.
+    /// Applies one command, and returns the reply for its proposer. The call is never cancelled and
+    /// has no timeout.
+    ///
+    /// **Change only the state.** Every replica applies the command, and applies it again when it
+    /// replays the log after a restart, but not when it restores a snapshot instead. So a side
+    /// effect, such as sending a message, may happen on a node once, many times or never.
+    ///
+    /// **Do not propose or read through this node's [`Mailbox`](crate::Mailbox).** Such a call
+    /// would wait for `apply` to return, so it fails at once with [`Error::Reentrant`]. If `apply`
+    /// awaits a task or thread that makes the call, it blocks until the call times out.
     ///
     /// # Errors
-    /// A rejection answers the proposer. Anything else stops this node.
+    /// A rejection ([`Error::reject`]) goes to the proposer. Any other error stops this node.
     async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
         let _ = message;
         Err(Error::fatal(Missing::APPLY))

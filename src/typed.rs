@@ -88,8 +88,15 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// What a caller gets for its command. Use a `Result` if a command can be refused.
     type Reply: Serialize + DeserializeOwned;
 
-    /// Changes the state. Every node applies the same commands in the same order. The context has the agreed
-    /// time, which replaces the clock of the machine.
+    /// Changes the state. Every node applies the same commands in the same order. Use
+    /// [`Context::time`] instead of the system clock.
+    ///
+    /// **Change only the state.** A side effect, such as sending a message or spawning a proposal,
+    /// happens on every node, and again whenever the log is replayed after a restart. Act on the
+    /// reply of [`Handle::propose`] instead.
+    ///
+    /// **Do not call this node's [`Handle`] or [`Mailbox`].** A proposal or a read would wait for
+    /// `apply` to return, so it fails with [`Error::Reentrant`]. [`Handle::peek`] would deadlock.
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Reply;
 
     /// The [`Config::program_version`] that every member must run before this command may be proposed. Default: 0,
