@@ -119,8 +119,8 @@ mod manual {
     struct Embedding;
     #[doc = include_str!("../docs/stores.md")]
     struct Stores;
-    #[doc = include_str!("../docs/founding.md")]
-    struct Founding;
+    #[doc = include_str!("../docs/bootstrap.md")]
+    struct Bootstrap;
     #[doc = include_str!("../docs/guarantees.md")]
     struct Guarantees;
     #[doc = include_str!("../docs/election.md")]
