@@ -115,8 +115,12 @@ pub use types::{
 mod manual {
     #[doc = include_str!("../README.md")]
     struct Readme;
+    #[doc = include_str!("../docs/tutorial.md")]
+    struct Tutorial;
     #[doc = include_str!("../docs/embedding.md")]
     struct Embedding;
+    #[doc = include_str!("../docs/reference.md")]
+    struct Reference;
     #[doc = include_str!("../docs/stores.md")]
     struct Stores;
     #[doc = include_str!("../docs/bootstrap.md")]
@@ -139,6 +143,4 @@ mod manual {
     struct Testing;
     #[doc = include_str!("../docs/reliability.md")]
     struct Reliability;
-    #[doc = include_str!("../docs/performance.md")]
-    struct Performance;
 }

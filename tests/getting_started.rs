@@ -87,3 +87,13 @@ async fn the_getting_started_program_replicates_leaves_and_resumes() {
         node.running.await.unwrap().unwrap();
     }
 }
+
+#[test]
+fn the_manual_lists_every_setting() {
+    let config = format!("{:#?}", Config::default());
+    let mut fields: Vec<_> = config.lines().filter_map(|l| l.trim().split_once(':')).collect();
+    let page = include_str!("../docs/settings.md");
+    assert_eq!(page.lines().filter(|line| line.starts_with("| `")).count(), fields.len());
+    fields.retain(|(name, _)| !page.contains(&format!("\n| `{name}` |")));
+    assert_eq!(fields, [], "missing from docs/settings.md");
+}

@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::types::Index;
 
-/// Older commands go when the kept ones take more bytes than this. In docs/embedding.md.
+/// Older commands go when the kept ones take more bytes than this. In docs/reference.md.
 const MOST_BYTES: usize = 16 << 20;
 /// What a change takes besides its bytes.
 const OVERHEAD: usize = 128;

@@ -1,7 +1,7 @@
 //! How deeply MessagePack is nested, and enough stack for that depth. serde recurses once for each level.
 
 /// The most levels of arrays and maps in a new value. An enum variant with data is a map. A deeper value is refused.
-/// In docs/embedding.md.
+/// In docs/encoding.md.
 pub(super) const MAX_DEPTH: usize = 1023;
 /// The same for a state, which cannot be refused before the log. Release 0.2 read [`MAX_DEPTH`] levels and did not count
 /// enums, so this is above what it has stored.
