@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use raftline::Tls;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -32,7 +31,9 @@ fn without_certificate(tls: &Tls) -> Arc<ClientConfig> {
 }
 
 /// Each of them has two ends in this process, and other tests run beside this one.
+#[cfg(unix)]
 fn allow_open_files() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let enough = Some(4096.min(maximum.unwrap_or(4096)));
     if current.is_some_and(|current| Some(current) < enough) {
@@ -43,6 +44,7 @@ fn allow_open_files() {
 /// While hundreds of them are there, the cluster takes writes and a new member; then they are hung up on.
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_take_only_places_and_not_for_long() {
+    #[cfg(unix)]
     allow_open_files();
     let root = tempfile::tempdir().unwrap();
     let root = root.path();

@@ -31,6 +31,7 @@ use tonic::transport::server::Connected;
 
 use super::GrpcOptions;
 use super::closing::Closing;
+use super::socket::{explain, is_closed_by_peer};
 use super::tls::{Accepted, Shown};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
@@ -52,9 +53,13 @@ pub(super) fn bind(
 ) -> Result<std::net::TcpListener, Error> {
     let listen = || -> io::Result<std::net::TcpListener> {
         let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
-        socket.set_reuse_address(options.reuseaddr)?;
-        #[cfg(unix)]
-        socket.set_reuse_port(options.reuseport)?;
+        // Windows rebinds a port after a restart without any option. Its SO_REUSEADDR would let
+        // this process bind a port that another one is using, and it has no SO_REUSEPORT.
+        if cfg!(unix) {
+            socket.set_reuse_address(options.reuseaddr)?;
+            #[cfg(unix)]
+            socket.set_reuse_port(options.reuseport)?;
+        }
         socket.bind(&addr.into())?;
         socket.listen(BACKLOG)?;
         socket.set_nonblocking(true)?;
@@ -72,6 +77,10 @@ fn hint(error: &io::Error) -> &'static str {
         io::ErrorKind::AddrNotAvailable => {
             "This machine has no such address; listen on 0.0.0.0 and set advertise_addr to the \
              one that peers use"
+        }
+        io::ErrorKind::PermissionDenied if cfg!(windows) => {
+            "Another process holds the port, or Windows has reserved it (`netsh interface ipv4 show \
+             excludedportrange tcp`); choose another port"
         }
         io::ErrorKind::PermissionDenied => "Ports below 1024 need privileges; choose a higher one",
         _ => "Check the address and the limits of the system",
@@ -116,6 +125,8 @@ impl Acceptor {
                     let _ = io.set_nodelay(true);
                     return io;
                 }
+                // The client closed the connection while it was in the backlog.
+                Err(e) if is_closed_by_peer(&e) => {}
                 Err(e) => {
                     self.tell(&e);
                     sleep(ACCEPT_PAUSE).await;
@@ -125,14 +136,11 @@ impl Acceptor {
     }
 
     fn tell(&mut self, error: &io::Error) {
-        // The far end hung up before it was accepted: that is its affair.
-        let theirs = matches!(error.kind(), io::ErrorKind::ConnectionAborted);
-        if theirs || self.told.is_some_and(|told| told.elapsed() < ACCEPT_TOLD) {
+        if self.told.is_some_and(|told| told.elapsed() < ACCEPT_TOLD) {
             return;
         }
         self.told = Some(Instant::now());
-        warn!(self.logger, "peers cannot connect to this node, it tries again; is the limit of open \
-            files (ulimit -n) too low?"; "error" => %error);
+        warn!(self.logger, "peers cannot connect to this node; retrying"; "error" => explain(error));
     }
 }
 
@@ -363,6 +371,16 @@ mod tests {
 
     use super::super::closing::closing;
     use super::*;
+
+    /// Wine refuses the second bind in any case, so the option itself is checked too.
+    #[test]
+    fn a_port_in_use_cannot_be_bound_again() {
+        let options = GrpcOptions::default();
+        let first = bind("127.0.0.1:0".parse().unwrap(), &options).unwrap();
+        assert_eq!(socket2::SockRef::from(&first).reuse_address().unwrap(), cfg!(unix));
+        let addr = first.local_addr().unwrap();
+        assert!(bind(addr, &options).unwrap_err().to_string().contains("Another process"));
+    }
 
     /// While what was written waits, the HTTP stack reads nothing, and would never notice the time.
     #[tokio::test]

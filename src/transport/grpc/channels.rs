@@ -307,10 +307,9 @@ mod tests {
 
     #[tokio::test]
     async fn the_least_recently_used_channel_goes_first() {
-        let listeners: Vec<_> = (0..=MAX_CHANNELS)
-            .map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap())
-            .collect();
-        let addr = |n: usize| listeners[n].local_addr().unwrap().to_string();
+        // One listener under many names: macOS allows a process only 256 files by default.
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let addr = |n: usize| format!("n{n}@{}", listener.local_addr().unwrap());
         let (channels, options) = (Channels::default(), Arc::default());
         for n in 0..MAX_CHANNELS {
             channels.get(&addr(n), &options, later()).await.unwrap();

@@ -1,11 +1,13 @@
 //! Connections to other nodes: resolve and connect.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::time::{sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
 
 use super::socket::Once;
@@ -13,12 +15,16 @@ use super::state::{Observed, State};
 use super::status::chain;
 use super::{GrpcOptions, names};
 use crate::config::LONGEST_TIMEOUT;
+use crate::lock::lock;
 use crate::pb::raft_client::RaftClient;
 use crate::tasks;
 use crate::types::NodeId;
 
 /// How often a name is looked up again while nobody answers where it led.
 const LOOK_AGAIN: Duration = Duration::from_millis(300);
+
+/// Delay before the next address of a host is tried in parallel, as in RFC 8305.
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 
 /// What a connection that times out means.
 const UNANSWERED: &str =
@@ -68,6 +74,8 @@ pub(super) struct Dialled {
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     resolved: AtomicBool,
+    /// The error of the last address that failed.
+    failure: Mutex<Option<String>>,
 }
 
 impl Progress {
@@ -76,7 +84,8 @@ impl Progress {
         if !self.resolved.load(Ordering::Relaxed) {
             return format!("the name does not resolve (DNS has timed out after {after:.1?})");
         }
-        format!("no connection within {after:.1?}: {UNANSWERED}")
+        let failure = lock(&self.failure).clone();
+        failure.unwrap_or_else(|| format!("no connection within {after:.1?}: {UNANSWERED}"))
     }
 }
 
@@ -99,7 +108,7 @@ pub(super) async fn connect_with(
             let targets = names::resolve(to.addr).await?;
             progress.resolved.store(true, Ordering::Relaxed);
             tokio::select! {
-                made = first_of(&targets, to, options) => return made,
+                made = first_of(&targets, to, options, progress) => return made,
                 // A node that starts again at another IP leaves nobody at the old one who could refuse.
                 () = leads_elsewhere(to.addr, &targets) => {}
             }
@@ -128,34 +137,36 @@ pub(super) async fn leads_to(addr: &str, targets: &[SocketAddr]) -> bool {
     now.is_empty() || now.iter().any(|at| targets.contains(at))
 }
 
-/// The first of these addresses that takes a connection. Each gets its share of the time that is
-/// left: a host may have an address that answers nothing (IPv6, often) before one that works.
+/// Returns the first connection to any of these addresses. The attempts overlap, because an address
+/// can be slow to fail: a firewall may drop IPv6, and Windows takes 2 s to report a closed port.
 async fn first_of(
     targets: &[SocketAddr],
     to: Target<'_>,
     options: &GrpcOptions,
+    progress: &Progress,
 ) -> Result<Dialled, String> {
-    let until = Instant::now() + options.connect_timeout.min(LONGEST_TIMEOUT);
-    let mut failure = "it resolves to no address".to_owned();
-    for (target, left) in targets.iter().zip((1..=targets.len()).rev()) {
-        let time = until.saturating_duration_since(Instant::now());
-        let share = time / u32::try_from(left).unwrap_or(u32::MAX);
-        let endpoint = endpoint(*target, options, to.traffic)?;
-        let attempt = async {
-            let io = options.security.dial(*target, to.addr, to.node).await?;
-            let (io, state) = Observed::new(io);
-            // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
-            let made = Channel::connect(Once::new(io), endpoint).await;
-            let reason = |error| state.failure().map_or_else(|| chain(&error), str::to_owned);
-            Ok(Dialled { channel: made.map_err(reason)?, at: *target, state })
-        };
-        failure = match timeout(share, attempt).await {
-            Ok(Ok(dialled)) => return Ok(dialled),
-            Ok(Err(reason)) => reason,
-            Err(_) => format!("no connection to {target} within {share:.1?}: {UNANSWERED}"),
-        };
+    let (mut targets, mut attempts) = (targets.iter(), FuturesUnordered::new());
+    loop {
+        attempts.extend(targets.next().map(|at| connect_to(*at, to, options)));
+        match timeout(NEXT_ADDRESS_DELAY, attempts.next()).await {
+            Ok(Some(Ok(dialled))) => return Ok(dialled),
+            Ok(Some(Err(reason))) => *lock(&progress.failure) = Some(reason),
+            Ok(None) => {
+                let failure = lock(&progress.failure).take();
+                return Err(failure.unwrap_or_else(|| "it resolves to no address".to_owned()));
+            }
+            Err(_) => {}
+        }
     }
-    Err(failure)
+}
+
+async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<Dialled, String> {
+    let endpoint = endpoint(at, o, to.traffic)?;
+    let (io, state) = Observed::new(o.security.dial(at, to.addr, to.node).await?);
+    // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
+    let made = Channel::connect(Once::new(io), endpoint).await;
+    let reason = |error| state.failure().map_or_else(|| chain(&error), str::to_owned);
+    Ok(Dialled { channel: made.map_err(reason)?, at, state })
 }
 
 /// A client on a channel, with our limits.
@@ -189,40 +200,28 @@ impl hyper::rt::Executor<tasks::Task> for Nearby {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use std::net::TcpStream;
-
-    use socket2::{Domain, Socket, Type};
-
     use super::*;
 
-    const LIGHT: Target<'_> = Target { addr: "localhost:1", node: None, traffic: Traffic::Light };
-
-    /// An address that answers nothing at all: the kernel drops what comes once the queue of a
-    /// listener is full.
-    fn black_hole() -> (Socket, TcpStream, SocketAddr) {
-        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-        socket.bind(&"127.0.0.1:0".parse::<SocketAddr>().unwrap().into()).unwrap();
-        socket.listen(0).unwrap();
-        let addr = socket.local_addr().unwrap().as_socket().unwrap();
-        let filling = TcpStream::connect(addr).unwrap();
-        (socket, filling, addr)
-    }
-
+    /// Linux drops connections while the backlog of a listener is full.
+    #[cfg(target_os = "linux")]
     #[tokio::test]
-    async fn an_address_that_answers_nothing_leaves_time_for_the_next() {
-        let (_socket, _filling, hole) = black_hole();
+    async fn a_silent_address_does_not_delay_the_next() {
+        let full =
+            socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+        full.bind(&"127.0.0.1:0".parse::<SocketAddr>().unwrap().into()).unwrap();
+        full.listen(0).unwrap();
+        let silent = full.local_addr().unwrap().as_socket().unwrap();
+        let _backlog = std::net::TcpStream::connect(silent).unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let open = listener.local_addr().unwrap();
-        let connect_timeout = Duration::from_millis(600);
-        let options = GrpcOptions { connect_timeout, ..GrpcOptions::default() };
-        first_of(&[open], LIGHT, &options).await.unwrap();
-        let targets = [hole, open];
-        let both = timeout(connect_timeout, first_of(&targets, LIGHT, &options));
-        both.await.unwrap().unwrap();
-        assert!(first_of(&[hole], LIGHT, &options).await.is_err());
+        let targets = [silent, listener.local_addr().unwrap()];
+        let options = GrpcOptions { connect_timeout: LONGEST_TIMEOUT, ..GrpcOptions::default() };
+        let to = Target { addr: "localhost:1", node: None, traffic: Traffic::Light };
+        let progress = Progress::default();
+        let first = timeout(Duration::from_secs(30), first_of(&targets, to, &options, &progress));
+        assert_eq!(first.await.unwrap().unwrap().at, targets[1]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -27,9 +27,9 @@ pub struct GrpcOptions {
     pub max_connections: usize,
     /// Requests and streams on one connection at a time.
     pub max_streams: u32,
-    /// Sets `SO_REUSEADDR`.
+    /// Sets `SO_REUSEADDR`. Ignored on Windows, which needs no option to rebind a port.
     pub reuseaddr: bool,
-    /// Sets `SO_REUSEPORT`.
+    /// Sets `SO_REUSEPORT`. Ignored on Windows, which has no such option.
     pub reuseport: bool,
     /// How long to wait for a connection, name resolution included. Default 3 s.
     pub connect_timeout: Duration,

@@ -9,18 +9,21 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use hyper_util::rt::TokioIo;
-use rustix::io::Errno;
 use tokio::net::TcpStream;
 use tonic::ConnectError;
 use tonic::codegen::Service;
 use tonic::transport::Uri;
 
 use super::state::Observed;
+use crate::vfs;
 
-/// Bytes that the kernel takes beyond what is on its way. A sign of life waits behind them, and on a
-/// slow link the megabytes of its default would take longer than the other end waits for one.
+/// Limit of unsent bytes in the kernel's send buffer. A ping waits behind them, and on a slow link
+/// the default of several megabytes takes longer than the keep-alive timeout. No safe API sets this
+/// on other systems. There, bulk connections rely on their longer timeout.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 const MAX_UNSENT: u32 = 128 << 10;
+/// The error of Windows Sockets for "too many open sockets".
+const WSAEMFILE: i32 = 10024;
 
 /// Connects.
 ///
@@ -32,13 +35,28 @@ pub(super) async fn connect(target: SocketAddr) -> Result<TcpStream, String> {
 
 /// Whether the process or the system has no free file descriptor.
 pub(super) fn is_out_of_files(error: &io::Error) -> bool {
-    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+    vfs::is_out_of_files(error) || (cfg!(windows) && error.raw_os_error() == Some(WSAEMFILE))
+}
+
+/// Whether the peer has closed or reset the connection. Each system reports that differently:
+/// Windows also as `ConnectionAborted`, macOS also as `NotConnected`.
+pub(super) fn is_closed_by_peer(error: &io::Error) -> bool {
+    use io::ErrorKind as K;
+    matches!(
+        error.kind(),
+        K::UnexpectedEof
+            | K::BrokenPipe
+            | K::ConnectionReset
+            | K::ConnectionAborted
+            | K::NotConnected
+    )
 }
 
 /// An error in words. A lack of file descriptors must not read as a fault of the other end.
 pub(super) fn explain(error: &io::Error) -> String {
     if is_out_of_files(error) {
-        return format!("this process has no free file descriptor ({error}); raise `ulimit -n`");
+        let remedy = if cfg!(unix) { "raise `ulimit -n`" } else { "close files or sockets" };
+        return format!("this process has no free file descriptor ({error}); {remedy}");
     }
     error.to_string()
 }

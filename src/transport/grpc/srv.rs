@@ -1,7 +1,8 @@
 //! Looks up SRV records, which the resolver of the standard library cannot do.
 //!
-//! It asks the servers of `/etc/resolv.conf`, with the search domains and time limits of that file. It keeps no answers, and
-//! ignores priorities and weights, because a node asks every machine.
+//! It uses the DNS servers, search domains and timeouts of `/etc/resolv.conf`, or on Windows those of
+//! the network adapters. It caches nothing, and ignores priorities and weights, because a node
+//! contacts every target.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -18,7 +19,6 @@ use tokio::time::timeout;
 
 use super::socket::explain;
 
-const SETTINGS: &str = "/etc/resolv.conf";
 const PORT: u16 = 53;
 /// If a server has not answered within this time, the next one is asked, too. The first answer counts.
 const STAGGER: Duration = Duration::from_millis(700);
@@ -34,16 +34,55 @@ const MAX_TARGETS: usize = 256;
 /// # Errors
 /// In words: the name has no such records, or no server answers.
 pub(super) async fn look_up(name: &str) -> Result<Vec<String>, String> {
-    let read = crate::tasks::blocking(|| std::fs::read(SETTINGS)).await.map_err(io::Error::other);
-    let text = match read.and_then(|read| read) {
-        Ok(text) => text,
-        // The system's resolver asks this machine then.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        Err(error) => return Err(format!("{SETTINGS}: {}", explain(&error))),
-    };
+    let text = crate::tasks::blocking(system_settings).await??;
     // The system's resolver skips unknown lines, too.
     let (settings, _) = resolv_conf::Config::parse_with_errors(&text);
     Resolver::new(&settings).await?.search(name, &full_names(name, &settings)).await
+}
+
+#[cfg(not(windows))]
+fn system_settings() -> Result<Vec<u8>, String> {
+    const PATH: &str = "/etc/resolv.conf";
+    match std::fs::read(PATH) {
+        // Without the file, the system's resolver uses a server on this machine.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|error| format!("{PATH}: {}", explain(&error))),
+    }
+}
+
+/// The DNS settings of Windows, in the format of resolv.conf(5).
+#[cfg(windows)]
+fn system_settings() -> Result<Vec<u8>, String> {
+    let failed = |error| format!("cannot read the DNS settings of Windows: {error}");
+    let mut adapters = ipconfig::get_adapters().map_err(failed)?;
+    adapters.retain(|adapter| adapter.oper_status() == ipconfig::OperStatus::IfOperStatusUp);
+    adapters.sort_by_key(ipconfig::Adapter::ipv4_metric);
+    let servers =
+        adapters.iter().flat_map(|a| a.dns_servers().iter().map(|ip| (*ip, a.ipv6_if_index())));
+    let mut search = ipconfig::computer::get_search_list().map_err(failed)?;
+    search.retain(|domain| !domain.trim().is_empty());
+    if search.is_empty() {
+        search.extend(ipconfig::computer::get_domain().map_err(failed)?);
+    }
+    Ok(as_resolv_conf(servers, &search).into_bytes())
+}
+
+/// Formats DNS servers, each with the index of its interface, and search domains.
+#[cfg(any(windows, test))]
+fn as_resolv_conf(servers: impl Iterator<Item = (IpAddr, u32)>, search: &[String]) -> String {
+    let mut lines = vec![format!("search {}", search.join(" "))];
+    for (ip, interface) in servers {
+        let line = match ip {
+            // Windows lists fec0:0:0:ffff::1 to 3 for an adapter that has no IPv6 server.
+            IpAddr::V6(ip) if ip.segments()[..4] == [0xfec0, 0, 0, 0xffff] => continue,
+            IpAddr::V6(ip) if ip.is_unicast_link_local() => format!("nameserver {ip}%{interface}"),
+            _ => format!("nameserver {ip}"),
+        };
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    lines.join("\n")
 }
 
 /// The names to ask for, in the order that resolv.conf(5) gives.
@@ -171,8 +210,13 @@ async fn over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     socket.connect(server).await?;
     socket.send(query).await?;
     let mut answer = Vec::with_capacity(u16::MAX.into());
-    socket.recv_buf(&mut answer).await?;
-    Ok(answer)
+    match socket.recv_buf(&mut answer).await {
+        // Windows reports a closed UDP port as WSAECONNRESET.
+        Err(e) if e.kind() == io::ErrorKind::ConnectionReset => {
+            Err(io::ErrorKind::ConnectionRefused.into())
+        }
+        received => received.map(|_| answer),
+    }
 }
 
 async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
@@ -272,6 +316,18 @@ mod tests {
             ["[fe80::53%1]:53", "10.0.0.1:53"].map(|a| a.parse().unwrap())
         );
         assert_eq!((resolver.timeout.as_secs(), resolver.attempts), (7, MAX_ATTEMPTS));
+    }
+
+    #[test]
+    fn the_adapters_of_windows_give_each_real_server_once() {
+        let servers = ["10.0.0.1", "fec0:0:0:ffff::1", "fe80::53", "10.0.0.1"];
+        let servers = servers.into_iter().map(|ip| (ip.parse().unwrap(), 7));
+        let text = as_resolv_conf(servers, &["x".to_owned(), " y".to_owned()]);
+        let settings = resolv_conf::Config::parse(text).unwrap();
+        let servers: Vec<_> = settings.nameservers.iter().map(ToString::to_string).collect();
+        assert_eq!(servers, ["10.0.0.1", "fe80::53%7"]);
+        assert_eq!(full_names("a", &settings), ["a.x", "a.y", "a"]);
+        system_settings().unwrap();
     }
 
     /// The first server answers only once the second one was asked.

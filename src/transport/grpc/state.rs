@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until};
 
+use super::socket::is_closed_by_peer;
 use super::tls::{self, Io};
 use crate::lock::lock;
 use crate::transport::TransportError;
@@ -110,7 +111,7 @@ impl Observed {
     /// before the alert with the reason was read. The socket is broken, so this reads a bounded rest.
     fn written<T>(&mut self, cx: &mut Context<'_>, wrote: io::Result<T>) -> Poll<io::Result<T>> {
         let Err(error) = wrote else { return Poll::Ready(wrote) };
-        if !matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) {
+        if !is_closed_by_peer(&error) {
             return Poll::Ready(Err(self.state.fail(error)));
         }
         let mut rest = [0; 1024];

@@ -20,7 +20,6 @@ mod words;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -240,10 +239,7 @@ impl Security {
     /// A connection that was accepted broke while TLS began: logged, at a bounded rate.
     fn failed(&self, from: Option<SocketAddr>, error: &std::io::Error) {
         // A peer hangs up in the middle whenever its members change.
-        if matches!(
-            error.kind(),
-            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
-        ) {
+        if socket::is_closed_by_peer(error) {
             return;
         }
         let mut failures = lock(&self.failures);

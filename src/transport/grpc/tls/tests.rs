@@ -270,8 +270,8 @@ fn files_that_cannot_be_used_are_named() {
     let (one, two) = (ca.issue("one", &["a"], 3000), ca.issue("two", &["a"], 3000));
     let missing = Path::new("/nowhere/at/all").to_path_buf();
     for (tls, words) in [
-        (Tls { cert: missing.clone(), ..one.clone() }, "/nowhere/at/all: No such file"),
-        (Tls { key: missing, ..one.clone() }, "/nowhere/at/all: No such file"),
+        (Tls { cert: missing.clone(), ..one.clone() }, "/nowhere/at/all: "),
+        (Tls { key: missing, ..one.clone() }, "/nowhere/at/all: "),
         (Tls { key: one.cert.clone(), ..one.clone() }, "one.crt: no private key in PEM"),
         (Tls { ca: one.key.clone(), ..one.clone() }, "one.key: holds no certificate"),
         (Tls { key: two.key, ..one.clone() }, "cannot be used together"),

@@ -6,6 +6,7 @@ use std::io;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 use super::names::Names;
+use crate::transport::grpc::socket::is_closed_by_peer;
 
 /// How the text begins when the other end has refused the certificate of this one.
 const REFUSED: &str = "the other node refuses the certificate of this one";
@@ -29,10 +30,9 @@ pub(in crate::transport::grpc) fn was_refused(reason: &str) -> bool {
 
 /// Whether the other end answers TLS with something else.
 pub(super) fn speaks_no_tls(error: &io::Error) -> bool {
-    use io::ErrorKind as K;
     match find(error) {
         Some(error) => matches!(error, Error::InvalidMessage(_)),
-        None => matches!(error.kind(), K::UnexpectedEof | K::ConnectionReset | K::BrokenPipe),
+        None => is_closed_by_peer(error),
     }
 }
 
