@@ -11,15 +11,20 @@
 use bytes::Bytes;
 
 use crate::pb;
+use crate::pb::refusal::Kind;
 use crate::transport::Refusal;
 use crate::types::sessions::Sessions;
 use crate::types::{Aside, Message, SnapshotMeta, eraftpb};
 use eraftpb::{EntryType, MessageType};
 
+/// Size in memory of an entry of the engine, without its payload.
+pub(super) const ENTRY_SIZE: usize = size_of::<eraftpb::Entry>();
 /// The type of a last entry that is no part of the log, and holds [`Message::vitals`].
 const VITALS: u32 = 100;
 /// Larger vitals are malformed.
-const MAX_VITALS: usize = 16 << 10;
+pub(super) const MAX_VITALS: usize = 16 << 10;
+/// Maximum length of the text of a refusal, in bytes. gRPC sends it in a header of limited size.
+const MAX_TEXT: usize = 512;
 
 /// The wire form of a message.
 pub(crate) fn to_wire(message: Message) -> pb::Message {
@@ -172,7 +177,45 @@ fn message_type(wire: u32) -> Result<MessageType, Refusal> {
     })
 }
 
-fn malformed(reason: impl Into<String>) -> Refusal {
+/// The wire form of a refusal. Long texts are truncated.
+pub(crate) fn refusal_to_wire(refusal: Refusal) -> pb::Refusal {
+    let kind = match refusal {
+        Refusal::Protocol { theirs } => Kind::Protocol(theirs),
+        Refusal::Cluster { ours, theirs } => {
+            Kind::Cluster(pb::OtherCluster { ours: clip(ours), theirs: clip(theirs) })
+        }
+        Refusal::Receiver(text) => Kind::Receiver(clip(text)),
+        Refusal::Removed(node) => Kind::Removed(node),
+        Refusal::Sender(text) => Kind::Sender(clip(text)),
+        Refusal::Busy(text) => Kind::Busy(clip(text)),
+        Refusal::Malformed(text) => Kind::Malformed(clip(text)),
+    };
+    pb::Refusal { kind: Some(kind) }
+}
+
+/// The refusal in a wire form, or `None` if its kind is unknown.
+pub(crate) fn refusal_from_wire(wire: pb::Refusal) -> Option<Refusal> {
+    Some(match wire.kind? {
+        Kind::Protocol(theirs) => Refusal::Protocol { theirs },
+        Kind::Cluster(c) => Refusal::Cluster { ours: c.ours, theirs: c.theirs },
+        Kind::Receiver(text) => Refusal::Receiver(text),
+        Kind::Removed(node) => Refusal::Removed(node),
+        Kind::Sender(text) => Refusal::Sender(text),
+        Kind::Busy(text) => Refusal::Busy(text),
+        Kind::Malformed(text) => Refusal::Malformed(text),
+    })
+}
+
+/// Truncates a text to [`MAX_TEXT`] bytes, at a character boundary.
+pub(super) fn clip(mut text: String) -> String {
+    if text.len() > MAX_TEXT {
+        let end = (0..=MAX_TEXT).rev().find(|&i| text.is_char_boundary(i)).unwrap_or(0);
+        text.truncate(end);
+    }
+    text
+}
+
+pub(super) fn malformed(reason: impl Into<String>) -> Refusal {
     Refusal::Malformed(reason.into())
 }
 

@@ -22,6 +22,7 @@ pub mod grpc;
 pub mod memory;
 #[cfg(test)]
 pub(crate) mod recorder;
+pub(crate) mod shape;
 
 /// The newest protocol version that this release speaks. Two nodes understand each other if both speak the
 /// version that their cluster uses.

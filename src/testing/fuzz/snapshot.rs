@@ -17,7 +17,7 @@ use super::input::Input;
 use super::runtime;
 use crate::pb;
 use crate::snapshot::dir::SnapshotDir;
-use crate::transport::grpc::codec::decode;
+use crate::transport::shape::decode;
 use crate::transport::grpc::snapshot::body;
 use crate::types::{ClusterId, ConfState, Membership, Position, SnapshotMeta};
 use crate::vfs::{MemVfs, OpenMode, Vfs};

@@ -18,8 +18,8 @@ use crate::driver::shared::Shared;
 use crate::pb;
 use crate::replica::outcomes as answers;
 use crate::status::Role;
-use crate::transport::grpc::codec::{Shaped, decode};
 use crate::transport::grpc::status;
+use crate::transport::shape::{Shaped, decode};
 use crate::transport::{Handler, check_welcome, convert};
 use crate::types::{
     ClusterId, ConfState, Identity, Incarnation, Member, Membership, Message, RaftId,

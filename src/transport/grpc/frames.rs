@@ -19,10 +19,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tonic::{Code, Status};
 
-use super::codec::{self, Shaped};
 use super::status::{describe, refuse};
 use crate::config::LONGEST_TIMEOUT;
 use crate::transport::Refusal;
+use crate::transport::shape::{self, Shaped};
 use input::Input;
 
 /// The first byte of such a connection. Neither HTTP nor TLS begins with it.
@@ -129,7 +129,7 @@ impl Frames {
     /// Why the connection has ended.
     pub(super) async fn receive<T: Shaped>(&mut self) -> Result<T, Status> {
         let body = poll_fn(|cx| self.poll_message(cx)).await?;
-        codec::decode(body).map_err(refuse)
+        shape::decode(body).map_err(refuse)
     }
 
     /// Tells the far end why the connection ends.

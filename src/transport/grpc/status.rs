@@ -10,11 +10,8 @@ use tonic::{Code, Status};
 
 use super::tls;
 use crate::pb;
+use crate::transport::convert::{self, clip};
 use crate::transport::{Refusal, TransportError};
-use pb::refusal::Kind;
-
-/// Longest text of a refusal on the wire: it travels in a header, and headers are bounded.
-const MAX_TEXT: usize = 512;
 
 /// The status that tells this refusal.
 pub(crate) fn refuse(refusal: Refusal) -> Status {
@@ -27,18 +24,7 @@ pub(crate) fn refuse(refusal: Refusal) -> Status {
         Refusal::Malformed(_) => Code::InvalidArgument,
     };
     let text = clip(refusal.to_string());
-    let kind = match refusal {
-        Refusal::Protocol { theirs } => Kind::Protocol(theirs),
-        Refusal::Cluster { ours, theirs } => {
-            Kind::Cluster(pb::OtherCluster { ours: clip(ours), theirs: clip(theirs) })
-        }
-        Refusal::Receiver(text) => Kind::Receiver(clip(text)),
-        Refusal::Removed(node) => Kind::Removed(node),
-        Refusal::Sender(text) => Kind::Sender(clip(text)),
-        Refusal::Busy(text) => Kind::Busy(clip(text)),
-        Refusal::Malformed(text) => Kind::Malformed(clip(text)),
-    };
-    let details = pb::Refusal { kind: Some(kind) }.encode_to_vec();
+    let details = convert::refusal_to_wire(refusal).encode_to_vec();
     Status::with_details(code, text, details.into())
 }
 
@@ -47,15 +33,7 @@ pub(crate) fn refusal(status: &Status) -> Option<Refusal> {
     if status.details().is_empty() {
         return None;
     }
-    Some(match pb::Refusal::decode(status.details()).ok()?.kind? {
-        Kind::Protocol(theirs) => Refusal::Protocol { theirs },
-        Kind::Cluster(c) => Refusal::Cluster { ours: c.ours, theirs: c.theirs },
-        Kind::Receiver(text) => Refusal::Receiver(text),
-        Kind::Removed(node) => Refusal::Removed(node),
-        Kind::Sender(text) => Refusal::Sender(text),
-        Kind::Busy(text) => Refusal::Busy(text),
-        Kind::Malformed(text) => Refusal::Malformed(text),
-    })
+    convert::refusal_from_wire(pb::Refusal::decode(status.details()).ok()?)
 }
 
 /// What a failed request to `addr` means.
@@ -145,14 +123,6 @@ fn append_causes(mut text: String, mut cause: Option<&dyn Error>) -> String {
     text
 }
 
-fn clip(mut text: String) -> String {
-    if text.len() > MAX_TEXT {
-        let end = (0..=MAX_TEXT).rev().find(|&i| text.is_char_boundary(i)).unwrap_or(0);
-        text.truncate(end);
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -176,7 +146,7 @@ mod tests {
     #[test]
     fn long_text_is_cut_between_characters() {
         let status = refuse(Refusal::Busy("ä".repeat(1000)));
-        assert_eq!(refusal(&status), Some(Refusal::Busy("ä".repeat(MAX_TEXT / 2))));
+        assert_eq!(refusal(&status), Some(Refusal::Busy("ä".repeat(256))));
     }
 
     #[test]
