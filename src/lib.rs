@@ -141,6 +141,8 @@ mod manual {
     struct Certificates;
     #[doc = include_str!("../docs/testing.md")]
     struct Testing;
+    #[doc = include_str!("../docs/transport.md")]
+    struct Transport;
     #[doc = include_str!("../docs/reliability.md")]
     struct Reliability;
 }

@@ -8,6 +8,7 @@
 //! | [`cluster`] | your program on nodes in one process, with real threads and a network that can be cut |
 //! | [`linearizability`] | the history of calls to any system |
 //! | [`log_suite`] | your own `LogStorage` against its contract, with [`vfs`] to fail and crash it |
+//! | [`transport_suite`] | your own `Transport` against its contract |
 //!
 //! A Store of your own, checked in your `cargo test`:
 //!
@@ -66,6 +67,7 @@ pub mod log_suite;
 pub mod sim;
 pub mod store_suite;
 mod text;
+pub mod transport_suite;
 pub mod vfs;
 mod watch;
 /// A small seeded generator: the same seed gives the same run everywhere.

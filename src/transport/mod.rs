@@ -20,9 +20,11 @@ use crate::{pb, protocol};
 pub(crate) mod convert;
 pub mod grpc;
 pub mod memory;
-#[cfg(test)]
-pub(crate) mod recorder;
 pub(crate) mod shape;
+pub mod wire;
+
+#[cfg(test)]
+pub(crate) use crate::testing::transport_suite::recorder;
 
 /// The newest protocol version that this release speaks. Two nodes understand each other if both speak the
 /// version that their cluster uses.
@@ -75,11 +77,12 @@ impl Peers {
     }
 }
 
-/// Whether `theirs` answers `ours`.
+/// Checks that `theirs`, the answer of [`Handler::admit`] to the hello `ours`, comes from the
+/// intended peer. A transport calls this before it sends messages or snapshots.
 ///
 /// # Errors
-/// What differs.
-pub(crate) fn check_welcome(ours: &pb::Hello, theirs: &pb::Hello) -> Result<(), Refusal> {
+/// The protocol version, the cluster or the data directory of the peer is not the expected one.
+pub fn check_welcome(ours: &pb::Hello, theirs: &pb::Hello) -> Result<(), Refusal> {
     if theirs.protocol > PROTOCOL || newest(theirs) < ours.protocol {
         return Err(Refusal::Protocol { theirs: theirs.protocol.max(ours.protocol) });
     }

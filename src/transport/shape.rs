@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 
+use super::wire::encoded;
 use super::{Refusal, convert};
 use crate::pb;
 
@@ -80,6 +81,10 @@ static JOINED: Shape = of(0, &[(3, &MEMBERSHIP)]);
 static PROPOSED: Shape = of(0, &[(1, &OUTCOME)]);
 static RESPONSE: Shape = of(0, &[(1, &INFO), (2, &JOINED), (3, &PROPOSED), (5, &REFUSED)]);
 static RECEIVED: Shape = leaf(0);
+static ENVELOPE: Shape = of(size_of::<encoded::Envelope>(), &[(4, &MESSAGE)]);
+static MESSAGES: Shape = of(0, &[(1, &ENVELOPE)]);
+static FRAME: Shape =
+    of(0, &[(1, &HELLO), (2, &MESSAGES), (3, &ENVELOPE), (8, &REQUEST), (9, &RESPONSE)]);
 
 macro_rules! shaped {
     ($($message:ty = $shape:ident),* $(,)?) => {
@@ -96,6 +101,8 @@ shaped! {
     pb::SnapshotReceived = RECEIVED,
     pb::Request = REQUEST,
     pb::Response = RESPONSE,
+    encoded::Envelope = ENVELOPE,
+    encoded::Frame = FRAME,
 }
 
 /// Whether these bytes stay within their bound once decoded; the reason when not.
@@ -103,7 +110,7 @@ fn check(wire: &[u8], shape: &'static Shape) -> Result<(), String> {
     let bound = BASE_COST + COST_PER_BYTE * wire.len();
     let mut left = bound;
     walk(wire, shape, &mut left)
-        .ok_or_else(|| format!("torn, or more than {bound} bytes in memory"))
+        .ok_or_else(|| format!("truncated, not protobuf, or more than {bound} bytes in memory"))
 }
 
 /// Subtracts what the message costs; None when it is torn or `left` does not suffice. The depth

@@ -19,6 +19,7 @@ mod load;
 mod membership;
 mod monitoring;
 mod offline;
+mod own_transport;
 mod parts;
 mod ported;
 mod raftctl;

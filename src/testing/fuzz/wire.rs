@@ -18,8 +18,10 @@ use crate::driver::shared::Shared;
 use crate::pb;
 use crate::replica::outcomes as answers;
 use crate::status::Role;
+use crate::testing::transport_suite::recorder::recorder;
 use crate::transport::grpc::status;
 use crate::transport::shape::{Shaped, decode};
+use crate::transport::wire::{Frame, serve};
 use crate::transport::{Handler, check_welcome, convert};
 use crate::types::{
     ClusterId, ConfState, Identity, Incarnation, Member, Membership, Message, RaftId,
@@ -29,6 +31,7 @@ use crate::types::{
 pub fn wire(data: &[u8]) {
     let Some((kind, frame)) = data.split_first() else { return };
     let frame = Bytes::copy_from_slice(frame);
+    public_encoding(&frame);
     match kind % 8 {
         0 => frame_of::<pb::Batch>(frame, batch),
         1 => frame_of::<pb::Welcome>(frame, welcome),
@@ -42,6 +45,21 @@ pub fn wire(data: &[u8]) {
         6 => refusal(frame),
         _ => frame_of::<pb::Batch>(frame, |b| b.messages.into_iter().for_each(message)),
     }
+}
+
+/// Decodes the bytes as a user's transport does, and serves them as a connection.
+fn public_encoding(bytes: &Bytes) {
+    if let Ok(message) = Message::decode(bytes.clone()) {
+        assert_eq!(Message::decode(message.encode()).as_ref(), Ok(&message));
+    }
+    if let Ok(frame) = Frame::decode(bytes.clone()) {
+        // Long texts are truncated once, and then stay the same.
+        let encoded = frame.encode();
+        assert_eq!(Frame::decode(encoded.clone()).map(Frame::encode), Ok(encoded));
+    }
+    let _context = runtime().enter();
+    let io = tokio::io::join(std::io::Cursor::new(bytes.clone()), tokio::io::sink());
+    let _ = serve(io, &recorder(1).0).now_or_never();
 }
 
 /// Decodes like the codec of a connection. The result must stay the same after encoding.
@@ -66,6 +84,7 @@ fn message(wire: pb::Message) {
     let Ok(message) = convert::from_wire(wire.clone()) else { return };
     // Queues and lanes call these for every message.
     let _ = (message.size(), message.is_bulk());
+    assert_eq!(Message::decode(message.encode()).as_ref(), Ok(&message));
     let there = convert::to_wire(message.clone());
     // The header of a snapshot has several valid encodings. All other fields must be equal.
     let bare = |m: &pb::Message| pb::Message { snapshot: None, ..m.clone() };

@@ -9,12 +9,14 @@ use super::random;
 use crate::node::envelope::{self, Packer};
 use crate::pb;
 use crate::testing::fuzz::wire::ours;
+use crate::transport::recorder;
+use crate::transport::wire::Frame;
 use crate::types::{ClusterId, ConfState, Incarnation, Member, Membership, Position, SnapshotMeta};
 
 /// The seeds by file name.
 pub(super) fn of(target: &str) -> BTreeMap<String, Vec<u8>> {
     let all = match target {
-        "wire" => wire(),
+        "wire" => [wire(), frames()].concat(),
         "gate" => gate(),
         "log_open" => log_open(),
         "snapshot_stream" => snapshot_stream(),
@@ -146,6 +148,27 @@ fn wire() -> Vec<Vec<u8>> {
         tagged(4, &answer(Answer::Done(pb::Done { index: 8, waits: None }))),
         tagged(6, &removed),
     ]
+}
+
+/// Inputs in the public encoding: a message, single frames, and whole connections.
+fn frames() -> Vec<Vec<u8>> {
+    let peers = recorder::peers(2, &[(1, "n1:1")]);
+    let hello = Frame::Hello(peers.hello(&peers.others[0]));
+    let (append, snapshot) = (recorder::append(2, 1, 5, 3), recorder::snapshot(2, 1, 1));
+    let messages = Frame::Messages(vec![append.clone()]);
+    let (start, chunk) = (Frame::Snapshot(snapshot), Frame::Chunk(Bytes::from_static(b"x")));
+    let connection = |frames: &[&Frame]| -> Bytes {
+        let encoded = frames.iter().map(|frame| (*frame).clone().encode());
+        encoded.flat_map(|e| [&(e.len() as u32).to_le_bytes()[..], &e].concat()).collect()
+    };
+    let all = [
+        append.encode(),
+        messages.clone().encode(),
+        start.clone().encode(),
+        connection(&[&hello, &messages, &Frame::Ping, &Frame::AskHeld(1)]),
+        connection(&[&hello, &start, &chunk, &Frame::End]),
+    ];
+    all.iter().map(|bytes| [&[5][..], bytes].concat()).collect()
 }
 
 /// Every kind of member with every kind of past, each with its own steps.

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use futures::StreamExt;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::{Handler, Held, PROTOCOL, Peer, Peers, Refusal, SnapshotStream};
 use crate::lock::lock;
 use crate::pb;
+use crate::transport::{Handler, Held, PROTOCOL, Peer, Peers, Refusal, SnapshotStream, convert};
 use crate::types::{
     ClusterId, ConfState, Identity, Incarnation, Member, Membership, Message, Position, RaftId,
-    Resume, SnapshotMeta, eraftpb,
+    Resume, SnapshotMeta,
 };
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_u128(0xc1);
@@ -94,19 +94,16 @@ pub(crate) fn peers(me: RaftId, others: &[(RaftId, &str)]) -> Peers {
 
 /// An append with one entry of this many bytes.
 pub(crate) fn append(from: RaftId, to: RaftId, index: u64, bytes: usize) -> Message {
-    let entry = eraftpb::Entry { data: vec![7; bytes].into(), ..eraftpb::Entry::default() };
-    let mut inner = eraftpb::Message::default();
-    inner.set_msg_type(eraftpb::MessageType::MsgAppend);
-    (inner.from, inner.to, inner.term, inner.index) = (from, to, 1, index);
-    inner.entries = vec![entry].into();
-    Message::new(inner)
+    let entries = vec![pb::Entry { data: vec![7; bytes].into(), ..pb::Entry::default() }];
+    message(pb::Message { msg_type: 3, from, to, index, entries, ..pb::Message::default() })
 }
 
 pub(crate) fn heartbeat(from: RaftId, to: RaftId, commit: u64) -> Message {
-    let mut inner = eraftpb::Message::default();
-    inner.set_msg_type(eraftpb::MessageType::MsgHeartbeat);
-    (inner.from, inner.to, inner.term, inner.commit) = (from, to, 1, commit);
-    Message::new(inner)
+    message(pb::Message { msg_type: 8, from, to, commit, ..pb::Message::default() })
+}
+
+fn message(wire: pb::Message) -> Message {
+    convert::from_wire(pb::Message { term: 1, ..wire }).expect("invariant: the message is valid")
 }
 
 pub(crate) fn snapshot(from: RaftId, to: RaftId, size: u64) -> Message {
@@ -131,10 +128,8 @@ pub(crate) fn snapshot(from: RaftId, to: RaftId, size: u64) -> Message {
         size,
         crc32: 1,
     };
-    let mut inner = eraftpb::Message::default();
-    inner.set_msg_type(eraftpb::MessageType::MsgSnapshot);
-    (inner.from, inner.to, inner.term) = (from, to, 1);
-    Message { snapshot: Some(Box::new(meta)), ..Message::new(inner) }
+    let snapshot = Some(meta.to_pb());
+    message(pb::Message { msg_type: 7, from, to, snapshot, ..pb::Message::default() })
 }
 
 /// The next news of the kind that `pick` takes; others are dropped.
@@ -151,6 +146,7 @@ pub(crate) async fn until<T>(
 }
 
 /// Waits until `count` messages have arrived, and gives their `index` or `commit`.
+#[cfg(test)]
 pub(crate) async fn arrived(events: &mut UnboundedReceiver<Told>, count: usize) -> Vec<u64> {
     let mut seen = Vec::new();
     while seen.len() < count {
@@ -171,6 +167,16 @@ impl Recorder {
     /// From now on this one is no member any more.
     pub(crate) fn remove(&self, raft_id: RaftId) {
         lock(&self.removed).insert(raft_id);
+    }
+
+    pub(crate) fn readmit(&self, raft_id: RaftId) {
+        lock(&self.removed).remove(&raft_id);
+    }
+
+    /// The response to every request.
+    pub(crate) fn response(&self) -> pb::Response {
+        let done = pb::Done { index: self.raft_id, waits: None };
+        pb::Response { kind: Some(pb::response::Kind::Done(done)) }
     }
 
     pub(crate) fn arc(self) -> Arc<dyn Handler> {
@@ -266,7 +272,6 @@ impl Handler for Recorder {
         if self.hung {
             pending::<()>().await;
         }
-        let done = pb::Done { index: self.raft_id, waits: None };
-        pb::Response { kind: Some(pb::response::Kind::Done(done)) }
+        self.response()
     }
 }

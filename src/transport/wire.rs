@@ -1,0 +1,229 @@
+//! The encoding of everything that a [`Transport`](super::Transport) carries between processes.
+//!
+//! | the network provides | use |
+//! | --- | --- |
+//! | byte streams (TCP, TLS, QUIC, Unix sockets) | [`Connection`] and [`serve`], which implement the whole exchange |
+//! | its own framing (HTTP, a message broker) | [`Frame::encode`] and [`Frame::decode`] |
+//!
+//! # Format
+//!
+//! A frame is this protobuf message. The other types are those of [`pb`].
+//!
+//! ```text
+//! message Frame {
+//!   oneof kind {
+//!     Hello hello = 1;       Messages messages = 2;  Envelope snapshot = 3;  bytes chunk = 4;
+//!     bool end = 5;          uint64 ask_held = 6;    Held held = 7;          Request request = 8;
+//!     Response response = 9; Refusal refused = 10;   bool ping = 11;
+//!   }
+//! }
+//! message Messages { repeated Envelope messages = 1; }
+//! message Held { uint64 bytes = 1; uint32 crc32 = 2; }
+//! message Envelope {            // what `Message::encode` writes
+//!   optional bytes vitals = 1;  // clock and link reports, opaque to a transport
+//!   uint64 file = 2;            // a resumable snapshot: the number of the sender's file,
+//!   uint64 offset = 3;          // and the offset at which the body begins
+//!   Message message = 4;
+//! }
+//! ```
+//!
+//! The format is stable: every later release decodes it, and adds only fields that are safe to
+//! ignore. It has no checksum and no encryption; the network must provide both.
+//!
+//! # Limits
+//!
+//! Decoding never panics, and does not copy payloads. It refuses `n` bytes that would take more
+//! than 64 MiB + 16 × `n` in memory. The caller must limit `n`. The text of a [`Refusal`] is
+//! truncated to 512 bytes when it is encoded.
+
+mod connection;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::convert::{self, MAX_VITALS, malformed};
+use super::{Held, Refusal, shape};
+use crate::pb;
+use crate::types::{Message, Resume};
+pub use connection::{Connection, MAX_FRAME, serve};
+use encoded::Kind;
+
+/// A unit of the exchange between two nodes.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Frame {
+    /// The identity of the sender, for [`Handler::admit`](super::Handler::admit), or its answer.
+    Hello(pb::Hello),
+    /// Raft messages. They have no answer.
+    Messages(Vec<Message>),
+    /// The header of a snapshot, including where its body resumes. Chunks and an `End` follow.
+    Snapshot(Message),
+    /// The next bytes of a snapshot.
+    Chunk(Bytes),
+    /// The end of a snapshot or of the messages. As an answer: the receiver has accepted them.
+    End,
+    /// Asks how much of this snapshot file the receiver holds.
+    AskHeld(u64),
+    /// The answer to `AskHeld`.
+    Held(Held),
+    /// A request for [`Handler::call`](super::Handler::call). It needs no hello.
+    Request(pb::Request),
+    /// The answer to a request. It also carries the errors of commands, with their outcome.
+    Response(pb::Response),
+    /// The answer of a receiver that refuses.
+    Refused(Refusal),
+    /// Keeps a connection alive. The receiver ignores it.
+    Ping,
+}
+
+impl Frame {
+    /// Encodes the frame, without a length prefix.
+    pub fn encode(self) -> Bytes {
+        let kind = match self {
+            Self::Hello(hello) => Kind::Hello(hello),
+            Self::Messages(all) => {
+                Kind::Messages(encoded::Messages { messages: all.into_iter().map(wrap).collect() })
+            }
+            Self::Snapshot(message) => Kind::Snapshot(Box::new(wrap(message))),
+            Self::Chunk(bytes) => Kind::Chunk(bytes),
+            Self::End => Kind::End(true),
+            Self::AskHeld(file) => Kind::AskHeld(file),
+            Self::Held(Held { bytes, crc32 }) => Kind::Held(encoded::Held { bytes, crc32 }),
+            Self::Request(request) => Kind::Request(request),
+            Self::Response(response) => Kind::Response(Box::new(response)),
+            Self::Refused(refusal) => Kind::Refused(convert::refusal_to_wire(refusal)),
+            Self::Ping => Kind::Ping(true),
+        };
+        encoded::Frame { kind: Some(kind) }.encode_to_vec().into()
+    }
+
+    /// Decodes exactly one frame. It is safe to call with untrusted bytes.
+    ///
+    /// # Errors
+    /// [`Refusal::Malformed`] if the bytes are truncated, invalid or above the
+    /// [memory limit](self#limits).
+    pub fn decode(bytes: impl Into<Bytes>) -> Result<Self, Refusal> {
+        let unknown = || malformed("not a raftline frame, or one of a newer release");
+        let frame: encoded::Frame = shape::decode(bytes.into())?;
+        Ok(match frame.kind.ok_or_else(unknown)? {
+            Kind::Hello(hello) => Self::Hello(hello),
+            Kind::Messages(all) => {
+                Self::Messages(all.messages.into_iter().map(unwrap).collect::<Result<_, _>>()?)
+            }
+            Kind::Snapshot(envelope) => Self::Snapshot(unwrap(*envelope)?),
+            Kind::Chunk(bytes) => Self::Chunk(bytes),
+            Kind::End(_) => Self::End,
+            Kind::AskHeld(file) => Self::AskHeld(file),
+            Kind::Held(encoded::Held { bytes, crc32 }) => Self::Held(Held { bytes, crc32 }),
+            Kind::Request(request) => Self::Request(request),
+            Kind::Response(response) => Self::Response(*response),
+            Kind::Refused(wire) => {
+                Self::Refused(convert::refusal_from_wire(wire).ok_or_else(unknown)?)
+            }
+            Kind::Ping(_) => Self::Ping,
+        })
+    }
+}
+
+impl Message {
+    /// Encodes the message in the stable [format](crate::transport::wire#format). For a snapshot,
+    /// this includes its header and where its body resumes, but not the body.
+    pub fn encode(&self) -> Bytes {
+        wrap(self.clone()).encode_to_vec().into()
+    }
+
+    /// Decodes what [`Message::encode`] wrote. It is safe to call with untrusted bytes.
+    ///
+    /// # Errors
+    /// [`Refusal::Malformed`] if the bytes are truncated, invalid or above the
+    /// [memory limit](crate::transport::wire#limits).
+    pub fn decode(bytes: impl Into<Bytes>) -> Result<Self, Refusal> {
+        unwrap(shape::decode(bytes.into())?)
+    }
+}
+
+fn wrap(mut message: Message) -> encoded::Envelope {
+    let (vitals, Resume { file, offset }) = (message.vitals.take(), message.resume);
+    encoded::Envelope { vitals, file, offset, message: Some(convert::to_wire(message)) }
+}
+
+fn unwrap(envelope: encoded::Envelope) -> Result<Message, Refusal> {
+    let encoded::Envelope { vitals, file, offset, message } = envelope;
+    let message = message.ok_or_else(|| malformed("truncated, or not a Raft message"))?;
+    let message = convert::from_wire(message)?;
+    if vitals.as_ref().is_some_and(|vitals| vitals.len() > MAX_VITALS) {
+        return Err(malformed(format!("a status report above {MAX_VITALS} bytes")));
+    }
+    if offset > message.snapshot.as_ref().map_or(0, |meta| meta.size) {
+        return Err(malformed("a snapshot that is resumed beyond its end"));
+    }
+    Ok(Message { vitals, resume: Resume { file, offset }, ..message })
+}
+
+/// The protobuf messages. They are not in `pb`, because a public message can get no new fields.
+pub(super) mod encoded {
+    use super::{Bytes, pb};
+
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub(crate) struct Frame {
+        #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+        pub(super) kind: Option<Kind>,
+    }
+
+    #[derive(Clone, PartialEq, prost::Oneof)]
+    pub(super) enum Kind {
+        #[prost(message, tag = "1")]
+        Hello(pb::Hello),
+        #[prost(message, tag = "2")]
+        Messages(Messages),
+        #[prost(message, tag = "3")]
+        Snapshot(Box<Envelope>),
+        #[prost(bytes, tag = "4")]
+        Chunk(Bytes),
+        #[prost(bool, tag = "5")]
+        End(bool),
+        #[prost(uint64, tag = "6")]
+        AskHeld(u64),
+        #[prost(message, tag = "7")]
+        Held(Held),
+        #[prost(message, tag = "8")]
+        Request(pb::Request),
+        #[prost(message, tag = "9")]
+        Response(Box<pb::Response>),
+        #[prost(message, tag = "10")]
+        Refused(pb::Refusal),
+        #[prost(bool, tag = "11")]
+        Ping(bool),
+    }
+
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub(super) struct Messages {
+        #[prost(message, repeated, tag = "1")]
+        pub(super) messages: Vec<Envelope>,
+    }
+
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub(super) struct Held {
+        #[prost(uint64, tag = "1")]
+        pub(super) bytes: u64,
+        #[prost(uint32, tag = "2")]
+        pub(super) crc32: u32,
+    }
+
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub(crate) struct Envelope {
+        #[prost(bytes = "bytes", optional, tag = "1")]
+        pub(super) vitals: Option<Bytes>,
+        #[prost(uint64, tag = "2")]
+        pub(super) file: u64,
+        #[prost(uint64, tag = "3")]
+        pub(super) offset: u64,
+        /// Required and encoded last, so that a truncated envelope never decodes.
+        #[prost(message, optional, tag = "4")]
+        pub(super) message: Option<pb::Message>,
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;

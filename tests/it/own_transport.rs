@@ -1,0 +1,172 @@
+//! A user's transport over TCP: the conformance suite, and a cluster of three processes.
+
+mod tcp;
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use raftline::testing::transport_suite;
+use raftline::{Config, Mailbox, Raft, Status};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
+use tokio::time::timeout;
+
+use crate::support::{Journal, config, logger, number};
+use tcp::Tcp;
+
+/// If this variable is set, the test below is a node. Its value is the data directory.
+const NODE_DIR: &str = "RAFTLINE_TEST_NODE_DIR";
+/// Separates the answers of a node from the output of the test harness.
+const ANSWER: &str = "answer: ";
+const LONG: Duration = Duration::from_secs(120);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_tcp_transport_passes_the_suite() {
+    transport_suite::run(Tcp::bind).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_processes_replicate_over_the_tcp_transport() {
+    if let Some(dir) = std::env::var_os(NODE_DIR) {
+        return run_node(Path::new(&dir)).await;
+    }
+    let root = tempfile::tempdir().unwrap();
+    let dir = |id: usize| root.path().join(id.to_string());
+    let mut nodes = Vec::new();
+    for id in 1..=3 {
+        nodes.push(Process::spawn(&dir(id)).await);
+    }
+    for id in 1..=3 {
+        start(&mut nodes, id).await;
+    }
+    let leader: usize = nodes[0].ask("voters").await.parse().unwrap();
+    let (follower, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    assert_eq!(nodes[follower - 1].ask("write a").await, "1");
+    assert_eq!(nodes[other - 1].ask("read").await, "a");
+
+    nodes[leader - 1].child.kill().await.unwrap();
+    assert_eq!(nodes[follower - 1].ask("write b").await, "2");
+    nodes[leader - 1] = Process::spawn(&dir(leader)).await;
+    start(&mut nodes, leader).await;
+    assert_eq!(nodes[leader - 1].ask("read").await, "a b");
+
+    // No log holds these commands any more, so an empty node can get them only from a snapshot.
+    for node in &mut nodes {
+        node.ask("compact").await;
+    }
+    nodes[other - 1].child.kill().await.unwrap();
+    nodes[other - 1] = Process::spawn(&root.path().join("empty")).await;
+    start(&mut nodes, other).await;
+    assert_eq!(nodes[other - 1].ask("read").await, "a b");
+    assert_eq!(nodes[other - 1].ask("write c").await, "3");
+    nodes[other - 1].ask("voters").await;
+    assert_ne!(nodes[other - 1].ask("snapshot").await, "0");
+    for node in &mut nodes {
+        assert_eq!(node.ask("read").await, "a b c");
+    }
+    for node in &mut nodes {
+        node.child.kill().await.unwrap();
+    }
+}
+
+async fn start(nodes: &mut [Process], id: usize) {
+    let addrs: Vec<&str> = nodes.iter().map(|node| node.addr.as_str()).collect();
+    let line = format!("{id} {}", addrs.join(" "));
+    nodes[id - 1].ask(&line).await;
+}
+
+/// This test binary, running as a node.
+struct Process {
+    child: Child,
+    output: Lines<BufReader<ChildStdout>>,
+    addr: String,
+}
+
+impl Process {
+    async fn spawn(dir: &Path) -> Self {
+        let test = "own_transport::three_processes_replicate_over_the_tcp_transport";
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command.args(["--exact", test, "--nocapture"]).env(NODE_DIR, dir).kill_on_drop(true);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap()).lines();
+        let mut process = Self { child, output, addr: String::new() };
+        process.addr = process.ask("addr").await;
+        process
+    }
+
+    async fn ask(&mut self, line: &str) -> String {
+        let input = self.child.stdin.as_mut().unwrap();
+        input.write_all(format!("{line}\n").as_bytes()).await.unwrap();
+        input.flush().await.unwrap();
+        loop {
+            let output = timeout(LONG, self.output.next_line()).await.expect(line).unwrap();
+            if let Some((_, answer)) = output.expect("the node has exited").split_once(ANSWER) {
+                return answer.to_owned();
+            }
+        }
+    }
+}
+
+/// Executes the lines of its standard input, until the parent closes it.
+#[expect(clippy::print_stdout, reason = "the parent process reads the answers")]
+async fn run_node(dir: &Path) {
+    let (transport, addr) = Tcp::bind();
+    let config = Config {
+        data_dir: Some(dir.into()),
+        heartbeat: Duration::from_millis(50),
+        snapshot_trailing_entries: 0,
+        ..config()
+    };
+    let raft =
+        Raft::with_transport(transport, &addr, Journal::default(), logger(), config).unwrap();
+    let (mailbox, mut raft) = (raft.mailbox(), Some(raft));
+    let mut input = BufReader::new(tokio::io::stdin()).lines();
+    while let Some(line) = input.next_line().await.unwrap() {
+        let answer = match line.split(' ').collect::<Vec<_>>()[..] {
+            ["addr"] => addr.clone(),
+            ["voters"] => {
+                let voters = |s: &Status| s.members.iter().filter(|m| m.voter).count();
+                let is_ready = |s: &Status| voters(s) == 3 && s.leader_id != 0;
+                mailbox.wait_for(is_ready).await.unwrap().leader_id.to_string()
+            }
+            ["write", command] => {
+                let answer = retry(|| mailbox.propose_once(command, command.to_owned())).await;
+                number(&answer.data).to_string()
+            }
+            ["snapshot"] => mailbox.watch().borrow().snapshot.to_string(),
+            ["read"] => read(&mailbox).await,
+            ["compact"] => {
+                retry(|| mailbox.snapshot_now()).await;
+                String::new()
+            }
+            [id, ref addrs @ ..] => {
+                let addrs: Vec<String> = addrs.iter().map(ToString::to_string).collect();
+                let node = raft.take().unwrap().start(id.parse().unwrap(), addrs);
+                tokio::spawn(async { node.await.unwrap() });
+                String::new()
+            }
+            [] => unreachable!("`split` returns at least one part"),
+        };
+        println!("{ANSWER}{answer}");
+    }
+}
+
+/// All commands, from linearizable reads.
+async fn read(mailbox: &Mailbox) -> String {
+    let mut commands = Vec::new();
+    for at in 0..number(&retry(|| mailbox.query(Vec::new())).await) {
+        commands.push(retry(|| mailbox.query(at.to_string().into_bytes())).await);
+    }
+    String::from_utf8(commands.join(&b' ')).unwrap()
+}
+
+/// For calls that are safe to repeat: the leader may change at any time.
+async fn retry<T, F: Future<Output = raftline::Result<T>>>(call: impl Fn() -> F) -> T {
+    loop {
+        match call().await {
+            Err(error) if error.is_retryable() || error.outcome_unknown() => {}
+            result => return result.unwrap(),
+        }
+    }
+}
