@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use super::{socket, srv};
 use crate::types::srv_name;
+use crate::vfs::is_out_of_files;
 
 /// A target of an SRV record that takes longer to resolve counts as another machine, and holds up no others.
 const SLOW_NAME: Duration = Duration::from_millis(500);
@@ -65,7 +66,7 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
         Ok(found) => Ok(found.collect()),
         // Without a free file descriptor, the system's resolver reports an unknown name.
         Err(error) => Err(match UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)) {
-            Err(cause) if socket::is_out_of_files(&cause) => socket::explain(&cause),
+            Err(cause) if is_out_of_files(&cause) => socket::explain(&cause),
             _ => format!("the host name does not resolve ({error}); correct the address"),
         }),
     }

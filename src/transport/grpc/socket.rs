@@ -15,15 +15,13 @@ use tonic::codegen::Service;
 use tonic::transport::Uri;
 
 use super::state::Observed;
-use crate::vfs;
+use crate::vfs::is_out_of_files;
 
 /// Limit of unsent bytes in the kernel's send buffer. A ping waits behind them, and on a slow link
 /// the default of several megabytes takes longer than the keep-alive timeout. No safe API sets this
 /// on other systems. There, bulk connections rely on their longer timeout.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 const MAX_UNSENT: u32 = 128 << 10;
-/// The error of Windows Sockets for "too many open sockets".
-const WSAEMFILE: i32 = 10024;
 
 /// Connects.
 ///
@@ -31,11 +29,6 @@ const WSAEMFILE: i32 = 10024;
 /// The address, and what the system says.
 pub(super) async fn connect(target: SocketAddr) -> Result<TcpStream, String> {
     open(target).await.map_err(|e| format!("{target}: {}", explain(&e)))
-}
-
-/// Whether the process or the system has no free file descriptor.
-pub(super) fn is_out_of_files(error: &io::Error) -> bool {
-    vfs::is_out_of_files(error) || (cfg!(windows) && error.raw_os_error() == Some(WSAEMFILE))
 }
 
 /// Whether the peer has closed or reset the connection. Each system reports that differently:

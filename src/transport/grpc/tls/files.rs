@@ -21,8 +21,8 @@ use super::own::{self, Validity};
 use super::pem::Pem;
 use super::words::ALGORITHMS;
 use crate::config::Tls;
-use crate::transport::grpc::socket::is_out_of_files;
 use crate::types::NodeId;
+use crate::vfs::is_out_of_files;
 
 /// The protocol that both ends agree on: HTTP/2.
 const ALPN: &[u8] = b"h2";

@@ -132,11 +132,8 @@ fn a_file_that_is_being_written_and_a_lack_of_descriptors_change_nothing() {
     let (own, whole) = (with(Some(tls.clone())), Files::read(&tls));
     trust(&tls, &[&ca]);
     own.reread(Files::read(&tls), Some(whole), year(2500));
-    // ERROR_TOO_MANY_OPEN_FILES and WSAEMFILE; EMFILE and ENFILE.
-    for code in if cfg!(windows) { [4, 10024] } else { [24, 23] } {
-        let failed = Files::read_with(&tls, |_| Err(std::io::Error::from_raw_os_error(code)));
-        own.reread(failed.clone(), Some(failed), year(2500));
-    }
+    let failed = Files::read_with(&tls, |_| Err(crate::vfs::out_of_files()));
+    own.reread(failed.clone(), Some(failed), year(2500));
     assert_eq!((own.loaded().unwrap().trust.roots.len(), own.notice()), (2, None));
     own.reread(Files::read(&tls), Some(Files::read(&tls)), year(2500));
     assert_eq!(own.loaded().unwrap().trust.roots.len(), 1);
