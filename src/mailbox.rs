@@ -31,7 +31,7 @@ use crate::driver::reachability::outcomes::Path;
 use crate::driver::reachability::patience;
 use crate::driver::shared::{Keeper, Phase, Shared};
 use crate::error::{Error, Result};
-use crate::node::envelope::{self, NOTED};
+use crate::node::envelope::{self, V2};
 use crate::node::event::{Again, Applied, Event, Freshness, Proposal, Read};
 use crate::reply::clock::{self, Time};
 use crate::reply::{Reply, Waiter};
@@ -149,7 +149,7 @@ impl Mailbox {
         let is_first =
             matches!(self.shared.keeper, Keeper::Store) && !self.shared.status.borrow().uses_keys;
         let program = if is_first { self.shared.config.program_version } else { 0 };
-        let left = self.await_versions(NOTED, program).await?;
+        let left = self.await_versions(V2, program).await?;
         let waiter = self.post(data, true)?;
         match self.settle(waiter, left).await {
             Err(Error::Rejected(reason)) if reason == ANSWER_DROPPED => Err(Error::ReplyLost),

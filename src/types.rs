@@ -260,7 +260,7 @@ pub struct Message {
     pub(crate) snapshot: Option<Box<SnapshotMeta>>,
     /// Which commands the snapshot holds. None: nothing was ever noted.
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
-    pub(crate) aside: Aside,
+    pub(crate) aside: HeartbeatExtra,
     /// A private message between the nodes, from protocol version 3 on: see `node::vitals`.
     pub(crate) vitals: Option<Bytes>,
     pub(crate) resume: Resume,
@@ -278,7 +278,7 @@ pub(crate) struct Resume {
 /// Fields of a heartbeat, or of its response, that are not part of Raft. 0 means unknown: earlier
 /// releases do not send these fields, and ignore them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Aside {
+pub(crate) struct HeartbeatExtra {
     /// One more than the last index that the sender's Store has applied.
     pub(crate) applied: Index,
     /// In a heartbeat, how healthy the leader finds the cluster: 1 healthy, 2 degraded, 3 at risk,
@@ -304,7 +304,7 @@ impl Message {
             inner,
             snapshot: None,
             sessions: None,
-            aside: Aside::default(),
+            aside: HeartbeatExtra::default(),
             vitals: None,
             resume: Resume::default(),
         }

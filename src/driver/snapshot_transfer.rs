@@ -31,7 +31,7 @@ use super::pace::Pace;
 use crate::error::StorageError;
 use crate::lock::lock;
 use crate::node::event::{Event, Transferred};
-use crate::node::retention::Obsolete;
+use crate::node::snapshots::Obsolete;
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::tasks;

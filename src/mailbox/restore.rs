@@ -9,7 +9,7 @@ use crate::config::LONGEST_TIMEOUT;
 use crate::driver::restore::Restore;
 use crate::driver::restore::source::Source;
 use crate::error::{Error, Result};
-use crate::node::envelope::NOTED;
+use crate::node::envelope::V2;
 use crate::node::event::Freshness;
 use crate::offline::STREAM;
 use crate::snapshot::sequential::BackupReader;
@@ -87,7 +87,7 @@ impl Mailbox {
 
     async fn replace_state(&self, source: Source, foreign: bool) -> Result<Index> {
         // A member of an earlier release would take a newer file, and stop at it.
-        self.await_versions(NOTED.max(source.meta.membership.protocol), 0).await?;
+        self.await_versions(V2.max(source.meta.membership.protocol), 0).await?;
         let caller = self.shared.caller().ok_or(Error::ShuttingDown)?;
         let theirs = source.meta.membership.cluster_id;
         let ours = self.shared.view().cluster().ok_or(Error::NoLeader)?.0;

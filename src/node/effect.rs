@@ -29,7 +29,7 @@ pub(crate) enum Effect {
     /// Drop the log up to `through`, and all snapshots older than `keep_snapshot`.
     Compact { through: Position, keep_snapshot: Index },
     /// Remove these snapshot files, before any later `Capture` writes one.
-    DropSnapshots(super::retention::Obsolete),
+    DropSnapshots(super::snapshots::Obsolete),
     /// Forward this request to the node that leads.
     Forward { leader: Leader, work: Forward },
     /// The membership changed and its record is durable: connect to these members.

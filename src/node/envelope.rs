@@ -30,7 +30,7 @@ const TIME: u8 = 5;
 /// Version and kind.
 const HEADER: usize = 2;
 /// The first version whose commands have notes.
-pub(crate) const NOTED: u32 = 2;
+pub(crate) const V2: u32 = 2;
 /// Before the commands, from that version on: their length.
 const LENGTH: usize = 4;
 /// In the length of a command: it begins with a key. `max_entry_size` leaves this bit free.
@@ -65,7 +65,7 @@ pub(crate) struct Packer {
 impl Packer {
     /// Packs commands for readers of this protocol version.
     pub(crate) fn new(protocol: u32, capacity: usize) -> Self {
-        let noted = protocol >= NOTED;
+        let noted = protocol >= V2;
         let mut data = Vec::with_capacity(capacity + HEADER + LENGTH);
         data.extend_from_slice(&[version_byte(protocol), COMMANDS]);
         if noted {
@@ -157,7 +157,7 @@ pub(crate) fn raise(version: u32) -> Bytes {
 
 /// The payload of the entry that replaces the state by a backup.
 pub(crate) fn replace(BackupId { membership, number }: BackupId) -> Bytes {
-    let header = [version_byte(NOTED), REPLACE];
+    let header = [version_byte(V2), REPLACE];
     [&header[..], &membership.to_le_bytes(), &number.to_le_bytes()].concat().into()
 }
 
@@ -199,8 +199,8 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
             return Err(format!("the entry {}", protocol::too_new(version, speaks, release)));
         }
         (protocol::OLDEST, MEMBERSHIP) => return Ok(Envelope::Membership(body)),
-        (NOTED.., RAISE) => return Ok(Envelope::Raise(version)),
-        (NOTED.., REPLACE) => {
+        (V2.., RAISE) => return Ok(Envelope::Raise(version)),
+        (V2.., REPLACE) => {
             return Ok(Envelope::Replace(
                 backup_id(&body).ok_or("the name of a backup is damaged")?,
             ));
@@ -213,7 +213,7 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
             count_commands(&body, false)?;
             return Ok(Envelope::Commands(body, pb::Notes::default()));
         }
-        (NOTED.., COMMANDS) => {}
+        (V2.., COMMANDS) => {}
         _ => return Err(format!("an entry of protocol version {version} has no kind {kind}")),
     }
     let (commands, notes) = split(&body).ok_or("packed commands end early")?;
@@ -296,7 +296,7 @@ mod tests {
                 panic!("not commands")
             };
             assert_eq!(commands(&body).collect::<Vec<_>>(), [&b"a"[..], b"", b"ccc"]);
-            assert_eq!(found == notes, protocol >= NOTED);
+            assert_eq!(found == notes, protocol >= V2);
             assert_eq!(commands(&without(&body, &[0, 2])).collect::<Vec<_>>(), [b""]);
         }
     }
@@ -304,7 +304,7 @@ mod tests {
     #[test]
     fn a_command_keeps_its_key() {
         let keyed = with_key(b"key", b"command").unwrap();
-        let mut packer = Packer::new(NOTED, 0);
+        let mut packer = Packer::new(V2, 0);
         for (command, keyed) in [(&b"a"[..], false), (&keyed, true), (b"b", false)] {
             packer.push(command, keyed);
         }

@@ -63,7 +63,7 @@ pub(crate) enum Event {
     /// The free space on the log's disk.
     Room(Room),
     /// The other resources were measured.
-    Resources(super::room::Resources),
+    Resources(super::disk_space::Resources),
     /// A transfer of a snapshot ended.
     SnapshotSent { to: RaftId, how: Transferred },
     /// This percentage of a snapshot has been sent to a peer.

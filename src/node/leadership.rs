@@ -5,7 +5,7 @@ use litemap::LiteMap;
 use raft_rs::StateRole;
 
 use super::Node;
-use super::storing::Storing;
+use super::apply_progress::Storing;
 use crate::error::{Error, Leader};
 use crate::reply::Reply;
 use crate::rng::Rng;

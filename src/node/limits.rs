@@ -1,6 +1,6 @@
 //! The settings of a node.
 
-use super::{envelope, gate};
+use super::{envelope, validate};
 use crate::config::Config;
 use crate::log::MUCH_TO_WRITE;
 use crate::types::Index;
@@ -30,7 +30,7 @@ pub(super) struct Limits {
     pub(super) protocol: u32,
     /// The version of the user's program.
     pub(super) program: u32,
-    pub(super) gate: gate::Limits,
+    pub(super) gate: validate::Limits,
 }
 
 impl Limits {
@@ -57,8 +57,8 @@ impl Limits {
             skip_apply: c.skip_apply.clone(),
             speaks,
             protocol: c.newest_protocol().min(speaks),
-            program: if speaks >= envelope::NOTED { c.program_version } else { 0 },
-            gate: gate::Limits::new(c),
+            program: if speaks >= envelope::V2 { c.program_version } else { 0 },
+            gate: validate::Limits::new(c),
         }
     }
 }

@@ -13,9 +13,9 @@
 //!   (`answers`).
 
 mod answers;
+mod catch_up;
 mod plan;
 mod replacement;
-mod rounds;
 pub(crate) mod versions;
 
 use std::collections::VecDeque;
@@ -52,7 +52,7 @@ pub(super) struct Changes {
     /// that is left.
     joint: Option<Reply<Changed>>,
     answers: answers::Answers,
-    rounds: rounds::Rounds,
+    rounds: catch_up::Rounds,
     /// How often this leader has tried to hand over before it leaves the present joint configuration.
     handovers: u32,
     /// When data directories were admitted, in ticks, while this node leads.

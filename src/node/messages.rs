@@ -1,7 +1,7 @@
 //! Checks the messages of peers and passes them to the engine.
 
 use super::Node;
-use super::gate::{self, GateView, Severity};
+use super::validate::{self, GateView, Severity};
 use crate::error::{Error, StorageError};
 use crate::log::cache;
 use crate::protocol::{self, Release};
@@ -45,7 +45,7 @@ impl Agreed {
         self,
         message: &Message,
         ours: impl Fn(Index) -> Option<Term>,
-    ) -> Result<(), gate::Reject> {
+    ) -> Result<(), validate::Reject> {
         let m = &message.inner;
         let cut = match m.get_msg_type() {
             MessageType::MsgAppend => Some((m.index, m.log_term)),
@@ -60,7 +60,7 @@ impl Agreed {
         for (index, term) in all.take_while(|(index, _)| *index <= self.index) {
             // A compacted entry is committed. Its term is no longer known.
             if ours(index).is_some_and(|ours| ours != 0 && ours != term) {
-                return Err(gate::Reject::RewritesOwnTerm { index, term: m.term });
+                return Err(validate::Reject::RewritesOwnTerm { index, term: m.term });
             }
         }
         Ok(())
@@ -78,10 +78,10 @@ impl Node {
             self.reads.nonce(),
             limits,
         );
-        let admitted = gate::admit(&mut message.inner, from, &view)
+        let admitted = validate::admit(&mut message.inner, from, &view)
             .and_then(|()| self.agreed.keeps(&message, |index| self.term_of(index)));
         // A start beside a newer database takes the entries of an older copy for committed.
-        if matches!(admitted, Ok(()) | Err(gate::Reject::ContradictsCommitted { .. }))
+        if matches!(admitted, Ok(()) | Err(validate::Reject::ContradictsCommitted { .. }))
             && let Err(error) = self.holds_what_counts(&message)
         {
             return self.fail(error);
@@ -117,7 +117,7 @@ impl Node {
                 let read =
                     read.and_then(|()| self.check_sessions(&meta, message.sessions.is_some()));
                 if let Err(reject) =
-                    read.and_then(|()| gate::membership_goes_on(&meta, ours, commit))
+                    read.and_then(|()| validate::membership_goes_on(&meta, ours, commit))
                 {
                     return self.refuse(from, &message, reject);
                 }
@@ -142,7 +142,8 @@ impl Node {
         use MessageType as T;
         let asks = matches!(message.inner.get_msg_type(), T::MsgRequestVote | T::MsgRequestPreVote);
         if zoo::has(Bug::VoteForAnyLog) && asks {
-            (message.inner.index, message.inner.log_term) = (gate::MAX_INDEX, gate::MAX_INDEX);
+            (message.inner.index, message.inner.log_term) =
+                (validate::MAX_INDEX, validate::MAX_INDEX);
         }
         // An error means that the engine does not know the sender as a member. The message is ignored.
         let _ = self.raw.step(message.inner);
@@ -203,23 +204,23 @@ impl Node {
     }
 
     /// Refuses a membership that names a protocol version which this program does not read.
-    fn check_version(&self, theirs: &Membership) -> Result<(), gate::Reject> {
+    fn check_version(&self, theirs: &Membership) -> Result<(), validate::Reject> {
         let (version, speaks) = (theirs.protocol, self.limits.speaks);
         if version <= speaks {
             return Ok(());
         }
         let reason = protocol::too_new(version, speaks, Release::of(version));
-        Err(gate::Reject::Membership { reason: format!("a snapshot {reason}") })
+        Err(validate::Reject::Membership { reason: format!("a snapshot {reason}") })
     }
 
     /// Refuses a newer snapshot that does not say which commands it holds, although the log before it does (R23).
-    fn check_sessions(&self, meta: &SnapshotMeta, given: bool) -> Result<(), gate::Reject> {
+    fn check_sessions(&self, meta: &SnapshotMeta, given: bool) -> Result<(), validate::Reject> {
         let is_newer = meta.position.index > self.raw.raft.raft_log.committed;
         if given || !is_newer || self.once.sessions().is_blank() || zoo::has(Bug::SessionsLeftOut) {
             return Ok(());
         }
         let reason = "a snapshot comes without the numbers of its commands".to_owned();
-        Err(gate::Reject::Membership { reason })
+        Err(validate::Reject::Membership { reason })
     }
 
     fn term_of(&self, index: Index) -> Option<Term> {
@@ -242,7 +243,7 @@ impl Node {
         bytes > 0 && self.room_after(bytes).is_spent()
     }
 
-    fn refuse(&mut self, from: RaftId, message: &Message, reject: gate::Reject) {
+    fn refuse(&mut self, from: RaftId, message: &Message, reject: validate::Reject) {
         match reject.severity() {
             Severity::Stale if !zoo::has(Bug::StaleIsHostile) => {}
             Severity::Stale | Severity::Hostile => {

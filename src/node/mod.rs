@@ -9,40 +9,37 @@
 //! `handle` passes one event to the engine. `poll` proposes what is queued, takes every Ready, and
 //! returns the effects in the order in which the driver must carry them out.
 
+mod apply_progress;
 mod clocks;
 pub(crate) mod conf_change;
 pub(crate) mod context;
+pub(crate) mod disk_space;
 pub(crate) mod effect;
 pub(crate) mod envelope;
 pub(crate) mod event;
-mod gate;
+#[cfg(any(test, feature = "testing"))]
+pub(crate) mod inspect;
 mod leadership;
 mod limits;
+mod log_eviction;
 mod membership;
 mod messages;
 mod on_demand;
-pub(crate) mod once;
 mod pipeline;
 mod preference;
-#[cfg(any(test, feature = "testing"))]
-pub(crate) mod probe;
-mod probing;
+mod probe_throttle;
 mod proposals;
 mod reads;
 mod ready;
 mod replay;
 mod report;
-pub(crate) mod resume;
-pub(crate) mod retention;
-pub(crate) mod room;
-mod snapshots;
+pub(crate) mod sessions;
+pub(crate) mod snapshots;
 mod start;
-mod storing;
 mod successor;
-mod syncing;
 #[cfg(test)]
 mod tests;
-mod unloading;
+mod validate;
 mod vitals;
 
 use raft_rs::RawNode;
@@ -78,12 +75,12 @@ pub(crate) struct Node {
     logged: HardState,
     pipeline: pipeline::Pipeline,
     proposals: proposals::Proposals,
-    once: once::Once,
+    once: sessions::Once,
     reads: reads::Reads,
     changes: membership::Changes,
-    probes: probing::Probes,
+    probes: probe_throttle::Probes,
     snapshots: snapshots::Snapshots,
-    unloading: unloading::Unloading,
+    unloading: log_eviction::Unloading,
     leadership: leadership::Leadership,
     /// The last index given to the Store's queue, or known to be in the Store.
     emitted: Index,
@@ -104,7 +101,7 @@ pub(crate) struct Node {
     out: Vec<Effect>,
     /// The free space of the log or of the Store, whichever is less.
     room: Room,
-    measured: room::Measured,
+    measured: disk_space::Measured,
     /// The size of the largest command refused lately for lack of disk space, and the tick at which this node
     /// forgets it.
     lacked: (u64, u64),
@@ -324,7 +321,7 @@ impl Node {
             return;
         }
         let Some(leader) = self.leader() else { return };
-        let proposals = self.proposals.send_away(self.protocol() >= envelope::NOTED);
+        let proposals = self.proposals.send_away(self.protocol() >= envelope::V2);
         if !proposals.is_empty() {
             let work = Forward::Propose(proposals);
             self.out.push(Effect::Forward { leader: leader.clone(), work });

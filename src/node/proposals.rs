@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::Node;
-use super::envelope::{NOTED, Packer};
+use super::envelope::{Packer, V2};
 use super::event::{Again, Proposal};
 use crate::error::Error;
 use crate::log::Room;
@@ -179,14 +179,14 @@ impl Proposals {
                 p.reply.leave_to_twin();
                 continue;
             }
-            if p.keyed && protocol < NOTED {
+            if p.keyed && protocol < V2 {
                 self.parked.push(p);
                 continue;
             }
             if p.reply.begin() || zoo::has(Bug::ProposeAbandoned) {
                 packer.push(&p.data, p.keyed);
                 notes.keyed |= p.keyed;
-                if protocol >= NOTED {
+                if protocol >= V2 {
                     self.own.number(&mut p);
                     note(&mut notes.runs, &p.again, own);
                 }
@@ -324,7 +324,7 @@ impl Node {
             return self.replay.held.push(proposal);
         }
         // From a peer that has applied more of the log. Own ones always may come again.
-        if proposal.keyed && self.protocol() < NOTED && proposal.again == Again::Never {
+        if proposal.keyed && self.protocol() < V2 && proposal.again == Again::Never {
             return proposal.reply.send(Err(Error::NotLeader { leader: None }));
         }
         if let Again::Of(sender, _) = &proposal.again
@@ -336,7 +336,7 @@ impl Node {
                 return proposal.reply.send(Err(Error::Membership(reason)));
             }
             // This leader has not applied the entry yet that lets it recognise commands.
-            if self.protocol() < NOTED {
+            if self.protocol() < V2 {
                 return proposal.reply.send(Err(Error::NotLeader { leader: None }));
             }
         }

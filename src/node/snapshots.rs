@@ -7,6 +7,10 @@
 //!   if need be at the same index. Until that one is durable and recorded, the old file, its record
 //!   and the log above it stay.
 
+mod checkpoint;
+mod pins;
+mod retention;
+
 use litemap::LiteMap;
 use raft_rs::{ProgressState, SnapshotStatus};
 
@@ -14,12 +18,13 @@ use super::Node;
 use super::effect::{Effect, Job};
 use super::event::Transferred;
 use super::on_demand::Asked;
-use super::resume::Pin;
-use super::retention::Obsolete;
-use super::syncing::Syncing;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::types::{Index, Message, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
+use checkpoint::Syncing;
+use pins::Pin;
+pub(crate) use pins::RESUME_WITHIN;
+pub(crate) use retention::Obsolete;
 
 /// The time before a snapshot that failed or was lost is taken again, in election timeouts.
 const RETRY_TIMEOUTS: u64 = 5;

@@ -4,7 +4,7 @@ use raft_rs::{RawNode, ReadOnlyOption};
 
 use super::effect::{Effect, Job};
 use super::membership::versions;
-use super::once::{self, Once};
+use super::sessions::{self, Once};
 use super::snapshots::Snapshots;
 use super::{Limits, Node, ready};
 use crate::config::Config;
@@ -149,7 +149,8 @@ impl Node {
             .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })?;
         let limits = Limits::new(config, boot.speaks);
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
-        let (session, nonce) = (once::session(&boot.identity, token), nonce(&boot.identity, token));
+        let (session, nonce) =
+            (sessions::session(&boot.identity, token), nonce(&boot.identity, token));
         let mut node = Self {
             raw,
             once: Once::new(boot.sessions, applied, meta.as_ref(), &limits),

@@ -14,7 +14,7 @@ use crate::pb;
 use crate::pb::refusal::Kind;
 use crate::transport::Refusal;
 use crate::types::sessions::Sessions;
-use crate::types::{Aside, Message, SnapshotMeta, eraftpb};
+use crate::types::{HeartbeatExtra, Message, SnapshotMeta, eraftpb};
 use eraftpb::{EntryType, MessageType};
 
 /// Size in memory of an entry of the engine, without its payload.
@@ -102,7 +102,7 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
         (true, None) => return Err(malformed("snapshot message without a header")),
         (false, Some(_)) => return Err(malformed("snapshot header on another message")),
     };
-    let aside = Aside {
+    let aside = HeartbeatExtra {
         applied: wire.applied,
         health: wire.health,
         protocol: wire.protocol,

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::{STALL, blocking};
 use crate::error::StorageError;
 use crate::lock::lock;
-use crate::node::resume::RESUME_WITHIN;
+use crate::node::snapshots::RESUME_WITHIN;
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::tasks;
 use crate::transport::{Held, Refusal};

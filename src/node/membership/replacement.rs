@@ -30,7 +30,7 @@ pub(super) struct Replacements {
 impl Node {
     /// Appends the entry. The caller is answered when it is committed.
     pub(in crate::node) fn replace_state(&mut self, backup: BackupId, reply: Reply<Applied>) {
-        if !self.may_change() || self.protocol() < envelope::NOTED {
+        if !self.may_change() || self.protocol() < envelope::V2 {
             return reply.send(Err(Error::NotLeader { leader: None }));
         }
         let same = self.membership.as_ref().is_some_and(|m| m.index == backup.membership);

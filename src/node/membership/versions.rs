@@ -12,7 +12,7 @@
 use litemap::LiteMap;
 
 use super::super::effect::Effect;
-use super::super::envelope::{NOTED, Packer};
+use super::super::envelope::{Packer, V2};
 use super::super::{Node, envelope, proposals};
 use crate::error::Error;
 use crate::pb;
@@ -110,7 +110,7 @@ impl Node {
     /// Raises the version of the user's program if every member runs a newer one.
     pub(super) fn raise_program(&mut self) {
         let known = self.once.sessions().program().max(self.changes.versions.proposed);
-        if self.limits.program <= known || self.protocol() < NOTED || self.lacks_room() {
+        if self.limits.program <= known || self.protocol() < V2 || self.lacks_room() {
             return;
         }
         // A node that is joining may run an older program.

@@ -67,7 +67,7 @@ fn a_command_with_a_key_waits_until_every_member_knows_keys() {
         }
         assert!(!p.has_queued());
         p.sweep();
-        assert_eq!(p.pack(usize::MAX, NOTED, 0).len(), 1);
+        assert_eq!(p.pack(usize::MAX, V2, 0).len(), 1);
     }
 }
 

@@ -16,6 +16,7 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::node::effect::{Effect, Forward, Job};
 use crate::node::event::{Event, Transferred};
+use crate::node::inspect::Probe;
 use crate::node::{Boot, Node};
 use crate::replica::outcomes;
 use crate::types::eraftpb::MessageType;
@@ -195,8 +196,7 @@ impl Cluster {
     }
 
     pub(super) fn leader(&self) -> Option<NodeId> {
-        let leads =
-            |m: &Machine| m.node.as_ref().filter(|n| n.is_leader()).map(|n| n.raw.raft.term);
+        let leads = |m: &Machine| m.node.as_ref().filter(|n| n.is_leader()).map(|n| n.probe().term);
         let all = self.machines.iter().filter_map(|(id, m)| Some((leads(m)?, *id)));
         all.max().map(|(_, id)| id)
     }
@@ -375,12 +375,13 @@ impl Cluster {
     /// Checks I1, and the node's own state.
     fn check(&mut self, id: NodeId) {
         let Some(node) = &self.at(id).node else { return };
-        let (term, raft_id, leads) = (node.raw.raft.term, node.raft_id, node.is_leader());
-        let log = &node.raw.raft.raft_log;
-        assert!(node.emitted <= log.committed, "I8: emitted above commit");
-        assert!(node.cache().compacted().index <= node.emitted, "I8: compacted above emitted");
+        let Probe { term, raft_id, leads, commit, emitted, compacted, .. } = node.probe();
+        assert!(emitted <= commit, "I8: emitted above commit");
+        assert!(compacted <= emitted, "I8: compacted above emitted");
         if leads {
-            assert!(node.voters().contains(&raft_id), "H1: node {id} leads and is no voter");
+            let ConfState { voters, voters_outgoing, .. } = node.conf();
+            let votes = voters.contains(&raft_id) || voters_outgoing.contains(&raft_id);
+            assert!(votes, "H1: node {id} leads and is no voter");
             let first = *self.leaders.entry(term).or_insert(raft_id);
             assert_eq!(first, raft_id, "I1: two leaders in term {term}");
         }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use crate::log::{LogBatch, SnapshotRecord};
-use crate::node::retention::Obsolete;
+use crate::node::snapshots::Obsolete;
 use crate::types::sessions::{self, Sessions};
 use crate::types::{Entry, HardState, Identity, Index, Membership, Position, SnapshotMeta};
 

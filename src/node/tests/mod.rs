@@ -10,18 +10,19 @@
 //!   `advance_append_async()` calls the engine.
 //! - R13, H15: the driver's inbox keeps the order. `h15_at_most_one_tick` shows why it matters.
 //! - R16: the transport. R18: the log, and the builder that wires the parts.
-//! - H11: in `h9_hostile_messages`. Every rule of the gate: in `gate/tests.rs`.
+//! - H11: in `h9_hostile_messages`. Every rule of the gate: in `validate/tests.rs`.
 //! - H12: `LogCache` never fails, as its own tests check.
 //! - H16: below. The engine counts an entry as durable after its first write, even if the entry is replaced
 //!   and written again.
-//! - H17: `probing.rs`.
+//! - H17: `probe_throttle.rs`.
 
 mod calls;
 mod clocks;
 mod cluster;
 mod copies;
 mod disk;
-mod probing;
+mod log_eviction;
+mod probe_throttle;
 mod repeats;
 mod replay;
 mod script;
@@ -29,7 +30,6 @@ mod snapshots;
 mod successor;
 mod text;
 mod told;
-mod unloading;
 mod walk;
 mod weights;
 

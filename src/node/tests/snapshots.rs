@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use super::cluster::{Cluster, Load, Packet, addr, incarnation};
 use crate::config::Config;
 use crate::log::Room;
+use crate::node::disk_space::Resources;
 use crate::node::effect::Job;
 use crate::node::event::{Change, Event};
-use crate::node::resume::RESUME_WITHIN;
-use crate::node::room::Resources;
+use crate::node::snapshots::RESUME_WITHIN;
 use crate::reply::reply;
 use crate::types::{Index, NodeId, SnapshotMeta};
 

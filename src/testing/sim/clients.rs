@@ -200,7 +200,7 @@ impl World {
     /// it does.
     fn with_key(&mut self, node: NodeId, command: Bytes) -> Bytes {
         // In other runs, a machine that stays old or is gone for good may hold the protocol version back.
-        let will_rise = self.at(node).speaks >= envelope::NOTED
+        let will_rise = self.at(node).speaks >= envelope::V2
             && self.plan.get(Knob::StayMixed) == 0
             && self.plan.get(Knob::HealSome) == 0
             && self.plan.has_churn();
@@ -222,7 +222,7 @@ impl World {
 
     fn knows_keys(&self, node: NodeId) -> bool {
         let members = self.machines[&node].node().and_then(|node| node.members());
-        members.is_some_and(|m| m.protocol >= envelope::NOTED)
+        members.is_some_and(|m| m.protocol >= envelope::V2)
     }
 
     /// Many proposals at once to one node.

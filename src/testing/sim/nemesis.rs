@@ -440,7 +440,7 @@ impl World {
             let held = m.paused_until.max(m.stalled_until) > now;
             // An acknowledged entry that is not committed yet could be committed later by counting
             // the acknowledgement of this disk.
-            let settled = |p: crate::node::probe::Probe| p.commit >= last && p.last == last;
+            let settled = |p: crate::node::inspect::Probe| p.commit >= last && p.last == last;
             let knows = m.node().is_some_and(|n| settled(n.probe()));
             let holds = self.oracle.durable(m.id).last_index() >= last;
             m.id == id || !takes_part(m) || (!held && knows && holds)

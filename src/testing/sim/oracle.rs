@@ -13,7 +13,7 @@ use super::marks::{Mark, Marks};
 use super::schedule::Time;
 use super::subject::{DIGEST, mix};
 use crate::error::Error;
-use crate::node::probe::Probe;
+use crate::node::inspect::Probe;
 use crate::node::{Node, envelope};
 use crate::replica::batch::{Answers, Batch};
 use crate::store::Context;

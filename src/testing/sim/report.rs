@@ -7,7 +7,7 @@ use super::marks::{Mark, Marks};
 use super::plan::{FAULTS, Knob, Plan};
 use super::schedule::{SECOND, Time};
 use super::subject::mix;
-use crate::node::probe::Probe;
+use crate::node::inspect::Probe;
 use crate::testing::again;
 use crate::types::NodeId;
 

@@ -1,7 +1,7 @@
 //! R24: transfers that break off, between a real sender and a real receiver.
 
 use super::*;
-use crate::node::resume::RESUME_WITHIN;
+use crate::node::snapshots::RESUME_WITHIN;
 use crate::snapshot::fake_disk::Failing;
 use crate::types::Resume;
 

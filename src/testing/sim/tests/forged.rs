@@ -235,17 +235,17 @@ fn nothing_of_a_node_goes_back_while_it_runs() {
     let old = node(1, 5, &[], &[1, 2, 3]).probe();
     let (oracle, up) = (Oracle::default(), |p| p + 1);
     for (mend, text) in [
-        (crate::node::probe::Probe { commit: up(old.commit), ..old }, "I7: node 1: commit"),
-        (crate::node::probe::Probe { emitted: up(old.emitted), ..old }, "I7: node 1 emits again"),
-        (crate::node::probe::Probe { compacted: up(old.compacted), ..old }, "come back"),
+        (crate::node::inspect::Probe { commit: up(old.commit), ..old }, "I7: node 1: commit"),
+        (crate::node::inspect::Probe { emitted: up(old.emitted), ..old }, "I7: node 1 emits again"),
+        (crate::node::inspect::Probe { compacted: up(old.compacted), ..old }, "come back"),
     ] {
         oracle.forward_only(1, &old, &mend);
         fires(text, || oracle.forward_only(1, &mend, &old));
     }
     for (broken, text) in [
-        (crate::node::probe::Probe { compacted: up(old.emitted), ..old }, "compacted above"),
-        (crate::node::probe::Probe { emitted: up(old.commit), ..old }, "emitted above"),
-        (crate::node::probe::Probe { commit: up(old.last), ..old }, "commit above"),
+        (crate::node::inspect::Probe { compacted: up(old.emitted), ..old }, "compacted above"),
+        (crate::node::inspect::Probe { emitted: up(old.commit), ..old }, "emitted above"),
+        (crate::node::inspect::Probe { commit: up(old.last), ..old }, "commit above"),
     ] {
         oracle.bounds(1, &old);
         fires(text, || oracle.bounds(1, &broken));

@@ -9,8 +9,8 @@
 //! - The previous one is removed before the next one is written, unless that is a periodic one and the disk has
 //!   plenty of free space. So a node needs space for two, and a caller finds no third when its call returns.
 
-use super::Node;
-use super::effect::Effect;
+use crate::node::Node;
+use crate::node::effect::Effect;
 use crate::types::Index;
 use crate::zoo::{self, Bug};
 
@@ -27,7 +27,7 @@ pub(crate) struct Obsolete {
 
 impl Node {
     /// Drops the log below a snapshot whose record is durable now.
-    pub(super) fn compact(&mut self) {
+    pub(in crate::node) fn compact(&mut self) {
         if !std::mem::take(&mut self.snapshots.recorded) {
             return;
         }
@@ -83,7 +83,7 @@ impl Node {
     /// The index of the last entry in the log, up to `limit`, that must leave the log soon. 0: none. The file of a
     /// backup stays as long as its entry. An entry of `Config::skip_apply` must never reach a Store that is started
     /// without that setting.
-    pub(super) fn last_to_drop(&self, limit: Index) -> Index {
+    pub(in crate::node) fn last_to_drop(&self, limit: Index) -> Index {
         self.last_replacement(limit).max(self.last_skipped(limit))
     }
 
@@ -93,7 +93,7 @@ impl Node {
     }
 
     /// Orders the removal of old files, unless the last order was the same.
-    pub(super) fn drop_snapshots(&mut self) {
+    pub(in crate::node) fn drop_snapshots(&mut self) {
         let usable = self.installing.is_none() && !self.cache().snapshot_is_lost();
         let Some(newest) = self.cache().snapshot_meta().filter(|_| usable) else { return };
         let (below, size) = (newest.position.index, newest.size);

@@ -14,7 +14,7 @@ use litemap::LiteMap;
 
 use super::Node;
 use crate::status::{Level, StoreState};
-use crate::types::{Aside, Index, Message, RaftId, Term, eraftpb::MessageType};
+use crate::types::{HeartbeatExtra, Index, Message, RaftId, Term, eraftpb::MessageType};
 
 /// How long a leader tolerates its own Store before it hands over, in election timeouts: with a
 /// Store that does nothing, and with one that works but does not keep up. The second is also the
@@ -145,7 +145,7 @@ impl Node {
     }
 
     /// Takes the fields of a heartbeat, or of its response, that are not part of Raft.
-    pub(super) fn take_aside(&mut self, from: RaftId, kind: MessageType, aside: Aside) {
+    pub(super) fn take_aside(&mut self, from: RaftId, kind: MessageType, aside: HeartbeatExtra) {
         if kind == MessageType::MsgHeartbeatResponse && self.is_leader() {
             // This may be less than before: a volatile Store starts empty after a restart.
             if let Some(applied) = aside.applied.checked_sub(1) {

@@ -13,9 +13,9 @@
 
 use std::time::Duration;
 
-use super::Node;
-use super::event::Transferred;
 use crate::log::Room;
+use crate::node::Node;
+use crate::node::event::Transferred;
 use crate::types::{Index, RaftId};
 
 /// How long both ends wait for a transfer that broke off. After that, the next one begins at the first byte.
@@ -29,7 +29,7 @@ const STAY_AT_MOST: Duration = Duration::from_secs(3600);
 
 /// A snapshot that is pinned for a peer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pin {
+pub(in crate::node) struct Pin {
     index: Index,
     size: u64,
     /// The pin has served when the peer holds the log up to here.
@@ -46,34 +46,34 @@ pub(super) struct Pin {
 
 impl Node {
     /// The index of the oldest snapshot that is pinned.
-    pub(super) fn pinned(&self) -> Option<Index> {
+    pub(in crate::node) fn pinned(&self) -> Option<Index> {
         self.pinned_files().min()
     }
 
     /// The indices of the snapshots that are pinned.
-    pub(super) fn pinned_files(&self) -> impl Iterator<Item = Index> {
+    pub(in crate::node) fn pinned_files(&self) -> impl Iterator<Item = Index> {
         self.snapshots.pins.values().filter(|pin| !pin.restored).map(|pin| pin.index)
     }
 
     /// The pins keep the log above this index.
-    pub(super) fn pinned_log(&self) -> Option<Index> {
+    pub(in crate::node) fn pinned_log(&self) -> Option<Index> {
         self.snapshots.pins.values().map(|pin| pin.index).min()
     }
 
     /// Whether this node should go on leading, because the next leader would send a snapshot all over again. A peer that
     /// refuses each transfer at its first chunk has nothing to lose.
-    pub(super) fn stays_for_transfer(&self) -> bool {
+    pub(in crate::node) fn stays_for_transfer(&self) -> bool {
         self.snapshots.pins.iter().any(|(to, pin)| {
             pin.percent > 0 && self.is_heard(*to) && self.time_since(pin.began) < STAY_AT_MOST
         })
     }
 
-    pub(super) fn time_since(&self, tick: u64) -> Duration {
+    pub(in crate::node) fn time_since(&self, tick: u64) -> Duration {
         self.limits.heartbeat.saturating_mul(u32::try_from(self.tick - tick).unwrap_or(u32::MAX))
     }
 
     /// A transfer of the snapshot at `index` has come so far.
-    pub(super) fn pin(&mut self, to: RaftId, index: Index, percent: u8) {
+    pub(in crate::node) fn pin(&mut self, to: RaftId, index: Index, percent: u8) {
         let since = self.tick;
         if let Some(pin) =
             self.snapshots.pins.get_mut(&to).filter(|pin| pin.index == index && !pin.restored)
@@ -94,7 +94,7 @@ impl Node {
     }
 
     /// A transfer to a peer has ended.
-    pub(super) fn settle_pin(&mut self, to: RaftId, how: Transferred) {
+    pub(in crate::node) fn settle_pin(&mut self, to: RaftId, how: Transferred) {
         let Some(pin) = self.snapshots.pins.get_mut(&to) else { return };
         match how {
             Transferred::Arrived => (pin.goal, pin.since) = (self.emitted, self.tick),
@@ -104,7 +104,7 @@ impl Node {
     }
 
     /// Ends the pins that serve no more.
-    pub(super) fn review_pins(&mut self) {
+    pub(in crate::node) fn review_pins(&mut self) {
         for to in self.snapshots.pins.keys().copied().collect::<Vec<_>>() {
             self.follow_peer(to);
             if self.snapshots.pins.get(&to).is_some_and(|pin| !self.pin_serves(to, pin)) {
@@ -137,7 +137,7 @@ impl Node {
 
     /// Whether this leader sends a learner no entries, because they would only wait in its memory for its Store
     /// (R28). A voter always gets them, because a majority may need it. So does a learner whose pin could soon end.
-    pub(super) fn holds_back(&self, to: RaftId) -> bool {
+    pub(in crate::node) fn holds_back(&self, to: RaftId) -> bool {
         let (Some(pin), Some(window)) = (self.snapshots.pins.get(&to), self.window()) else {
             return false;
         };
@@ -155,7 +155,7 @@ impl Node {
 
     /// Whether a peer is known to restore its pinned snapshot still, and this leader can keep the log for it on disk.
     /// Such a learner is not promoted yet, because it would then be sent everything.
-    pub(super) fn waits_for_restore(&self, to: RaftId) -> bool {
+    pub(in crate::node) fn waits_for_restore(&self, to: RaftId) -> bool {
         let Some(pin) = self.snapshots.pins.get(&to) else { return false };
         !pin.restored
             && self.window().is_some()

@@ -7,7 +7,7 @@ use raft_rs::storage::MemStorage;
 use raft_rs::{Config, RawNode, StateRole, Storage};
 
 use crate::node::conf_change;
-use crate::node::gate::{GateView, Limits};
+use crate::node::validate::{GateView, Limits};
 use crate::rng::Rng;
 use crate::types::{ClusterId, Index, Membership, RaftId, Term};
 

@@ -8,7 +8,7 @@ use raft_rs::StateRole;
 use raft_rs::eraftpb::{Entry, Message, MessageType as T};
 
 use super::engine::{Engine, entry, message, snapshot};
-use crate::node::gate::admit;
+use crate::node::validate::admit;
 
 struct Case {
     name: &'static str,

@@ -5,9 +5,9 @@
 //! - The record is written after the Store has reported the sync.
 //! - Log and files are removed only after the record is durable.
 
-use super::Node;
-use super::envelope::NOTED;
 use crate::log::{LogBatch, SnapshotRecord};
+use crate::node::Node;
+use crate::node::envelope::V2;
 use crate::types::{Index, Position};
 
 /// How long a file stays after its last use, in election timeouts. Longer than the pause between two transfers.
@@ -15,11 +15,11 @@ const KEEP_TIMEOUTS: u64 = 6;
 
 /// See the module documentation.
 #[derive(Debug, Default)]
-pub(super) struct Syncing {
+pub(in crate::node) struct Syncing {
     /// The Store is durable, and has not declined a sync.
     possible: bool,
     /// Whether the Store was last asked for a sync, and not for a view.
-    pub(super) was_last: bool,
+    pub(in crate::node) was_last: bool,
     /// The file of the newest snapshot stays until this tick.
     keep_until: u64,
     /// The number of the batch that records a sync, and the index of the sync.
@@ -27,24 +27,24 @@ pub(super) struct Syncing {
 }
 
 impl Syncing {
-    pub(super) fn new(store_is_durable: bool) -> Self {
+    pub(in crate::node) fn new(store_is_durable: bool) -> Self {
         Self { possible: store_is_durable, ..Self::default() }
     }
 }
 
 impl Node {
     /// Whether the Store is asked for a sync in place of a periodic snapshot. Release 0.1 needs the file.
-    pub(super) fn may_sync(&self) -> bool {
-        self.snapshots.syncing.possible && self.protocol() >= NOTED
+    pub(in crate::node) fn may_sync(&self) -> bool {
+        self.snapshots.syncing.possible && self.protocol() >= V2
     }
 
     /// A peer or a caller uses the file of the newest snapshot, or is about to.
-    pub(super) fn use_file(&mut self) {
+    pub(in crate::node) fn use_file(&mut self) {
         self.snapshots.syncing.keep_until = self.tick + KEEP_TIMEOUTS * self.limits.election_tick;
     }
 
     /// Whether a sync would remove a file that is still of use. If the log above it is larger, a new one costs less.
-    pub(super) fn keeps_file(&self) -> bool {
+    pub(in crate::node) fn keeps_file(&self) -> bool {
         let Some(meta) = self.cache().snapshot_meta() else { return false };
         let most = self.limits.snapshot_bytes.max(meta.size);
         let pays = self.cache().bytes_between(meta.position.index, self.emitted) <= most;
@@ -53,13 +53,13 @@ impl Node {
     }
 
     /// The Store does not sync, so it is captured from now on.
-    pub(super) fn sync_declined(&mut self) {
+    pub(in crate::node) fn sync_declined(&mut self) {
         self.snapshots.syncing.possible = false;
         self.snapshots.ask_again();
     }
 
     /// The Store holds everything up to this position on its disk.
-    pub(super) fn on_synced(&mut self, position: Position) {
+    pub(in crate::node) fn on_synced(&mut self, position: Position) {
         if position.index < self.snapshots.newest() {
             // The record of an incoming snapshot must stay the newest one.
             return self.capture_ended();
@@ -71,7 +71,7 @@ impl Node {
     }
 
     /// If the record of a sync is durable now, the sync takes the place of the newest snapshot.
-    pub(super) fn finish_sync(&mut self) {
+    pub(in crate::node) fn finish_sync(&mut self) {
         let durable = self.pipeline.durable();
         let recorded = self.snapshots.syncing.recording.take_if(|(number, _)| *number <= durable);
         let Some((_, index)) = recorded else { return };
