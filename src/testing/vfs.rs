@@ -10,6 +10,7 @@
 //! Bytes next to an unsynced write stay unchanged, even in the same sector (SQLite calls this
 //! power-safe overwrite). A log that appends within sectors relies on this, and disks promise it.
 
+pub(crate) mod disk;
 mod file;
 mod inode;
 

@@ -1,8 +1,8 @@
 //! Selects which crash states of a disk are tried: all of them if there are few, otherwise a sample
 //! that contains every unsynced part with every outcome.
 
-use super::disk::{Choice, Disk, Fate};
 use crate::rng::Rng;
+use crate::testing::vfs::disk::{Choice, Disk, Fate};
 
 const PLAIN: [Fate; 4] = [Fate::Kept, Fate::Lost, Fate::Zero, Fate::Garbage];
 
@@ -137,8 +137,8 @@ mod tests {
 
     use bytes::Bytes;
 
-    use super::super::disk::Op;
     use super::*;
+    use crate::testing::vfs::disk::Op;
 
     fn disk(bytes: usize) -> Disk {
         let mut disk = Disk::default();

@@ -6,12 +6,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use super::choices::choices;
-use super::disk::{Choice, Disk, Fate, Op};
 use super::life::{Allowed, Life};
 use super::recorder::Recorder;
 use super::report::{Counts, panic_text};
 use super::script::{Step, random_step};
 use crate::rng::Rng;
+use crate::testing::vfs::disk::{Choice, Disk, Fate, Op};
 
 /// How thorough the search is.
 #[derive(Clone, Copy, Debug)]

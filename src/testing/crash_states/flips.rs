@@ -6,7 +6,6 @@
 
 use std::path::{Path, PathBuf};
 
-use super::disk::{Disk, Op};
 use super::life::{Allowed, LOG_DIR, Life, SNAPSHOT_DIR, body};
 use super::recorder::Recorder;
 use super::report::{Counts, Outcome, run_cases};
@@ -15,6 +14,7 @@ use super::{Options, Report, SEGMENTS};
 use crate::error::StorageError;
 use crate::log::wal::newer::with_unknown_record;
 use crate::snapshot::dir::SnapshotDir;
+use crate::testing::vfs::disk::{Disk, Op};
 
 /// The files of a data directory, and its contents before and after the last write.
 struct Image {

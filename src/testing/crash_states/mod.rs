@@ -14,7 +14,6 @@
 //! With the same options, a case is always the same. So the number of a failed case reruns it.
 
 mod choices;
-mod disk;
 mod explore;
 mod flips;
 mod io_faults;

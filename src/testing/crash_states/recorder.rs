@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
-use super::disk::{Disk, Op};
 use crate::lock::lock;
+use crate::testing::vfs::disk::{Disk, Op};
 use crate::vfs::{OpenMode, Vfs, VfsFile, VfsLock};
 
 #[derive(Debug, Default)]

@@ -23,7 +23,7 @@ const SECTOR: usize = 512;
 
 /// One change of the disk.
 #[derive(Clone, Debug)]
-pub(super) enum Op {
+pub(crate) enum Op {
     Create(Arc<Path>),
     Write(usize, usize, Bytes),
     SetLen(usize, usize),
@@ -37,7 +37,7 @@ pub(super) enum Op {
 }
 
 impl Op {
-    pub(super) fn kind(&self) -> &'static str {
+    pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::Create(_) => "create",
             Self::Write(..) => "write",
@@ -54,7 +54,7 @@ impl Op {
 
 /// The outcome of a write for the part of one sector that it covered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(crate) enum Fate {
     Kept,
     /// The old data remains: zeros, or data from an earlier use of the file.
     Lost,
@@ -69,7 +69,7 @@ pub(super) enum Fate {
 }
 
 impl Fate {
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Kept => "kept",
             Self::Lost => "lost or old",
@@ -83,13 +83,13 @@ impl Fate {
 
 /// What one power loss has left of the unsynced data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Choice {
+pub(crate) struct Choice {
     /// For each unsynced creation, rename or removal, in order: whether it happened.
-    pub(super) names: Vec<bool>,
+    pub(crate) names: Vec<bool>,
     /// For each file whose length is not durable: which of its possible lengths it has.
-    pub(super) lengths: Vec<usize>,
+    pub(crate) lengths: Vec<usize>,
     /// For each unsynced part of a sector, in order: its outcome.
-    pub(super) fates: Vec<Fate>,
+    pub(crate) fates: Vec<Fate>,
 }
 
 #[derive(Clone, Debug)]
@@ -239,7 +239,7 @@ impl NameChange {
 
 /// The disk.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Disk {
+pub(crate) struct Disk {
     files: Vec<File>,
     names: Names,
     durable_names: Names,
@@ -249,47 +249,47 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    pub(super) fn make_dirs(&mut self, dir: &Path) {
+    pub(crate) fn make_dirs(&mut self, dir: &Path) {
         if !self.directories.contains(dir) {
             let directories = Arc::make_mut(&mut self.directories);
             directories.extend(dir.ancestors().map(Path::to_path_buf));
         }
     }
 
-    pub(super) fn has_dir(&self, dir: &Path) -> bool {
+    pub(crate) fn has_dir(&self, dir: &Path) -> bool {
         self.directories.contains(dir)
     }
 
     /// Removes an empty directory. Returns whether there was one.
-    pub(super) fn remove_dir(&mut self, dir: &Path) -> bool {
+    pub(crate) fn remove_dir(&mut self, dir: &Path) -> bool {
         let mut inside =
             self.names.keys().map(|path| &**path).chain(self.directories.iter().map(|d| &**d));
         let is_empty = inside.all(|path| path.parent() != Some(dir));
         is_empty && Arc::make_mut(&mut self.directories).remove(dir)
     }
 
-    pub(super) fn find(&self, path: &Path) -> Option<usize> {
+    pub(crate) fn find(&self, path: &Path) -> Option<usize> {
         self.names.get(path).copied()
     }
 
-    pub(super) fn paths(&self) -> impl Iterator<Item = &Arc<Path>> {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Arc<Path>> {
         self.names.keys()
     }
 
     /// The bytes of a file as a process sees them.
-    pub(super) fn bytes(&self, file: usize) -> &[u8] {
+    pub(crate) fn bytes(&self, file: usize) -> &[u8] {
         self.files.get(file).map_or(&[], |f| f.seen.as_slice())
     }
 
     /// Replaces the bytes of a file durably.
-    pub(super) fn put(&mut self, file: usize, bytes: Vec<u8>) {
+    pub(crate) fn put(&mut self, file: usize, bytes: Vec<u8>) {
         if let Some(place) = self.files.get_mut(file) {
             *place = File::durable(Arc::new(bytes));
         }
     }
 
     /// The size of all files together, in bytes.
-    pub(super) fn used(&self) -> u64 {
+    pub(crate) fn used(&self) -> u64 {
         self.names.values().map(|file| self.bytes(*file).len() as u64).sum()
     }
 
@@ -298,7 +298,7 @@ impl Disk {
         self.unsynced.push(change);
     }
 
-    pub(super) fn apply(&mut self, op: &Op) {
+    pub(crate) fn apply(&mut self, op: &Op) {
         match op {
             Op::Create(path) => {
                 self.files.push(File::durable(Arc::default()));
@@ -333,22 +333,22 @@ impl Disk {
     }
 
     /// How many creations, renames and removals are not durable.
-    pub(super) fn loose_names(&self) -> usize {
+    pub(crate) fn loose_names(&self) -> usize {
         self.unsynced.len()
     }
 
     /// For each file whose length is not durable: how many lengths it may have.
-    pub(super) fn loose_lengths(&self) -> Vec<usize> {
+    pub(crate) fn loose_lengths(&self) -> Vec<usize> {
         self.files.iter().map(|f| f.lengths.len()).filter(|n| *n > 1).collect()
     }
 
     /// The lengths of the parts of sectors that are not durable.
-    pub(super) fn loose_sectors(&self) -> Vec<usize> {
+    pub(crate) fn loose_sectors(&self) -> Vec<usize> {
         self.files.iter().flat_map(|f| f.units.iter().map(|u| u.data.len())).collect()
     }
 
     /// The disk that a machine finds after a power loss.
-    pub(super) fn crash(&self, choice: &Choice) -> Self {
+    pub(crate) fn crash(&self, choice: &Choice) -> Self {
         let mut names = self.durable_names.clone();
         for (change, kept) in self.unsynced.iter().zip(&choice.names) {
             if *kept {
@@ -384,7 +384,7 @@ impl Disk {
     }
 
     /// A hash of everything that is visible on the disk: names and bytes.
-    pub(super) fn fingerprint(&self) -> u64 {
+    pub(crate) fn fingerprint(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         for (path, file) in &self.names {
             hasher.write(path.as_os_str().as_encoded_bytes());
