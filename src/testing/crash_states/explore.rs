@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use super::choices::choices;
 use super::life::{Allowed, Life};
-use super::recorder::Recorder;
 use super::report::{Counts, panic_text};
 use super::script::{Step, random_step};
 use crate::rng::Rng;
+use crate::testing::vfs::FaultyVfs;
 use crate::testing::vfs::disk::{Choice, Disk, Fate, Op};
 
 /// How thorough the search is.
@@ -73,8 +73,8 @@ impl Explorer {
     }
 
     /// Runs a workload and tries its crash states. Without a script, the workload is random.
-    pub(super) fn explore(&mut self, script: Option<&[Step]>) -> Result<(), String> {
-        let result = self.live(Disk::default(), Allowed::nothing(), script, 0);
+    pub(super) fn explore(&mut self, disk: Disk, script: Option<&[Step]>) -> Result<(), String> {
+        let result = self.live(disk, Allowed::nothing(), script, 0);
         let fates =
             [Fate::Kept, Fate::Lost, Fate::Zero, Fate::Garbage, Fate::Torn(0), Fate::Flip(0)];
         for fate in fates {
@@ -96,9 +96,9 @@ impl Explorer {
         script: Option<&[Step]>,
         life_number: usize,
     ) -> Result<(), String> {
-        let recorder = Recorder::new(disk.clone(), true);
-        recorder.lie_about(self.lie);
-        let mut life = Life::recorded(&recorder, self.segment, allowed);
+        let vfs = FaultyVfs::recording(disk.clone());
+        vfs.state().lie = self.lie;
+        let mut life = Life::new(&vfs, self.segment, allowed);
         let lived =
             catch_unwind(AssertUnwindSafe(|| self.take_steps(&mut life, script, life_number)))
                 .unwrap_or_else(|panic| Err(panic_text(&*panic)));
@@ -108,7 +108,7 @@ impl Explorer {
         self.counts.add("starts refused for want of room", refused);
         drop(life);
         lived.map_err(|e| format!("life {life_number}: {e}"))?;
-        self.crash_everywhere(disk, &recorder.take_ops(), &marks, life_number)
+        self.crash_everywhere(disk, &vfs.take_ops(), &marks, life_number)
     }
 
     fn take_steps(
@@ -197,13 +197,13 @@ impl Explorer {
 /// Recovers, loses everything unsynced, and recovers again: both results must be equal. Returns the
 /// result, and whether a tail was dropped.
 fn recover(disk: &Disk, segment: u64, allowed: &Allowed) -> Result<(Allowed, bool), String> {
-    let recorder = Recorder::new(disk.clone(), false);
-    let mut life = Life::recorded(&recorder, segment, allowed.clone());
+    let vfs = FaultyVfs::on(disk.clone());
+    let mut life = Life::new(&vfs, segment, allowed.clone());
     life.open().map_err(super::life::End::describe)?;
     let (found, dropped) = (life.allowed.clone(), life.tail.is_some());
     drop(life);
-    let recorder = Recorder::new(recorder.disk().crash(&Choice::default()), false);
-    let mut life = Life::recorded(&recorder, segment, found.clone());
+    let vfs = FaultyVfs::on(vfs.disk().crash(&Choice::default()));
+    let mut life = Life::new(&vfs, segment, found.clone());
     life.open().map_err(|end| format!("recovered again: {}", end.describe()))?;
     match life.tail {
         None => Ok((found, dropped)),

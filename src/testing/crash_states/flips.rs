@@ -6,14 +6,14 @@
 
 use std::path::{Path, PathBuf};
 
-use super::life::{Allowed, LOG_DIR, Life, SNAPSHOT_DIR, body};
-use super::recorder::Recorder;
+use super::life::{Allowed, End, LOG_DIR, Life, SNAPSHOT_DIR, body, load};
 use super::report::{Counts, Outcome, run_cases};
 use super::script::{Step, scripts};
 use super::{Options, Report, SEGMENTS};
 use crate::error::StorageError;
 use crate::log::wal::newer::with_unknown_record;
 use crate::snapshot::dir::SnapshotDir;
+use crate::testing::vfs::FaultyVfs;
 use crate::testing::vfs::disk::{Disk, Op};
 
 /// The files of a data directory, and its contents before and after the last write.
@@ -28,9 +28,9 @@ struct Image {
 
 impl Image {
     fn new(name: &str, segment: u64, steps: &[Step]) -> Result<Self, String> {
-        let recorder = Recorder::new(Disk::default(), true);
-        let mut life = Life::recorded(&recorder, segment, Allowed::nothing());
-        life.open().map_err(super::life::End::describe)?;
+        let vfs = FaultyVfs::recording(Disk::default());
+        let mut life = Life::new(&vfs, segment, Allowed::nothing());
+        life.open().map_err(End::describe)?;
         for step in steps {
             life.live_through(step)?;
         }
@@ -41,21 +41,21 @@ impl Image {
         let mut allowed = Allowed { logs, ..last };
         // The final state comes first, because a harmless flip leaves that one.
         allowed.logs.reverse();
-        Ok(Self { name: name.to_owned(), segment, disk: recorder.disk(), allowed, sealed: false })
+        Ok(Self { name: name.to_owned(), segment, disk: vfs.disk(), allowed, sealed: false })
     }
 
     /// The same log after a clean shutdown.
     fn sealed(name: &str, segment: u64, steps: &[Step]) -> Result<Self, String> {
         let mut image = Self::new(name, segment, steps)?;
-        let recorder = Recorder::new(image.disk, false);
+        let vfs = FaultyVfs::on(image.disk);
         let end = image.allowed.log().clone();
-        let mut life = Life::recorded(&recorder, segment, image.allowed.settled(end));
-        life.open().map_err(super::life::End::describe)?;
-        life.close().map_err(super::life::End::describe)?;
+        let mut life = Life::new(&vfs, segment, image.allowed.settled(end));
+        life.open().map_err(End::describe)?;
+        life.close().map_err(End::describe)?;
         image.allowed = life.allowed.clone();
         image.name.push_str(", closed");
         drop(life);
-        Ok(Self { disk: recorder.disk(), sealed: true, ..image })
+        Ok(Self { disk: vfs.disk(), sealed: true, ..image })
     }
 
     fn files(&self) -> Vec<PathBuf> {
@@ -64,16 +64,15 @@ impl Image {
 
     /// Flips one bit of a file and checks the result.
     fn flip(&self, path: &Path, bit: usize, counts: &mut Counts) -> Result<(), String> {
-        let file = self.disk.find(path).ok_or("the file is there")?;
-        let mut bytes = self.disk.bytes(file).to_vec();
+        let mut bytes = self.disk.contents(path).ok_or("the file is missing")?.to_vec();
         bytes[bit / 8] ^= 1 << (bit % 8);
         let mut disk = self.disk.clone();
-        disk.put(file, bytes);
-        let recorder = Recorder::new(disk, false);
+        disk.put(path, bytes);
+        let vfs = FaultyVfs::on(disk);
         let verdict = if path.starts_with(SNAPSHOT_DIR) {
-            self.judge_snapshots(&recorder, path)
+            self.judge_snapshots(&vfs, path)
         } else {
-            self.judge_log(&recorder, path)
+            self.judge_log(&vfs, path)
         };
         let name = verdict.map_err(|e| {
             format!("{}: bit {bit} (byte {}) of {}: {e}", self.name, bit / 8, path.display())
@@ -82,14 +81,13 @@ impl Image {
         Ok(())
     }
 
-    fn judge_log(&self, recorder: &Recorder, path: &Path) -> Result<&'static str, String> {
+    fn judge_log(&self, vfs: &FaultyVfs, path: &Path) -> Result<&'static str, String> {
         let end = self.allowed.log().clone();
-        let opened = super::life::load(std::sync::Arc::new(recorder.clone()), self.segment);
+        let opened = load(vfs, self.segment);
         let is_identity = path.ends_with("identity");
         match opened {
             Err(StorageError::Corrupt { path: told, offset, reason, remedy }) => {
-                let file = recorder.disk().find(&told);
-                let length = file.map_or(0, |f| recorder.disk().bytes(f).len() as u64);
+                let length = vfs.contents(&told).map_or(0, |bytes| bytes.len() as u64);
                 if remedy.is_empty() || reason.is_empty() || !told.starts_with(LOG_DIR) {
                     return Err(format!("refused without remedy or file: {}", told.display()));
                 }
@@ -131,12 +129,13 @@ impl Image {
     /// Makes the last record of each segment one of a newer release. A log that needs the record is refused.
     fn meet_newer_release(&self, counts: &mut Counts) -> Result<(), String> {
         for path in self.files() {
-            let file = self.disk.find(&path).ok_or("the file is there")?;
-            let Some(bytes) = with_unknown_record(self.disk.bytes(file)) else { continue };
+            let Some(bytes) = self.disk.contents(&path).and_then(with_unknown_record) else {
+                continue;
+            };
             let mut disk = self.disk.clone();
-            disk.put(file, bytes);
-            let recorder = Recorder::new(disk, false);
-            match super::life::load(std::sync::Arc::new(recorder), self.segment) {
+            disk.put(&path, bytes);
+            let vfs = FaultyVfs::on(disk);
+            match load(&vfs, self.segment) {
                 Err(StorageError::Foreign { .. }) => {
                     counts.add("log: record of a newer release, refused", 1);
                 }
@@ -159,8 +158,8 @@ impl Image {
         for path in self.files().iter().filter(|p| p.extension().is_some_and(|e| e == "seg")) {
             disk.apply(&Op::Remove(path.as_path().into()));
         }
-        let recorder = Recorder::new(disk, false);
-        match super::life::load(std::sync::Arc::new(recorder), self.segment) {
+        let vfs = FaultyVfs::on(disk);
+        match load(&vfs, self.segment) {
             Err(StorageError::Corrupt { .. }) => {
                 counts.add("log: all segments missing, refused", 1);
                 Ok(())
@@ -169,8 +168,8 @@ impl Image {
         }
     }
 
-    fn judge_snapshots(&self, recorder: &Recorder, path: &Path) -> Result<&'static str, String> {
-        let vfs = std::sync::Arc::new(recorder.clone());
+    fn judge_snapshots(&self, vfs: &FaultyVfs, path: &Path) -> Result<&'static str, String> {
+        let vfs = std::sync::Arc::new(vfs.clone());
         let dir = SnapshotDir::open(vfs, SNAPSHOT_DIR).map_err(|e| e.to_string())?;
         for position in &self.allowed.kept {
             match dir.open_snapshot(*position).and_then(|reader| reader.read_all()) {
@@ -227,8 +226,7 @@ pub fn flips(options: &Options) -> Report {
         let newer = lost.and_then(|()| image.meet_newer_release(counts));
         let result = newer.and_then(|()| {
             image.files().iter().try_for_each(|path| {
-                let file = image.disk.find(path).unwrap_or(usize::MAX);
-                let bits = image.disk.bytes(file).len() * 8;
+                let bits = image.disk.contents(path).map_or(0, <[u8]>::len) * 8;
                 (0..bits).step_by(stride).try_for_each(|bit| {
                     counts.add("bits", 1);
                     image.flip(path, bit, counts)

@@ -3,12 +3,10 @@
 //! The log must stop at once and must not touch any file after that. The next process must find
 //! everything that was acknowledged, even if the power fails before it starts.
 
-use std::sync::Arc;
-
 use super::life::{Allowed, End, LOG_DIR, Life, SNAPSHOT_DIR};
 use super::report::{Counts, Outcome, run_cases};
 use super::script::{Step, identity, scripts};
-use super::{Options, Report, SEGMENTS};
+use super::{Options, Report, SEGMENTS, system_of};
 use crate::error::StorageError;
 use crate::log::{LogBatch, LogStorage};
 use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
@@ -33,12 +31,14 @@ fn workloads() -> Vec<(&'static str, Vec<Step>)> {
 struct Rig<'a> {
     steps: &'a [Step],
     segment: u64,
+    empty: FaultyVfs,
 }
 
 impl Rig<'_> {
     /// Runs the workload until a call fails. Returns what recovery may find then.
     fn run(&self, vfs: &FaultyVfs) -> Result<Allowed, String> {
-        let mut life = Life::new(Arc::new(vfs.clone()), self.segment, Allowed::nothing());
+        let mut life = Life::new(vfs, self.segment, Allowed::nothing());
+        life.injects_faults = false;
         if let Err(end) = life.open() {
             return self.stopped(life, end, vfs);
         }
@@ -89,7 +89,7 @@ impl Rig<'_> {
     /// The next process must find an allowed state and go on. After a power loss, everything must
     /// still be there.
     fn check(&self, vfs: &FaultyVfs, allowed: &Allowed) -> Result<(), String> {
-        let mut life = Life::new(Arc::new(vfs.clone()), self.segment, allowed.clone());
+        let mut life = Life::new(vfs, self.segment, allowed.clone());
         life.open().map_err(End::describe)?;
         let log = life.allowed.log();
         if log.identity.is_some() {
@@ -101,13 +101,13 @@ impl Rig<'_> {
         let found = life.allowed.clone();
         drop(life);
         let vfs = vfs.crash(CrashStyle::LoseAll);
-        let mut life = Life::new(Arc::new(vfs), self.segment, found);
+        let mut life = Life::new(&vfs, self.segment, found);
         life.open().map_err(|end| format!("after going on: {}", end.describe()))
     }
 
     /// Lets one call fail. Returns whether the workload made that call.
     fn fail(&self, call: u64, fault: Fault, counts: &mut Counts) -> Result<bool, String> {
-        let vfs = FaultyVfs::new();
+        let vfs = self.empty.duplicate();
         vfs.fail_at(call, fault);
         let allowed = self.run(&vfs)?;
         // On a full disk, the log may succeed in another way.
@@ -141,14 +141,15 @@ pub fn io_faults(options: &Options) -> Report {
         let segment = SEGMENTS[case / FAULTS.len() % SEGMENTS.len()];
         let workload = workloads.get(case / FAULTS.len() / SEGMENTS.len());
         let Some((name, steps)) = workload else { return outcome };
-        let rig = Rig { steps, segment };
+        let (system, empty) = system_of((case / FAULTS.len()) as u64);
+        let rig = Rig { steps, segment, empty };
         for call in (1u64..).step_by(options.stride.max(1)) {
             match rig.fail(call, fault, &mut outcome.counts) {
                 Ok(true) => outcome.counts.add(fault_name, 1),
                 Ok(false) => break,
                 Err(e) => {
                     outcome.failure = Some(format!(
-                        "{name}, segments of {segment} bytes, {fault_name} at call {call}: {e}"
+                        "{name}, {system}, segments of {segment} bytes, {fault_name} at call {call}: {e}"
                     ));
                     break;
                 }

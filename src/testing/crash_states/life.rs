@@ -4,13 +4,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::recorder::Recorder;
 use super::script::{Step, identity, record};
 use crate::error::StorageError;
 use crate::log::wal::{Wal, WalOptions};
 use crate::log::{LogBatch, LogStorage, Recovered};
+use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::testing::log_suite::{apply, apply_compaction};
+use crate::testing::vfs::FaultyVfs;
 use crate::types::{BackupId, ConfState, Index, Membership, Position, SnapshotMeta};
 use crate::vfs::{self, Vfs};
 
@@ -130,15 +131,15 @@ impl End {
     }
 }
 
-fn open_log(vfs: Arc<dyn Vfs>, segment_size: u64) -> Result<Wal, StorageError> {
+fn open_log(vfs: &FaultyVfs, segment_size: u64) -> Result<Wal, StorageError> {
     // Without the thread, the order of the calls is the same in every run.
     let options = WalOptions { segment_size, prepare_ahead: false };
-    Wal::open(vfs, Path::new(LOG_DIR), options)
+    Wal::open(Arc::new(vfs.clone()), Path::new(LOG_DIR), options)
 }
 
 /// Recovers a log. Returns its contents, and a note about what was dropped.
 pub(super) fn load(
-    vfs: Arc<dyn Vfs>,
+    vfs: &FaultyVfs,
     segment: u64,
 ) -> Result<(Recovered, Option<String>), StorageError> {
     let mut wal = open_log(vfs, segment)?;
@@ -152,9 +153,11 @@ pub(super) fn load(
 
 /// One process.
 pub(super) struct Life {
-    vfs: Arc<dyn Vfs>,
-    /// The disk, for steps that fill it or make it fail.
-    recorder: Option<Recorder>,
+    vfs: FaultyVfs,
+    /// Whether steps may fill the disk or make it fail.
+    pub(super) injects_faults: bool,
+    /// The snapshots that are being sent.
+    readers: Vec<SnapshotReader>,
     segment: u64,
     pub(super) wal: Option<Wal>,
     pub(super) allowed: Allowed,
@@ -167,26 +170,27 @@ pub(super) struct Life {
 }
 
 impl Life {
-    pub(super) fn new(vfs: Arc<dyn Vfs>, segment: u64, allowed: Allowed) -> Self {
-        let marks = Vec::new();
-        Self { vfs, recorder: None, segment, wal: None, allowed, marks, tail: None, full: [0; 2] }
-    }
-
-    pub(super) fn recorded(recorder: &Recorder, segment: u64, allowed: Allowed) -> Self {
-        let life = Self::new(Arc::new(recorder.clone()), segment, allowed);
-        Self { recorder: Some(recorder.clone()), ..life }
+    pub(super) fn new(vfs: &FaultyVfs, segment: u64, allowed: Allowed) -> Self {
+        let (readers, wal, marks, tail, full) = Default::default();
+        let vfs = vfs.clone();
+        Self { vfs, injects_faults: true, readers, segment, wal, allowed, marks, tail, full }
     }
 
     fn mark(&mut self) {
-        let Some(recorder) = &self.recorder else { return };
-        self.marks.push((recorder.recorded(), Arc::new(self.allowed.clone())));
+        self.marks.push((self.vfs.recorded(), Arc::new(self.allowed.clone())));
+    }
+
+    /// Ends the process, which closes its files.
+    fn exit(&mut self) {
+        self.wal = None;
+        self.readers.clear();
     }
 
     /// Starts the process: recovers the log, and checks it and all snapshots.
     pub(super) fn open(&mut self) -> Result<(), End> {
-        self.wal = None;
+        self.exit();
         self.mark();
-        let wal = self.wal.insert(open_log(self.vfs.clone(), self.segment)?);
+        let wal = self.wal.insert(open_log(&self.vfs, self.segment)?);
         let mut found = wal.load()?;
         self.tail = found.dropped_tail.take();
         self.allowed.judge(&found).map_err(End::Wrong)?;
@@ -209,7 +213,7 @@ impl Life {
     }
 
     fn snapshots(&self) -> Result<SnapshotDir, StorageError> {
-        SnapshotDir::open(self.vfs.clone(), SNAPSHOT_DIR)
+        SnapshotDir::open(Arc::new(self.vfs.clone()), SNAPSHOT_DIR)
     }
 
     fn check_snapshots(&self) -> Result<(), End> {
@@ -294,6 +298,11 @@ impl Life {
                 self.snapshot(*position, true)?;
                 self.append(&[record(*position, true)])
             }
+            Step::Send(position) => {
+                let reader = self.snapshots()?.open_snapshot(*position)?;
+                self.readers.push(reader);
+                Ok(())
+            }
             Step::Synced(position) => {
                 self.snapshots()?.note_in_store()?;
                 self.allowed.noted = true;
@@ -312,11 +321,11 @@ impl Life {
             }
             Step::Reopen => self.open(),
             Step::LeaveRoom(bytes) => {
-                self.recorder.iter().for_each(|r| r.leave_room(Some(*bytes)));
+                self.vfs.leave_room(self.injects_faults.then_some(*bytes));
                 Ok(())
             }
             Step::FailSync => {
-                self.recorder.iter().for_each(|r| r.fail_next_sync(true));
+                self.vfs.state().fail_next_sync = self.injects_faults;
                 Ok(())
             }
         }
@@ -364,9 +373,9 @@ impl Life {
 
     /// Starts the next process. If it finds no room, it must leave everything unchanged.
     fn open_again(&mut self) -> Result<Result<(), End>, String> {
-        self.wal = None;
-        let disk = |life: &Self| life.recorder.as_ref().map(|r| r.disk().fingerprint());
-        let is_full = self.recorder.as_ref().is_some_and(Recorder::is_full);
+        self.exit();
+        let disk = |life: &Self| life.vfs.disk().fingerprint();
+        let is_full = self.vfs.is_limited();
         let before = disk(self);
         let opened = self.open();
         match &opened {
@@ -386,7 +395,7 @@ impl Life {
     /// Runs a step on a disk that may be full or fail. After an error the process ends, and the
     /// next one finds the page cache unchanged.
     pub(super) fn live_through(&mut self, step: &Step) -> Result<(), String> {
-        let hostile = self.recorder.as_ref().is_some_and(Recorder::is_hostile);
+        let hostile = self.vfs.is_limited() || self.vfs.state().fail_next_sync;
         let error = match self.run(step) {
             Ok(()) => return Ok(()),
             Err(End::Failed(error @ StorageError::Io { .. })) if hostile => error,
@@ -394,10 +403,8 @@ impl Life {
         };
         // First while the trouble lasts, then without it.
         let first = self.open_again()?;
-        if let Some(recorder) = &self.recorder {
-            recorder.leave_room(None);
-            recorder.fail_next_sync(false);
-        }
+        self.vfs.leave_room(None);
+        self.vfs.state().fail_next_sync = false;
         match first {
             Ok(()) => Ok(()),
             Err(End::Failed(StorageError::Io { .. })) => {

@@ -30,6 +30,7 @@ pub use self::report::{Counts, Failure, Report};
 
 use self::explore::{Effort, Explorer};
 use self::report::{Outcome, run_cases};
+use super::vfs::FaultyVfs;
 
 /// The options of a check.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +63,15 @@ impl Options {
 /// Segment sizes in bytes. They are so small that every workload needs several segments.
 const SEGMENTS: [u64; 3] = [1024, 1536, 2048];
 
+/// The name of the system whose rules a case follows, and its empty file system. Any three cases in
+/// a row have both systems, and so have the cases with the same remainder modulo four.
+fn system_of(case: u64) -> (&'static str, FaultyVfs) {
+    match (case ^ (case >> 2)) & 1 {
+        0 => ("Unix", FaultyVfs::new()),
+        _ => ("Windows", FaultyVfs::windows()),
+    }
+}
+
 /// Tries the crash states of the scripted workloads, each with each segment size. Then tries random
 /// workloads until `Options::states` different disks were recovered. One random case in four tries
 /// few states at a time, but many processes and crashes in a row.
@@ -82,8 +92,11 @@ fn explore(options: &Options, effort: impl Fn(u64) -> Effort + Sync) -> Report {
         let seed = options.seed.wrapping_mul(0x9e37_79b9).wrapping_add(case);
         let mut explorer = Explorer::new(seed, segment, effort(case));
         let name = script.map_or("random steps", |(name, _)| name);
-        let result = explorer.explore(script.map(|(_, steps)| steps.as_slice()));
-        let failure = result.err().map(|e| format!("{name}, segments of {segment} bytes: {e}"));
+        let (system, empty) = system_of(case);
+        explorer.counts.add(system, 1);
+        let result = explorer.explore(empty.disk(), script.map(|(_, steps)| steps.as_slice()));
+        let failure =
+            result.err().map(|e| format!("{name}, {system}, segments of {segment} bytes: {e}"));
         Outcome { counts: explorer.counts, images: explorer.images, failure }
     })
 }

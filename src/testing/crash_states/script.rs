@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::life::Allowed;
-use super::recorder::Recorder;
 use crate::log::wal::{Wal, WalOptions};
 use crate::log::{LogBatch, LogStorage, SnapshotRecord};
 use crate::rng::Rng;
 use crate::testing::log_suite::random_batch;
+use crate::testing::vfs::FaultyVfs;
 use crate::types::{
     ClusterId, Entry, HardState, Identity, Incarnation, Index, Position, RaftId, Term,
 };
@@ -26,6 +26,8 @@ pub(super) enum Step {
     Snapshot(Position),
     /// Receives a snapshot from a peer: the file, then the record that resets the log to it.
     Receive(Position),
+    /// Opens a snapshot for reading, as a slow transfer does, until the process ends.
+    Send(Position),
     /// The Store was synced: the note, then a record without a file.
     Synced(Position),
     /// Receives a backup, which an entry may name from then on.
@@ -142,6 +144,9 @@ fn snapshots() -> Vec<Step> {
     vec![
         one(entries(1, 4, 1, 100)),
         Step::Snapshot(at(3, 1)),
+        // The open file is replaced, and later removed.
+        Step::Send(at(3, 1)),
+        Step::Snapshot(at(3, 1)),
         Step::Compact(at(2, 1)),
         one(entries(5, 9, 1, 100)),
         Step::Snapshot(at(8, 1)),
@@ -206,7 +211,7 @@ fn fill() -> Vec<Step> {
 /// log reaches.
 #[expect(clippy::expect_used, reason = "a log on a disk without faults")]
 fn foreign_frames() -> Bytes {
-    let (vfs, dir) = (Recorder::default(), Path::new("/foreign"));
+    let (vfs, dir) = (FaultyVfs::default(), Path::new("/foreign"));
     for boot in 1..=20 {
         let options = WalOptions { segment_size: 1024, prepare_ahead: false };
         let mut wal = Wal::open(Arc::new(vfs.clone()), dir, options).expect("it opens");
@@ -217,8 +222,7 @@ fn foreign_frames() -> Bytes {
     }
     let disk = vfs.disk();
     let newest = disk.paths().filter(|p| p.extension().is_some()).max().expect("a segment");
-    let file = disk.find(newest).expect("it is there");
-    Bytes::copy_from_slice(&disk.bytes(file)[..480])
+    Bytes::copy_from_slice(&disk.contents(newest).expect("it is there")[..480])
 }
 
 /// A user's command may look like anything, even like frames of a log. If the write that contains

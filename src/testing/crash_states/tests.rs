@@ -32,8 +32,19 @@ fn every_crash_state_of_a_sample_recovers_to_what_was_acknowledged() {
         "tails dropped",
         "after a later one",
         "exchange",
+        "Unix",
+        "Windows",
     ] {
         assert!(report.counts.of(name) > 0, "never met: {name}");
+    }
+}
+
+#[test]
+fn a_snapshot_that_is_being_sent_is_replaced_and_removed_safely_on_both_systems() {
+    let effort = Effort { first: 6, later: 2, dig: 200, kill: 50, lives: 2, steps: 0 };
+    let (_, steps) = script::scripts().into_iter().find(|(name, _)| *name == "snapshots").unwrap();
+    for empty in [FaultyVfs::new(), FaultyVfs::windows()] {
+        Explorer::new(1, 1024, effort).explore(empty.disk(), Some(&steps)).unwrap();
     }
 }
 
@@ -87,7 +98,7 @@ fn a_disk_that_lies_is_caught() {
         let (_, steps) = scripts.iter().find(|(name, _)| *name == of).unwrap();
         let mut explorer = Explorer::new(1, 1024, effort);
         explorer.lie = Some(lie);
-        let error = explorer.explore(Some(steps)).unwrap_err();
+        let error = explorer.explore(FaultyVfs::new().disk(), Some(steps)).unwrap_err();
         assert!(explorer.images.len() < 200, "{lie}, {of}: late: {}", explorer.images.len());
         assert!(error.contains("after a loss of power"), "{lie}, {of}: {error}");
     }

@@ -1,8 +1,8 @@
-//! A simulated disk. It knows the contents that a process reads, the contents that are durable, and every
-//! state in between that a power loss may leave.
+//! The model of a disk: what a process reads, what is durable, and every state in between that a
+//! power loss may leave.
 //!
-//! It is a value that is cheap to clone, because clones share the contents. Each [`Op`] changes it.
-//! The state after a crash depends only on the disk and a [`Choice`].
+//! A [`Disk`] is a value that is cheap to clone, and each [`Op`] changes it. The state after a crash
+//! depends only on the disk and a [`Choice`].
 //!
 //! Invariants:
 //! - Bytes next to an unsynced write stay unchanged, even in the same sector (power-safe overwrite,
@@ -10,7 +10,6 @@
 //! - Data that a failed sync covered becomes durable only after it is written and synced again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -28,7 +27,7 @@ pub(crate) enum Op {
     Write(usize, usize, Bytes),
     SetLen(usize, usize),
     Sync(usize),
-    /// A failed sync: the file system takes the pages for written, but they are not on disk.
+    /// A failed sync: the kernel marks the pages clean, but they are not on disk.
     FailedSync(usize),
     Rename(Arc<Path>, Arc<Path>),
     Exchange(Arc<Path>, Arc<Path>),
@@ -68,19 +67,6 @@ pub(crate) enum Fate {
     Flip(u16),
 }
 
-impl Fate {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Kept => "kept",
-            Self::Lost => "lost or old",
-            Self::Zero => "zero",
-            Self::Garbage => "garbage",
-            Self::Torn(_) | Self::TornFront(_) => "torn",
-            Self::Flip(_) => "one wrong bit",
-        }
-    }
-}
-
 /// What one power loss has left of the unsynced data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Choice {
@@ -92,11 +78,13 @@ pub(crate) struct Choice {
     pub(crate) fates: Vec<Fate>,
 }
 
+/// The part of one write that lies in one sector.
 #[derive(Clone, Debug)]
 struct Unit {
     start: usize,
     data: Bytes,
-    forsaken: bool,
+    /// Whether a sync of it failed, so that later syncs skip it.
+    skipped: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -126,46 +114,50 @@ impl File {
         // If a page is written again, the whole page goes to disk again.
         for unit in &mut self.units {
             let (first, last) = (unit.start / SECTOR, (unit.start + unit.data.len()) / SECTOR);
-            unit.forsaken &= last < offset / SECTOR || first > end / SECTOR;
+            unit.skipped &= last < offset / SECTOR || first > end / SECTOR;
         }
         let seen = Arc::make_mut(&mut self.seen);
         if seen.len() < end {
-            seen.resize(end, 0);
+            resize(seen, end);
         }
         seen[offset..end].copy_from_slice(data);
         let mut at = offset;
         while at < end {
             let next = end.min((at / SECTOR + 1) * SECTOR);
             let data = data.slice(at - offset..next - offset);
-            self.units.push(Unit { start: at, data, forsaken: false });
+            self.units.push(Unit { start: at, data, skipped: false });
             at = next;
         }
         self.note_length();
     }
 
     fn set_len(&mut self, len: usize) {
-        Arc::make_mut(&mut self.seen).resize(len, 0);
+        resize(Arc::make_mut(&mut self.seen), len);
         self.note_length();
     }
 
     fn sync(&mut self) {
-        if self.units.iter().all(|unit| !unit.forsaken) {
-            self.durable = self.seen.clone();
-            self.units.clear();
-        } else {
-            let bytes = Arc::make_mut(&mut self.durable);
-            bytes.resize(self.seen.len(), 0);
-            for unit in self.units.iter().filter(|unit| !unit.forsaken) {
-                settle(bytes, unit, Fate::Kept);
+        let durable = Arc::make_mut(&mut self.durable);
+        durable.truncate(self.lengths.iter().copied().min().unwrap_or(0));
+        resize(durable, self.seen.len());
+        for unit in self.units.extract_if(.., |unit| !unit.skipped) {
+            let range = unit.start..self.seen.len().min(unit.start + unit.data.len());
+            if let Some(seen) = self.seen.get(range.clone()) {
+                durable[range].copy_from_slice(seen);
             }
-            self.units.retain(|unit| unit.forsaken);
         }
         self.lengths = vec![self.seen.len()];
     }
 }
 
+/// [`Vec::resize`], which is slow in unoptimized builds.
+fn resize(bytes: &mut Vec<u8>, len: usize) {
+    bytes.truncate(len);
+    bytes.extend_from_slice(&vec![0; len - bytes.len()]);
+}
+
 /// Applies the outcome of a write to the bytes of a file.
-fn settle(bytes: &mut [u8], unit: &Unit, fate: Fate) {
+fn apply_fate(bytes: &mut [u8], unit: &Unit, fate: Fate) {
     let Some(place) = bytes.get_mut(unit.start..) else { return };
     let length = place.len().min(unit.data.len());
     let (place, data) = (&mut place[..length], &unit.data[..length]);
@@ -174,7 +166,7 @@ fn settle(bytes: &mut [u8], unit: &Unit, fate: Fate) {
         Fate::Kept => place.copy_from_slice(data),
         Fate::Zero => place.fill(0),
         Fate::Garbage => {
-            // The garbage depends only on the place, so that it does not make two equal states differ.
+            // The garbage depends only on the offset, so that equal states stay equal.
             let mut rng = Rng::new(unit.start as u64 + 1);
             place.fill_with(|| rng.next_u64() as u8);
         }
@@ -237,7 +229,7 @@ impl NameChange {
     }
 }
 
-/// The disk.
+/// The files and names of a file system, each in its visible and its durable state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk {
     files: Vec<File>,
@@ -246,6 +238,8 @@ pub(crate) struct Disk {
     unsynced: Vec<NameChange>,
     /// Always durable, because they are created once, long before anything else happens.
     directories: Arc<BTreeSet<PathBuf>>,
+    /// Whether the file system on it follows the rules of Windows.
+    pub(crate) windows: bool,
 }
 
 impl Disk {
@@ -281,11 +275,20 @@ impl Disk {
         self.files.get(file).map_or(&[], |f| f.seen.as_slice())
     }
 
-    /// Replaces the bytes of a file durably.
-    pub(crate) fn put(&mut self, file: usize, bytes: Vec<u8>) {
-        if let Some(place) = self.files.get_mut(file) {
-            *place = File::durable(Arc::new(bytes));
-        }
+    /// The bytes of the file with this name.
+    pub(crate) fn contents(&self, path: &Path) -> Option<&[u8]> {
+        self.find(path).map(|file| self.bytes(file))
+    }
+
+    /// Replaces the bytes of a file durably. Creates the file if necessary.
+    pub(crate) fn put(&mut self, path: &Path, bytes: Vec<u8>) {
+        let file = self.find(path).unwrap_or_else(|| {
+            self.files.push(File::default());
+            self.files.len() - 1
+        });
+        self.files[file] = File::durable(Arc::new(bytes));
+        self.names.insert(path.into(), file);
+        self.durable_names.insert(path.into(), file);
     }
 
     /// The size of all files together, in bytes.
@@ -308,7 +311,7 @@ impl Disk {
             Op::SetLen(file, len) => self.files[*file].set_len(*len),
             Op::Sync(file) => self.files[*file].sync(),
             Op::FailedSync(file) => {
-                self.files[*file].units.iter_mut().for_each(|unit| unit.forsaken = true);
+                self.files[*file].units.iter_mut().for_each(|unit| unit.skipped = true);
             }
             Op::Rename(from, to) => {
                 if let Some(file) = self.find(from) {
@@ -347,7 +350,31 @@ impl Disk {
         self.files.iter().flat_map(|f| f.units.iter().map(|u| u.data.len())).collect()
     }
 
-    /// The disk that a machine finds after a power loss.
+    /// One random outcome of a power loss.
+    pub(crate) fn random_choice(&self, rng: &mut Rng) -> Choice {
+        let names = self.unsynced.iter().map(|_| rng.one_in(2)).collect();
+        let mut choice = Choice { names, ..Choice::default() };
+        for file in &self.files {
+            if let count @ 2.. = file.lengths.len() {
+                choice.lengths.push(count - 1 - rng.below(count as u64) as usize);
+            }
+            choice.fates.extend(file.units.iter().map(|unit| match rng.below(8) {
+                0..=2 => Fate::Kept,
+                3 | 4 => Fate::Lost,
+                5 => Fate::Zero,
+                6 => Fate::Garbage,
+                _ => Fate::Torn(rng.below(unit.data.len() as u64 + 1) as u16),
+            }));
+        }
+        choice
+    }
+
+    /// The disk after everything that a process sees has become durable.
+    pub(crate) fn flushed(&self) -> Self {
+        self.with_only(self.names.clone(), |file| self.files[file].seen.clone())
+    }
+
+    /// The disk after a power loss. The default choice loses everything that is not durable.
     pub(crate) fn crash(&self, choice: &Choice) -> Self {
         let mut names = self.durable_names.clone();
         for (change, kept) in self.unsynced.iter().zip(&choice.names) {
@@ -356,7 +383,7 @@ impl Disk {
             }
         }
         let (mut lengths, mut fates) = (choice.lengths.iter(), choice.fates.iter());
-        let mut settled = Vec::with_capacity(self.files.len());
+        let mut survivors = Vec::with_capacity(self.files.len());
         for file in &self.files {
             let mut length = file.lengths.first().copied().unwrap_or(0);
             if file.lengths.len() > 1 {
@@ -366,44 +393,25 @@ impl Disk {
             let mut bytes = file.durable.clone();
             if !file.units.is_empty() || length != bytes.len() {
                 let bytes = Arc::make_mut(&mut bytes);
-                bytes.resize(length, 0);
+                resize(bytes, length);
                 for unit in &file.units {
-                    settle(bytes, unit, fates.next().copied().unwrap_or(Fate::Lost));
+                    apply_fate(bytes, unit, fates.next().copied().unwrap_or(Fate::Lost));
                 }
             }
-            settled.push(bytes);
+            survivors.push(bytes);
         }
-        let mut after = Self { directories: self.directories.clone(), ..Self::default() };
+        self.with_only(names, |file| survivors[file].clone())
+    }
+
+    /// A disk with the same directories and only these files, all of them durable.
+    fn with_only(&self, names: Names, bytes: impl Fn(usize) -> Arc<Vec<u8>>) -> Self {
+        let (directories, windows) = (self.directories.clone(), self.windows);
+        let mut after = Self { directories, windows, ..Self::default() };
         for (path, file) in names {
-            let Some(bytes) = settled.get(file) else { continue };
-            after.files.push(File::durable(bytes.clone()));
+            after.files.push(File::durable(bytes(file)));
             after.names.insert(path, after.files.len() - 1);
         }
         after.durable_names = after.names.clone();
         after
-    }
-
-    /// A hash of everything that is visible on the disk: names and bytes.
-    pub(crate) fn fingerprint(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        for (path, file) in &self.names {
-            hasher.write(path.as_os_str().as_encoded_bytes());
-            let bytes = self.bytes(*file);
-            hasher.write_usize(bytes.len());
-            // Two hashes in parallel, because this function would otherwise take most of the time.
-            let mut lanes = [0xcbf2_9ce4_8422_2325u64, 0x9e37_79b9_7f4a_7c15];
-            for chunk in bytes.chunks(16) {
-                for (lane, half) in lanes.iter_mut().zip(chunk.chunks(8)) {
-                    let mut word = [0u8; 8];
-                    word[..half.len()].copy_from_slice(half);
-                    let mixed =
-                        (*lane ^ u64::from_le_bytes(word)).wrapping_mul(0x2545_f491_4f6c_dd1d);
-                    *lane = mixed ^ (mixed >> 29);
-                }
-            }
-            hasher.write_u64(lanes[0]);
-            hasher.write_u64(lanes[1]);
-        }
-        hasher.finish()
     }
 }
