@@ -177,7 +177,9 @@ fn look_at_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recov
     report.starts = matches!(reached, Some(Ok(_)));
     let remedy = match report.starts {
         true => SPARE_REMEDY,
-        false => reach::remedy(report.membership.as_ref(), report.place().map_or(0, |(_, id)| id)),
+        false => {
+            reach::remedy(report.membership.as_ref(), report.place().map_or(0, |(_, id)| id)).into()
+        }
     };
     let mut damaged = |e| report.damage.push(reach::advise(e, remedy));
     let positions = match snapshots.positions() {

@@ -128,8 +128,9 @@ fn make(disk: &FaultyVfs, id: NodeId, membership: &Membership, last: Position) {
 }
 
 /// Three members. Node 1 is the most advanced, node 2 lacks its last entry, node 3 its last term.
+/// The disk follows the rules of Windows, which are the stricter ones.
 fn cluster() -> FaultyVfs {
-    let disk = FaultyVfs::new();
+    let disk = FaultyVfs::windows();
     let members = membership(&[1, 2, 3], 4);
     make(&disk, 1, &members, at(15, 2));
     make(&disk, 2, &members, at(14, 2));

@@ -271,6 +271,16 @@ impl Shared {
         }
     }
 
+    /// Removes these files, and returns the first error after trying all. On Windows, a file that
+    /// was removed before and is still open causes an error, which must not keep the others.
+    fn remove_each(
+        &self,
+        names: impl Iterator<Item = impl AsRef<Path>>,
+    ) -> Result<(), StorageError> {
+        let results: Vec<_> = names.map(|name| self.remove(&self.dir.join(name))).collect();
+        results.into_iter().collect()
+    }
+
     fn sync_dir(&self) -> Result<(), StorageError> {
         self.vfs.sync_dir(&self.dir).map_err(|e| io_error("sync directory", &self.dir, e))
     }
@@ -372,7 +382,8 @@ impl SnapshotWriter {
         self.check("sync", synced)
     }
 
-    /// Makes the snapshot durable under its final name, and returns its metadata.
+    /// Makes the snapshot durable under its final name, and returns its metadata. If an intact
+    /// snapshot of the same state has that name and cannot be replaced, that one is kept.
     ///
     /// # Errors
     /// `Io`; `Corrupt` if a received body does not match its metadata. There is then no file with the final
@@ -404,11 +415,24 @@ impl SnapshotWriter {
         self.file = None;
         let path = path.unwrap_or_else(|| self.shared.dir.join(file_name(self.meta.position)));
         let rename = || self.shared.vfs.rename(&self.temp, &path);
-        let renamed = self.shared.numbers.replace(self.meta.position, rename);
-        renamed.map_err(|e| io_error("rename to", &path, e))?;
-        self.temp = PathBuf::new();
+        match self.shared.numbers.replace(self.meta.position, rename) {
+            Ok(()) => self.temp = PathBuf::new(),
+            // Windows may refuse to replace a file that is being read.
+            Err(e) if e.kind() == ErrorKind::PermissionDenied => {
+                self.meta =
+                    self.equivalent(&path).ok_or_else(|| io_error("rename to", &path, e))?;
+            }
+            Err(e) => return Err(io_error("rename to", &path, e)),
+        }
         self.shared.sync_dir()?;
         Ok(self.meta.clone())
+    }
+
+    /// The metadata of the file at `path`, if that is an intact snapshot of the same state.
+    fn equivalent(&self, path: &Path) -> Option<SnapshotMeta> {
+        let found = SnapshotReader::of_backup(&*self.shared.vfs, path).ok()?.meta;
+        let SnapshotMeta { position, membership, .. } = &self.meta;
+        (found.position == *position && found.membership == *membership).then_some(found)
     }
 
     fn write_at(&mut self, bytes: &[u8], offset: u64) -> Result<(), StorageError> {

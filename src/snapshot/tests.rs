@@ -11,6 +11,7 @@ use bytes::Bytes;
 use super::dir::SnapshotDir;
 use super::fake_disk::{Failing, FakeDisk};
 use crate::error::StorageError;
+use crate::testing::vfs::disk::Op;
 use crate::types::{
     ClusterId, ConfState, Incarnation, Index, Member, Membership, Position, SnapshotMeta,
 };
@@ -39,6 +40,8 @@ fn at(index: Index) -> Position {
 }
 
 fn open(disk: &FakeDisk) -> SnapshotDir {
+    // Reads are short, so that no caller relies on long ones.
+    disk.state().max_read = Some(1000);
     SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap()
 }
 
@@ -86,7 +89,7 @@ fn what_is_written_is_read_back_in_chunks_and_whole() {
 fn a_large_state_is_synced_on_its_way() {
     let body = vec![7; 5 << 20];
     for part in [body.len(), 256 << 10, 3 << 20] {
-        let disk = FakeDisk::default();
+        let disk = FakeDisk::recording(Default::default());
         let mut writer = open(&disk).create(at(9), membership(5)).unwrap();
         for part in body.chunks(part) {
             writer.write(part).unwrap();
@@ -94,7 +97,11 @@ fn a_large_state_is_synced_on_its_way() {
         let meta = writer.finish().unwrap();
         assert_eq!((meta.size, meta.crc32), (5 << 20, crc32fast::hash(&body)));
         let head = 1 << 10;
-        assert!(disk.most_unsynced() <= (1 << 20) + head, "{} at once", disk.most_unsynced());
+        for ops in disk.take_ops().split(|op| matches!(op, Op::Sync(_))) {
+            let written = |op: &Op| if let Op::Write(_, _, data) = op { data.len() } else { 0 };
+            let unsynced: usize = ops.iter().map(written).sum();
+            assert!(unsynced <= (1 << 20) + head, "{unsynced} at once");
+        }
         open(&disk).open_snapshot(at(9)).unwrap().verify().unwrap();
     }
 }
@@ -105,11 +112,11 @@ fn a_large_file_leaves_the_cache_behind_its_writer_and_its_reader() {
     let mut writer = open(&disk).create(at(9), membership(5)).unwrap();
     (0..265).for_each(|_| writer.write(&piece).unwrap());
     writer.finish().unwrap();
-    assert_eq!(disk.take_evicted(), 4 << 20);
+    assert_eq!(disk.state().evicted, 4 << 20);
     let mut reader = open(&disk).open_snapshot(at(9)).unwrap();
     reader.skip(263 << 20, 0);
     reader.next_chunk(1 << 20).unwrap();
-    assert_eq!(disk.take_evicted(), 4 << 20);
+    assert_eq!(disk.state().evicted, 8 << 20);
 }
 
 #[test]
@@ -331,4 +338,35 @@ fn retain_removes_older_ones_but_for_those_in_use() {
     assert_eq!(left, [30, 20, 5]);
     assert_eq!(dir.retain(20, |_| false).unwrap(), 1);
     assert_eq!(dir.retain(20, |_| false).unwrap(), 0);
+}
+
+#[test]
+fn on_windows_an_open_snapshot_is_kept_in_place_of_a_new_one_unless_it_is_damaged() {
+    let disk = FakeDisk::windows();
+    let dir = open(&disk);
+    let first = write(&dir, 9, b"a, b");
+    let reader = dir.open_snapshot(at(9)).unwrap();
+    assert_eq!((write(&dir, 9, b"b, a"), disk.names()), (first, vec![NAME_9.to_owned()]));
+    let finish = |index| dir.create(at(9), membership(index)).unwrap().finish().map(|m| m.size);
+    assert!(matches!(finish(2), Err(StorageError::Io { op: "rename to", .. })), "another state");
+    let mut damaged = disk.bytes(NAME_9);
+    *damaged.last_mut().unwrap() ^= 1;
+    disk.put(dir.path(at(9)), damaged);
+    assert!(matches!(finish(1), Err(StorageError::Io { op: "rename to", .. })));
+    drop(reader);
+    assert_eq!(finish(1).unwrap(), 0);
+}
+
+#[test]
+fn on_windows_a_removed_snapshot_that_is_still_open_does_not_keep_older_ones() {
+    let dir = open(&FakeDisk::windows());
+    for index in [5, 9, 20] {
+        write(&dir, index, b"state");
+    }
+    let reader = dir.open_snapshot(at(9)).unwrap();
+    assert_eq!(dir.retain(20, |index| index == 5).unwrap(), 1);
+    dir.retain(20, |_| false).unwrap_err();
+    assert_eq!(dir.positions().unwrap(), [at(20), at(9)]);
+    assert_eq!(reader.read_all().unwrap(), b"state");
+    assert_eq!(dir.positions().unwrap(), [at(20)]);
 }

@@ -58,6 +58,10 @@ pub struct FaultyVfs {
 }
 
 impl FaultyVfs {
+    /// The constructors for both kinds of system.
+    #[cfg(test)]
+    pub(crate) const SYSTEMS: [fn() -> Self; 2] = [Self::new, Self::windows];
+
     /// An empty file system without faults, which treats open files as Unix does.
     pub fn new() -> Self {
         Self::default()

@@ -5,13 +5,76 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use super::{OpenMode, Vfs, read_full};
+use super::{OpenMode, Vfs, VfsFile, read_full};
 
-pub(crate) fn run(vfs: &dyn Vfs, dir: &Path) {
+/// Runs all tests. Returns for each freedom that Windows takes whether this file layer takes it:
+/// a removed open file keeps its name, an open file is not replaced, a locked file is not read.
+pub(crate) fn run(vfs: &dyn Vfs, dir: &Path) -> [bool; 3] {
     directories(vfs, dir);
     contents(vfs, &dir.join("one"));
     names(vfs, dir);
-    locks(vfs, &dir.join("LOCK"));
+    threads(vfs, &dir.join("shared"));
+    [remove_while_open(vfs, dir), replace_while_open(vfs, dir), locks(vfs, &dir.join("LOCK"))]
+}
+
+fn create(vfs: &dyn Vfs, path: &Path, bytes: &[u8]) -> Box<dyn VfsFile> {
+    let mut file = vfs.open(path, OpenMode::Create).unwrap();
+    file.write_all_at(bytes, 0).unwrap();
+    file
+}
+
+fn read(file: &dyn VfsFile) -> Vec<u8> {
+    let mut bytes = vec![0; file.len().unwrap() as usize];
+    assert_eq!(read_full(file, &mut bytes, 0).unwrap(), bytes.len());
+    bytes
+}
+
+/// Handles of one file do not disturb each other's offsets.
+fn threads(vfs: &dyn Vfs, path: &Path) {
+    let first = create(vfs, path, &[9; 256]);
+    std::thread::scope(|scope| {
+        for thread in 0..4 {
+            let mut file = vfs.open(path, OpenMode::Write).unwrap();
+            scope.spawn(move || {
+                for at in (thread..=255u8).step_by(4).rev() {
+                    let mut found = [0];
+                    file.write_all_at(&[at], at.into()).unwrap();
+                    assert_eq!((file.read_at(&mut found, at.into()).unwrap(), found), (1, [at]));
+                }
+            });
+        }
+    });
+    assert_eq!(read(&*first), Vec::from_iter(0..=255));
+}
+
+fn remove_while_open(vfs: &dyn Vfs, dir: &Path) -> bool {
+    let path = dir.join("removed");
+    let is_listed = || vfs.list(dir).unwrap().iter().any(|name| name == "removed");
+    drop(create(vfs, &path, b"old"));
+    let reader = vfs.open(&path, OpenMode::Read).unwrap();
+    vfs.remove(&path).unwrap();
+    let lingers = is_listed();
+    assert_eq!(vfs.open(&path, OpenMode::Create).is_err(), lingers);
+    assert_eq!(read(&*reader), b"old");
+    drop(reader);
+    assert_eq!(is_listed(), !lingers, "only a new file has the name");
+    lingers
+}
+
+fn replace_while_open(vfs: &dyn Vfs, dir: &Path) -> bool {
+    let (from, to) = (dir.join("from"), dir.join("to"));
+    let named = |path| read(&*vfs.open(path, OpenMode::Read).unwrap());
+    let (new, old) = (create(vfs, &from, b"new"), create(vfs, &to, b"old"));
+    let renamed = vfs.rename(&from, &to);
+    assert_eq!(read(&*old), b"old");
+    drop(old);
+    if let Err(error) = &renamed {
+        assert_eq!(error.kind(), ErrorKind::PermissionDenied);
+        assert_eq!([named(&from), named(&to)], [b"new", b"old"]);
+        vfs.rename(&from, &to).unwrap();
+    }
+    assert_eq!([named(&to), read(&*new)], [b"new", b"new"]);
+    renamed.is_err()
 }
 
 fn directories(vfs: &dyn Vfs, dir: &Path) {
@@ -73,12 +136,14 @@ fn names(vfs: &dyn Vfs, dir: &Path) {
     assert_eq!(vfs.list(&dir.join("inner")).unwrap_err().kind(), ErrorKind::NotFound);
 }
 
-fn locks(vfs: &dyn Vfs, path: &Path) {
+fn locks(vfs: &dyn Vfs, path: &Path) -> bool {
     let held = vfs.lock(path).unwrap().unwrap();
     assert!(vfs.lock(path).unwrap().is_none());
+    let is_mandatory = vfs.open(path, OpenMode::Read).unwrap().read_at(&mut [0], 0).is_err();
     drop(held);
     let held = vfs.lock(path).unwrap().unwrap();
     vfs.remove(path).unwrap();
     drop(held);
     assert!(vfs.lock(path).unwrap().is_some());
+    is_mandatory
 }

@@ -2,6 +2,15 @@
 //!
 //! A [`Vfs`] finds files by path and returns [`VfsFile`]s. Nothing is durable by itself: the bytes of a
 //! file are durable after `sync_data`, and its creation, rename or removal after `sync_dir`.
+//!
+//! An open file can always be renamed and removed, and its handles keep working. Beyond that, an
+//! implementation may behave like Unix or like Windows, and the crate works with both:
+//!
+//! | | Unix | Windows, depending on the file system |
+//! | --- | --- | --- |
+//! | removing an open file | the name is gone at once | the name is listed, and unusable, until the last handle is closed; only then can the removal become durable |
+//! | renaming over an open file | succeeds | fails with `PermissionDenied` and changes nothing |
+//! | reading a locked file | succeeds | fails |
 
 #[cfg(test)]
 pub(crate) mod conformance;
@@ -53,10 +62,10 @@ pub trait Vfs: fmt::Debug + Send + Sync + 'static {
     /// Renames a file atomically. It replaces a file that has the new name.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// Those of the file system. It may return `PermissionDenied` if the replaced file is open.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Removes a file.
+    /// Removes a file. If it is open, its name may stay until it is closed.
     ///
     /// # Errors
     /// Those of the file system.
@@ -165,6 +174,38 @@ pub trait VfsFile: fmt::Debug + Send {
 /// Whether a call failed because the disk is full or a quota is used up.
 pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Durably removes the files of a directory whose names match. On success none of these names is
+/// left, not even that of a file that another program had open. The directory may be missing.
+///
+/// # Errors
+/// Those of the file system; `ResourceBusy` if a file stays open.
+pub(crate) fn remove_all(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    matches: impl Fn(&str) -> bool,
+) -> io::Result<()> {
+    let list = || vfs.list(dir).map(|names| names.into_iter().filter(|name| matches(name)));
+    let names = match list() {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
+        names => names?,
+    };
+    let remove = |name: String| match vfs.remove(&dir.join(&name)) {
+        Err(e) if e.kind() != io::ErrorKind::NotFound => {
+            Err(io::Error::new(e.kind(), format!("{name}: {e}")))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    };
+    names.into_iter().try_for_each(remove)?;
+    // On Windows, a second removal waits a moment for an open file to be closed.
+    let retried = list()?.try_for_each(remove);
+    if let Some(name) = list()?.next() {
+        let cause = retried.err().map_or(name, |e| e.to_string());
+        let reason = format!("a removed file is still open ({cause}): close it, then try again");
+        return Err(io::Error::new(io::ErrorKind::ResourceBusy, reason));
+    }
+    vfs.sync_dir(dir)
 }
 
 /// Reads from an offset until `buf` is full or the file ends. Returns the number of bytes read.

@@ -14,28 +14,35 @@ use crate::vfs::{OpenMode, Vfs, VfsLock};
 /// How often to create a directory that another process removes at the same time.
 const TRIES: usize = 16;
 
-/// The directories that were created for a data directory, innermost first.
+/// The directories that were created for a data directory, innermost first. They are removed when
+/// this is dropped.
 #[derive(Debug)]
 struct Made {
     vfs: Arc<dyn Vfs>,
     directories: Vec<PathBuf>,
-    lock: Option<PathBuf>,
 }
 
 /// A locked data directory. The lock is released when this is dropped.
 #[derive(Debug)]
 pub(super) struct Door {
-    // Dropped first, so that its files and directories are removed while the lock is still held.
-    made: Made,
+    /// The lock file, if it is new. It is removed while the lock is still held.
+    new_file: Option<PathBuf>,
+    // Dropped before the directories: on Windows, the name of the file stays until it is closed.
     _lock: Box<dyn VfsLock>,
+    made: Made,
+}
+
+// Both ignore errors: no caller is left to get them, and leftovers do no harm.
+impl Drop for Door {
+    fn drop(&mut self) {
+        if let Some(path) = &self.new_file {
+            let _ = self.made.vfs.remove(path);
+        }
+    }
 }
 
 impl Drop for Made {
     fn drop(&mut self) {
-        // Errors are ignored: no caller is left to get them, and remaining files do no harm.
-        if let Some(lock) = &self.lock {
-            let _ = self.vfs.remove(lock);
-        }
         for dir in &self.directories {
             let _ = self.vfs.remove_dir(dir);
         }
@@ -50,7 +57,7 @@ impl Made {
             named && vfs.list(dir).is_err_and(|e| e.kind() == ErrorKind::NotFound)
         };
         let missing = dir.ancestors().take_while(is_missing).map(Path::to_path_buf).collect();
-        let made = Self { vfs: vfs.clone(), directories: missing, lock: None };
+        let made = Self { vfs: vfs.clone(), directories: missing };
         let mut created = vfs.create_dir_all(dir);
         for _ in 0..TRIES {
             // Another refused node may just have removed a directory that both need.
@@ -85,13 +92,12 @@ impl Door {
             made.directories.clear();
             return Err(StorageError::Locked(dir.to_path_buf()));
         };
-        made.lock = is_new.then_some(path);
-        Ok(Self { made, _lock: lock })
+        Ok(Self { new_file: is_new.then_some(path), _lock: lock, made })
     }
 
     /// Keeps the lock file and the new directories, because the log has written something here.
     pub(super) fn stay(&mut self) {
-        self.made.lock = None;
+        self.new_file = None;
         self.made.directories.clear();
     }
 }

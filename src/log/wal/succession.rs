@@ -6,14 +6,13 @@
 //! - no identity ever stands beside a part of the old log;
 //! - `identity.first` is the identity that the directory had first. A durable Store knows it by that one.
 
-use std::io::ErrorKind;
 use std::path::Path;
 
 use super::identity::{self, FILE, Stored, TEMP};
 use super::segment::slot_of;
 use super::{StorageError, examine, io_error};
 use crate::types::{Identity, Incarnation, NodeId};
-use crate::vfs::Vfs;
+use crate::vfs::{self, Vfs};
 
 const NEXT: &str = "identity.next";
 const FIRST: &str = "identity.first";
@@ -90,15 +89,8 @@ fn rename(vfs: &dyn Vfs, dir: &Path, from: &str, to: &str) -> Result<(), Storage
     sync(vfs, dir)
 }
 
-fn remove(vfs: &dyn Vfs, dir: &Path, goes: impl Fn(&str) -> bool) -> Result<(), StorageError> {
-    let names = match vfs.list(dir) {
-        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(()),
-        names => names.map_err(io_error("list", dir))?,
-    };
-    for path in names.iter().filter(|name| goes(name)).map(|name| dir.join(name)) {
-        vfs.remove(&path).map_err(io_error("remove", &path))?;
-    }
-    sync(vfs, dir)
+fn remove(vfs: &dyn Vfs, dir: &Path, matches: impl Fn(&str) -> bool) -> Result<(), StorageError> {
+    vfs::remove_all(vfs, dir, matches).map_err(io_error("remove files in", dir))
 }
 
 fn sync(vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
@@ -136,8 +128,8 @@ mod tests {
     }
 
     /// A directory that began with raft id 1, and has this one now.
-    fn directory(raft_id: u64) -> FaultyVfs {
-        let vfs = FaultyVfs::new();
+    fn directory(raft_id: u64, empty: fn() -> FaultyVfs) -> FaultyVfs {
+        let vfs = empty();
         vfs.create_dir_all(Path::new("/d/s")).unwrap();
         identity::write(&vfs, dir(), &Stored { identity: member(1), has_log: true }).unwrap();
         (1..raft_id).for_each(|old| hand_over(&vfs, old).unwrap());
@@ -155,13 +147,13 @@ mod tests {
 
     #[test]
     fn r25_a_loss_of_power_leaves_the_removed_member_whole_or_the_new_one() {
-        for old in 1..=2 {
+        for (old, empty) in (1..=2).flat_map(|old| FaultyVfs::SYSTEMS.map(|empty| (old, empty))) {
             let (before, after) = ((Some(member(old)), 3), (Some(member(old + 1)), 0));
-            let whole = directory(old);
+            let whole = directory(old, empty);
             hand_over(&whole, old).unwrap();
             assert_eq!(look(&whole.crash(CrashStyle::LoseAll)), after);
             for (call, seed) in (0..whole.calls()).flat_map(|c| (0..16).map(move |s| (c, s))) {
-                let vfs = directory(old);
+                let vfs = directory(old, empty);
                 vfs.fail_at(call, Fault::PowerOff);
                 drop(hand_over(&vfs, old));
                 let vfs = vfs.crash(CrashStyle::Seeded(seed));
@@ -179,8 +171,20 @@ mod tests {
     }
 
     #[test]
+    fn r25_the_new_identity_waits_until_an_open_segment_is_really_gone() {
+        let vfs = directory(1, FaultyVfs::windows);
+        let scanner = vfs.open(Path::new(OLD_FILES[0]), OpenMode::Read).unwrap();
+        let error = hand_over(&vfs, 1).unwrap_err().to_string();
+        assert!(error.contains("still open (wal-00000001.seg"), "{error}");
+        assert_eq!(look(&vfs), (None, 2));
+        drop(scanner);
+        finish(&vfs, dir(), Path::new("/d/s"), 3).unwrap();
+        assert_eq!(look(&vfs.crash(CrashStyle::LoseAll)), (Some(member(2)), 0));
+    }
+
+    #[test]
     fn another_process_or_another_node_id_changes_nothing() {
-        let vfs = directory(1);
+        let vfs = directory(1, FaultyVfs::new);
         let earlier = Identity { boot: 0, ..member(1) };
         assert!(matches!(begin(&vfs, dir(), &earlier, member(2)), Err(StorageError::Locked(_))));
         begin(&vfs, dir(), &member(1), member(2)).unwrap();

@@ -89,7 +89,15 @@ fn check(disk: &FaultyVfs, what: &str) -> bool {
 
 #[test]
 fn a_recovery_that_ends_at_any_call_leaves_the_old_cluster_or_the_new_one() {
-    let disk = FaultyVfs::new();
+    interrupt_recovery(FaultyVfs::new());
+}
+
+#[test]
+fn an_interrupted_recovery_is_as_safe_on_windows() {
+    interrupt_recovery(FaultyVfs::windows());
+}
+
+fn interrupt_recovery(disk: FaultyVfs) {
     make(&disk, 1, &membership(&[1, 2, 3], 4), at(15, 2));
     let whole = disk.duplicate();
     recover_alone(&whole, 1).unwrap();

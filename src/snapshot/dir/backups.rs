@@ -62,8 +62,7 @@ impl SnapshotDir {
     /// `Io`.
     pub(crate) fn drop_backups(&self, below: Index) -> Result<(), StorageError> {
         let is_old = |name: &&String| membership_of(name).is_some_and(|index| index < below);
-        let remove = |name| self.shared.remove(&self.shared.dir.join(name));
-        self.names()?.iter().filter(is_old).try_for_each(remove)
+        self.shared.remove_each(self.names()?.iter().filter(is_old))
     }
 }
 

@@ -22,18 +22,52 @@ use crate::types::{Index, Membership, Position, RaftId, SnapshotMeta, Term};
 /// The index of the founding entry. It holds no commands.
 const FOUNDING: Index = 1;
 
-const ALONE: &str = "Do NOT empty the data directory: this node is the only member, and nobody \
-    else has its data. Put back an intact copy of the file, or of the whole directory, from a backup";
-const NEEDED: &str = "Do NOT empty the data directory yet: the others cannot elect a leader \
-    without this node. Put back an intact copy of the file. If there is none, found the cluster \
-    anew from the directory of another member, with raftline::offline::recover, and let this node \
-    join it with an empty directory";
-const REPLACEABLE: &str = "Put back an intact copy of the file, or start with an empty data \
-    directory, and an empty Store: then this node takes the state from the other members";
+/// What to do about damaged data. An empty directory is right if other members can replace the
+/// data, but destroys everything if this is the only member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Remedy {
+    /// The node is the only member.
+    Alone,
+    /// The other members have no quorum without this node.
+    Needed,
+    /// The other members can replace the data.
+    Replaceable,
+    /// The membership is not known.
+    Unknown,
+}
 
-const UNKNOWN: &str = "Put back an intact copy of the file, or of the whole directory. Only if other \
-    members of the cluster run, start with an empty data directory, and an empty Store: then this \
-    node takes the state from them";
+impl From<Remedy> for &'static str {
+    fn from(remedy: Remedy) -> Self {
+        match remedy {
+            Remedy::Alone => {
+                "Do NOT empty the data directory: this node is the only member, and nobody else \
+                 has its data. Put back an intact copy of the file, or of the whole directory, \
+                 from a backup"
+            }
+            Remedy::Needed => {
+                "Do NOT empty the data directory yet: the others cannot elect a leader without \
+                 this node. Put back an intact copy of the file. If there is none, found the \
+                 cluster anew from the directory of another member, with \
+                 raftline::offline::recover, and let this node join it with an empty directory"
+            }
+            Remedy::Replaceable => {
+                "Put back an intact copy of the file, or start with an empty data directory, and \
+                 an empty Store: then this node takes the state from the other members"
+            }
+            Remedy::Unknown => {
+                "Put back an intact copy of the file, or of the whole directory. Only if other \
+                 members of the cluster run, start with an empty data directory, and an empty \
+                 Store: then this node takes the state from them"
+            }
+        }
+    }
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str((*self).into())
+    }
+}
 
 /// The state from which the Store starts, below the log.
 #[derive(Debug, Default)]
@@ -112,13 +146,17 @@ pub(crate) fn reach(
         return Ok(Reach { snapshot: None, lost });
     }
     if in_store {
-        return Err(StorageError::StoreLost { held, compacted: from, remedy: UNKNOWN });
+        return Err(StorageError::StoreLost {
+            held,
+            compacted: from,
+            remedy: Remedy::Unknown.into(),
+        });
     }
     Err(lost.unwrap_or_else(|| StorageError::Corrupt {
         path: snapshots.shared.dir.clone(),
         offset: 0,
         reason: format!("the log begins above index {from}, and no snapshot reaches it"),
-        remedy: UNKNOWN,
+        remedy: Remedy::Unknown.into(),
     }))
 }
 
@@ -153,20 +191,19 @@ fn term_at(log: &Recovered, index: Index) -> Option<Term> {
     }
 }
 
-/// The remedy for damaged data, for the node with this raft id. An empty directory is right if
-/// other members can replace the data, but destroys everything if this is the only member.
-pub(crate) fn remedy(membership: Option<&Membership>, raft_id: RaftId) -> &'static str {
-    let Some(m) = membership else { return UNKNOWN };
+/// The remedy for damaged data of the node with this raft id.
+pub(crate) fn remedy(membership: Option<&Membership>, raft_id: RaftId) -> Remedy {
+    let Some(m) = membership else { return Remedy::Unknown };
     let elects = |group: &[RaftId]| {
         let others = group.iter().filter(|id| **id != raft_id).count();
         group.is_empty() || others > group.len() / 2
     };
     if m.members.iter().all(|member| member.raft_id == raft_id) {
-        ALONE
+        Remedy::Alone
     } else if elects(&m.conf_state.voters) && elects(&m.conf_state.voters_outgoing) {
-        REPLACEABLE
+        Remedy::Replaceable
     } else {
-        NEEDED
+        Remedy::Needed
     }
 }
 
@@ -177,12 +214,13 @@ pub(crate) fn last_membership(snapshots: &SnapshotDir) -> Option<Membership> {
 }
 
 /// Whether this is the remedy for a node whose data the other members can replace.
-pub(crate) fn is_replaceable(remedy: &str) -> bool {
-    remedy == REPLACEABLE
+pub(crate) fn is_replaceable(remedy: Remedy) -> bool {
+    remedy == Remedy::Replaceable
 }
 
 /// The same error with another remedy.
-pub(crate) fn advise(damage: StorageError, remedy: &'static str) -> StorageError {
+pub(crate) fn advise(damage: StorageError, remedy: impl Into<&'static str>) -> StorageError {
+    let remedy = remedy.into();
     match damage {
         intact if intact.is_out_of_files() => intact,
         StorageError::Corrupt { path, offset, reason, .. } => {

@@ -65,20 +65,19 @@ impl SnapshotDir {
     /// Removes the snapshots below `keep_from`, except those that are in use. Returns how many.
     ///
     /// # Errors
-    /// `Io`. Snapshots that were already removed stay removed.
+    /// `Io` if a snapshot cannot be removed. The others are removed anyway.
     pub(crate) fn retain(
         &self,
         keep_from: Index,
         in_use: impl Fn(Index) -> bool,
     ) -> Result<usize, StorageError> {
         let mut removed = 0;
-        for position in self.positions()? {
-            if position.index < keep_from && !in_use(position.index) {
-                self.shared.remove(&self.shared.dir.join(file_name(position)))?;
-                self.forget_number(position);
-                removed += 1;
-            }
-        }
+        let old = self.positions()?.into_iter().filter(|p| p.index < keep_from && !in_use(p.index));
+        self.shared.remove_each(old.map(|position| {
+            self.forget_number(position);
+            removed += 1;
+            file_name(position)
+        }))?;
         if removed > 0 {
             self.shared.sync_dir()?;
         }

@@ -69,8 +69,8 @@ fn calls_of_the_workload() -> u64 {
 
 #[test]
 fn after_a_loss_of_power_a_snapshot_is_whole_or_not_there() {
-    for call in 1..=calls_of_the_workload() {
-        let vfs = FaultyVfs::new();
+    let calls = 1..=calls_of_the_workload();
+    for (call, vfs) in calls.flat_map(|call| FaultyVfs::SYSTEMS.map(|empty| (call, empty()))) {
         vfs.fail_at(call, Fault::PowerOff);
         let mut done = Done::default();
         let _ = workload(&vfs, &mut done);

@@ -2,7 +2,12 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+
 use super::*;
+use crate::vfs::{OpenMode, Vfs};
 
 const DIR: &str = "/d";
 
@@ -17,7 +22,22 @@ fn with_file(bytes: &[u8]) -> (FaultyVfs, PathBuf) {
 
 #[test]
 fn behaves_as_every_vfs() {
-    crate::vfs::conformance::run(&FaultyVfs::new(), Path::new("/a/b"));
+    let run = |empty: fn() -> FaultyVfs| crate::vfs::conformance::run(&empty(), Path::new("/a/b"));
+    assert_eq!(FaultyVfs::SYSTEMS.map(run), [[false; 3], [true; 3]]);
+}
+
+#[test]
+fn on_windows_the_removal_of_an_open_file_cannot_be_made_durable() {
+    let (vfs, dir, path) = (FaultyVfs::windows(), Path::new(DIR), Path::new("/d/f"));
+    vfs.create_dir_all(dir).unwrap();
+    let file = vfs.open(path, OpenMode::Create).unwrap();
+    vfs.remove(path).unwrap();
+    vfs.sync_dir(dir).unwrap();
+    let survives = |style| vfs.crash(style).contents(path).is_some();
+    assert!(survives(CrashStyle::KeepAll));
+    assert_eq!(vfs.duplicate().contents(path), None, "the end of the process closes it");
+    drop(file);
+    assert_eq!([CrashStyle::KeepAll, CrashStyle::LoseAll].map(survives), [false, true]);
 }
 
 #[test]

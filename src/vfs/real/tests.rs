@@ -8,7 +8,8 @@ use crate::vfs::conformance;
 #[test]
 fn behaves_as_every_vfs() {
     let dir = tempfile::tempdir().unwrap();
-    conformance::run(&RealVfs, &dir.path().join("a/b"));
+    let like_windows = conformance::run(&RealVfs, &dir.path().join("a/b"));
+    assert!(cfg!(windows) || like_windows == [false; 3], "{like_windows:?}");
 }
 
 #[test]
@@ -59,4 +60,27 @@ fn free_space_is_measured_and_a_hole_does_not_count_as_allocated() {
     let held = file.held().unwrap();
     // NTFS allocates the space when a file is extended.
     assert!(held < 1 << 20 || (cfg!(windows) && held == 1 << 20), "{held}");
+}
+
+/// A scanner opens a file without sharing it. On Unix that blocks nothing.
+#[test]
+fn a_file_that_a_scanner_holds_for_a_moment_is_renamed_and_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+    File::create(&from).unwrap();
+    let scan = |path| {
+        let mut options = File::options();
+        #[cfg(windows)]
+        std::os::windows::fs::OpenOptionsExt::share_mode(&mut options, 0);
+        let file = options.read(true).open(path).unwrap();
+        // The thread takes longer to start than the first attempt takes to fail.
+        std::thread::spawn(move || drop(file))
+    };
+    let scanner = scan(&from);
+    RealVfs.rename(&from, &to).unwrap();
+    scanner.join().unwrap();
+    let scanner = scan(&to);
+    RealVfs.remove(&to).unwrap();
+    scanner.join().unwrap();
+    assert_eq!(RealVfs.list(dir.path()).unwrap(), [""; 0]);
 }

@@ -6,7 +6,7 @@ use crate::testing::log_suite::random_batch;
 use crate::testing::vfs::{CrashStyle, Fault};
 
 /// How many outcomes are tried for each call of a workload. Before a release, many more are.
-const FATES: u64 = 24;
+const FATES: u64 = 16;
 /// Random sequences of calls, with many crashes each.
 const WALKS: u64 = 200;
 const CRASHES_PER_WALK: usize = 12;
@@ -61,9 +61,9 @@ fn check_recovery(vfs: &FaultyVfs, allowed: &[Recovered], what: &str) {
 #[test]
 fn every_loss_of_power_leaves_what_was_acknowledged_and_at_most_what_was_issued() {
     let mut states = 0;
-    for (name, steps) in scripts() {
+    for (name, steps, empty) in scripts_on_both_systems() {
         for call in 1.. {
-            let vfs = FaultyVfs::new();
+            let vfs = empty();
             vfs.fail_at(call, Fault::PowerOff);
             let (allowed, failed) = run_until_failure(&vfs, &steps);
             for style in styles() {
@@ -148,7 +148,7 @@ fn a_long_life_with_many_crashes_loses_nothing() {
     let mut tails = 0;
     for seed in 0..WALKS {
         let mut rng = Rng::new(seed);
-        let mut vfs = FaultyVfs::new();
+        let mut vfs = FaultyVfs::SYSTEMS[seed as usize % 2]();
         let mut allowed = vec![Recovered::default()];
         for crash in 0..CRASHES_PER_WALK {
             let what = format!("seed {seed}, crash {crash}");
@@ -259,7 +259,7 @@ fn a_long_life_on_a_full_disk_loses_nothing() {
     let (mut refused, mut begun) = (0, 0);
     for seed in 0..WALKS {
         let mut rng = Rng::new(seed);
-        let mut vfs = FaultyVfs::new();
+        let mut vfs = FaultyVfs::SYSTEMS[seed as usize % 2]();
         let mut allowed = vec![Recovered::default()];
         for crash in 0..CRASHES_PER_WALK {
             let what = format!("seed {seed}, crash {crash}");

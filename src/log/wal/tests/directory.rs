@@ -10,7 +10,7 @@ use crate::log::wal::newer::with_unknown_record;
 use crate::log::wal::record::{Compaction, Frame};
 use crate::log::wal::segment::{Link, SEGMENT_HEADER, SegmentHeader, Start};
 use crate::protocol;
-use crate::testing::vfs::Fault;
+use crate::testing::vfs::{CrashStyle, Fault};
 use crate::vfs::{OpenMode, RealVfs, VfsFile, VfsLock};
 
 fn with_log() -> FaultyVfs {
@@ -48,6 +48,25 @@ fn a_second_opener_is_told_that_the_directory_is_locked() {
     assert!(error.to_string().contains("another process"), "{error}");
     drop(wal);
     Wal::open(Arc::new(RealVfs), tmp.path(), options(SEGMENT)).unwrap();
+    Wal::open(Arc::new(RealVfs), &tmp.path().join("new/dir"), options(SEGMENT)).unwrap();
+    assert_eq!(std::fs::read_dir(tmp.path()).unwrap().count(), 0, "an unused log leaves nothing");
+}
+
+#[test]
+fn on_windows_segments_that_are_being_read_are_freed_and_the_log_continues() {
+    let vfs = FaultyVfs::windows();
+    let (mut wal, ..) = load(&vfs).unwrap();
+    wal.identify(&identity(1)).unwrap();
+    (1..=9).for_each(|i| wal.append(&[entries(i, i, 1, 1200)]).unwrap());
+    let segments = || vfs.list(dir()).unwrap().into_iter().filter(|name| name.ends_with(".seg"));
+    let readers: Vec<_> = segments().map(|n| vfs.open(&dir().join(n), OpenMode::Read)).collect();
+    wal.append(&[snapshot(at(8, 1), false)]).unwrap();
+    wal.compact(at(8, 1)).unwrap();
+    (10..=15).for_each(|i| wal.append(&[entries(i, i, 1, 1200)]).unwrap());
+    let crashed = vfs.crash(CrashStyle::LoseAll);
+    assert_eq!((segments().count(), load(&crashed).unwrap().1.entries.len()), (11, 7));
+    drop(readers);
+    assert_eq!(segments().count(), 7);
 }
 
 #[test]
@@ -341,7 +360,7 @@ impl Vfs for Foreign {
 fn files_of_somebody_else_are_not_looked_at_without_their_lock() {
     let forbidden = Foreign(with_log(), ErrorKind::PermissionDenied);
     let text = examine::lock(&forbidden, dir()).map(|_| ()).unwrap_err().to_string();
-    assert!(text.contains("/data/log/LOCK"), "{text}");
+    assert!(text.contains(dir().join("LOCK").to_str().unwrap()), "{text}");
     assert!(text.contains("look as the user that runs the node"), "{text}");
     // On a read-only file system no node can be running.
     let read_only = Foreign(with_log(), ErrorKind::ReadOnlyFilesystem);

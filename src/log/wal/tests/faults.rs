@@ -5,10 +5,10 @@ use crate::testing::vfs::Fault;
 
 #[test]
 fn after_any_failed_call_the_log_stops_and_loses_nothing() {
-    for (name, steps) in scripts() {
+    for (name, steps, empty) in scripts_on_both_systems() {
         for fault in [Fault::Io, Fault::Full, Fault::Short] {
             let mut call = 1;
-            while fails_cleanly(name, &steps, call, fault) {
+            while fails_cleanly(empty(), name, &steps, call, fault) {
                 call += 1;
             }
             assert!(call > 30, "{name}: only {call} calls");
@@ -17,9 +17,8 @@ fn after_any_failed_call_the_log_stops_and_loses_nothing() {
 }
 
 /// Returns whether the workload reached the fault.
-fn fails_cleanly(name: &str, steps: &[Step], call: u64, fault: Fault) -> bool {
+fn fails_cleanly(vfs: FaultyVfs, name: &str, steps: &[Step], call: u64, fault: Fault) -> bool {
     let what = format!("{name}: {fault:?} at call {call}");
-    let vfs = FaultyVfs::new();
     vfs.fail_at(call, fault);
     let mut acknowledged = Recovered::default();
     let mut allowed = vec![acknowledged.clone()];

@@ -42,7 +42,10 @@ fn logs() -> Vec<(&'static str, Vec<LogBatch>, bool)> {
 }
 
 fn filled(batches: &[LogBatch], compacted: bool) -> FaultyVfs {
-    let vfs = FaultyVfs::new();
+    filled_on(FaultyVfs::new(), batches, compacted)
+}
+
+fn filled_on(vfs: FaultyVfs, batches: &[LogBatch], compacted: bool) -> FaultyVfs {
     let (mut wal, _) = load(&vfs).unwrap();
     wal.identify(&identity(1)).unwrap();
     for batch in batches {
@@ -90,9 +93,9 @@ fn start(vfs: &FaultyVfs, model: &mut Recovered, number: u64, what: &str) -> u64
 #[test]
 fn a_log_on_a_full_disk_starts_again_and_again_and_keeps_its_room() {
     for (name, batches, compacted) in logs() {
-        for greedy in [false, true] {
-            let what = format!("{name}, greedy others: {greedy}");
-            let vfs = filled(&batches, compacted);
+        for (greedy, windows) in [(false, false), (true, false), (true, true)] {
+            let what = format!("{name}, greedy others: {greedy}, Windows: {windows}");
+            let vfs = filled_on(FaultyVfs::SYSTEMS[usize::from(windows)](), &batches, compacted);
             let mut model = load(&vfs.fork()).unwrap().1;
             vfs.leave_room(Some(0));
             let mut first = None;
@@ -142,8 +145,12 @@ fn a_log_of_an_older_release_starts_on_a_full_disk() {
 
 /// Replacing the identity needs no free block, and at each moment a complete identity exists.
 #[test]
-fn an_identity_is_replaced_without_room_and_at_once() {
-    let vfs = filled(&[entries(1, 2, 1, 10)], false);
+fn an_identity_is_replaced_atomically_on_a_full_disk() {
+    FaultyVfs::SYSTEMS.into_iter().for_each(replace_identity);
+}
+
+fn replace_identity(empty: fn() -> FaultyVfs) {
+    let vfs = filled_on(empty(), &[entries(1, 2, 1, 10)], false);
     vfs.leave_room(Some(0));
     let mut interrupted = 0;
     for call in 1.. {
@@ -195,8 +202,9 @@ fn a_start_that_is_refused_leaves_the_directory_as_it_was() {
     foreign.open(&dir().join("thesis.txt"), OpenMode::Create).unwrap();
     assert!(refused(&foreign, "foreign").contains("not written by raftline"));
 
-    for exists in [false, true] {
-        let full = FaultyVfs::new();
+    for (exists, full) in
+        [false, true].into_iter().flat_map(|e| FaultyVfs::SYSTEMS.map(|new| (e, new())))
+    {
         if exists {
             full.create_dir_all(dir()).unwrap();
         }

@@ -110,6 +110,11 @@ impl Step {
     }
 }
 
+fn scripts_on_both_systems() -> impl Iterator<Item = (&'static str, Vec<Step>, fn() -> FaultyVfs)> {
+    let on = |empty| scripts().into_iter().map(move |(name, steps)| (name, steps, empty));
+    FaultyVfs::SYSTEMS.into_iter().flat_map(on)
+}
+
 /// The workloads. Together they contain each kind of change, and several segments.
 fn scripts() -> Vec<(&'static str, Vec<Step>)> {
     let begin = || vec![Step::Identify(1), Step::Append(vec![vote(1, 1)])];

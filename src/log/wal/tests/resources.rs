@@ -19,8 +19,8 @@ fn segment_lengths(vfs: &FaultyVfs) -> Vec<usize> {
 
 #[test]
 fn a_change_that_finds_no_file_descriptor_can_be_retried() {
-    for (name, script) in scripts() {
-        let vfs = FaultyVfs::new();
+    for (name, script, empty) in scripts_on_both_systems() {
+        let vfs = empty();
         let (mut wal, mut expected, _) = load(&vfs).unwrap();
         let mut retries = 0;
         for step in script {
