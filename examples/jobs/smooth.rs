@@ -12,11 +12,11 @@
 use std::collections::VecDeque;
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use raftline::vfs::{OpenMode, RealVfs, Vfs};
 use raftline::{BoxError, Capture};
 use redb::{
     Database, Durability, Key, ReadTransaction, ReadableDatabase, Table, TableDefinition,
@@ -170,12 +170,12 @@ fn create(path: &Path) -> Result<(), BoxError> {
         fs::remove_file(&new)?;
     }
     // Like the log, the state is for its owner only.
-    fs::File::options().write(true).create_new(true).mode(0o600).open(&new)?;
+    RealVfs.open(&new, OpenMode::Create)?;
     Database::create(&new)?.close()?;
     // Unlike a rename, a link replaces no file that another process has created meanwhile.
     fs::hard_link(&new, path)?;
     fs::remove_file(&new)?;
-    Ok(fs::File::open(new.with_file_name(""))?.sync_all()?)
+    Ok(RealVfs.sync_dir(&new.with_file_name(""))?)
 }
 
 fn staged(table: &str) -> String {

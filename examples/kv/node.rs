@@ -15,13 +15,9 @@ use std::time::Duration;
 use clap::Args;
 use raftline::{Config, Error, Mailbox, NodeId, Raft, Store};
 use slog::{Drain, Logger, info, o};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinHandle;
 
 use crate::{Failure, Misconfigured, http, metrics};
-
-/// The name of the machine, or of the container.
-const HOST_NAME: &str = "/proc/sys/kernel/hostname";
 
 /// How long open HTTP connections may hold up the end of the process.
 const HTTP_GRACE: Duration = Duration::from_secs(1);
@@ -97,9 +93,10 @@ impl Flags {
         match self.id {
             Some(id) => Ok(id),
             None => {
-                let name = std::fs::read_to_string(HOST_NAME)
-                    .map_err(|e| Misconfigured(format!("{HOST_NAME}: {e}; give --id instead")))?;
-                id_from(name.trim())
+                let name = hostname::get().map_err(|e| {
+                    Misconfigured(format!("cannot read the host name: {e}; give --id instead"))
+                })?;
+                id_from(&name.to_string_lossy())
             }
         }
     }
@@ -254,13 +251,31 @@ async fn supervise(
 }
 
 /// Resolves at ctrl-c or SIGTERM.
+#[cfg(unix)]
 fn stop_signal() -> Result<impl Future<Output = ()> + Send + 'static, Failure> {
+    use tokio::signal::unix::{SignalKind, signal};
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     Ok(async move {
         tokio::select! {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
+        }
+    })
+}
+
+/// Resolves at ctrl-c or ctrl-break, and when the console closes or the system shuts down.
+#[cfg(windows)]
+fn stop_signal() -> Result<impl Future<Output = ()> + Send + 'static, Failure> {
+    use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
+    let (mut interrupt, mut broken) = (ctrl_c()?, ctrl_break()?);
+    let (mut closed, mut shutdown) = (ctrl_close()?, ctrl_shutdown()?);
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = broken.recv() => {}
+            _ = closed.recv() => {}
+            _ = shutdown.recv() => {}
         }
     })
 }
@@ -299,7 +314,9 @@ mod tests {
             let reason = parse_config(bytes).unwrap_err();
             assert!(reason.contains(words), "{reason}");
         }
-        assert!(read_config(Path::new("/dev/zero")).unwrap_err().contains("larger than 1 MiB"));
+        let large = tempfile::NamedTempFile::new().unwrap();
+        large.as_file().set_len(MAX_CONFIG + 1).unwrap();
+        assert!(read_config(large.path()).unwrap_err().contains("larger than 1 MiB"));
     }
 
     #[test]

@@ -81,7 +81,7 @@ impl Process {
         Ok(Self { place: place.clone(), child: command.spawn()? })
     }
 
-    /// Ends the process at once (SIGKILL): nothing of it gets a chance to finish.
+    /// Kills the process (SIGKILL, or `TerminateProcess` on Windows), so that it cannot clean up.
     ///
     /// # Errors
     /// When it had ended already.

@@ -2,21 +2,21 @@
 //!
 //! Invariant: only a regular file is ever replaced, and only by a backup that is durable and verified.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read, Write};
-use std::os::fd::AsFd;
-use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use bytes::{Buf, Bytes};
 use raftline::BoxError;
 use raftline::offline::{self, Backup};
+use raftline::vfs::{RealVfs, Vfs};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
 use super::at_rest::is_standard;
 use super::connection::{Connection, Unknown, Usage};
+use super::system;
 
 /// A piece may wait until a node has written a snapshot, or until all members have restored one.
 const PIECE_WITHIN: Duration = Duration::from_secs(24 * 3600);
@@ -43,18 +43,24 @@ pub(crate) enum Destination {
 
 impl Destination {
     pub(crate) fn of(path: &Path) -> Result<Self, BoxError> {
+        if takes_stdout(path) {
+            return Self::stdout();
+        }
+        if system::is_windows_stream(path) {
+            return Ok(Self::Stream { path: path.to_owned(), holds_data: false });
+        }
         let found = match fs::metadata(path) {
-            _ if is_standard(path) => return Self::stdout(),
             Err(e) if e.kind() == io::ErrorKind::NotFound => None,
             found => Some(found.map_err(|e| format!("cannot write {}: {e}", path.display()))?),
         };
         match found {
-            Some(found) if is_stdout(&found)? => Self::stdout(),
             Some(found) if found.is_dir() => {
                 Err(Usage(format!("{} is a directory: name a file", path.display())).into())
             }
+            #[cfg(unix)]
             Some(found) if !found.is_file() => {
-                let holds_data = found.file_type().is_block_device();
+                let holds_data =
+                    std::os::unix::fs::FileTypeExt::is_block_device(&found.file_type());
                 Ok(Self::Stream { path: path.to_owned(), holds_data })
             }
             found => Ok(Self::File { path: follow_links(path)?, exists: found.is_some() }),
@@ -87,7 +93,7 @@ impl Destination {
     ) -> Result<Backup, BoxError> {
         let stream = match self {
             Self::File { path, .. } => return replace(node, download, path).await,
-            Self::Stdout => io::stdout().as_fd().try_clone_to_owned()?.into(),
+            Self::Stdout => system::stdout()?,
             Self::Stream { path, .. } => {
                 let opened = File::options().write(true).open(path);
                 opened.map_err(|e| format!("cannot write {}: {e}", path.display()))?
@@ -100,12 +106,7 @@ impl Destination {
 
 /// Whether the path names the standard output, as `-` and `/dev/stdout` do. Messages then go to the standard error.
 pub(crate) fn takes_stdout(path: &Path) -> bool {
-    is_standard(path) || fs::metadata(path).and_then(|found| is_stdout(&found)).unwrap_or(false)
-}
-
-fn is_stdout(file: &Metadata) -> io::Result<bool> {
-    let stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
-    Ok((stdout.dev(), stdout.ino()) == (file.dev(), file.ino()))
+    is_standard(path) || system::is_stdout(path)
 }
 
 /// The absolute path behind all symbolic links. It need not exist.
@@ -126,18 +127,19 @@ fn follow_links(path: &Path) -> Result<PathBuf, BoxError> {
 async fn replace(node: &Connection, download: Download, path: &Path) -> Result<Backup, BoxError> {
     let mut partial = path.as_os_str().to_owned();
     partial.push(format!(".{}.partial", SystemTime::UNIX_EPOCH.elapsed()?.as_micros()));
-    let created = File::options().write(true).create_new(true).mode(0o600).open(&partial);
+    let partial = PathBuf::from(partial);
+    let created = system::create_private(&partial);
     let file = created.map_err(|e| format!("cannot write beside {}: {e}", path.display()))?;
     let fetch = async {
         let backup = download.copy(node, file).await?;
-        fs::rename(&partial, path)?;
+        RealVfs.rename(&partial, path)?;
         Ok::<_, BoxError>(backup)
     };
     let backup = fetch.await.map_err(|error| match fs::remove_file(&partial) {
         Ok(()) => format!("no backup was written: {error}"),
         Err(e) => format!("no backup was written: {error}; {} is left ({e})", partial.display()),
     })?;
-    path.parent().map(|dir| File::open(dir)?.sync_all()).transpose()?;
+    path.parent().map(|dir| RealVfs.sync_dir(dir)).transpose()?;
     Ok(backup)
 }
 
@@ -170,9 +172,8 @@ impl Download {
         }
         drop(pieces);
         let backup = verified.await??;
-        let kind = out.metadata()?.file_type();
-        if kind.is_file() || kind.is_block_device() {
-            out.sync_all()?;
+        if system::is_disk(&out)? {
+            system::sync(&out)?;
         }
         Ok(backup)
     }
@@ -198,7 +199,7 @@ pub(crate) fn open(path: &Path) -> Result<Box<dyn Read>, BoxError> {
     if is_standard(path) {
         return Ok(Box::new(super::at_rest::stdin()?));
     }
-    if path.is_file() {
+    if !system::is_windows_stream(path) && path.is_file() {
         offline::inspect_backup(path)?;
     }
     Ok(Box::new(File::open(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?))

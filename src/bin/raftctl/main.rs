@@ -6,6 +6,7 @@ mod at_rest;
 mod backups;
 mod connection;
 mod running;
+mod system;
 mod tables;
 
 use std::io::{self, Write};
