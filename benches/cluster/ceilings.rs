@@ -1,7 +1,7 @@
 //! What the machine gives at best: fdatasync of three files at once, and a stream's round trip.
 
 use std::fs::File;
-use std::os::unix::fs::FileExt;
+use std::io::{Seek, Write};
 use std::process::{Child, Command};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -32,15 +32,16 @@ pub(crate) fn fdatasync_us() -> u32 {
     quantile(&all, 0.5)
 }
 
-fn sync_rounds(file: &File) -> Vec<u32> {
+fn sync_rounds(mut file: &File) -> Vec<u32> {
     const BLOCK: usize = 4096;
-    file.write_all_at(&vec![0; BLOCK * ROUNDS], 0).unwrap();
+    file.write_all(&vec![0; BLOCK * ROUNDS]).unwrap();
     file.sync_all().unwrap();
+    file.rewind().unwrap();
     let block = [7u8; BLOCK];
     (0..ROUNDS)
-        .map(|i| {
+        .map(|_| {
             let begin = Instant::now();
-            file.write_all_at(&block, (i * BLOCK) as u64).unwrap();
+            file.write_all(&block).unwrap();
             file.sync_data().unwrap();
             begin.elapsed().as_micros() as u32
         })

@@ -125,6 +125,10 @@ enum What {
 }
 
 fn main() {
+    if !cfg!(target_os = "linux") {
+        println!("this benchmark runs only on Linux: it reads CPU time and memory from /proc");
+        std::process::exit(1);
+    }
     match Args::parse().what {
         What::Load(args) => scenarios::load(&args),
         What::Failover { kills } => scenarios::failover(kills),

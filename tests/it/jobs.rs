@@ -15,22 +15,19 @@ mod upgrade;
 use std::io::Cursor;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use raftline::testing::rng::Rng;
 use raftline::testing::store_suite;
 use raftline::{BoxError, Context, Durable, Incarnation, Index, Snapshot, Store};
-use redb::{
-    ReadableTable, ReadableTableMetadata, StorageBackend, Table, TableDefinition, WriteTransaction,
-};
+use redb::{ReadableTable, ReadableTableMetadata, Table, TableDefinition, WriteTransaction};
 
 use queue::Command;
-use shrinking::Shrinking;
 use smooth::{Smooth, swap_in};
 use store::Jobs;
 
 const ROWS: TableDefinition<u64, u64> = TableDefinition::new("rows");
+#[cfg(unix)]
 const LARGE: TableDefinition<u64, &[u8]> = TableDefinition::new("large");
 
 #[test]
@@ -167,6 +164,9 @@ fn a_view_keeps_no_pages_of_the_commits_between_two_syncs() {
 }
 
 /// Commits rows of these sizes, each alone. Returns how many rows a kill would have undone after each commit.
+///
+/// It copies an open database. Windows forbids that, because its locks are mandatory.
+#[cfg(unix)]
 fn undone(cache: usize, sizes: &[usize]) -> Vec<u64> {
     let dir = tempfile::tempdir().unwrap();
     let (path, copy) = (dir.path().join("db"), dir.path().join("copy"));
@@ -184,6 +184,7 @@ fn undone(cache: usize, sizes: &[usize]) -> Vec<u64> {
 }
 
 #[test]
+#[cfg(unix)]
 fn small_commits_share_a_sync_and_large_ones_do_not() {
     assert_eq!(undone(16 << 20, &[8; 7]), [0, 1, 0, 1, 2, 3, 0]);
     assert_eq!(undone(16 << 20, &[1_500_000; 3]), [0; 3]);
@@ -191,7 +192,9 @@ fn small_commits_share_a_sync_and_large_ones_do_not() {
     assert!(growing[7..].contains(&0), "{growing:?}");
 }
 
+/// Like [`undone`], it copies an open database.
 #[tokio::test]
+#[cfg(unix)]
 async fn a_kill_undoes_jobs_with_their_mark_and_nothing_that_was_synced() {
     let dir = tempfile::tempdir().unwrap();
     let (live, copy) = (dir.path().join("live"), dir.path().join("copy"));
@@ -232,6 +235,7 @@ fn a_database_that_is_open_cannot_be_opened_again() {
 #[test]
 #[cfg(target_os = "linux")]
 fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
+    use redb::StorageBackend;
     const MIB: u64 = 1 << 20;
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
@@ -241,7 +245,7 @@ fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
         let bytes = std::fs::read(&path).unwrap();
         [bytes.len(), bytes.partition_point(|byte| *byte != 0)].map(|offset| offset as u64 / MIB)
     };
-    let file = Shrinking::open(&path, Arc::default()).unwrap();
+    let file = shrinking::Shrinking::open(&path, Default::default()).unwrap();
     let fill_and_cut = || {
         file.set_len(14 * MIB).unwrap();
         file.write(0, &vec![7; 14 * MIB as usize]).unwrap();
@@ -322,6 +326,7 @@ fn a_database_whose_creation_broke_off_is_created_again() {
 }
 
 #[test]
+#[cfg(unix)]
 fn a_database_is_for_its_owner_only() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().unwrap();

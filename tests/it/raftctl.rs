@@ -31,7 +31,11 @@ pub(crate) fn start(
 
 fn program(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
     let mut program = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftctl"));
-    program.env_clear().current_dir(dir).stdin(Stdio::null()).args(["--json", "--at", at]);
+    // Not `env_clear`: Windows opens no socket without `SystemRoot`.
+    for name in ["RAFTCTL_AT", "RAFTCTL_CERT", "RAFTCTL_KEY", "RAFTCTL_CA"] {
+        program.env_remove(name);
+    }
+    program.current_dir(dir).stdin(Stdio::null()).args(["--json", "--at", at]);
     program.args(line.split(' '));
     program
 }

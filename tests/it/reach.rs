@@ -173,6 +173,9 @@ fn image(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         if path.is_dir() {
             files.extend(image(&path));
             files.insert(path, Vec::new());
+        } else if cfg!(windows) && path.ends_with("LOCK") {
+            // Windows lets nobody read a locked file.
+            files.insert(path, Vec::new());
         } else if let Some(bytes) = there(std::fs::read(&path)) {
             files.insert(path, bytes);
         }
@@ -184,6 +187,8 @@ fn image(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 fn there<T>(found: std::io::Result<T>) -> Option<T> {
     match found {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => None,
+        // On Windows a removed file keeps its name until it is closed.
+        Err(e) if cfg!(windows) && e.kind() == std::io::ErrorKind::PermissionDenied => None,
         found => Some(found.unwrap()),
     }
 }

@@ -30,22 +30,9 @@ fn without_certificate(tls: &Tls) -> Arc<ClientConfig> {
     Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
 }
 
-/// Each of them has two ends in this process, and other tests run beside this one.
-#[cfg(unix)]
-fn allow_open_files() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let enough = Some(4096.min(maximum.unwrap_or(4096)));
-    if current.is_some_and(|current| Some(current) < enough) {
-        setrlimit(Resource::Nofile, Rlimit { current: enough, maximum }).unwrap();
-    }
-}
-
 /// While hundreds of them are there, the cluster takes writes and a new member; then they are hung up on.
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_take_only_places_and_not_for_long() {
-    #[cfg(unix)]
-    allow_open_files();
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     let tls = certificates(&root.join("tls"), "127.0.0.1");

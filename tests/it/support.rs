@@ -131,11 +131,26 @@ pub(crate) async fn insist<F: Future<Output = Result<()>>>(ask: impl Fn() -> F) 
 
 /// Short ticks, patient calls. If `RAFTLINE_SHARED_RUNTIME` is set, the nodes run in the runtime of the test.
 pub(crate) fn config() -> Config {
+    #[cfg(unix)]
+    allow_open_files();
+    // A sync takes about 20 ms on macOS, and the timers of Windows have steps of about 16 ms.
+    let heartbeat = Duration::from_millis(if cfg!(target_os = "linux") { 10 } else { 50 });
     Config {
         own_thread: std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_none(),
-        heartbeat: Duration::from_millis(10),
+        heartbeat,
         request_timeout: Duration::from_secs(20),
         ..Config::default()
+    }
+}
+
+/// Both ends of hundreds of connections are in this process. The default limit of macOS is 256.
+#[cfg(unix)]
+fn allow_open_files() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let enough = Some(4096.min(maximum.unwrap_or(4096)));
+    if current.is_some_and(|current| Some(current) < enough) {
+        setrlimit(Resource::Nofile, Rlimit { current: enough, maximum }).unwrap();
     }
 }
 

@@ -1,12 +1,10 @@
 //! Backups through pipes and links, and back into the running cluster.
 
 use std::fs;
-use std::os::unix::fs::{FileTypeExt, symlink};
 use std::path::Path;
 use std::process::{Output, Stdio};
 
 use raftline::offline;
-use rustix::fs::{CWD, Mode, mkfifoat};
 use tokio::io::AsyncWriteExt;
 
 use super::{program, raftctl, start};
@@ -22,18 +20,53 @@ async fn piped(dir: &Path, at: &str, line: &str, input: &[u8]) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_goes_through_pipes_and_links_and_replaces_neither() {
+async fn a_backup_goes_through_the_standard_streams() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
     let (node, at) = start(1, dir, true, None);
     node.mailbox.put(vec![7; 900_000]).await;
-    for line in ["backup -", "backup /dev/stdout"] {
+    let mut bytes = Vec::new();
+    for line in [
+        "backup -",
+        #[cfg(unix)]
+        "backup /dev/stdout",
+    ] {
         let output = program(dir, &at, line).output().await.unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         offline::inspect_backup_from(&output.stdout[..]).unwrap();
+        bytes = output.stdout;
     }
+    raftctl(dir, &at, if cfg!(windows) { "backup NUL" } else { "backup /dev/null" }, 0).await;
+    raftctl(dir, &at, "backup . --yes", 2).await;
+    node.stop().await;
+    let refused = program(dir, &at, "backup -").output().await.unwrap();
+    assert_eq!((refused.status.code(), refused.stdout.len()), (Some(1), 0));
+
+    for line in [
+        "verify -",
+        #[cfg(unix)]
+        "verify /dev/stdin",
+        "restore - new --node 1 --addr a:1",
+    ] {
+        let cut = piped(dir, &at, line, &bytes[..bytes.len() - 1]).await;
+        assert_eq!(cut.status.code(), Some(1), "{line}: {cut:?}");
+        let whole = piped(dir, &at, line, &bytes).await;
+        assert!(whole.status.success(), "{line}: {whole:?}");
+    }
+    raftctl(dir, &at, "inspect new", 0).await;
+}
+
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_goes_through_named_pipes_and_links_and_replaces_neither() {
+    use std::os::unix::fs::{FileTypeExt, symlink};
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path();
+    let (node, at) = start(1, dir, true, None);
+    node.mailbox.put(vec![7; 900_000]).await;
     let fifo = dir.join("fifo");
-    mkfifoat(CWD, &fifo, Mode::RWXU).unwrap();
+    // rustix has no `mkfifoat` for macOS.
+    assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
     let path = fifo.clone();
     let read = std::thread::spawn(move || offline::inspect_backup(path));
     let size = raftctl(dir, &at, "backup fifo", 0).await["size"].clone();
@@ -41,25 +74,30 @@ async fn a_backup_goes_through_pipes_and_links_and_replaces_neither() {
     assert_eq!(size, read.join().unwrap().unwrap().size);
 
     symlink("target", dir.join("link")).unwrap();
-    for (line, code) in
-        [("backup link", 0), ("backup link", 3), ("backup link --yes", 0), ("backup . --yes", 2)]
-    {
+    for (line, code) in [("backup link", 0), ("backup link", 3), ("backup link --yes", 0)] {
         raftctl(dir, &at, line, code).await;
         assert!(dir.join("link").is_symlink());
         offline::inspect_backup(dir.join("target")).unwrap();
     }
     node.stop().await;
-    let refused = program(dir, &at, "backup -").output().await.unwrap();
-    assert_eq!((refused.status.code(), refused.stdout.len()), (Some(1), 0));
+}
 
-    let bytes = fs::read(dir.join("target")).unwrap();
-    for line in ["verify -", "verify /dev/stdin", "restore - new --node 1 --addr a:1"] {
-        let cut = piped(dir, &at, line, &bytes[..bytes.len() - 1]).await;
-        assert_eq!(cut.status.code(), Some(1), "{line}: {cut:?}");
-        let whole = piped(dir, &at, line, &bytes).await;
-        assert!(whole.status.success(), "{line}: {whole:?}");
-    }
-    raftctl(dir, &at, "inspect new", 0).await;
+#[cfg(windows)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_goes_through_a_named_pipe() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, at) = start(1, dir.path(), true, None);
+    node.mailbox.put(vec![7; 900_000]).await;
+    let name = format!(r"\\.\pipe\raftctl-{}", std::process::id());
+    let mut pipe = tokio::net::windows::named_pipe::ServerOptions::new().create(&name).unwrap();
+    let (line, mut bytes) = (format!("backup {name}"), Vec::new());
+    let read = async {
+        pipe.connect().await.unwrap();
+        tokio::io::copy(&mut pipe, &mut bytes).await.unwrap();
+    };
+    let (written, ()) = tokio::join!(raftctl(dir.path(), &at, &line, 0), read);
+    assert_eq!(written["size"], offline::inspect_backup_from(&bytes[..]).unwrap().size);
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
