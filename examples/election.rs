@@ -1,8 +1,8 @@
-//! Leader election without a state machine, over a transport of one's own: tokio channels between
-//! nodes that are known by name. What the leader does elsewhere carries its term as a fencing token.
+//! Leader election without a state machine, over a custom transport: tokio channels between
+//! nodes that are known by name. The leader uses its term as a fencing token for external actions.
 //!
 //! `cargo run --example election`
-#![expect(clippy::print_stdout, reason = "an example tells what happens")]
+#![expect(clippy::print_stdout, reason = "an example prints its progress")]
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,9 +21,9 @@ use raftline::{
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinHandle};
 
-/// Our names of the nodes; the library wants numbers. Once given, an id belongs to its name.
+/// The names of the nodes, and their ids. An id must never be reused for another name.
 const NAMES: [(&str, NodeId); 3] = [("alpha", 1), ("beta", 2), ("gamma", 3)];
-/// What may wait in a channel; more is dropped, and raft sends again.
+/// The capacity of a channel. Further messages are dropped, and Raft retransmits them.
 const WAITING: usize = 1024;
 
 fn name_of(id: NodeId) -> &'static str {
@@ -39,16 +39,16 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What goes through a channel to a node.
+/// An item in the channel of a node.
 enum Parcel {
-    /// Who speaks; nothing else of a sender is handed over before this was answered.
+    /// The handshake. No other item of a sender is delivered before it is answered.
     Hello(pb::Hello, oneshot::Sender<Result<pb::Hello, Refusal>>),
     Messages(RaftId, Vec<Message>),
     Snapshot(RaftId, Message, SnapshotStream, oneshot::Sender<Result<(), Refusal>>),
     Call(pb::Request, oneshot::Sender<pb::Response>),
 }
 
-/// Who is reached where: the channels of all nodes that serve, by address.
+/// The channels of all running nodes, by address.
 #[derive(Clone, Debug, Default)]
 struct Exchange(Arc<Mutex<BTreeMap<String, mpsc::Sender<Parcel>>>>);
 
@@ -65,7 +65,7 @@ struct State {
     handler: Option<Arc<dyn Handler>>,
     serving: Option<AbortHandle>,
     peers: Option<Peers>,
-    /// The ways to the peers: a queue each, and the task that empties it.
+    /// For each peer, a queue and the task that drains it.
     lanes: BTreeMap<RaftId, (Peer, mpsc::Sender<Message>)>,
 }
 
@@ -79,12 +79,12 @@ impl Exchange {
     fn find(&self, addr: &str) -> Result<mpsc::Sender<Parcel>, TransportError> {
         let unreachable = || TransportError::Unreachable {
             addr: addr.to_owned(),
-            reason: "nobody serves this name".to_owned(),
+            reason: "no node listens at this name".to_owned(),
         };
         lock(&self.0).get(addr).filter(|way| !way.is_closed()).cloned().ok_or_else(unreachable)
     }
 
-    /// Hands a parcel over and waits for what it is answered with.
+    /// Delivers a parcel, and waits for the response.
     async fn ask<T>(
         &self,
         addr: &str,
@@ -100,7 +100,7 @@ impl Exchange {
         Ok((answered.await.map_err(|_| lost("no answer"))?, way))
     }
 
-    /// Introduces us to a peer; from then on it takes our messages, until it is started again.
+    /// Performs the handshake. The peer then accepts our messages until it restarts.
     async fn connect(
         &self,
         peer: &Peer,
@@ -169,11 +169,11 @@ impl Channels {
     }
 }
 
-/// Hands parcels to the node, in order; what takes long goes on beside.
+/// Delivers parcels to the node in order. Slow requests run concurrently.
 async fn serve(handler: Arc<dyn Handler>, mut parcels: mpsc::Receiver<Parcel>) {
     while let Some(parcel) = parcels.recv().await {
         let handler = handler.clone();
-        // NB: an answer that nobody waits for any more is lost, and asked for again.
+        // If the caller has timed out, the response is dropped, and the caller retries.
         match parcel {
             Parcel::Hello(hello, answer) => drop(answer.send(handler.admit(&hello))),
             Parcel::Messages(from, messages) => handler.messages(from, messages),
@@ -204,7 +204,7 @@ impl Transport for Channels {
 
     fn set_peers(&self, peers: Peers) {
         let mut state = lock(&self.state);
-        // A lane whose sender is gone ends; one to a peer that is the same goes on.
+        // Dropping the sender of a lane ends its task. Lanes to unchanged peers are kept.
         state.lanes.retain(|_, (peer, _)| peers.others.contains(peer));
         state.peers = Some(peers);
     }
@@ -261,8 +261,8 @@ impl Transport for Channels {
     }
 }
 
-/// Something outside of the cluster that one node at a time may use. It remembers the highest token,
-/// and refuses whoever led before.
+/// An external resource that one node at a time may use. It remembers the highest token,
+/// and rejects earlier leaders.
 #[derive(Clone, Debug, Default)]
 struct Printer(Arc<Mutex<Term>>);
 
@@ -288,7 +288,7 @@ fn start(exchange: &Exchange, id: NodeId, dir: &Path) -> Result<Member> {
     let config = Config {
         data_dir: Some(dir.join(name)),
         heartbeat: Duration::from_millis(20),
-        // Nobody is elected before all three are there.
+        // No leader is elected before all three have joined.
         min_members: NAMES.len(),
         ..Config::default()
     };
@@ -301,8 +301,8 @@ fn start(exchange: &Exchange, id: NodeId, dir: &Path) -> Result<Member> {
     Ok(Member { id, mailbox, running })
 }
 
-/// Waits until one of them leads in a term above `after`; whoever hears of it hears it from the
-/// stream of its own node.
+/// Waits until a node becomes leader in a term above `after`. Each node learns that from its own
+/// stream.
 async fn leader(members: &[Member], after: Term) -> Option<LeaderChange> {
     let heard = members.iter().map(|member| {
         let changes = member.mailbox.leader_changes();
@@ -312,7 +312,7 @@ async fn leader(members: &[Member], after: Term) -> Option<LeaderChange> {
     futures::future::select_ok(heard).await.ok().map(|(change, _)| change)
 }
 
-/// Three elections; what happened goes to `say`.
+/// Runs three elections, and reports each step to `say`.
 pub(crate) async fn run(dir: &Path, mut say: impl FnMut(String)) -> Result<()> {
     let exchange = Exchange::default();
     let printer = Printer::default();
@@ -323,14 +323,14 @@ pub(crate) async fn run(dir: &Path, mut say: impl FnMut(String)) -> Result<()> {
     printer.print(first.term)?;
     say(format!("{} leads, and prints with token {}", name_of(first.leader_id), first.term));
 
-    // It resigns, for an update, say. Others hear of it by themselves.
+    // The leader resigns, as it would before an upgrade. The other nodes are notified.
     let old = members.iter().find(|m| m.id == first.leader_id).ok_or("it is one of us")?;
     old.mailbox.resign().await?;
     let second = leader(&members, first.term).await.ok_or("every node ended")?;
     printer.print(second.term)?;
     say(format!("{} leads, and prints with token {}", name_of(second.leader_id), second.term));
 
-    // A job of the first one was on its way for long; it arrives now.
+    // A delayed job of the first leader arrives now.
     match printer.print(first.term) {
         Ok(()) => say("two leaders have printed".to_owned()),
         Err(why) => say(format!("{} is refused: {why}", name_of(first.leader_id))),
@@ -340,7 +340,7 @@ pub(crate) async fn run(dir: &Path, mut say: impl FnMut(String)) -> Result<()> {
     let at = members.iter().position(|m| m.id == second.leader_id).ok_or("it is one of us")?;
     let dead = members.swap_remove(at);
     dead.running.abort();
-    // NB: an aborted task has no result.
+    // An aborted task has no result.
     let _ = dead.running.await;
     let third = leader(&members, second.term).await.ok_or("every node ended")?;
     printer.print(third.term)?;

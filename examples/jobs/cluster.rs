@@ -1,5 +1,5 @@
-//! The drill: three processes. Jobs are put in and worked off through all of them, while each is killed in
-//! turn, and at last all at once. Every job that was taken in must be done.
+//! A crash test with three processes. Clients enqueue and process jobs through all nodes, while
+//! each node is killed in turn, and finally all at once. Every acknowledged job must be done.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,11 +16,11 @@ use crate::queue::Job;
 
 const NODES: usize = 3;
 const WORKERS: usize = 16;
-/// Seconds for which a worker takes a job. One that a killed node has taken with it is free again then.
+/// The lease of a job, in seconds. A job that a killed node handed out is available again after it.
 const LEASE: u64 = 2;
-/// Between two attempts.
+/// The delay between retries.
 const PAUSE: Duration = Duration::from_millis(20);
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
@@ -29,24 +29,24 @@ pub(crate) struct Flags {
     jobs: usize,
 }
 
-/// What has become of the jobs.
+/// The progress of the jobs.
 #[derive(Debug, Default)]
 struct Book {
-    /// Those that were acknowledged when they were put in.
-    taken_in: usize,
+    /// The number of acknowledged jobs.
+    enqueued: usize,
     done: BTreeSet<String>,
 }
 
 type Shared = Arc<Mutex<Book>>;
 
-fn read<T>(book: &Shared, look: impl FnOnce(&mut Book) -> T) -> T {
-    look(&mut book.lock().unwrap_or_else(PoisonError::into_inner))
+fn read<T>(book: &Shared, access: impl FnOnce(&mut Book) -> T) -> T {
+    access(&mut book.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// Runs the drill.
+/// Runs the crash test.
 ///
 /// # Errors
-/// When a job is lost, or a node is not where it should be.
+/// When a job is lost, or a node does not reach the expected state.
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let dir = tempfile::tempdir()?;
     let places = places(NODES as u64, dir.path())?;
@@ -61,8 +61,8 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let book = Shared::default();
     let mut tasks = JoinSet::new();
     for n in 0..WORKERS {
-        tasks.spawn(put_in(places.clone(), n, flags.jobs, book.clone()));
-        tasks.spawn(work_off(places.clone(), n, flags.jobs, book.clone()));
+        tasks.spawn(enqueue(places.clone(), n, flags.jobs, book.clone()));
+        tasks.spawn(process(places.clone(), n, flags.jobs, book.clone()));
     }
     for n in 0..NODES {
         let mark = flags.jobs * (n + 1) / (NODES + 1);
@@ -81,19 +81,19 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let nodes = places.iter().map(Process::start).collect::<Result<Vec<_>, _>>()?;
     for node in &nodes {
         let mut caller = Caller::new(&places, node.place.id as usize - 1);
-        let left = caller.insist("GET", "/jobs", "").await?;
+        let left = caller.retry("GET", "/jobs", "").await?;
         if left.body != b"[]" {
             return Err(format!("node {} has jobs again: {}", node.place.id, left.text()).into());
         }
     }
-    let (taken_in, done) = read(&book, |book| (book.taken_in, book.done.len()));
+    let (enqueued, done) = read(&book, |book| (book.enqueued, book.done.len()));
     println!(
-        "done: {taken_in} jobs were taken in, {done} of them are done, on each of {NODES} nodes"
+        "done: {enqueued} jobs were enqueued, {done} of them are done, on each of {NODES} nodes"
     );
-    if taken_in == done { Ok(()) } else { Err("jobs are missing".into()) }
+    if enqueued == done { Ok(()) } else { Err("jobs are missing".into()) }
 }
 
-/// Waits until so many jobs are done.
+/// Waits until this many jobs are done.
 async fn wait_for(
     book: &Shared,
     jobs: usize,
@@ -108,29 +108,30 @@ async fn wait_for(
     Ok(())
 }
 
-/// Puts in every job whose number leaves this rest. One whose outcome is unknown is put in again: it may then
-/// be done twice, but never not at all.
-async fn put_in(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Result<(), Failure> {
+/// Enqueues every job whose number is `n` modulo [`WORKERS`]. An unknown outcome is retried, so a
+/// job may run twice, but is never lost.
+async fn enqueue(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Result<(), Failure> {
     let mut caller = Caller::new(&places, n);
     for job in (n..jobs).step_by(WORKERS) {
-        caller.insist("POST", "/jobs", &format!("job {job}")).await?;
-        read(&book, |book| book.taken_in += 1);
+        caller.retry("POST", "/jobs", &format!("job {job}")).await?;
+        read(&book, |book| book.enqueued += 1);
     }
     Ok(())
 }
 
-/// Works until all jobs are put in, and none is left.
-async fn work_off(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Result<(), Failure> {
+/// Processes jobs until all have been enqueued and the queue is empty.
+async fn process(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Result<(), Failure> {
     let mut caller = Caller::new(&places, n + 1);
     loop {
-        let taken = caller.insist("POST", &format!("/jobs/take?seconds={LEASE}"), "").await?;
+        let taken = caller.retry("POST", &format!("/jobs/take?seconds={LEASE}"), "").await?;
         if let Some(Job { id, lease, text, .. }) = serde_json::from_slice(&taken.body)? {
             let done = format!("/jobs/finish?id={id}&lease={lease}");
-            // Refused if it took too long, or if an answer was lost: it is done then, too.
-            caller.insist("POST", &done, "").await?;
+            // Rejected if the lease has expired, or if this is a retry. The work is done in either
+            // case.
+            caller.retry("POST", &done, "").await?;
             read(&book, |book| book.done.insert(text));
-        } else if read(&book, |book| book.taken_in) == jobs
-            && caller.insist("GET", "/jobs", "").await?.body == b"[]"
+        } else if read(&book, |book| book.enqueued) == jobs
+            && caller.retry("GET", "/jobs", "").await?.body == b"[]"
         {
             return Ok(());
         } else {
@@ -139,7 +140,7 @@ async fn work_off(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Re
     }
 }
 
-/// A client that goes on to the next node when one fails it.
+/// A client that fails over to the next node.
 struct Caller {
     nodes: Vec<String>,
     at: usize,
@@ -153,8 +154,8 @@ impl Caller {
         Self { nodes, at, client }
     }
 
-    /// Asks until a node answers, or the Store refuses it.
-    async fn insist(&mut self, method: &str, path: &str, body: &str) -> Result<Response, Failure> {
+    /// Retries until the request succeeds or the Store rejects it.
+    async fn retry(&mut self, method: &str, path: &str, body: &str) -> Result<Response, Failure> {
         let started = Instant::now();
         loop {
             let problem = match self.client.request(method, path, body.as_bytes()).await {
@@ -162,7 +163,7 @@ impl Caller {
                 Ok(answer) => answer.text(),
                 Err(e) => e.to_string(),
             };
-            if started.elapsed() > PATIENCE {
+            if started.elapsed() > TIMEOUT {
                 return Err(format!("{method} {path}: {problem}").into());
             }
             self.at += 1;

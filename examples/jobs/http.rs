@@ -1,13 +1,13 @@
-//! The HTTP face of a node.
+//! The HTTP API of a node.
 //!
 //! ```text
 //! POST /jobs                        the body is the text of a new job
-//! POST /jobs/take?seconds=30        the next job, for so long; null if there is none
-//! POST /jobs/finish?id=7&lease=1    the job is done; 422 if somebody else has taken it meanwhile
+//! POST /jobs/take?seconds=30        leases the next job; null if there is none
+//! POST /jobs/finish?id=7&lease=1    the job is done; 422 if another worker has taken it meanwhile
 //! GET  /jobs?above=0                the first 100 jobs above this id
 //! ```
 //!
-//! A request with the header `Idempotency-Key` can be repeated: it counts once. Every answer about a job is JSON.
+//! A request with the header `Idempotency-Key` is applied only once. Jobs are returned as JSON.
 //! The routes for members, backups and metrics are those of the kv example.
 
 use axum::extract::{Query, State};

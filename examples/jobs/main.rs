@@ -1,8 +1,8 @@
-//! A replicated job queue over HTTP whose state is in a database: the template for a Store that is larger
-//! than the memory.
+//! A replicated job queue over HTTP whose state is in a database: the template for a Store that is
+//! larger than the memory.
 //!
 //! ```text
-//! jobs cluster                     three processes that work jobs off while they are killed in turn
+//! jobs cluster                     three processes that process jobs while they are killed in turn
 //! jobs node --id 1 --raft-addr '127.0.0.1:500{id}' --http-addr '127.0.0.1:800{id}' \
 //!    --peer 127.0.0.1:5001 --peer 127.0.0.1:5002 --peer 127.0.0.1:5003
 //! curl 127.0.0.1:8001/jobs -d 'send a mail'
@@ -10,10 +10,11 @@
 //! curl -X POST '127.0.0.1:8003/jobs/finish?id=1&lease=1'
 //! ```
 //!
-//! `store.rs` keeps the jobs in the database, and `smooth.rs` and `shrinking.rs` keep its commits short. `queue.rs`
-//! carries out the commands, `once.rs` remembers their answers, `upgrade.rs` turns on what older versions of this
-//! program do not know, and `http.rs` serves the requests. The other modules are those of the kv example.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program talks to its user")]
+//! `store.rs` keeps the jobs in the database, and `smooth.rs` and `shrinking.rs` keep its commits
+//! short. `queue.rs` executes the commands, `once.rs` stores the responses for idempotency keys,
+//! `upgrade.rs` enables features that older versions of this program lack, and `http.rs` serves the
+//! requests. The other modules are those of the kv example.
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 #[path = "../kv/answers.rs"]
 mod answers;
@@ -61,14 +62,14 @@ struct Cli {
 enum Command {
     /// Run one node.
     Node(Box<node::Flags>),
-    /// Start three nodes, work jobs off, and kill each node in turn, then all of them.
+    /// Start three nodes, process jobs, and kill each node in turn, then all of them.
     Cluster(cluster::Flags),
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
     let done = match Cli::parse().command {
-        // A folder of its own in the data directory: both are lost or kept together.
+        // The database is inside the data directory, so that both are lost or kept together.
         Command::Node(flags) => node::run(*flags, |dir| Jobs::open(&dir.join("jobs"))).await,
         Command::Cluster(flags) => cluster::run(flags).await,
     };

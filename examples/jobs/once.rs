@@ -1,4 +1,5 @@
-//! Remembers the answers to commands with a key, in the same transaction as their effect.
+//! Stores the responses to commands with an idempotency key, in the same transaction as their
+//! effect.
 
 use std::io::{BufRead, Read, Write};
 use std::time::SystemTime;
@@ -11,7 +12,8 @@ use serde::Deserialize;
 pub(crate) const ANSWERS: TableDefinition<(u64, &[u8]), &[u8]> = TableDefinition::new("answers");
 
 const DAY: u64 = 24 * 3600;
-/// A command removes so many expired answers at most. All of a day at once would make a long pause.
+/// The maximum number of expired answers that one command evicts. Evicting a whole day at once
+/// would cause a long pause.
 const FORGET: usize = 4;
 
 type Answer = Result<Vec<u8>, String>;
@@ -22,9 +24,10 @@ pub(crate) type Row = ((u64, Vec<u8>), Vec<u8>);
 /// How rows are written to the table and to snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// Bytes as they are, behind their length.
+    /// Length-prefixed bytes.
     Binary,
-    /// Bytes as JSON numbers, which takes many times the space. Programs that know no `Upgrade` read only this.
+    /// Bytes as JSON numbers, which takes many times the space. Programs from before `Upgrade` read
+    /// only this.
     Json,
 }
 
@@ -32,7 +35,7 @@ pub(crate) enum Format {
 const APPLIED: u8 = 0;
 const REFUSED: u8 = 1;
 
-/// Runs a command, unless there is an answer under its key. Answers count for one to two days.
+/// Runs a command, unless an answer is stored under its key. Answers are kept for one to two days.
 pub(crate) fn once(
     answers: &mut Table<'_, (u64, &[u8]), &[u8]>,
     command: &Command<'_>,
@@ -41,7 +44,7 @@ pub(crate) fn once(
     once_as(Format::Binary, answers, command, run)
 }
 
-/// The same with a row in this format.
+/// Like [`once`], but stores the answer in this format.
 pub(crate) fn once_as(
     format: Format,
     answers: &mut Table<'_, (u64, &[u8]), &[u8]>,
@@ -102,7 +105,7 @@ fn decode(row: &[u8]) -> Result<(Vec<u8>, Answer), BoxError> {
     }
 }
 
-/// Writes all answers, and a mark behind them: an empty row, or null.
+/// Writes all answers, followed by a terminator: an empty row, or null.
 pub(crate) fn save(
     format: Format,
     view: &ReadTransaction,

@@ -1,4 +1,4 @@
-//! What the commands do with the jobs.
+//! The commands of the queue, and their effects.
 
 use std::time::SystemTime;
 
@@ -6,13 +6,15 @@ use raftline::{BoxError, Context};
 use redb::{ReadableTable, Table};
 use serde::{Deserialize, Serialize};
 
-/// A log index from which on ids and leases follow the index. A cluster that is founded from a backup begins above it.
+/// From this log index on, ids and leases are at least the index. A cluster that is bootstrapped
+/// from a backup starts above it.
 pub(crate) const RAISED_INDEX: u64 = 1 << 40;
 
-/// A term from which on they follow the term, which then counts seconds since 1970. A recovery raises only the term.
+/// From this term on, ids and leases are derived from the term, which then counts seconds since
+/// 1970. A recovery raises only the term.
 const RAISED_TERM: u64 = 1 << 20;
 
-/// What is replicated. An unknown field is an error, because a newer program would act on it.
+/// A replicated command. An unknown field is an error, because a newer program would act on it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) enum Command {
@@ -26,33 +28,35 @@ pub(crate) enum Command {
         id: u64,
         lease: u64,
     },
-    /// Creates [`Counters::unique`]. It is proposed once every member knows it, so that older programs and their
-    /// logs give the same results as this one.
+    /// Creates [`Counters::unique`]. It is proposed once every member knows it, so that older
+    /// programs and their logs give the same results as this one.
     Upgrade,
 }
 
-/// The numbers that were handed out.
+/// The counters of job ids and leases.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Counters {
     /// The id of the next job.
     pub(crate) next: u64,
-    /// None before [`Command::Upgrade`]: each job counts its own leases, and a restore sets `next` back.
+    /// None before [`Command::Upgrade`]: each job counts its own leases, and a restore sets `next`
+    /// back.
     pub(crate) unique: Option<Unique>,
 }
 
-/// What keeps ids and leases unique across restores.
+/// The state that keeps ids and leases unique across restores.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Unique {
     /// The last lease of any job.
     lease: u64,
-    /// The agreed time of the upgrade, in microseconds since 1970. It tells clusters apart, and is above the numbers
-    /// that earlier clusters have handed out.
+    /// The agreed time of the upgrade, in microseconds since 1970. It distinguishes clusters, and
+    /// is above the numbers that earlier clusters have handed out.
     origin: u64,
 }
 
 impl Counters {
-    /// The counters after a state with these has been replaced by a snapshot. They never go back, because workers
-    /// may still hold numbers from before. A snapshot of a peer is ahead of this state, so its counters win.
+    /// The counters after a state with these has been replaced by a snapshot. They never go back,
+    /// because workers may still hold numbers from before. A snapshot of a peer is ahead of this
+    /// state, so its counters win.
     pub(crate) fn replaced_by(self, snapshot: Self) -> Self {
         let Some(Unique { lease, origin }) = self.unique else { return snapshot };
         // Another cluster may have handed out any number since its backup was taken.
@@ -65,8 +69,8 @@ impl Counters {
         }
     }
 
-    /// The least number for a command. Small numbers are easier to read, so only a cluster that has taken over the
-    /// state of another one uses its index and term.
+    /// The lowest id or lease that a command may hand out. Small numbers are easier to read, so
+    /// only a cluster that has taken over the state of another one uses its index and term.
     fn floor(&self, at: &Context) -> u64 {
         let index = if at.index >= RAISED_INDEX { at.index } else { 0 };
         let micros = if at.term >= RAISED_TERM { at.term.saturating_mul(1_000_000) } else { 0 };
@@ -91,24 +95,25 @@ impl Counters {
 pub(crate) struct Job {
     pub(crate) id: u64,
     pub(crate) text: String,
-    /// Nobody else can take it before this time, in seconds since 1970.
+    /// When its lease expires, in seconds since 1970.
     until: u64,
-    /// When it was taken. If the agreed time is set back behind that, the lease ends.
+    /// When it was taken. If the agreed time is reset to before that, the lease ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     taken: Option<u64>,
-    /// Grows each time it is taken, so it can serve as a fencing token. Only the last lease finishes the job.
+    /// Grows each time it is taken, so it can serve as a fencing token. Only the last lease
+    /// finishes the job.
     pub(crate) lease: u64,
 }
 
-/// Writes a job over the one with its id. Returns its size in bytes.
+/// Inserts or replaces a job. Returns its size in bytes.
 pub(crate) fn put(jobs: &mut Table<'_, u64, &[u8]>, job: &Job) -> Result<usize, BoxError> {
     let json = serde_json::to_vec(job)?;
     jobs.insert(job.id, json.as_slice())?;
     Ok(json.len())
 }
 
-/// Decodes a command. If that fails in `apply`, the node must stop: a refusal would leave it with another state than
-/// the newer programs that know the command.
+/// Decodes a command. If that fails in `apply`, the node must stop: a refusal would leave it with
+/// another state than the newer programs that know the command.
 pub(crate) fn decode(command: &[u8]) -> Result<Command, BoxError> {
     serde_json::from_slice(command).map_err(|e| {
         format!(
@@ -118,7 +123,7 @@ pub(crate) fn decode(command: &[u8]) -> Result<Command, BoxError> {
     })
 }
 
-/// An error stops the node. What a command cannot do is an answer.
+/// Executes a command. The outer error stops the node; the inner one rejects the command.
 pub(crate) fn run(
     jobs: &mut Table<'_, u64, &'static [u8]>,
     counters: &mut Counters,

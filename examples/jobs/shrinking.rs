@@ -1,10 +1,10 @@
-//! The file of a redb database, which gives its room back in steps.
+//! The file of a redb database, which releases disk space gradually.
 //!
-//! During a long view the file can grow by gigabytes. Afterwards redb would cut them off in one commit, which then
-//! takes up to half a second.
+//! While a snapshot is read, the file can grow by gigabytes. Afterwards redb would truncate it in
+//! one commit, which then takes up to half a second.
 //!
-//! Invariant: the file only has lengths that redb has asked for. After a crash it may have an earlier and greater one,
-//! and redb repairs that.
+//! Invariant: the file only has lengths that redb has asked for. After a crash it may have an
+//! earlier and greater one, and redb repairs that.
 
 use std::fs::File;
 use std::ops::Bound;
@@ -18,7 +18,7 @@ use redb::{BackendError, StorageBackend};
 
 type Result<T, E = BackendError> = std::result::Result<T, E>;
 
-/// Each sync frees so many bytes. So an idle database keeps the rest until its next syncs.
+/// The bytes that each sync frees. An idle database keeps the rest until its next syncs.
 const STEP: u64 = 4 << 20;
 
 #[derive(Debug)]
@@ -29,12 +29,12 @@ pub(crate) struct Shrinking {
     written: Arc<AtomicU64>,
 }
 
-/// A cut that is not complete yet.
+/// A truncation in progress.
 #[derive(Clone, Copy, Debug)]
 struct Cut {
     /// The length that redb has asked for.
     len: u64,
-    /// The file takes no room from this offset on.
+    /// The file occupies no disk space from this offset on.
     empty_from: u64,
 }
 
@@ -81,7 +81,8 @@ impl StorageBackend for Shrinking {
             *cut = Some(Cut { len, ..before });
             return Ok(());
         }
-        // redb expects zeros where the file grows. So growth during a cut still makes a pause.
+        // redb expects zeros where the file grows. So growth during a truncation still causes a
+        // pause.
         self.complete(&mut cut)?;
         self.backend.set_len(len)
     }
@@ -103,7 +104,7 @@ impl StorageBackend for Shrinking {
         self.complete(&mut self.cut()).and(self.backend.close())
     }
 
-    // redb keeps other processes out with these two.
+    // redb locks the file against other processes with these two.
 
     fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool> {
         self.backend.try_lock_range(start, end)

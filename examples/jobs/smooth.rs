@@ -1,13 +1,14 @@
 //! A redb database in which neither its syncs nor a large snapshot delay a commit for long.
 //!
-//! Most commits are not synced: after a crash, the library applies them again from its log. [`Shrinking`] avoids one
-//! long pause, and this file three more:
-//! - A sync writes all pages that have changed since the last one. Here a commit is synced when they are about
-//!   [`SYNC_BYTES`].
-//! - While a view is open, redb keeps the pages that syncs replace, and the first sync after the view would free
-//!   them all. Here the next syncs free them in steps.
-//! - A restore in one transaction would end with one long sync, for which every other sync on that disk waits. Here
-//!   short transactions fill a second table, and the last one swaps it in.
+//! Most commits are not synced: after a crash, the library applies them again from its log.
+//! [`Shrinking`] avoids one long pause, and this file three more:
+//! - A sync writes all pages that have changed since the last one. Here a commit is synced when
+//!   they are about [`SYNC_BYTES`].
+//! - While a view (the read transaction of a snapshot) is open, redb keeps the pages that syncs
+//!   replace, and the first sync after the view would free them all. Here the next syncs free them
+//!   in steps.
+//! - A restore in one transaction would end with one long sync, for which every other sync on that
+//!   disk waits. Here short transactions fill a second table, and the last one swaps it in.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -25,24 +26,25 @@ use redb::{
 
 use super::shrinking::Shrinking;
 
-/// A sync should write about so many bytes. A transaction of a restore takes rows until it has as many.
+/// The target size of a sync, and of each transaction of a restore, in bytes.
 const SYNC_BYTES: usize = 2 << 20;
-/// At most so many commits share a sync, because redb keeps a note of each in memory.
+/// The maximum number of commits between syncs, because redb tracks each in memory.
 const MAX_UNSYNCED: u64 = 16_384;
-/// After a view, each sync frees the pages of so many earlier ones.
+/// After a view, each sync frees the pages of this many earlier syncs.
 const STEP: u64 = 8;
-/// The name of a table that a restore fills ends like this.
+/// The suffix of the name of a table that a restore is filling.
 const STAGED: &str = ".staged";
 
 pub(crate) struct Smooth {
-    /// Reads that began during a view, each with that view. A read keeps the pages of the syncs after it.
+    /// Reads that began during a view, each with that view. A read keeps the pages of the syncs
+    /// after it.
     steps: VecDeque<(Weak<()>, ReadTransaction)>,
     syncs: u64,
     /// The commits since the last sync.
     commits: u64,
-    /// So many commits write about [`SYNC_BYTES`].
+    /// The number of commits that write about [`SYNC_BYTES`].
     commits_per_sync: u64,
-    /// The bytes that the file has taken since the last sync.
+    /// The bytes written since the last sync.
     written: Arc<AtomicU64>,
     /// The newest view, which lives as long as it is open. The library writes one at a time.
     view: Mutex<Weak<()>>,
@@ -58,7 +60,7 @@ impl Smooth {
         let written = Arc::<AtomicU64>::default();
         let file = Shrinking::open(path, written.clone())?;
         let db = Database::builder().set_cache_size(cache).create_with_backend(file)?;
-        // A restore that broke off has left its rows.
+        // Delete the rows of an interrupted restore.
         let tx = db.begin_write()?;
         let left: Vec<_> = tx.list_tables()?.filter(|t| t.name().ends_with(STAGED)).collect();
         for table in left {
@@ -78,13 +80,14 @@ impl Smooth {
         Ok(self.db.begin_write()?)
     }
 
-    /// A view of the present state, which `write` gets later.
+    /// A view of the current state, which `write` gets later.
     pub(crate) fn capture(
         &self,
         write: impl FnOnce(&ReadTransaction, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Result<Capture, BoxError> {
         let (view, open) = (self.db.begin_read()?, Arc::new(()));
-        // This empty commit syncs. While a read of an unsynced commit is open, redb reuses no page at all.
+        // This empty commit syncs. While a read of an unsynced commit is open, redb reuses no page
+        // at all.
         self.db.begin_write()?.commit()?;
         *self.view.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&open);
         Ok(Capture::new(move |out| {
@@ -96,7 +99,8 @@ impl Smooth {
 
     /// Commits a transaction. A crash may undo it, together with all later ones.
     pub(crate) fn commit(&mut self, mut tx: WriteTransaction) -> Result<(), BoxError> {
-        // redb writes changed pages when they fill half of its cache. Then the commits have grown, and the sync is due.
+        // redb writes changed pages when they fill half of its cache. Then the commits have grown,
+        // and the sync is due.
         let is_much = self.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
         if is_much || self.commits + 1 >= self.commits_per_sync.min(MAX_UNSYNCED) {
             return self.sync(tx);
@@ -120,13 +124,14 @@ impl Smooth {
         tx.commit()?;
         let commits = std::mem::take(&mut self.commits) + 1;
         let written = self.written.swap(0, Ordering::Relaxed).max(1);
-        // It grows slowly, because a few commits say little about the next ones.
+        // It grows slowly, because a few commits predict little about the next ones.
         self.commits_per_sync = (commits * SYNC_BYTES as u64 / written).clamp(1, 2 * commits);
         Ok(())
     }
 
-    /// Fills a table that [`swap_in`] puts in the place of `table`. `add` inserts one row and returns the bytes of
-    /// its key and value, or None at the end. A second call for a table discards the rows of the first.
+    /// Fills a table that [`swap_in`] puts in the place of `table`. `add` inserts one row and
+    /// returns the bytes of its key and value, or None at the end. A second call for a table
+    /// discards the rows of the first.
     pub(crate) fn stage<K: Key + 'static, V: Value + 'static>(
         &mut self,
         table: TableDefinition<'_, K, V>,
@@ -153,8 +158,8 @@ impl Smooth {
     }
 }
 
-/// Replaces a table by the rows of [`Smooth::stage`]. Until `tx` is committed, the old rows count. redb
-/// reads all of them to free their pages, so this takes long if they are many.
+/// Replaces a table by the rows of [`Smooth::stage`]. Until `tx` is committed, the old rows remain
+/// visible. redb reads all of them to free their pages, so this takes long if they are many.
 pub(crate) fn swap_in<K: Key + 'static, V: Value + 'static>(
     tx: &WriteTransaction,
     table: TableDefinition<'_, K, V>,
@@ -163,7 +168,7 @@ pub(crate) fn swap_in<K: Key + 'static, V: Value + 'static>(
     Ok(tx.rename_table(TableDefinition::<K, V>::new(&staged(table.name())), table)?)
 }
 
-/// redb opens no file whose creation broke off. So the file gets its name when it is complete.
+/// redb cannot open a partly created file, so the file gets its name only when it is complete.
 fn create(path: &Path) -> Result<(), BoxError> {
     let new = std::path::absolute(path.with_extension("new"))?;
     if new.try_exists()? {

@@ -1,14 +1,17 @@
-//! The state: jobs in a database (redb). It is the template for a Store that is larger than the memory.
+//! The state: jobs in a database (redb). It is the template for a Store that is larger than the
+//! memory.
 //!
-//! Copy this file, `smooth.rs`, `shrinking.rs`, `once.rs` and `queue.rs` as sibling modules. Put your own commands into
-//! `queue.rs`. If you need no commands with a key, leave out `once.rs`, every use of `once` and `kept`, and
-//! `remembers_answers`. The files need edition 2024, Rust 1.90, `redb = "5"`, `serde_json = "1"`, `serde = "1"` with the
-//! feature `derive`, and `rustix = "1"` with the feature `fs`.
+//! Copy this file, `smooth.rs`, `shrinking.rs`, `once.rs` and `queue.rs` as sibling modules. Put
+//! your own commands into `queue.rs`. If you need no idempotency keys, leave out `once.rs`, every
+//! use of `once` and `kept`, and `remembers_answers`. The files need edition 2024, Rust 1.90, `redb
+//! = "5"`, `serde_json = "1"`, `serde = "1"` with the feature `derive`, and `rustix = "1"` with the
+//! feature `fs`.
 //!
-//! A new program needs neither `Command::Upgrade` nor `Format::Json`: they keep this one compatible with its first version.
+//! A new program needs neither `Command::Upgrade` nor `Format::Json`: they keep this one compatible
+//! with its first version.
 //!
-//! Name each of your tables in `open` and in `capture`, and in `restore` with both `stage` and `swap_in`.
-//! `raftline::testing::store_suite::check_durable` tests the result.
+//! Name each of your tables in `open` and in `capture`, and in `restore` with both `stage` and
+//! `swap_in`. `raftline::testing::store_suite::check_durable` tests the result.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -26,12 +29,12 @@ const JOBS: TableDefinition<u64, &[u8]> = TableDefinition::new("jobs");
 const NEXT: TableDefinition<(), u64> = TableDefinition::new("next");
 /// `Counters::unique` as JSON.
 const UNIQUE: TableDefinition<(), &[u8]> = TableDefinition::new("unique");
-/// The mark of the library.
+/// The library's [`Mark`]: the last applied entry.
 const MARK: TableDefinition<(), &[u8]> = TableDefinition::new("mark");
 
 /// Memory for pages of the database. The system's cache holds more of them.
 const CACHE: usize = 16 << 20;
-/// A query returns so many jobs at most.
+/// A query returns at most this many jobs.
 const PAGE: usize = 100;
 
 /// The first line of a snapshot is at most this long, in bytes.
@@ -79,13 +82,14 @@ fn format(counters: Counters) -> Format {
     if counters.unique.is_some() { Format::Binary } else { Format::Json }
 }
 
-/// Reads the first line of a snapshot: the counters, or only the next id if it is from before the upgrade.
+/// Reads the first line of a snapshot: the counters, or only the next id if it is from before the
+/// upgrade.
 fn read_counters(input: &mut impl BufRead) -> Result<Counters, BoxError> {
     let mut line = Vec::new();
     input.take(MAX_HEAD).read_until(b'\n', &mut line)?;
     let next = serde_json::from_slice(&line).map(|next| Counters { next, unique: None });
     let counters = next.or_else(|_| serde_json::from_slice(&line));
-    counters.map_err(|e| format!("this is no snapshot of a job queue: {e}").into())
+    counters.map_err(|e| format!("this is not a snapshot of a job queue: {e}").into())
 }
 
 /// Reads the jobs at the end of a snapshot.
@@ -145,8 +149,8 @@ impl DurableStore for Jobs {
         true
     }
 
-    /// A line with the counters, the answers to commands with a key, and every job. A job is JSON and contains its
-    /// id. For other rows, write key and value, each behind its length.
+    /// A line with the counters, the answers to commands with a key, and every job. A job is JSON
+    /// and contains its id. For other rows, write key and value, each with a length prefix.
     fn capture(&self) -> Result<Capture, BoxError> {
         let counters = self.counters()?;
         self.db.capture(move |view, out| {
@@ -162,14 +166,16 @@ impl DurableStore for Jobs {
         })
     }
 
-    /// It must sync, because the library cuts the log behind it, and takes no periodic copy of the database.
+    /// It must sync, because the library compacts the log up to the mark, and takes no periodic
+    /// copy of the database.
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
         let tx = self.db.begin_write()?;
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;
         self.db.sync(tx).map(|()| true)
     }
 
-    /// Reads everything that `restore` reads, so that a wrong backup is refused before it stops every node.
+    /// Reads everything that `restore` reads, so that a wrong backup is refused before it stops
+    /// every node.
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError> {
         let mut input = BufReader::new(snapshot);
         let format = format(read_counters(&mut input)?);
@@ -180,7 +186,8 @@ impl DurableStore for Jobs {
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let mut input = BufReader::new(snapshot);
         let theirs = read_counters(&mut input)?;
-        // After a crash, a snapshot can be restored over a later state. The log then hands out the same numbers again.
+        // After a crash, a snapshot can be restored over a later state. The log then hands out the
+        // same numbers again.
         let is_behind = self.mark()?.is_some_and(|own| own.index() < mark.index());
         let counters = if is_behind { self.counters()?.replaced_by(theirs) } else { theirs };
         self.db.stage(once::ANSWERS, |answers| {

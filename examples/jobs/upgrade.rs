@@ -1,7 +1,8 @@
 //! Proposes [`Command::Upgrade`] once every member knows it.
 //!
-//! This program is released together with the library, so the protocol version of the cluster shows that. Your own
-//! program would raise `Config::program_version`, and read `Status::program_version`.
+//! This program is released together with the library, so the protocol version of the cluster shows
+//! that. Your own program would raise `Config::program_version`, and read
+//! `Status::program_version`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,7 +13,8 @@ use crate::queue::{Command, RAISED_INDEX};
 
 /// Every member of a cluster with this protocol version knows the command.
 const PROTOCOL: u32 = 3;
-/// How long a cluster that was founded from a backup may take to raise its version, in milliseconds.
+/// How long a cluster that was bootstrapped from a backup may take to raise its version, in
+/// milliseconds.
 const RISE_MS: u64 = 3000;
 const RETRY: Duration = Duration::from_millis(100);
 
@@ -32,12 +34,13 @@ pub(crate) async fn before_command(mailbox: &Mailbox) -> Result<()> {
     if DONE.load(Ordering::Relaxed) {
         return Ok(());
     }
-    // Right after the founding from an old backup, a command would get an id that was handed out before.
-    let is_settled = |s: &Status| {
+    // Right after a bootstrap from an old backup, a command would get an id that was handed out
+    // before.
+    let is_decided = |s: &Status| {
         let may_rise = s.commit >= RAISED_INDEX && s.up_ms < RISE_MS;
         knows_upgrade(s) || (s.commit > 0 && !may_rise)
     };
-    if knows_upgrade(&mailbox.wait_for(is_settled).await?) {
+    if knows_upgrade(&mailbox.wait_for(is_decided).await?) {
         propose(mailbox).await?;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! What a request gets when the library refuses or fails it: a status code, and whether it took effect.
+//! Converts errors to HTTP responses, with a status code and whether the request took effect.
 
 use axum::Json;
 use axum::http::StatusCode;
@@ -8,11 +8,11 @@ use serde_json::json;
 
 use super::client::OUTCOME;
 
-/// An error on its way out.
+/// The error of a handler.
 pub(crate) enum Failed {
-    /// Of the library.
+    /// An error of the library.
     Raft(Error),
-    /// A request that makes no sense; in words, with what to write instead.
+    /// An invalid request. The text explains how to correct it.
     Bad(String),
 }
 
@@ -36,7 +36,7 @@ impl IntoResponse for Failed {
         let body = json!({
             "error": e.to_string(),
             "outcome": outcome,
-            // If this node ends or was removed, its clients can ask the others.
+            // If this node is stopping or was removed, clients can retry on another.
             "retryable": e.is_retryable() || matches!(e, Error::ShuttingDown | Error::Removed { .. }),
             "leader": e.leader().map(|l| json!({ "id": l.id, "addr": l.addr })),
         });
@@ -56,5 +56,5 @@ fn status_of(e: &Error) -> StatusCode {
     StatusCode::from_u16(e.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
-/// What a request gets.
+/// The result of a handler.
 pub(crate) type Answer<T> = Result<T, Failed>;

@@ -6,8 +6,8 @@
 //! PUT  /backup?foreign   the same with a backup of another cluster
 //! ```
 //!
-//! A download has a `Content-Length`, so a client detects one that breaks off, also through a proxy. An upload goes
-//! straight to the data directories of the members, and needs no temporary file.
+//! A download has a `Content-Length`, so a client detects a truncated one, also through a proxy. An
+//! upload goes straight to the data directories of the members, and needs no temporary file.
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
@@ -25,7 +25,7 @@ use tokio::sync::mpsc;
 
 use super::answers::Answer;
 
-/// Pieces that may wait between the client and the node.
+/// How many chunks are buffered between the client and the node.
 const WAITING: usize = 16;
 
 pub(crate) fn routes() -> Router<Mailbox> {
@@ -33,13 +33,13 @@ pub(crate) fn routes() -> Router<Mailbox> {
 }
 
 async fn backup(State(mailbox): State<Mailbox>) -> Answer<Response> {
-    let ((pieces, mut received), (begun, mut begin)) = (mpsc::channel(WAITING), mpsc::channel(2));
-    // A send to `begun` fails if the client has gone, or if the status was sent. In that case the body stays
-    // shorter than its length, which the client reports as an error.
+    let ((chunks, mut received), (begun, mut begin)) = (mpsc::channel(WAITING), mpsc::channel(2));
+    // A send to `begun` fails if the client has gone, or if the status was sent. In that case the
+    // body stays shorter than its length, which the client reports as an error.
     tokio::spawn(async move {
         let open = |length| {
             let _ = begun.try_send(Ok(length));
-            Download(pieces)
+            Download(chunks)
         };
         if let Err(error) = mailbox.backup_with_length(open).await {
             let _ = begun.try_send(Err(error));
@@ -47,12 +47,12 @@ async fn backup(State(mailbox): State<Mailbox>) -> Answer<Response> {
     });
     // The status is sent only when the snapshot exists.
     let length = begin.recv().await.ok_or(Error::ShuttingDown)??;
-    let pieces = stream::poll_fn(move |context| received.poll_recv(context)).map(io::Result::Ok);
+    let chunks = stream::poll_fn(move |context| received.poll_recv(context)).map(io::Result::Ok);
     let headers = [
         (header::CONTENT_LENGTH, length.to_string()),
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
     ];
-    Ok((headers, Body::from_stream(pieces)).into_response())
+    Ok((headers, Body::from_stream(chunks)).into_response())
 }
 
 async fn restore(
@@ -60,13 +60,14 @@ async fn restore(
     Query(flags): Query<HashMap<String, String>>,
     body: Body,
 ) -> Answer<String> {
-    let (pieces, received) = mpsc::channel(WAITING);
-    let upload = Upload { received, piece: Bytes::new() };
+    let (chunks, received) = mpsc::channel(WAITING);
+    let upload = Upload { received, chunk: Bytes::new() };
     let receive = async move {
         let mut body = body.into_data_stream();
-        while let Some(piece) = body.next().await {
-            // After a refusal the rest is discarded: many clients read the answer only when they have sent everything.
-            let _ = pieces.send(piece.map_err(io::Error::other)).await;
+        while let Some(chunk) = body.next().await {
+            // After a refusal the rest is discarded: many clients read the answer only when they
+            // have sent everything.
+            let _ = chunks.send(chunk.map_err(io::Error::other)).await;
         }
     };
     let restore = async {
@@ -79,23 +80,23 @@ async fn restore(
     Ok(format!("the state was replaced at index {}\n", index?))
 }
 
-/// The body of a request, for a thread that may block.
+/// A blocking reader of the request body.
 struct Upload {
     received: mpsc::Receiver<io::Result<Bytes>>,
-    piece: Bytes,
+    chunk: Bytes,
 }
 
 impl Read for Upload {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() {
-            let Some(piece) = self.received.blocking_recv() else { return Ok(0) };
-            self.piece = piece?;
+        while self.chunk.is_empty() {
+            let Some(chunk) = self.received.blocking_recv() else { return Ok(0) };
+            self.chunk = chunk?;
         }
-        (&mut self.piece).reader().read(buffer)
+        (&mut self.chunk).reader().read(buffer)
     }
 }
 
-/// Hands what is written to the download.
+/// A blocking writer of the response body.
 struct Download(mpsc::Sender<Bytes>);
 
 impl Write for Download {

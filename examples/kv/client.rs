@@ -8,12 +8,12 @@ use tokio::time::timeout;
 
 use crate::Failure;
 
-/// The header that tells whether a write took effect.
+/// The header that reports whether a write took effect.
 pub(crate) const OUTCOME: &str = "x-raft-outcome";
-/// The header that tells the log index of a write, or up to which one a read has seen.
+/// The header with the log index of a write, or the applied index that a read has seen.
 pub(crate) const INDEX: &str = "x-raft-index";
 
-/// Longer than the library's own deadline, so that its answer is the one that counts.
+/// Longer than the library's own deadline, so that the client gets the library's error.
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Bounds what a confused server could make this client read.
 const MAX_BODY: usize = 256 << 20;
@@ -25,23 +25,23 @@ const MAX_HEADERS: usize = 100;
 pub(crate) struct Client {
     addr: String,
     stream: Option<BufReader<TcpStream>>,
-    /// Sent with each request. Writes with the same key count once.
+    /// Sent with each request. Writes with the same idempotency key are applied once.
     pub(crate) key: Option<String>,
 }
 
-/// What a node answered.
+/// An HTTP response.
 #[derive(Debug)]
 pub(crate) struct Response {
     pub(crate) status: u16,
-    /// `applied`, `not-applied`, `unknown`; empty where the server did not say.
+    /// `applied`, `not-applied`, `unknown`; empty if the header is missing.
     pub(crate) outcome: String,
-    /// The log index; 0 where the server did not say.
+    /// The log index; 0 if the header is missing.
     pub(crate) index: u64,
     pub(crate) body: Vec<u8>,
 }
 
 impl Response {
-    /// The answer in words, for errors.
+    /// The response as text, for error messages.
     pub(crate) fn text(&self) -> String {
         format!("HTTP {}: {}", self.status, String::from_utf8_lossy(&self.body).trim())
     }
@@ -52,11 +52,11 @@ impl Client {
         Self { addr: addr.into(), stream: None, key: None }
     }
 
-    /// Opens the connection, if there is none. Who wants to know that a request was never sent
-    /// does this first.
+    /// Opens the connection, if there is none. Call it first to distinguish a request that was
+    /// never sent.
     ///
     /// # Errors
-    /// When nobody answers there.
+    /// If the connection fails.
     pub(crate) async fn open(&mut self) -> Result<(), Failure> {
         if self.stream.is_none() {
             self.stream = Some(connect(&self.addr).await?);
@@ -99,7 +99,7 @@ impl Client {
     /// The node's status.
     ///
     /// # Errors
-    /// When it does not answer with one.
+    /// If the request fails, or the response is not a status.
     pub(crate) async fn status(&mut self) -> Result<serde_json::Value, Failure> {
         let response = self.request("GET", "/status", b"").await?;
         if response.status != 200 {
@@ -109,11 +109,11 @@ impl Client {
     }
 }
 
-/// Makes sure that somebody listens behind one of these addresses: one who mistyped an address
-/// should not wait as patiently as one whose node is being restarted.
+/// Checks that at least one address accepts connections, so that a mistyped address fails at once
+/// instead of being retried.
 ///
 /// # Errors
-/// When nobody does.
+/// If none does.
 pub(crate) async fn any_reachable(nodes: &[String]) -> Result<(), Failure> {
     let mut problems = Vec::new();
     for node in nodes {

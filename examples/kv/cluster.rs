@@ -1,5 +1,5 @@
-//! The drill: three processes, loaded with a text, the leader killed in the middle, then all of
-//! them, and every acknowledged line verified on every node.
+//! A crash test with three processes. It writes a text, kills the leader halfway, then kills all
+//! nodes, and verifies every acknowledged line on every node.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::text::Text;
 use crate::verify::{Found, read_back};
 
 const NODES: u64 = 3;
-/// Between two looks at a figure.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(5);
-/// A cluster that takes no write for this long after losing its leader has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A cluster that accepts no write for this long after losing its leader has failed.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
@@ -34,15 +34,15 @@ pub(crate) struct Flags {
     /// Where the nodes keep their data and logs; must be empty. Default: a temporary directory.
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// Clients at a time.
+    /// The number of concurrent clients.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     clients: u16,
 }
 
-/// Runs the drill.
+/// Runs the crash test.
 ///
 /// # Errors
-/// When a line is missing or different, or a node is not where it should be.
+/// When a line is missing or different, or a node does not reach the expected state.
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let temporary = tempfile::tempdir()?;
     let dir = flags.data_dir.clone().unwrap_or_else(|| temporary.path().to_owned());
@@ -65,7 +65,7 @@ async fn drill(flags: &Flags, dir: &std::path::Path) -> Result<(), Failure> {
     };
     println!("a text of {} lines, three nodes on 127.0.0.1, data in {}", text.len(), dir.display());
     let places = places(NODES, dir)?;
-    let nodes = found(&places).await?;
+    let nodes = bootstrap(&places).await?;
 
     let (nodes, progress) = load_and_kill(&text, &places, nodes, flags.clients).await?;
 
@@ -83,8 +83,8 @@ fn generated(lines: usize, dir: &std::path::Path) -> Result<Text, Failure> {
     Text::read(&path)
 }
 
-/// Starts empty nodes, all alike: they found one cluster together.
-async fn found(places: &[Place]) -> Result<Vec<Process>, Failure> {
+/// Starts empty nodes, which bootstrap one cluster together.
+async fn bootstrap(places: &[Place]) -> Result<Vec<Process>, Failure> {
     let started = Instant::now();
     let mut nodes = Vec::new();
     for place in places {
@@ -93,7 +93,7 @@ async fn found(places: &[Place]) -> Result<Vec<Process>, Failure> {
     for node in &mut nodes {
         node.wait_until("in a cluster of three voters", |s| voters(s) == NODES as usize).await?;
     }
-    println!("the cluster stands after {}", seconds(started.elapsed()));
+    println!("the cluster is ready after {}", seconds(started.elapsed()));
     Ok(nodes)
 }
 
@@ -123,7 +123,7 @@ async fn load_and_kill(
     let killed = Instant::now();
     println!("killed the leader, node {}, after {before} acknowledged lines", place.id);
     first_write(&nodes).await?;
-    println!("the others took the first write {} after the kill", seconds(killed.elapsed()));
+    println!("the others accepted the first write {} after the kill", seconds(killed.elapsed()));
 
     let started = Instant::now();
     let mut node = Process::start(&place)?;
@@ -153,14 +153,14 @@ async fn leader(nodes: &mut [Process]) -> Result<usize, Failure> {
     let knows = |s: &Value| s["leader_id"].as_u64().is_some_and(|id| id != 0);
     let status = nodes[0].wait_until("in touch with a leader", knows).await?;
     let leader = nodes.iter().position(|n| status["leader_id"] == n.place.id);
-    Ok(leader.ok_or("the leader is none of the nodes")?)
+    Ok(leader.ok_or("the leader is not one of the nodes")?)
 }
 
 /// Writes through the nodes in turn until one of them acknowledges.
 async fn first_write(nodes: &[Process]) -> Result<(), Failure> {
     let started = Instant::now();
     let mut clients: Vec<_> = nodes.iter().map(|n| Client::new(n.place.http.as_str())).collect();
-    while started.elapsed() < PATIENCE {
+    while started.elapsed() < TIMEOUT {
         for client in &mut clients {
             if client.request("PUT", "/kv/probe", b"p").await.is_ok_and(|r| r.status == 200) {
                 return Ok(());
@@ -168,7 +168,7 @@ async fn first_write(nodes: &[Process]) -> Result<(), Failure> {
             tokio::time::sleep(PAUSE).await;
         }
     }
-    Err(format!("no write was taken within {PATIENCE:?} after the kill").into())
+    Err(format!("no write was accepted within {TIMEOUT:?} after the kill").into())
 }
 
 /// Kills all nodes at once and starts them again, from their disks alone.
@@ -188,7 +188,7 @@ async fn kill_all(nodes: Vec<Process>) -> Result<Vec<Process>, Failure> {
     Ok(nodes)
 }
 
-/// Reads every line from every node: linearizable, and then what the node itself holds.
+/// Reads every line from every node: first with linearizable reads, then with stale ones.
 async fn check(text: &Text, nodes: &[Process], clients: u16) -> Result<(), Failure> {
     let intact = Found { intact: text.len(), ..Found::default() };
     for node in nodes {

@@ -1,8 +1,8 @@
-//! How the program ends when it fails, for people and for whoever starts it again.
+//! The errors of the program, and their exit codes.
 
 use raftline::Error;
 
-/// What any part of the program fails with, in words.
+/// Any error of the program.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// A flag, or a file that it names, cannot be used.
@@ -10,7 +10,8 @@ pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 #[error("{0}")]
 pub(crate) struct Misconfigured(pub(crate) String);
 
-/// Tells a supervisor whether it helps to start the program again. For wrong flags `clap` exits with 2, too.
+/// The exit code, from which a supervisor knows whether a restart can help. For wrong flags `clap`
+/// exits with 2, too.
 pub(crate) fn code(failure: &Failure) -> u8 {
     match failure.downcast_ref::<Error>() {
         Some(Error::Removed { .. }) => 3,

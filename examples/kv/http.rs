@@ -1,6 +1,6 @@
-//! The HTTP face of a node. Every answer to a write says whether it took effect: in the header
+//! The HTTP API of a node. Every response to a write reports whether it took effect: in the header
 //! `x-raft-outcome` (`applied`, `not-applied`, `unknown`) and, for errors, in the JSON body. The
-//! header `x-raft-index` tells the log index of a write, or up to which index a read has seen.
+//! header `x-raft-index` has the log index of a write, or the applied index that a read has seen.
 //!
 //! ```text
 //! GET    /kv/KEY                 linearizable; with ?stale whatever this node holds
@@ -9,11 +9,11 @@
 //! PUT    /kv/KEY?if-absent       only if there is no such key, else 412
 //! POST   /kv/KEY                 appends the body to the value
 //! DELETE /kv/KEY
-//!                                a write with the header `Idempotency-Key` can be repeated: it counts once
-//! GET    /status                 everything that the node tells about itself, as JSON
+//!                                a write with the header `Idempotency-Key` is applied only once
+//! GET    /status                 the status of the node, as JSON
 //! ```
 //!
-//! `members.rs` has the calls about members, `backup.rs` the backup.
+//! `members.rs` has the membership routes, `backup.rs` the backup.
 
 use std::collections::HashMap;
 
@@ -57,7 +57,7 @@ async fn write(mailbox: &Mailbox, id: Key, command: Command) -> Answer<Response>
     let compares = matches!(command, Command::CompareAndSet { .. });
     let answer = propose(mailbox, id, command.encode()?).await?;
     let Written { existed, changed } = Written::decode(&answer.data)?;
-    // Every replica applied a comparison that failed, too: as a command that changes nothing.
+    // A failed comparison is applied, too; it changes nothing.
     let body = json!({ "outcome": "applied", "existed": existed, "changed": changed });
     let headers = [(OUTCOME, "applied".to_owned()), (INDEX, answer.index.to_string())];
     let status =

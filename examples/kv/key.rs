@@ -1,5 +1,5 @@
-//! The header `Idempotency-Key`: a write that comes again with the same key changes nothing, and gets the same
-//! answer. So a client may repeat it after any error, on any node.
+//! The header `Idempotency-Key`: a repeated write with the same key changes nothing, and gets the
+//! same response. So a client may retry after any error, on any node.
 
 use std::convert::Infallible;
 
@@ -7,7 +7,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use raftline::{Answer, Mailbox, Result};
 
-/// What the header says.
+/// The value of the header, if present.
 pub(crate) struct Key(Option<Vec<u8>>);
 
 impl<S: Sync> FromRequestParts<S> for Key {
@@ -18,7 +18,7 @@ impl<S: Sync> FromRequestParts<S> for Key {
     }
 }
 
-/// Replicates a command: once for its key, if it has one.
+/// Proposes a command. With a key, it is applied at most once.
 pub(crate) async fn propose(mailbox: &Mailbox, key: Key, command: Vec<u8>) -> Result<Answer> {
     match key.0 {
         Some(key) => mailbox.propose_once(key, command).await,

@@ -1,8 +1,7 @@
-//! Writes every line of a text under its line number, with many clients at a time.
+//! Writes every line of a text under its line number, with concurrent clients.
 //!
-//! A write that was not applied is safe to send again. One whose outcome is unknown is sent again
-//! too: it puts the same value under the same key, and nobody else writes there, so that applying
-//! it twice is the same as once.
+//! A write that was not applied is safe to retry. One with an unknown outcome is retried, too,
+//! because it is idempotent: it puts the same value under a key that no other client writes.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,8 +17,8 @@ use crate::client::{self, Client};
 use crate::text::Text;
 
 /// A line that cannot be written for this long fails the load.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two attempts.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The delay between retries.
 const PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Args)]
@@ -29,12 +28,12 @@ pub(crate) struct Flags {
     /// The HTTP address of a node; several may be given.
     #[arg(long, required = true)]
     node: Vec<String>,
-    /// Clients at a time.
+    /// The number of concurrent clients.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     clients: u16,
 }
 
-/// How far a load has come; shared with whoever watches.
+/// The progress of a load, shared between its clients and observers.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     next: AtomicUsize,
@@ -58,7 +57,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What a load did, in words.
+/// A one-line summary of a load.
 pub(crate) fn summary(text: &Text, progress: &Progress, took: Duration) -> String {
     format!(
         "{} lines acknowledged in {:.1} s, {:.0} lines/s, up to log index {}; sent again: {} not \
@@ -97,14 +96,14 @@ pub(crate) async fn write(
     Ok(started.elapsed())
 }
 
-/// A progress bar; hidden where nobody looks.
+/// A progress bar; hidden unless the output is a terminal.
 pub(crate) fn bar(lines: usize, what: &'static str) -> ProgressBar {
     let style = ProgressStyle::with_template("{msg} [{bar:40}] {pos}/{len} lines, {per_sec}")
         .unwrap_or_else(|_| ProgressStyle::default_bar());
     ProgressBar::new(lines as u64).with_style(style).with_message(what)
 }
 
-/// One client: it stays with a node until that node fails it.
+/// One client: it uses one node until a request fails, then the next.
 struct Writer {
     nodes: Vec<String>,
     at: usize,
@@ -127,7 +126,7 @@ impl Writer {
         }
     }
 
-    /// Writes one line, again and again until a node acknowledges it.
+    /// Writes one line, and retries until a node acknowledges it.
     async fn put(&mut self, path: &str, line: &str, progress: &Progress) -> Result<(), Failure> {
         let started = Instant::now();
         loop {
@@ -153,7 +152,7 @@ impl Writer {
                     e.to_string()
                 }
             };
-            if started.elapsed() > PATIENCE {
+            if started.elapsed() > TIMEOUT {
                 return Err(format!("{path} through {reached}: {problem}").into());
             }
             self.client = None;
@@ -174,7 +173,7 @@ mod tests {
     use crate::client::any_reachable;
 
     #[tokio::test]
-    async fn nobody_listening_is_told_with_the_remedy() {
+    async fn the_error_for_an_unreachable_node_names_the_flag() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         any_reachable(&["127.0.0.1:0".to_owned(), addr.clone()]).await.unwrap();

@@ -1,5 +1,4 @@
-//! A replicated key-value store over HTTP, one process per node, and the drill that shows what it
-//! is worth.
+//! A replicated key-value store over HTTP, one process per node, and a crash test for it.
 //!
 //! ```text
 //! kv cluster                       three processes, loaded, killed, restarted, verified
@@ -11,8 +10,8 @@
 //! ```
 //!
 //! `operations.sh` beside this file walks through the life of a cluster: it grows, machines are
-//! replaced, it shrinks, and loses its majority.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program talks to its user")]
+//! replaced, it shrinks, and loses quorum.
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 mod answers;
 mod backup;
@@ -37,7 +36,7 @@ use clap::{Parser, Subcommand};
 use failure::{Failure, Misconfigured, code};
 use store::Kv;
 
-/// What a node answers; `http.rs` and `members.rs` tell more.
+/// A summary of the routes; `http.rs` and `members.rs` have the details.
 const ROUTES: &str = "\
 Over HTTP, on any node:
   GET, PUT, POST (append), DELETE /kv/KEY   GET ?stale, PUT ?if=OLD, PUT ?if-absent
@@ -52,10 +51,10 @@ Over HTTP, on any node:
   POST /members/transfer?to=2               leadership
   POST /leave                               this node leaves the cluster and ends
 
-Exit codes, for whoever starts a node again when it ends:
-  0  it was told to stop, or to leave       2  the flags or the settings are wrong: correct them
-  3  it was removed from the cluster: it can enter again with an empty data directory
-  1  anything else: start it again";
+Exit codes, for a process supervisor:
+  0  it was asked to stop or to leave       2  the flags or the settings are wrong: correct them
+  3  it was removed from the cluster: it can rejoin with an empty data directory
+  1  any other failure: restart it";
 
 #[derive(Debug, Parser)]
 #[command(
@@ -72,7 +71,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run one node (also without the word).
+    /// Run one node (the default command).
     Node(node::Flags),
     /// Write every line of a file, with many clients at a time.
     Load(load::Flags),
@@ -92,7 +91,7 @@ async fn main() -> ExitCode {
         (Some(Command::Load(flags)), _) => load::run(flags).await,
         (Some(Command::Verify(flags)), _) => verify::run(flags).await,
         (Some(Command::Cluster(flags)), _) => cluster::run(flags).await,
-        (None, None) => Err("say what to do: `kv --help` tells".into()),
+        (None, None) => Err("a command is missing; see `kv --help`".into()),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,22 +1,22 @@
-//! Who belongs to the cluster, and the calls that change it, over HTTP. Any node takes them; the
-//! leader does them. All are safe to repeat.
+//! HTTP routes that list and change the members. Any node accepts them, and forwards them to the
+//! leader. All are idempotent.
 //!
 //! ```text
 //! GET  /members                            one line per member; with ?stale what this node knows
-//! GET  /health                             in words; 503 when it is unavailable
-//! POST /members/add?id=4&addr=HOST:PORT    answers once it votes; &learner=1: never by itself
-//! POST /members/promote?id=4               a learner that has caught up votes
+//! GET  /health                             as text; 503 when it is unavailable
+//! POST /members/add?id=4&addr=HOST:PORT    returns once it votes; &learner=1: it stays a learner
+//! POST /members/promote?id=4               a learner that has caught up becomes a voter
 //! POST /members/demote?id=4                a voter becomes a learner
 //! POST /members/remove?id=4
-//! POST /members/replace?old=4&new=5        at once; 5 was added before, as a learner
-//! POST /members/set?voters=1,2,3&learners=4   all members, at once
+//! POST /members/replace?old=4&new=5        atomically; 5 was added before, as a learner
+//! POST /members/set?voters=1,2,3&learners=4   all members, atomically
 //! POST /members/update?id=4&addr=HOST:PORT
-//! POST /members/transfer?to=2              leadership; without `to`: to the voter that is furthest
+//! POST /members/transfer?to=2              leadership; without `to`: to the most suitable voter
 //! POST /leave                              this node leaves, and its process ends
 //! ```
 //!
-//! Answers: 200 done; 400 the request makes no sense; 409 refused, and nothing was changed; 503 not
-//! done, try again; 504 it may be done, or may still be: ask again.
+//! Status codes: 200 done; 400 invalid request; 409 rejected, and nothing changed; 503 not done,
+//! retry; 504 unknown outcome, retry.
 
 use axum::extract::{FromRequestParts, Query, State};
 use axum::http::StatusCode;
@@ -56,7 +56,7 @@ pub(crate) fn page(mailbox: Mailbox) -> raftline::StatusPage {
         .saying("raftctl add ID ADDR", "POST /members/add?id=ID&addr=ADDR")
 }
 
-/// What a request asks for: names and values, each name once.
+/// The query parameters of a request. Each may appear once.
 struct Asked {
     path: String,
     given: Vec<(String, String)>,
@@ -68,7 +68,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Asked {
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Failed> {
         let path = parts.uri.path().to_owned();
         let Ok(Query(given)) = Query::from_request_parts(parts, state).await else {
-            return Err(Failed::Bad(format!("{path}: what follows the ? is no NAME=VALUE&..")));
+            return Err(Failed::Bad(format!("{path}: invalid query; expected NAME=VALUE&..")));
         };
         Ok(Self { path, given })
     }
@@ -107,7 +107,7 @@ fn one_id(name: &str, text: &str) -> Answer<NodeId> {
     })
 }
 
-/// Node ids with commas between; none at all is fine.
+/// Comma-separated node ids; the list may be empty.
 fn ids(name: &str, value: Option<String>) -> Answer<Vec<NodeId>> {
     let text = value.unwrap_or_default();
     text.split(',').filter(|id| !id.is_empty()).map(|id| one_id(name, id)).collect()
@@ -126,7 +126,7 @@ fn addr(value: Option<String>) -> Answer<String> {
     )))
 }
 
-/// A flag: given, and neither 0 nor false.
+/// A flag is set if it is present, and neither `0` nor `false`.
 fn flag(value: Option<String>) -> bool {
     value.is_some_and(|value| value != "0" && value != "false")
 }
@@ -138,14 +138,14 @@ fn done() -> Response {
 async fn members(State(mailbox): State<Mailbox>, asked: Asked) -> Answer<String> {
     let [stale] = asked.take(["stale"])?;
     if !flag(stale) {
-        // What this node knows is then as new as every change acknowledged before.
+        // After this, the status includes every change that was acknowledged before the request.
         mailbox.read_index().await?;
     }
     let status = mailbox.status().await?;
     Ok(status.members.iter().map(|member| line(&status, member)).collect())
 }
 
-/// A member in one line. Only the leader knows how far the others are.
+/// A member in one line. Only the leader knows the replication progress.
 fn line(status: &Status, member: &MemberStatus) -> String {
     let leads = member.id == status.leader_id;
     let role = if leads { "leader".to_owned() } else { word(member.role) };
@@ -173,13 +173,14 @@ fn line(status: &Status, member: &MemberStatus) -> String {
     facts.join(" ") + "\n"
 }
 
-/// As the JSON of `/status` calls it.
+/// The name of a variant, as in the JSON of `/status`.
 fn word(value: impl Serialize) -> String {
     let value = serde_json::to_value(value).unwrap_or_default();
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// 503 when it is unavailable as far as this node knows, so that a load balancer need not read.
+/// Returns 503 if this node considers the cluster unavailable, so that a load balancer need not
+/// parse the body.
 async fn health(State(mailbox): State<Mailbox>) -> Answer<(StatusCode, String)> {
     let health = mailbox.status().await?.health();
     let code = match health.level {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandle};
 
-/// The upper ends of the buckets of every histogram, in seconds.
+/// The upper bounds of the buckets of every histogram, in seconds.
 const BUCKETS: [f64; 13] =
     [0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 5.0];
 
@@ -15,7 +15,7 @@ static EXPORTER: OnceLock<PrometheusHandle> = OnceLock::new();
 pub(crate) fn install() -> Result<(), BuildError> {
     let exporter = PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()?;
     let exporter = EXPORTER.get_or_init(|| exporter);
-    // Without this, durations pile up in memory while nobody asks for them.
+    // Without this, durations pile up in memory while nothing scrapes them.
     tokio::spawn(async move {
         loop {
             tokio::time::sleep(Duration::from_secs(5)).await;

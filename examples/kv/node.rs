@@ -1,11 +1,10 @@
-//! One node: raft, the HTTP server, and an orderly end.
+//! One node: Raft, the HTTP server, and graceful shutdown.
 //!
-//! The start is hard to get wrong: every node gets the same list of peers, at every start. A node
-//! with data resumes; an empty one enters the cluster that a peer belongs to; and where there is
-//! none, all of them together found one. While one of them is missing, the others wait and say so.
-//! `{id}` in a flag stands for the node's id, so that the whole command line can be the same on
-//! every node, but for `--id`. With `--id-from-host-name` it is the same altogether, as the pods of a
-//! Kubernetes StatefulSet need it; `kubernetes/kv.yaml` beside this file has one.
+//! Every node gets the same list of peers at every start. A node with data resumes. An empty node
+//! joins the cluster of a peer; if there is none, all peers bootstrap one together, and wait for
+//! any that is missing. `{id}` in a flag stands for the node's id, so that the whole command line
+//! can be the same on every node, except for `--id`. With `--id-from-host-name` it is identical, as
+//! a Kubernetes StatefulSet requires; `kubernetes/kv.yaml` beside this file has one.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -19,7 +18,7 @@ use tokio::task::JoinHandle;
 
 use crate::{Failure, Misconfigured, http, metrics};
 
-/// How long open HTTP connections may hold up the end of the process.
+/// How long open HTTP connections may delay shutdown.
 const HTTP_GRACE: Duration = Duration::from_secs(1);
 
 /// A larger file is refused as `--config`, in bytes.
@@ -35,8 +34,8 @@ pub(crate) struct Flags {
     /// Kubernetes StatefulSet: kv-0 is node 1.
     #[arg(long, conflicts_with = "id")]
     id_from_host_name: bool,
-    /// Where this node listens for the others, host:port; {id} stands for its id, here and below, and
-    /// {ordinal} for one less.
+    /// Where this node listens for the others, host:port; {id} stands for its id, here and below,
+    /// and {ordinal} for one less.
     #[arg(long)]
     raft_addr: String,
     /// Where the other nodes reach this one, if that is not where it listens: behind a proxy,
@@ -46,12 +45,13 @@ pub(crate) struct Flags {
     /// Where HTTP clients reach this node, host:port.
     #[arg(long)]
     http_addr: String,
-    /// The raft address of a node; say it once per node, the same on every node, this one included.
-    /// Without any, this node is alone, unless members of a cluster still call it.
+    /// The raft address of a node; repeat it for each node, the same on every node, this one
+    /// included. Without any, this node is alone, unless members of an existing cluster contact it.
     #[arg(long)]
     peer: Vec<String>,
-    /// How many nodes create the cluster. With it, one --peer is enough if that name leads to all nodes, or if
-    /// it is srv:NAME and the SRV records of NAME list them: the nodes from 1 to this number create it then.
+    /// How many nodes create the cluster. With it, one --peer is enough if that name resolves to
+    /// all nodes, or if it is srv:NAME and the SRV records of NAME list them: the nodes from 1 to
+    /// this number create it then.
     #[arg(long)]
     bootstrap_expect: Option<usize>,
     /// If this node was removed from the cluster, it joins again as a new member.
@@ -70,12 +70,12 @@ pub(crate) struct Flags {
     /// those of `raftline::Config`.
     #[arg(long)]
     config: Option<PathBuf>,
-    /// The newest protocol version to which this node lets the cluster rise. While one node holds it back,
-    /// every node can return to the release that reads this version: 1 for release 0.1.
+    /// The highest protocol version that this node lets the cluster use. While it is limited, every
+    /// node can be downgraded to a release that reads this version: 1 for release 0.1.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     max_protocol: Option<u32>,
-    /// TLS between the nodes: a PEM file with this node's certificate. `certificates.sh` beside this file
-    /// makes some to try it with.
+    /// TLS between the nodes: a PEM file with this node's certificate. `certificates.sh` beside
+    /// this file creates test certificates.
     #[arg(long, requires_all = ["tls_key", "tls_ca"], allow_hyphen_values = true)]
     tls_cert: Option<String>,
     /// The file with the private key of that certificate.
@@ -101,7 +101,7 @@ impl Flags {
         }
     }
 
-    /// The library's settings: those of the file, and what has a flag of its own.
+    /// The library's settings: those of the file, overridden by flags.
     fn config(&self, id: NodeId) -> Result<Config, Misconfigured> {
         let config = match &self.config {
             Some(file) => {
@@ -175,7 +175,7 @@ fn parse_config(bytes: &[u8]) -> Result<Config, String> {
     }
 }
 
-/// The value of a flag on this node.
+/// Expands `{id}` and `{ordinal}` in the value of a flag.
 fn own(id: NodeId, value: &str) -> String {
     value.replace("{id}", &id.to_string()).replace("{ordinal}", &(id - 1).to_string())
 }
@@ -194,17 +194,17 @@ fn id_from(host: &str) -> Result<NodeId, Misconfigured> {
 
 type Running = JoinHandle<raftline::Result<()>>;
 
-/// Runs a node until it leaves, is told to stop, or fails. `open` opens its Store, and is told the data
+/// Runs a node until it leaves, is asked to stop, or fails. `open` opens its Store in the data
 /// directory.
 ///
 /// # Errors
-/// In words, with what to do.
+/// If the flags are invalid, or the node fails.
 pub(crate) async fn run<S: Store>(
     flags: Flags,
     open: impl FnOnce(&Path) -> Result<S, Failure>,
 ) -> Result<(), Failure> {
-    // From here on a signal ends the node in order, whatever it is doing.
-    let mut told = pin!(stop_signal()?);
+    // From here on a signal shuts the node down gracefully, whatever it is doing.
+    let mut signal = pin!(stop_signal()?);
     let id = flags.id()?;
     let logger = logger().new(o!("node" => id));
     let config = flags.config(id)?;
@@ -213,7 +213,7 @@ pub(crate) async fn run<S: Store>(
     let dir = config.data_dir.clone().unwrap_or_else(|| format!("raftline-{id}").into());
     let raft = Raft::new(raft_addr.as_str(), open(&dir)?, logger.clone(), config);
     let raft = raft.map_err(|e| match e {
-        // The library is given something that resolves, and cannot tell how it was written.
+        // The library only knows the resolved address, so add the flag as it was written.
         e @ Error::Listen { .. } => Failure::from(format!("--raft-addr {raft_addr}: {e}")),
         other => other.into(),
     })?;
@@ -226,24 +226,24 @@ pub(crate) async fn run<S: Store>(
     let serving = tokio::spawn(http::serve(listener, mailbox.clone(), stopped));
 
     let running = tokio::spawn(raft.start(id, flags.peer));
-    let ended = supervise(running, &mut told, &mailbox, &logger).await;
-    // Answers that are on their way, such as that of `leave`, still get out.
+    let ended = supervise(running, &mut signal, &mailbox, &logger).await;
+    // Let pending responses, such as that of `leave`, complete.
     drop(stop);
     let _ = tokio::time::timeout(HTTP_GRACE, serving).await;
     info!(logger, "stopped");
     ended
 }
 
-/// Waits for the end of the node, or ends it when asked to.
+/// Waits until the node stops, and shuts it down when `signal` resolves.
 async fn supervise(
     mut running: Running,
-    told: impl Future<Output = ()>,
+    signal: impl Future<Output = ()>,
     mailbox: &Mailbox,
     logger: &Logger,
 ) -> Result<(), Failure> {
     tokio::select! {
         ended = &mut running => return Ok(ended??),
-        () = told => {}
+        () = signal => {}
     }
     info!(logger, "asked to stop");
     mailbox.shutdown().await?;
@@ -284,7 +284,7 @@ fn logger() -> Logger {
     let decorator = slog_term::TermDecorator::new().stderr().build();
     let drain = slog_term::FullFormat::new(decorator).build();
     let drain = drain.filter_level(slog::Level::Info).fuse();
-    // Written at once: the last line says why the node ended.
+    // Synchronous, so that the last line, which explains an exit, is not lost.
     Logger::root(std::sync::Mutex::new(drain).fuse(), o!())
 }
 

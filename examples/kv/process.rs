@@ -11,14 +11,14 @@ use serde_json::Value;
 use crate::Failure;
 use crate::client::Client;
 
-/// A node that is not where it should be after this long has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a node may take to reach an expected state.
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
-/// Below the ports that systems hand out for outgoing connections, so that nothing takes the port
+/// Below the ephemeral ports, so that nothing takes the port
 /// of a node while it is down.
 const PORTS: std::ops::Range<u16> = 10_000..30_000;
 
-/// Where a node of the drill lives.
+/// The addresses and the data directory of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Place {
     pub(crate) id: u64,
@@ -65,7 +65,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts the node of a place: the same command line at every start.
+    /// Starts a node, with the same command line at every start.
     ///
     /// # Errors
     /// When the process cannot be started.
@@ -84,7 +84,7 @@ impl Process {
     /// Kills the process (SIGKILL, or `TerminateProcess` on Windows), so that it cannot clean up.
     ///
     /// # Errors
-    /// When it had ended already.
+    /// If it has already exited.
     pub(crate) fn kill(mut self) -> Result<Place, Failure> {
         if let Some(status) = self.child.try_wait()? {
             return Err(format!("node {} ended by itself: {status}", self.place.id).into());
@@ -97,7 +97,7 @@ impl Process {
     /// Waits until the node's status satisfies a condition.
     ///
     /// # Errors
-    /// When it never does, or the process has ended; with the last status.
+    /// If the process exits, or on a timeout; the error includes the last status.
     pub(crate) async fn wait_until(
         &mut self,
         what: &str,
@@ -114,7 +114,7 @@ impl Process {
             let status = client.status().await;
             match status {
                 Ok(status) if condition(&status) => return Ok(status),
-                last if started.elapsed() > PATIENCE => {
+                last if started.elapsed() > TIMEOUT => {
                     let id = self.place.id;
                     return Err(format!("node {id} is not {what} in time: {last:?}").into());
                 }

@@ -1,4 +1,5 @@
-//! The state machine: a map of keys to bytes. Plain and unlocked; the library serialises applies.
+//! The state machine: a map of keys to bytes. It needs no lock, because the library serialises
+//! applies.
 
 use std::collections::HashMap;
 use std::io::BufReader;
@@ -8,7 +9,7 @@ use bincode::Options;
 use raftline::{Error, Result, Snapshot, Store};
 use serde::{Deserialize, Serialize};
 
-/// What is replicated.
+/// A replicated command.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Command {
     Put {
@@ -99,7 +100,8 @@ impl Kv {
 impl Store for Kv {
     /// Answers with [`Written`].
     async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
-        // `check` has passed, so a newer program knows this command. A rejection would let the replicas differ.
+        // `check` has passed, so a newer program knows this command. A rejection would let the
+        // replicas differ.
         let written = self.write(bincode::deserialize(message).map_err(Error::fatal)?);
         Ok(bincode::serialize(&written)?)
     }

@@ -14,8 +14,8 @@ use crate::client::{self, Client};
 use crate::load::bar;
 use crate::text::Text;
 
-/// A line that no read answers for this long fails the check.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A line that cannot be read for this long fails the check.
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Args)]
@@ -28,12 +28,12 @@ pub(crate) struct Flags {
     /// Read what the node holds, without asking the leader.
     #[arg(long)]
     stale: bool,
-    /// Clients at a time.
+    /// The number of concurrent clients.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     clients: u16,
 }
 
-/// What reading a text back found.
+/// The result of reading a text back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
     pub(crate) intact: usize,
@@ -112,7 +112,7 @@ async fn read_some(
     }
 }
 
-/// A read changes nothing, so that any failure of it is safe to try again.
+/// A read changes nothing, so it is retried after any failure.
 async fn read_one(client: &mut Client, path: &str) -> Result<Option<Vec<u8>>, Failure> {
     let started = Instant::now();
     loop {
@@ -122,7 +122,7 @@ async fn read_one(client: &mut Client, path: &str) -> Result<Option<Vec<u8>>, Fa
             Ok(r) => r.text(),
             Err(e) => e.to_string(),
         };
-        if started.elapsed() > PATIENCE {
+        if started.elapsed() > TIMEOUT {
             return Err(format!("{path}: {problem}").into());
         }
         tokio::time::sleep(PAUSE).await;

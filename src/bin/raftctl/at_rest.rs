@@ -1,4 +1,5 @@
-//! The commands for backups, and for data directories that no node uses. `examples/admin` has the same ones.
+//! The offline commands, for backups and for the data directories of stopped nodes.
+//! `examples/admin` shares them.
 
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -8,89 +9,89 @@ use raftline::offline::{self, Advice, Backup, RecoverOptions, Report};
 use raftline::{Error, NodeId, Result};
 use serde_json::{Value, json};
 
-/// The exit code if nothing has failed, but something is not well, or waits for `--yes`.
-pub(crate) const NOT_WELL: u8 = 3;
+/// The exit code for an unhealthy cluster, a damaged directory, or a command that needs `--yes`.
+pub(crate) const NEEDS_ATTENTION: u8 = 3;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// What the data directory of a stopped node holds; changes nothing.
+    /// Show the contents of the data directory of a stopped node. Read-only.
     Inspect {
         /// The data directory.
         dir: PathBuf,
     },
-    /// What is left of a cluster, which directory is the most advanced, and what to do; changes
-    /// nothing.
+    /// Compare the remaining data directories of a cluster, and recommend what to do. Read-only.
     Survey {
         /// Every data directory that is left, or a copy of it.
         #[arg(required = true)]
         dirs: Vec<PathBuf>,
     },
-    /// Found a new cluster from one directory, when the majority is lost for good.
+    /// Bootstrap a new cluster from one directory, after quorum is permanently lost.
     Recover {
         /// The data directory of the most advanced member that is left.
         dir: PathBuf,
         /// Another data directory that is left; it is only read. Name all of them.
         #[arg(long = "other")]
         others: Vec<PathBuf>,
-        /// Where the node will be reached; without it: where it was.
+        /// The new address of the node. Default: its previous address.
         #[arg(long)]
         addr: Option<String>,
         /// The node's id, when the file `identity` of its directory is lost.
         #[arg(long)]
         node: Option<NodeId>,
-        /// Do it. Without it, say what would happen.
+        /// Recover. Without this flag, only print the plan.
         #[arg(long)]
         yes: bool,
-        /// Although a majority is at hand, another directory is more advanced, or no snapshot is
-        /// left and the Store has to hold the state.
+        /// Recover even if a quorum of directories remains, another directory is more advanced, or
+        /// no snapshot is left so that the Store must hold the state.
         #[arg(long)]
         force: bool,
     },
-    /// What a backup holds; changes nothing.
+    /// Verify the checksums of a backup, and describe it. Read-only.
     Verify {
         /// The file of the backup; `-` is the standard input.
         backup: PathBuf,
     },
-    /// Note where members are reached now, after every address has changed. In the directory of
-    /// each member, with the same list.
+    /// Record the new addresses of the members after all of them have changed. Run it in the
+    /// directory of each member, with the same list.
     Addresses {
         /// The data directory.
         dir: PathBuf,
-        /// A member and its new address: `2=10.1.0.2:5001`. None at all takes back what was noted.
+        /// A member and its new address: `2=10.1.0.2:5001`. Without any, the recorded addresses are
+        /// cleared.
         #[arg(long = "set", value_parser = assignment)]
         all: Vec<(NodeId, String)>,
     },
 }
 
 fn assignment(text: &str) -> Result<(NodeId, String), String> {
-    let (id, addr) = text.split_once('=').ok_or("a node id, =, and its address")?;
-    let id = id.parse().map_err(|_| format!("{id:?} is no node id"))?;
+    let (id, addr) = text.split_once('=').ok_or("expected ID=HOST:PORT")?;
+    let id = id.parse().map_err(|_| format!("{id:?} is not a node id"))?;
     Ok((id, addr.to_owned()))
 }
 
-/// What a command has found or done.
-pub(crate) struct Told {
+/// The exit code of a command, and its output as text and as JSON.
+pub(crate) struct Output {
     pub(crate) code: u8,
     pub(crate) text: String,
     /// A JSON object.
     pub(crate) facts: Value,
 }
 
-fn told(well: bool, text: impl ToString, facts: Value) -> Result<Told> {
-    Ok(Told { code: if well { 0 } else { NOT_WELL }, text: text.to_string(), facts })
+fn output(is_ok: bool, text: impl ToString, facts: Value) -> Result<Output> {
+    Ok(Output { code: if is_ok { 0 } else { NEEDS_ATTENTION }, text: text.to_string(), facts })
 }
 
-pub(crate) fn run(command: Command) -> Result<Told> {
+pub(crate) fn run(command: Command) -> Result<Output> {
     match command {
         Command::Inspect { dir } => {
             let report = offline::inspect(dir)?;
-            told(report.is_sound(), &report, of_report(&report))
+            output(report.is_sound(), &report, of_report(&report))
         }
         Command::Survey { dirs } => {
             let survey = offline::survey(&dirs)?;
             let all: Value = survey.reports.iter().map(of_report).collect();
             let facts = json!({ "directories": all, "best": survey.best, "majority": survey.has_majority() });
-            told(survey.advice() == Advice::Start, survey, facts)
+            output(survey.advice() == Advice::Start, survey, facts)
         }
         Command::Recover { dir, others, addr, node, yes, force } => {
             let options = RecoverOptions { others, addr, force };
@@ -100,21 +101,21 @@ pub(crate) fn run(command: Command) -> Result<Told> {
                     None => offline::plan_recovery(dir, &options)?,
                 };
                 let text =
-                    format!("{plan}\nNothing was changed. Copy the directory, then say --yes.");
-                return told(false, text, json!({ "done": false, "losses": plan.losses }));
+                    format!("{plan}\nNothing was changed. Copy the directory, then add --yes.");
+                return output(false, text, json!({ "done": false, "losses": plan.losses }));
             }
             let done = match node {
                 Some(id) => offline::recover_as(dir, id, &options)?,
                 None => offline::recover(dir, &options)?,
             };
-            told(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
+            output(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
         }
         Command::Verify { backup } => {
             let backup = match is_standard(&backup) {
                 true => offline::inspect_backup_from(stdin()?)?,
                 false => offline::inspect_backup(backup)?,
             };
-            told(true, format!("{backup} Every checksum is right."), of_backup(&backup))
+            output(true, format!("{backup} Every checksum is right."), of_backup(&backup))
         }
         Command::Addresses { dir, all } => {
             let noted = offline::set_addresses(dir, &all)?;
@@ -126,18 +127,18 @@ pub(crate) fn run(command: Command) -> Result<Told> {
             }
             let noted: Value =
                 noted.into_iter().map(|m| (m.node_id.to_string(), m.current)).collect();
-            told(true, lines.join("\n"), json!({ "noted": noted }))
+            output(true, lines.join("\n"), json!({ "noted": noted }))
         }
     }
 }
 
-/// Founds a new cluster from a backup.
-pub(crate) fn restore(backup: &Path, dir: &Path, node: NodeId, addr: &str) -> Result<Told> {
+/// Bootstraps a new cluster from a backup.
+pub(crate) fn restore(backup: &Path, dir: &Path, node: NodeId, addr: &str) -> Result<Output> {
     let done = match is_standard(backup) {
         true => offline::restore_backup_from(stdin()?, dir, node, addr)?,
         false => offline::restore_backup(backup, dir, node, addr)?,
     };
-    told(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
+    output(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
 }
 
 /// Whether a path stands for the standard input or output.

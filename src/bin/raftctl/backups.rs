@@ -1,6 +1,7 @@
 //! Moves backups between a running node and a file, a pipe or a standard stream.
 //!
-//! Invariant: only a regular file is ever replaced, and only by a backup that is durable and verified.
+//! Invariant: only a regular file is ever replaced, and only by a backup that is durable and
+//! verified.
 
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read, Write};
@@ -18,11 +19,12 @@ use super::at_rest::is_standard;
 use super::connection::{Connection, Unknown, Usage};
 use super::system;
 
-/// A piece may wait until a node has written a snapshot, or until all members have restored one.
-const PIECE_WITHIN: Duration = Duration::from_secs(24 * 3600);
-/// The most bytes of a piece of an upload.
-const PIECE: u64 = 256 << 10;
-/// A longer chain of symbolic links is taken for a loop.
+/// The timeout of a chunk. It may wait until a node has written a snapshot, or until all members
+/// have restored one.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// The maximum size of a chunk of an upload, in bytes.
+const CHUNK_SIZE: u64 = 256 << 10;
+/// A longer chain of symbolic links is treated as a loop.
 const MAX_LINKS: usize = 40;
 
 /// Where a backup goes.
@@ -34,7 +36,7 @@ pub(crate) enum Destination {
         path: PathBuf,
         holds_data: bool,
     },
-    /// A regular file, behind any symbolic links.
+    /// A regular file, after following symbolic links.
     File {
         path: PathBuf,
         exists: bool,
@@ -85,7 +87,7 @@ impl Destination {
         }
     }
 
-    /// Writes a download whose first piece has come.
+    /// Writes a download to this destination.
     pub(crate) async fn write(
         &self,
         node: &Connection,
@@ -100,16 +102,17 @@ impl Destination {
             }
         };
         let copied = download.copy(node, stream).await;
-        Ok(copied.map_err(|error| format!("the output is no complete backup: {error}"))?)
+        Ok(copied.map_err(|error| format!("the output is not a complete backup: {error}"))?)
     }
 }
 
-/// Whether the path names the standard output, as `-` and `/dev/stdout` do. Messages then go to the standard error.
+/// Whether the path names the standard output, as `-` and `/dev/stdout` do. Messages then go to the
+/// standard error.
 pub(crate) fn takes_stdout(path: &Path) -> bool {
     is_standard(path) || system::is_stdout(path)
 }
 
-/// The absolute path behind all symbolic links. It need not exist.
+/// The absolute path after following all symbolic links. It need not exist.
 fn follow_links(path: &Path) -> Result<PathBuf, BoxError> {
     let mut path = std::path::absolute(path)?;
     for _ in 0..MAX_LINKS {
@@ -143,7 +146,8 @@ async fn replace(node: &Connection, download: Download, path: &Path) -> Result<B
     Ok(backup)
 }
 
-/// A backup of which the first piece has come. Until then nothing is written, so another node can be asked.
+/// A download whose first chunk has arrived. Nothing is written before that, so it can be retried
+/// on another node.
 pub(crate) struct Download {
     next: String,
     first: Bytes,
@@ -152,25 +156,25 @@ pub(crate) struct Download {
 impl Download {
     pub(crate) async fn begin(node: &Connection) -> Result<Self, BoxError> {
         let next = format!("piece {}", node.act("backup").await?);
-        Ok(Self { first: node.ask(next.clone(), PIECE_WITHIN).await?, next })
+        Ok(Self { first: node.ask(next.clone(), CHUNK_TIMEOUT).await?, next })
     }
 
-    /// Writes the backup to `out`, verifies it on the way, and syncs `out` unless it is a pipe or the like.
+    /// Writes the backup to `out`, verifies it on the way, and syncs `out` if it is on a disk.
     async fn copy(self, node: &Connection, mut out: File) -> Result<Backup, BoxError> {
-        let (pieces, received) = mpsc::channel(1);
+        let (chunks, received) = mpsc::channel(1);
         let verified = spawn_blocking(|| {
-            offline::inspect_backup_from(Pieces { received, piece: Bytes::new() })
+            offline::inspect_backup_from(Chunks { received, chunk: Bytes::new() })
         });
-        let mut piece = self.first;
-        while !piece.is_empty() {
-            out.write_all(&piece)?;
-            if pieces.send(piece).await.is_err() {
-                // The verification has failed, and has the reason.
+        let mut chunk = self.first;
+        while !chunk.is_empty() {
+            out.write_all(&chunk)?;
+            if chunks.send(chunk).await.is_err() {
+                // Verification has failed. Its task returns the error below.
                 break;
             }
-            piece = node.ask(self.next.clone(), PIECE_WITHIN).await?;
+            chunk = node.ask(self.next.clone(), CHUNK_TIMEOUT).await?;
         }
-        drop(pieces);
+        drop(chunks);
         let backup = verified.await??;
         if system::is_disk(&out)? {
             system::sync(&out)?;
@@ -179,22 +183,23 @@ impl Download {
     }
 }
 
-/// The pieces of a download, for a thread that may block.
-struct Pieces {
+/// A blocking reader of the chunks of a download.
+struct Chunks {
     received: mpsc::Receiver<Bytes>,
-    piece: Bytes,
+    chunk: Bytes,
 }
 
-impl Read for Pieces {
+impl Read for Chunks {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.piece.is_empty() {
-            self.piece = self.received.blocking_recv().unwrap_or_default();
+        if self.chunk.is_empty() {
+            self.chunk = self.received.blocking_recv().unwrap_or_default();
         }
-        (&mut self.piece).reader().read(buffer)
+        (&mut self.chunk).reader().read(buffer)
     }
 }
 
-/// Opens a backup that is to be restored. A regular file is verified first; the node verifies a pipe as it comes.
+/// Opens a backup that is to be restored. A regular file is verified first; the node verifies a
+/// pipe while it receives it.
 pub(crate) fn open(path: &Path) -> Result<Box<dyn Read>, BoxError> {
     if is_standard(path) {
         return Ok(Box::new(super::at_rest::stdin()?));
@@ -219,9 +224,9 @@ pub(crate) async fn upload(
     let words = format!("upload {}\n", node.act(action).await.map_err(unchanged)?);
     loop {
         let mut order = words.clone().into_bytes();
-        let read = backup.by_ref().take(PIECE).read_to_end(&mut order);
+        let read = backup.by_ref().take(CHUNK_SIZE).read_to_end(&mut order);
         let is_end = read.map_err(|e| format!("the backup cannot be read: {e}"))? == 0;
-        let answer = node.ask(order, PIECE_WITHIN).await;
+        let answer = node.ask(order, CHUNK_TIMEOUT).await;
         if is_end {
             return Ok(serde_json::from_slice(&answer?)?);
         }

@@ -1,6 +1,8 @@
-//! Looks after any cluster of raftline: over the raft port of a running node, or in the directory of a stopped one.
+//! Administers a raftline cluster, over the Raft port of a running node or in the data directory of
+//! a stopped one.
 //!
-//! `running.rs` and `at_rest.rs` hold the two kinds of commands. It uses only the public interface of the crate.
+//! `running.rs` and `at_rest.rs` hold the two kinds of commands. It uses only the public interface
+//! of the crate.
 
 mod at_rest;
 mod backups;
@@ -17,27 +19,27 @@ use clap::{CommandFactory, Parser, Subcommand};
 use raftline::{BoxError, NodeId};
 use serde_json::json;
 
-/// The order may still take effect.
+/// The exit code if the outcome is unknown: the request may still take effect.
 const UNKNOWN: u8 = 4;
 
 const GUIDE: &str = "\
-Begin with `raftctl --at HOST:PORT status`. It says what is wrong, and what to do.
+Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix them.
 
   a disk is lost       start the node with an empty data directory; if it is gone for good, `remove` it
   a majority is lost   stop all nodes, `survey` the directories that have data, `recover` the best one,
                        start it, and start the others with empty directories
   an address is wrong  `set-address`; without a leader, stop the nodes and run `addresses` in each directory
   a disk is full       free space, but delete nothing in the data directory; then `snapshot` shortens the log
-  data was destroyed   `restore BACKUP` puts the running cluster back to a backup
+  data was destroyed   `restore BACKUP` rolls the running cluster back to a backup
   a second cluster     `status` on each node shows its cluster; `backup` the wrong one, stop its nodes, and
                        start them with empty directories and the addresses of the right one. Nothing merges
                        the writes of the wrong one: `restore` its backup elsewhere to read them
 
-Exit codes: 0 done, and all is well; 1 refused or failed, as for a damaged backup; 2 the command line is wrong;
-3 not healthy, a damaged directory, or not confirmed; 4 the outcome is unknown, so look at `members`.";
+Exit codes: 0 success; 1 refused or failed, as for a damaged backup; 2 the command line is wrong;
+3 not healthy, a damaged directory, or not confirmed; 4 the outcome is unknown, so check `members`.";
 
 #[derive(Debug, Parser)]
-#[command(name = "raftctl", version, about = "Looks after a cluster of raftline", after_help = GUIDE)]
+#[command(name = "raftctl", version, about = "Administers a raftline cluster", after_help = GUIDE)]
 struct Cli {
     #[command(flatten)]
     target: connection::Target,
@@ -54,7 +56,8 @@ enum Command {
     Running(running::Command),
     #[command(flatten)]
     AtRest(at_rest::Command),
-    /// Replace the state of the running cluster by a backup; with DIR, found a new cluster from it.
+    /// Replace the state of the running cluster by a backup; with DIR, bootstrap a new cluster from
+    /// it.
     Restore {
         /// The file of the backup; `-` is the standard input.
         backup: PathBuf,
@@ -64,7 +67,7 @@ enum Command {
         /// With DIR: the id of that node.
         #[arg(long, requires = "dir")]
         node: Option<NodeId>,
-        /// With DIR: where that node will be reached.
+        /// With DIR: the address of that node.
         #[arg(long, requires = "dir")]
         addr: Option<String>,
         /// Without DIR: accept a backup of another cluster that runs the same program.
@@ -89,7 +92,7 @@ async fn main() -> ExitCode {
         _ => Box::new(io::stdout()),
     };
     ExitCode::from(run(cli, &mut out).await.unwrap_or_else(|error| {
-        // NB: if the output is gone, there is nobody to tell.
+        // If the output is closed, the exit code still reports the failure.
         let _ = match json {
             true => writeln!(out, "{}", json!({ "error": error.to_string() })),
             false => writeln!(io::stderr(), "error: {}", tables::plain(&error.to_string())),
@@ -126,18 +129,18 @@ async fn run(Cli { target, json, command }: Cli, out: &mut impl Write) -> Result
 
 /// Prints the result of a command that needs no running node. Returns the exit code.
 fn report(
-    result: raftline::Result<at_rest::Told>,
+    result: raftline::Result<at_rest::Output>,
     json: bool,
     out: &mut impl Write,
 ) -> Result<u8, BoxError> {
-    let mut told = result.map_err(|error| as_commands(&error.to_string()))?;
-    told.text = as_commands(&told.text);
-    told.facts["text"] = told.text.clone().into();
-    writeln!(out, "{}", if json { told.facts.to_string() } else { told.text })?;
-    Ok(told.code)
+    let mut output = result.map_err(|error| as_commands(&error.to_string()))?;
+    output.text = as_commands(&output.text);
+    output.facts["text"] = output.text.clone().into();
+    writeln!(out, "{}", if json { output.facts.to_string() } else { output.text })?;
+    Ok(output.code)
 }
 
-/// Names the commands of this program where the library names its functions.
+/// Replaces the names of library functions in a message by the equivalent raftctl commands.
 fn as_commands(text: &str) -> String {
     let text =
         text.replace("::set_addresses", "::addresses").replace("::recover_as", "::recover --node");

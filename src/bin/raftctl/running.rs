@@ -1,4 +1,4 @@
-//! The commands for a cluster that runs.
+//! The commands for a running cluster.
 
 use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
@@ -7,24 +7,25 @@ use std::time::{Duration, SystemTime};
 use raftline::{BoxError, NodeId};
 use serde_json::{Value, json};
 
-use super::at_rest::{NOT_WELL, of_backup};
+use super::at_rest::{NEEDS_ATTENTION, of_backup};
 use super::backups::{self, Destination, Download};
 use super::connection::{Connection, Repeat, Target};
 use super::tables;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// How the cluster is, and what to do.
+    /// Show the health of the cluster, and how to fix its problems.
     Status,
-    /// The members, as the leader sees them.
+    /// List the members, as the leader sees them.
     Members,
     /// Print the status whenever the health, the leader or the members change.
     Watch,
     #[command(flatten)]
     Change(Change),
-    /// Let the node take a snapshot, which shortens its log.
+    /// Take a snapshot on the node, and compact its log.
     Snapshot,
-    /// Set the agreed time back to the clocks, if it has jumped ahead. Correct the clocks first.
+    /// Reset the cluster's agreed time to the system clocks if it has jumped ahead. Correct the
+    /// clocks first.
     ResetTime,
     /// Write a backup of the state to a file, and verify it.
     Backup {
@@ -48,14 +49,14 @@ pub(crate) enum Change {
         /// Its raft address, host:port.
         #[arg(value_parser = address)]
         addr: String,
-        /// It gets the log and does not vote.
+        /// Add it as a learner, which replicates the log but does not vote.
         #[arg(long)]
         learner: bool,
     },
-    /// Remove a member for good.
+    /// Remove a member permanently.
     Remove {
         id: NodeId,
-        /// Do not ask.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
@@ -63,7 +64,7 @@ pub(crate) enum Change {
     Replace {
         old: NodeId,
         new: NodeId,
-        /// Do not ask.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
@@ -71,11 +72,13 @@ pub(crate) enum Change {
     Promote { id: NodeId },
     /// Make a voter a learner.
     Demote { id: NodeId },
-    /// Hand leadership to this voter, or to the best one.
+    /// Transfer leadership to this voter, or to the most suitable one.
     Transfer { to: Option<NodeId> },
-    /// Give a member a weight, 0 at first. The voter with the highest one leads while it is well.
+    /// Set the leader weight of a member (default 0). The healthy voter with the highest weight
+    /// leads.
     Prefer { id: NodeId, weight: u32 },
-    /// Correct the address at which the others reach a member. If the member runs, it may set its own again.
+    /// Change the address at which the others reach a member. A running member may overwrite it
+    /// with its own.
     SetAddress {
         id: NodeId,
         #[arg(value_parser = address)]
@@ -83,7 +86,7 @@ pub(crate) enum Change {
     },
 }
 
-/// Refuses what would not arrive as one word of an order. The node checks the rest.
+/// Rejects whitespace, which separates the arguments of a request. The node validates the rest.
 fn address(text: &str) -> Result<String, &'static str> {
     match text.is_empty() || text.contains(char::is_whitespace) {
         true => Err("an address is host:port, without spaces"),
@@ -100,65 +103,65 @@ pub(crate) async fn run(
 ) -> Result<u8, BoxError> {
     let node = target.connect().await?;
     let overview = &node.overview;
-    let mut tell = |facts: &Value, text: String| {
+    let mut print = |facts: &Value, text: String| {
         writeln!(out, "{}", if json { facts.to_string() } else { text })
     };
-    // The cluster takes the removal of a stranger as done, which would hide a mistyped id.
+    // Removing a non-member succeeds, which would hide a mistyped id.
     if let Command::Change(Change::Remove { id, .. }) = command
         && overview["leader"]["weights"]
             .as_object()
             .is_some_and(|all| !all.contains_key(&id.to_string()))
     {
-        return Err(format!("node {id} is no member").into());
+        return Err(format!("node {id} is not a member").into());
     }
     if let Some(loss) = loss(&command, &node)?
         && !confirmed(&loss)?
     {
-        let text = format!("Nothing was changed. To {loss}, say --yes.");
-        tell(&json!({ "done": false, "text": text }), text.clone())?;
-        return Ok(NOT_WELL);
+        let text = format!("Nothing was changed. To {loss}, add --yes.");
+        print(&json!({ "done": false, "text": text }), text.clone())?;
+        return Ok(NEEDS_ATTENTION);
     }
     match command {
         Command::Status => {
-            tell(overview, tables::status(overview))?;
-            return Ok(if tables::is_healthy(overview) { 0 } else { NOT_WELL });
+            print(overview, tables::status(overview))?;
+            return Ok(if tables::is_healthy(overview) { 0 } else { NEEDS_ATTENTION });
         }
-        Command::Members => tell(&tables::member_facts(overview), tables::members(overview))?,
-        Command::Watch => return watch(target, tell).await,
+        Command::Members => print(&tables::member_facts(overview), tables::members(overview))?,
+        Command::Watch => return watch(target, print).await,
         Command::Backup { file, .. } => {
             let destination = Destination::of(&file)?;
             let begun = target.insist(node, Repeat::Always, Download::begin).await;
             let (node, download) = begun.map_err(|e| format!("no backup was written: {e}"))?;
             let backup = destination.write(&node, download).await?;
-            tell(&of_backup(&backup), backup.to_string())?;
+            print(&of_backup(&backup), backup.to_string())?;
         }
         Command::Restore { backup, foreign, .. } => {
             let index = backups::upload(&node, backups::open(&backup)?, foreign).await?;
             let text = format!("The state was replaced at index {index}.");
-            tell(&json!({ "done": true, "index": index }), text)?;
+            print(&json!({ "done": true, "index": index }), text)?;
         }
         Command::Snapshot => {
             let (index, id) = (node.act("snapshot").await?, node.id());
             let text = format!("Node {} has a snapshot at index {index}.", tables::text(id));
-            tell(&json!({ "index": index, "node": id }), text)?;
+            print(&json!({ "index": index, "node": id }), text)?;
         }
         Command::ResetTime => {
             target
                 .insist(node, Repeat::IfNotApplied, async |node| node.act("reset-time").await)
                 .await?;
-            tell(&json!({ "done": true }), "The agreed time follows the clocks.".to_owned())?;
+            print(&json!({ "done": true }), "The agreed time follows the clocks.".to_owned())?;
         }
         Command::Change(change) => {
-            let (action, done) = order(change);
+            let (action, done) = request(change);
             target.insist(node, Repeat::IfNotApplied, async |node| node.act(&action).await).await?;
-            tell(&json!({ "done": true }), done.to_owned())?;
+            print(&json!({ "done": true }), done.to_owned())?;
         }
     }
     Ok(0)
 }
 
-/// The words of the order for a change, and the message after it.
-fn order(change: Change) -> (String, &'static str) {
+/// The request for a change, and the message to print when it succeeds.
+fn request(change: Change) -> (String, &'static str) {
     match change {
         Change::Add { id, addr, learner: false } => (format!("add-voter {id} {addr}"), "It votes."),
         Change::Add { id, addr, .. } => (format!("add-learner {id} {addr}"), "It is a learner."),
@@ -175,13 +178,13 @@ fn order(change: Change) -> (String, &'static str) {
     }
 }
 
-/// What the command destroys, unless the operator has agreed already.
+/// Describes what the command destroys. None if it destroys nothing, or `--yes` was given.
 fn loss(command: &Command, node: &Connection) -> Result<Option<String>, BoxError> {
     let cluster = tables::plain(node.cluster());
     Ok(match command {
         Command::Change(
             Change::Remove { id, yes: false } | Change::Replace { old: id, yes: false, .. },
-        ) => Some(format!("remove node {id} from cluster {cluster} for good")),
+        ) => Some(format!("remove node {id} from cluster {cluster} permanently")),
         Command::Backup { file, yes: false } => {
             Destination::of(file)?.replaces().map(|path| format!("replace {}", path.display()))
         }
@@ -203,21 +206,21 @@ fn confirmed(loss: &str) -> io::Result<bool> {
 
 async fn watch(
     target: &Target,
-    mut tell: impl FnMut(&Value, String) -> io::Result<()>,
+    mut print: impl FnMut(&Value, String) -> io::Result<()>,
 ) -> Result<u8, BoxError> {
     let mut last = None;
     loop {
-        let (gist, text, facts) = match target.connect().await {
+        let (digest, text, facts) = match target.connect().await {
             Ok(Connection { overview, .. }) => {
-                (tables::gist(&overview), tables::status(&overview), overview)
+                (tables::digest(&overview), tables::status(&overview), overview)
             }
             Err(e) => {
                 (Value::Null, tables::plain(&e.to_string()), json!({ "error": e.to_string() }))
             }
         };
-        if last.replace(gist.clone()) != Some(gist) {
+        if last.replace(digest.clone()) != Some(digest) {
             let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
-            tell(
+            print(
                 &facts,
                 format!(
                     "{:02}:{:02}:{:02} UTC\n{text}\n",

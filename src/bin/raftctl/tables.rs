@@ -1,8 +1,9 @@
-//! Shows the overview of a node to a person. No text of a node can begin a line, or steer the terminal.
+//! Formats the overview of a node as text. Control characters from a node are escaped, so it cannot
+//! inject lines or terminal commands.
 
 use serde_json::{Value, json};
 
-/// The same text, with its control characters spelled out.
+/// Escapes control characters.
 pub(crate) fn plain(text: &str) -> String {
     text.chars()
         .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() })
@@ -27,7 +28,7 @@ pub(crate) fn view(overview: &Value) -> &Value {
     Some(&overview["leader"]).filter(|view| !view.is_null()).unwrap_or(&overview["node"])
 }
 
-/// That view, and those of the nodes that have something to add.
+/// The main [`view`], and those of the nodes that report problems of their own.
 fn views(overview: &Value) -> Vec<&Value> {
     let (first, own) = (view(overview), &overview["node"]);
     let adds = first["status"]["id"] != own["status"]["id"]
@@ -39,8 +40,8 @@ pub(crate) fn is_healthy(overview: &Value) -> bool {
     views(overview).iter().all(|view| view["health"]["level"] == "healthy")
 }
 
-/// What `watch` compares: no figure that moves by itself.
-pub(crate) fn gist(overview: &Value) -> Value {
+/// The fields that `watch` compares. It omits counters that change all the time.
+pub(crate) fn digest(overview: &Value) -> Value {
     let of = |view: &Value| {
         let (status, health) = (&view["status"], &view["health"]);
         let member = |m: &Value| json!([m["id"], m["addr"], m["role"], m["reachable"]]);
@@ -70,7 +71,7 @@ pub(crate) fn status(overview: &Value) -> String {
     format!("{}\n\n{}", lines.join("\n"), members(overview))
 }
 
-/// The members, each with the node whose view it is.
+/// The members as JSON, each with the id of the node that reported it.
 pub(crate) fn member_facts(overview: &Value) -> Value {
     let status = &view(overview)["status"];
     let with_source = |member: &Value| {
@@ -82,7 +83,7 @@ pub(crate) fn member_facts(overview: &Value) -> Value {
     list(&status["members"]).iter().map(with_source).map(Value::Object).collect()
 }
 
-/// Whose view [`view`] is.
+/// A sentence that names the node which reported the [`view`].
 fn source(overview: &Value) -> String {
     let id = text(&view(overview)["status"]["id"]);
     match overview["leader"].is_null() {
