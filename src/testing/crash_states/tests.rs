@@ -1,4 +1,4 @@
-//! Short versions of the checks. `cargo bench --bench prove` runs the long ones.
+//! Short versions of the checks. `cargo test --release --test prove` runs the long ones.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

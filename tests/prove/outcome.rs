@@ -47,7 +47,7 @@ pub(crate) fn conclude(check: &str, command: &str, run: impl FnOnce() -> Report)
     let Report { cases, distinct, counts, failure } = run();
     if let Some(failure) = &failure {
         println!("FAILED: {}", failure.what);
-        println!("again: cargo bench --bench prove -- {command} --only {}", failure.case);
+        println!("again: cargo test --release --test prove -- {command} --only {}", failure.case);
     }
     let verdict = if failure.is_some() { "FAILED" } else { "ok" };
     let disks = if distinct > 0 { format!(", {distinct} distinct states") } else { String::new() };

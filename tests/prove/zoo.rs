@@ -15,7 +15,7 @@ use crate::outcome::default_jobs;
 use crate::survey;
 
 const BUILD: &str =
-    "RUSTFLAGS='--cfg raftline_zoo' cargo bench --bench prove --target-dir target/zoo -- zoo";
+    "RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- zoo";
 /// What a process may take before it counts as hung.
 const PATIENCE: Duration = Duration::from_secs(600);
 /// Seeds and states of the control run, which has no defect.

@@ -1,11 +1,11 @@
 //! The long checks, in one binary.
 //!
 //! ```sh
-//! cargo bench --bench prove -- sim --seeds 3000
-//! cargo bench --bench prove -- crash-states --states 1000000 --jobs 2
-//! cargo bench --bench prove -- flips
-//! cargo bench --bench prove -- io-faults
-//! RUSTFLAGS='--cfg raftline_zoo' cargo bench --bench prove --target-dir target/zoo -- zoo
+//! cargo test --release --test prove -- sim --seeds 3000
+//! cargo test --release --test prove -- crash-states --states 1000000 --jobs 2
+//! cargo test --release --test prove -- flips
+//! cargo test --release --test prove -- io-faults
+//! RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- zoo
 //! ```
 //!
 //! Each ends with one line: what was met, counted by kind, and how long it took. A failure ends
@@ -28,19 +28,19 @@ use clap::{Parser, Subcommand};
 const EXAMPLES: &str = "\
 Examples:
   everything that the simulator may meet, in a minute or two:
-    cargo bench --bench prove -- sim --seeds 4000 --all-marks
+    cargo test --release --test prove -- sim --seeds 4000 --all-marks
   one seed, or one plan, with everything that happens; and a smaller plan that fails as well:
-    cargo bench --bench prove -- sim --replay 7
-    cargo bench --bench prove -- sim --replay 'seed=7 nodes=3 kill_leader=2000'
-    cargo bench --bench prove -- sim --replay 7 --minimise
+    cargo test --release --test prove -- sim --replay 7
+    cargo test --release --test prove -- sim --replay 'seed=7 nodes=3 kill_leader=2000'
+    cargo test --release --test prove -- sim --replay 7 --minimise
   the files:
-    cargo bench --bench prove -- crash-states --states 100000
-    cargo bench --bench prove -- flips --stride 10
-    cargo bench --bench prove -- io-faults
+    cargo test --release --test prove -- crash-states --states 100000
+    cargo test --release --test prove -- flips --stride 10
+    cargo test --release --test prove -- io-faults
   every deliberate defect, in a build of its own:
-    RUSTFLAGS='--cfg raftline_zoo' cargo bench --bench prove --target-dir target/zoo -- zoo
+    RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- zoo
   which checks of the simulator they make fail, and which none of them does:
-    RUSTFLAGS='--cfg raftline_zoo' cargo bench --bench prove --target-dir target/zoo -- \
+    RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- \
       zoo --survey 100
 
 Each ends with status 0 when everything held, and with 1 and the command that runs what failed.";
@@ -48,7 +48,7 @@ Each ends with status 0 when everything held, and with 1 and the command that ru
 #[derive(Parser)]
 #[command(
     about = "Proves what can be proven by trying",
-    bin_name = "cargo bench --bench prove --",
+    bin_name = "cargo test --release --test prove --",
     after_help = EXAMPLES
 )]
 struct Args {

@@ -3,14 +3,14 @@
 //! is recorded and checked.
 //!
 //! ```sh
-//! cargo bench --bench chaos -- gate                    # all of it, about five minutes
-//! cargo bench --bench chaos -- run --nodes 3 --ops 50000 --faults 40 --seed 7
-//! cargo bench --bench chaos -- found --times 10        # empty nodes, killed while they found
-//! cargo bench --bench chaos -- namespaces              # as root: the kernel's own network
-//! cargo bench --bench chaos -- disk-full               # as root: a small tmpfs
-//! cargo bench --bench chaos -- slow-link               # a snapshot over 2 Mbit/s
-//! cargo bench --bench chaos -- once --seconds 600      # the leader is killed every few seconds, and nothing counts twice
-//! cargo bench --bench chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # from a release to today's
+//! cargo test --release --test chaos -- gate                    # all of it, about five minutes
+//! cargo test --release --test chaos -- run --nodes 3 --ops 50000 --faults 40 --seed 7
+//! cargo test --release --test chaos -- found --times 10        # empty nodes, killed while they found
+//! cargo test --release --test chaos -- namespaces              # as root: the kernel's own network
+//! cargo test --release --test chaos -- disk-full               # as root: a small tmpfs
+//! cargo test --release --test chaos -- slow-link               # a snapshot over 2 Mbit/s
+//! cargo test --release --test chaos -- once --seconds 600      # the leader is killed every few seconds, and nothing counts twice
+//! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # from a release to today's
 //! ```
 //!
 //! A seed fixes which faults come in which order, what they are like and whom they hit; when the
@@ -129,7 +129,7 @@ enum What {
 async fn main() -> ExitCode {
     let args = Args::parse();
     let Some(what) = args.what.clone() else {
-        println!("say what to do: `cargo bench --bench chaos -- gate`, or `-- --help`");
+        println!("say what to do: `cargo test --release --test chaos -- gate`, or `-- --help`");
         return ExitCode::SUCCESS;
     };
     let seed = args.seed.unwrap_or_else(|| {
@@ -228,7 +228,7 @@ fn again(scenario: &What, seed: u64) -> String {
         What::Upgrade { old } => format!("upgrade --old {}", old.display()),
         What::Gate => "gate".to_owned(),
     };
-    format!("cargo bench --bench chaos -- {what} --seed {seed}")
+    format!("cargo test --release --test chaos -- {what} --seed {seed}")
 }
 
 /// What tells how it came about: the history, the timeline, the nodes' logs.

@@ -106,7 +106,7 @@ fn replay(text: &str, minimise: bool) -> ExitCode {
 
 fn fail(failure: &Failure) -> ExitCode {
     println!("FAILED: {}", failure.what());
-    println!("replay: cargo bench --bench prove -- sim --replay '{}'", failure.plan);
+    println!("replay: cargo test --release --test prove -- sim --replay '{}'", failure.plan);
     ExitCode::FAILURE
 }
 
