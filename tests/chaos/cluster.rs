@@ -77,7 +77,8 @@ impl Cluster {
         pids: Pids,
     ) -> Result<Self, Failure> {
         let mut cluster = Self::with_settings(places, program, dir, network, pids, SETTINGS)?;
-        // The variable is for a run in which no node has a thread of its own. Otherwise every second one has.
+        // The variable is for a run in which no node has a thread of its own. Otherwise every
+        // second one has.
         let all = std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_some();
         for id in cluster.ids().into_iter().filter(|id| all || id.is_multiple_of(2)) {
             cluster.equip(id, program, &[SHARED])?;

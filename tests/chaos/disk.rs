@@ -124,8 +124,8 @@ pub(crate) async fn run(
     Ok(format!("{ROUNDS} times full, {written} writes acknowledged, all there; {verdict}"))
 }
 
-/// Writes through the nodes in turn until so many were acknowledged. Each try is a client of its own,
-/// with a value of its own.
+/// Writes through the nodes in turn until so many were acknowledged. Each try is a client of its
+/// own, with a value of its own.
 async fn write(
     cluster: &Cluster,
     history: &History,

@@ -13,7 +13,8 @@ use crate::link::Mode;
 
 /// Longer than an election timeout, which is 400 to 800 ms.
 const SHORTEST: Duration = Duration::from_millis(900);
-/// A node that does not tell its status within this is paused or busy, and not taken for the leader.
+/// A node that does not tell its status within this is paused or busy, and not taken for the
+/// leader.
 const STATUS: Duration = Duration::from_millis(300);
 /// Between two resets of a fault that resets again and again.
 const BETWEEN: Duration = Duration::from_millis(350);

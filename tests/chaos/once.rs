@@ -1,8 +1,8 @@
 //! Exactly once: clients append numbers while the leader is killed or paused every few seconds.
 //!
-//! Half of the clients use keys, and repeat what got no answer, on another node. The others repeat only what was not
-//! applied, so that no key can hide a command that their node has sent twice. In the end every acknowledged number
-//! must be there once, in order, and no number twice.
+//! Half of the clients use keys, and repeat what got no answer, on another node. The others repeat
+//! only what was not applied, so that no key can hide a command that their node has sent twice. In
+//! the end every acknowledged number must be there once, in order, and no number twice.
 
 use std::collections::BTreeSet;
 use std::path::Path;

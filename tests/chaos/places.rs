@@ -138,8 +138,9 @@ pub(crate) fn program(given: Option<&Path>) -> Result<PathBuf, Failure> {
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build.args(["build", "--quiet", "--example", "kv", "--manifest-path"]);
     build.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
-    // Cargo has set these for this program. The build script of ring watches them: with them, ring and everything
-    // above it would be built again now, and once more by the next command without them.
+    // Cargo has set these for this program. The build script of ring watches them: with them, ring
+    // and everything above it would be built again now, and once more by the next command without
+    // them.
     for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
         if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"].iter().any(|set| name.starts_with(set)) {
             build.env_remove(name);

@@ -122,8 +122,8 @@ async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut
 
 /// This connection and all that wait behind it, each with the node that has dialled.
 ///
-/// The kernel's table takes long to read. If it were read for each connection, the nodes on a busy machine would give
-/// up and dial again faster than the proxy accepts.
+/// The kernel's table takes long to read. If it were read for each connection, the nodes on a busy
+/// machine would give up and dial again faster than the proxy accepts.
 async fn with_diallers(
     first: TcpStream,
     listener: &TcpListener,

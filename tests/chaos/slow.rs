@@ -15,8 +15,8 @@ use crate::places;
 
 /// Bytes a second: 2 Mbit/s.
 const RATE: u64 = 250_000;
-/// So many values of this size: more than the log keeps, and nearly half of [`PATIENCE`] on that link.
-/// Whoever is cut off in the middle and begins anew is late.
+/// So many values of this size: more than the log keeps, and nearly half of [`PATIENCE`] on that
+/// link. Whoever is cut off in the middle and begins anew is late.
 const VALUES: usize = 330;
 const SIZE: usize = 20 << 10;
 

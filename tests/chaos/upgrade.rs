@@ -1,5 +1,6 @@
-//! An upgrade under load: nodes of an earlier release are replaced one by one with today's. One of them goes back
-//! and comes again. Then the cluster raises its protocol version, and the earlier release refuses to start.
+//! An upgrade under load: nodes of an earlier release are replaced one by one with today's. One of
+//! them goes back and comes again. Then the cluster raises its protocol version, and the earlier
+//! release refuses to start.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,8 @@ const NODES: u64 = 3;
 const THINK: Duration = Duration::from_millis(10);
 /// Acknowledged between two steps at least.
 const WRITES: usize = 100;
-/// Writes stop for no longer than this: two of the longest election timeouts, and a request that is lost.
+/// Writes stop for no longer than this: two of the longest election timeouts, and a request that is
+/// lost.
 const ELECTION: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(20);
 /// What release 0.1 says when it finds a newer log, and what later ones say.
@@ -37,7 +39,8 @@ const REMEDIES: [&str; 2] = ["start the release that wrote it", "start this node
 /// Runs it; says what it took.
 ///
 /// # Errors
-/// When writes stop, when one is lost, or when the earlier release starts on what it cannot read; in words.
+/// When writes stop, when one is lost, or when the earlier release starts on what it cannot read;
+/// in words.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
     let mut cluster = places::with_settings(NODES, old, dir, SETTINGS)?;
     cluster.found().await?;
@@ -146,7 +149,8 @@ async fn write(work: &Workload) {
     }
 }
 
-/// Stops a node, now and then without its consent, and starts it with another program. Returns when it has caught up.
+/// Stops a node, now and then without its consent, and starts it with another program. Returns when
+/// it has caught up.
 async fn replace(
     cluster: &mut Cluster,
     work: &Workload,
@@ -168,8 +172,9 @@ async fn replace(
     Ok(())
 }
 
-/// The earlier release starts neither on a copy of a directory nor on the directory itself. It says what to do and
-/// changes nothing, whether the node was stopped or killed. Today's release then goes on there.
+/// The earlier release starts neither on a copy of a directory nor on the directory itself. It says
+/// what to do and changes nothing, whether the node was stopped or killed. Today's release then
+/// goes on there.
 async fn go_back(cluster: &mut Cluster, old: &Path, dir: &Path) -> Result<(), Failure> {
     for (id, is_killed) in [(1, true), (2, false)] {
         match is_killed {

@@ -52,9 +52,6 @@ Each ends with status 0 when everything held, and with 1 and the command that ru
     after_help = EXAMPLES
 )]
 struct Args {
-    /// Given by `cargo bench`; means nothing.
-    #[arg(long, hide = true, global = true)]
-    bench: bool,
     #[command(subcommand)]
     check: Check,
 }

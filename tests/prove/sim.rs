@@ -38,13 +38,15 @@ pub(crate) struct Args {
     /// Runs every seed twice and compares.
     #[arg(long)]
     twice: bool,
-    /// Runs only the seeds in which some machines begin with an earlier release, and counts only those.
+    /// Runs only the seeds in which some machines begin with an earlier release, and counts only
+    /// those.
     #[arg(long)]
     mixed: bool,
 }
 
-/// Seeds that meet situations which thousands of fresh ones may miss; `--all-marks` runs them first. A change of the
-/// node can change what they meet. Each run prints the seeds that could take their place.
+/// Seeds that meet situations which thousands of fresh ones may miss; `--all-marks` runs them
+/// first. A change of the node can change what they meet. Each run prints the seeds that could take
+/// their place.
 const RARE: &[u64] = &[
     479_872_303_020,
     479_872_303_071,

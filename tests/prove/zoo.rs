@@ -14,8 +14,7 @@ use raftline::testing::zoo::{BUILT, ENTRIES, Entry, Layer};
 use crate::outcome::default_jobs;
 use crate::survey;
 
-const BUILD: &str =
-    "RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- zoo";
+const BUILD: &str = "RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- zoo";
 /// What a process may take before it counts as hung.
 const PATIENCE: Duration = Duration::from_secs(600);
 /// Seeds and states of the control run, which has no defect.
