@@ -95,7 +95,11 @@ async fn a_node_whose_directory_was_deleted_ends_and_says_so() {
     let mailbox = raft.mailbox();
     let node = tokio::spawn(raft.lead(1));
     mailbox.put("kept").await;
-    std::fs::remove_dir_all(&dir).unwrap();
+    // Where a removed file keeps its name until it is closed, the directory itself stays.
+    let removed = std::fs::remove_dir_all(&dir).map_err(|e| e.kind());
+    assert!(
+        removed.is_ok() || cfg!(windows) && removed == Err(std::io::ErrorKind::DirectoryNotEmpty)
+    );
     while mailbox.propose("lost").await.is_ok() {}
     let error = node.await.unwrap().unwrap_err().to_string();
     assert!(error.contains("was deleted while the node ran"), "{error}");

@@ -117,6 +117,7 @@ async fn a_healthy_first_start_logs_no_warning() {
     let lines = Lines::default();
     // No disk and a long election timeout, so that a busy machine gives no reason to warn.
     let config = Config { durability: Durability::Volatile, election_tick: 300, ..config() };
+    let config = Config { heartbeat: std::time::Duration::from_millis(10), ..config };
     let config = Config { slow_apply: config.request_timeout, ..config };
     let rafts = [(); 3].map(|()| {
         let logger = slog::Logger::root(lines.clone(), slog::o!());
