@@ -199,15 +199,15 @@ fn try_spawn(entry: &Entry, first: u64, begin: Instant) -> std::io::Result<Strin
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()?;
-    while process.try_wait()?.is_none() {
-        if begin.elapsed() > PATIENCE {
-            process.kill()?;
-            process.wait()?;
-            return Err(std::io::Error::other("it does not end"));
-        }
-        std::thread::sleep(Duration::from_millis(20));
+    let stdout = process.stdout.take().ok_or(std::io::ErrorKind::BrokenPipe)?;
+    let (sender, output) = std::sync::mpsc::channel();
+    std::thread::spawn(move || sender.send(std::io::read_to_string(stdout)));
+    let output = output.recv_timeout(PATIENCE.saturating_sub(begin.elapsed()));
+    if output.is_err() {
+        process.kill()?;
     }
-    std::io::read_to_string(process.stdout.take().ok_or(std::io::ErrorKind::BrokenPipe)?)
+    process.wait()?;
+    output.map_err(|_| std::io::Error::other("it timed out"))?
 }
 
 /// Prints how many cases it took, and what was found.
