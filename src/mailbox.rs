@@ -37,7 +37,7 @@ use crate::reply::clock::{self, Time};
 use crate::reply::{Reply, Waiter};
 use crate::status::alarm::Kind;
 use crate::status::{LeaderChange, Role, Status};
-use crate::store::answers::ANSWER_DROPPED;
+use crate::store::idempotency::ANSWER_DROPPED;
 use crate::types::{Index, NodeId};
 
 /// How fresh the answer of a query must be.

@@ -16,9 +16,9 @@
 //! - after a failure or a panic while it applies, restores or syncs, the Store is not called again in that run. Only
 //!   if it cannot restore what it was at the founding is it asked whether it is unchanged.
 
-pub(crate) mod answers;
 pub(crate) mod durable;
 pub(crate) mod feed;
+pub(crate) mod idempotency;
 pub(crate) mod stream;
 
 use std::panic::AssertUnwindSafe;

@@ -350,32 +350,32 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         })
     }
 
-    /// Reads the state of this node. `look` sees every write that was acknowledged before the call. Keep it
+    /// Reads the state of this node. `inspect` sees every write that was acknowledged before the call. Keep it
     /// short, because nothing is applied here meanwhile.
     ///
     /// # Errors
     /// As [`Mailbox::read_index`].
-    pub async fn read<R>(&self, look: impl FnOnce(&M) -> R) -> Result<R> {
-        Ok(self.read_indexed(look).await?.0)
+    pub async fn read<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<R> {
+        Ok(self.read_indexed(inspect).await?.0)
     }
 
-    /// As [`Handle::read`], and returns the index after which [`Mailbox::changes`] goes on from what `look` has
+    /// As [`Handle::read`], and returns the index after which [`Mailbox::changes`] goes on from what `inspect` has
     /// seen. [`Codec::decode`] reads the commands of that stream.
     ///
     /// # Errors
     /// As [`Handle::read`].
-    pub async fn read_indexed<R>(&self, look: impl FnOnce(&M) -> R) -> Result<(R, Index)> {
+    pub async fn read_indexed<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<(R, Index)> {
         let least = self.mailbox.read_index().await?;
         let state = self.state.read().map_err(|_| Error::ShuttingDown)?;
-        Ok((look(&state.machine), state.index.max(least)))
+        Ok((inspect(&state.machine), state.index.max(least)))
     }
 
     /// Reads whatever the state of this node holds, and asks nobody.
     ///
     /// # Errors
     /// `ShuttingDown` if [`StateMachine::apply`] has panicked: the state may hold half a command, and the node ends.
-    pub fn peek<R>(&self, look: impl FnOnce(&M) -> R) -> Result<R> {
-        Ok(look(&self.state.read().map_err(|_| Error::ShuttingDown)?.machine))
+    pub fn peek<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<R> {
+        Ok(inspect(&self.state.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 
     /// Everything else that the node offers: status, members, leadership, shutdown.

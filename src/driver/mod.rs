@@ -52,7 +52,7 @@ use crate::node::event::Event;
 use crate::node::{Boot, Node};
 use crate::reply::reply;
 use crate::store::Store;
-use crate::store::answers::OldestKey;
+use crate::store::idempotency::OldestKey;
 use crate::transport::Transport;
 use addresses::search;
 use applier::Applier;

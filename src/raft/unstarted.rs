@@ -35,7 +35,7 @@ use crate::mailbox::remote::Remote;
 use crate::node::Boot;
 use crate::pb::raft_server::RaftServer;
 use crate::reply::clock;
-use crate::store::answers::{Remembering, snapshot_check};
+use crate::store::idempotency::{IdempotentStore, snapshot_check};
 use crate::store::{SnapshotCheck, Store};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
@@ -69,7 +69,7 @@ type SyncLog = Mutex<Box<dyn LogStorage>>;
 
 /// A node before its start.
 pub(super) struct Unstarted {
-    store: Remembering<dyn Store>,
+    store: IdempotentStore<dyn Store>,
     core: Core,
     /// Where the transport is reached when nobody says otherwise; None: unknown.
     pub(super) listen: Option<String>,
@@ -143,7 +143,7 @@ impl Unstarted {
         let Program { store, check, check_snapshot, logger, config } = program;
         let mut shared = Shared::new(config.effective(), logger::harmless(logger), check);
         shared.check_snapshot = check_snapshot;
-        let store = Remembering::new(store, shared.feed.clone());
+        let store = IdempotentStore::new(store, shared.feed.clone());
         shared.keeper = match (store.applied(), store.remembers_answers()) {
             (None, _) => Keeper::Library(store.in_memory.clone()),
             (Some(_), true) => Keeper::Store,
@@ -276,7 +276,7 @@ impl Unstarted {
 }
 
 /// What a node runs on.
-type Ready = (Boot, Storage, (Notes, Vec<Note>), Remembering<dyn Store>);
+type Ready = (Boot, Storage, (Notes, Vec<Note>), IdempotentStore<dyn Store>);
 
 impl Core {
     /// Prepares the directory and the Store of a node that belongs to a cluster.
@@ -284,7 +284,7 @@ impl Core {
         &self,
         opened: Opened,
         vfs: Arc<dyn Vfs>,
-        store: Remembering<dyn Store>,
+        store: IdempotentStore<dyn Store>,
         store_applied: Option<Index>,
     ) -> Result<Ready> {
         let (directory, lifetime) = (opened.known_as(), self.lifetime.clone());

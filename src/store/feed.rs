@@ -15,7 +15,7 @@ use crate::lock::lock;
 use crate::types::Index;
 
 /// Older commands go when the kept ones take more bytes than this. In docs/reference.md.
-const MOST_BYTES: usize = 16 << 20;
+const MAX_BYTES: usize = 16 << 20;
 /// What a change takes besides its bytes.
 const OVERHEAD: usize = 128;
 
@@ -45,8 +45,8 @@ pub struct Missed {
 }
 
 #[derive(Debug, Default)]
-struct Kept {
-    is_on: bool,
+struct Buffer {
+    is_enabled: bool,
     /// Every command above this index is here.
     begin: Index,
     applied: Index,
@@ -57,14 +57,14 @@ struct Kept {
 /// See the module documentation.
 #[derive(Debug)]
 pub(crate) struct Feed {
-    kept: Mutex<Kept>,
+    buffer: Mutex<Buffer>,
     /// Changes when there is something new. Closed when the node has ended.
-    news: Mutex<Option<watch::Sender<()>>>,
+    notify: Mutex<Option<watch::Sender<()>>>,
 }
 
 impl Default for Feed {
     fn default() -> Self {
-        Self { kept: Mutex::default(), news: Mutex::new(Some(watch::Sender::new(()))) }
+        Self { buffer: Mutex::default(), notify: Mutex::new(Some(watch::Sender::new(()))) }
     }
 }
 
@@ -76,20 +76,20 @@ impl Feed {
         answers: &[Result<Vec<u8>>],
         repeated: &[usize],
     ) {
-        let mut kept = lock(&self.kept);
-        kept.applied = batch.last().map_or(kept.applied, |last| last.context.index);
-        if !kept.is_on {
+        let mut buffer = lock(&self.buffer);
+        buffer.applied = batch.last().map_or(buffer.applied, |last| last.context.index);
+        if !buffer.is_enabled {
             return;
         }
-        for (place, (command, answer)) in batch.iter().zip(answers).enumerate() {
+        for (position, (command, answer)) in batch.iter().zip(answers).enumerate() {
             let answer = match answer {
                 Ok(answer) => Ok(answer.clone()),
                 Err(Error::Rejected(reason)) => Err(reason.clone()),
                 // The node ends.
                 Err(_) => break,
             };
-            if !repeated.contains(&place) {
-                kept.insert(Change {
+            if !repeated.contains(&position) {
+                buffer.insert(Change {
                     command: command.data.to_vec(),
                     answer,
                     context: command.context,
@@ -97,26 +97,31 @@ impl Feed {
                 });
             }
         }
-        drop(kept);
+        drop(buffer);
         self.wake();
     }
 
     /// The Store has restored a snapshot at this index.
     pub(super) fn restored(&self, index: Index) {
-        let mut kept = lock(&self.kept);
-        *kept = Kept { is_on: kept.is_on, begin: index, applied: index, ..Kept::default() };
-        drop(kept);
+        let mut buffer = lock(&self.buffer);
+        *buffer = Buffer {
+            is_enabled: buffer.is_enabled,
+            begin: index,
+            applied: index,
+            ..Buffer::default()
+        };
+        drop(buffer);
         self.wake();
     }
 
     /// The node has ended: nothing more comes.
     pub(super) fn close(&self) {
-        drop(lock(&self.news).take());
+        drop(lock(&self.notify).take());
     }
 
     fn wake(&self) {
-        if let Some(news) = &*lock(&self.news) {
-            news.send_replace(());
+        if let Some(notify) = &*lock(&self.notify) {
+            notify.send_replace(());
         }
     }
 
@@ -125,10 +130,10 @@ impl Feed {
         self: &Arc<Self>,
         after: Index,
     ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<> {
-        lock(&self.kept).turn_on();
-        let news = lock(&self.news).as_ref().map(watch::Sender::subscribe);
+        lock(&self.buffer).enable();
+        let notify = lock(&self.notify).as_ref().map(watch::Sender::subscribe);
         let reader =
-            Reader { feed: self.clone(), news, after, next: VecDeque::new(), ended: false };
+            Reader { feed: self.clone(), notify, after, next: VecDeque::new(), ended: false };
         Box::pin(stream::unfold(reader, |mut reader| async move {
             let item = reader.next().await?;
             Some((item, reader))
@@ -136,10 +141,10 @@ impl Feed {
     }
 }
 
-impl Kept {
-    fn turn_on(&mut self) {
-        if !self.is_on {
-            (self.is_on, self.begin) = (true, self.applied);
+impl Buffer {
+    fn enable(&mut self) {
+        if !self.is_enabled {
+            (self.is_enabled, self.begin) = (true, self.applied);
         }
     }
 
@@ -147,7 +152,7 @@ impl Kept {
         self.bytes += size_of(&change);
         self.changes.push_back(Arc::new(change));
         // The newest stays, however large it is.
-        while self.bytes > MOST_BYTES && self.changes.len() > 1 {
+        while self.bytes > MAX_BYTES && self.changes.len() > 1 {
             let Some(oldest) = self.changes.pop_front() else { return };
             self.bytes -= size_of(&oldest);
             self.begin = oldest.context.index;
@@ -176,7 +181,7 @@ fn size_of(change: &Change) -> usize {
 
 struct Reader {
     feed: Arc<Feed>,
-    news: Option<watch::Receiver<()>>,
+    notify: Option<watch::Receiver<()>>,
     after: Index,
     /// The rest of a log entry.
     next: VecDeque<Arc<Change>>,
@@ -190,10 +195,10 @@ impl Reader {
                 self.after = change.context.index;
                 return Some(Ok(Arc::unwrap_or_clone(change)));
             }
-            if let Some(news) = &mut self.news {
-                news.mark_unchanged();
+            if let Some(notify) = &mut self.notify {
+                notify.mark_unchanged();
             }
-            match lock(&self.feed.kept).entry_after(self.after) {
+            match lock(&self.feed.buffer).entry_after(self.after) {
                 Ok(entry) => self.next = entry,
                 Err(missed) => {
                     self.ended = true;
@@ -201,8 +206,8 @@ impl Reader {
                 }
             }
             if self.next.is_empty() {
-                let news = self.news.as_mut()?;
-                news.changed().await.ok()?;
+                let notify = self.notify.as_mut()?;
+                notify.changed().await.ok()?;
             }
         }
         None
@@ -248,14 +253,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_late_is_told_what_is_missing() {
+    async fn a_slow_subscriber_learns_what_it_missed() {
         let feed = Arc::new(Feed::default());
         let mut reader = feed.follow(0);
         assert!(reader.next().now_or_never().is_none(), "nothing was applied yet");
         push(&feed, 1..=1, 1);
         assert_eq!(reader.next().await.unwrap().unwrap().context.index, 1);
         push(&feed, 2..=12, 1 << 20);
-        assert!(lock(&feed.kept).bytes <= MOST_BYTES);
+        assert!(lock(&feed.buffer).bytes <= MAX_BYTES);
         assert!(reader.next().await.unwrap().is_ok(), "the rest of the entry was taken before");
         let missed = reader.next().await.unwrap().unwrap_err();
         assert!(missed.through >= 4, "{missed}");

@@ -104,7 +104,7 @@ impl From<Vec<u8>> for Capture {
 
 impl Capture {
     /// Writes the view with another function, which gets this one.
-    pub(super) fn within(
+    pub(super) fn wrap(
         self,
         more: u64,
         write: impl FnOnce(Self, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
@@ -190,7 +190,7 @@ impl Snapshot {
     }
 
     /// So many bytes did not belong to the state.
-    pub(super) fn leave_out(&mut self, bytes: u64) {
+    pub(super) fn exclude_prefix(&mut self, bytes: u64) {
         self.size = self.size.saturating_sub(bytes);
     }
 

@@ -13,7 +13,7 @@ use super::depth::{SHALLOW, too_deep};
 /// The most calls inside each other for each level. Options and newtypes are calls, but no levels.
 const CALLS_PER_LEVEL: usize = 8;
 /// With fewer bytes of stack left, the walk goes on with a new stack of `NEW_STACK` bytes.
-const LITTLE_STACK: usize = 128 << 10;
+const RED_ZONE: usize = 128 << 10;
 const NEW_STACK: usize = 2 << 20;
 
 /// What a walk has found.
@@ -73,7 +73,7 @@ impl<'a> Walk<'a> {
             calls if calls > CALLS_PER_LEVEL * self.found.limit => {
                 Err(Error::custom(too_deep(self.found.limit)))
             }
-            _ => stacker::maybe_grow(LITTLE_STACK, NEW_STACK, || part.serialize(walk)),
+            _ => stacker::maybe_grow(RED_ZONE, NEW_STACK, || part.serialize(walk)),
         }
     }
 

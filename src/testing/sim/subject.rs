@@ -15,8 +15,8 @@ use super::plan::{Knob, Plan};
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::rng::Rng;
-use crate::store::answers::Remembering;
 use crate::store::durable::{Durable, DurableStore, Mark};
+use crate::store::idempotency::IdempotentStore;
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::{Command, Store};
 use crate::types::NodeId;
@@ -78,7 +78,7 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
     let disks: Arc<Mutex<BTreeMap<NodeId, Image>>> = Arc::default();
     let make = move |id: NodeId, wiped: bool| -> Box<dyn Store> {
         if lag == 0 {
-            return Box::new(Remembering::new(Box::new(Mixed::default()), Arc::default()));
+            return Box::new(IdempotentStore::new(Box::new(Mixed::default()), Arc::default()));
         }
         if wiped {
             held(&disks).remove(&id);
@@ -86,7 +86,7 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
         let image = held(&disks).get(&id).cloned().unwrap_or_default();
         let disk = Disk { image, disks: disks.clone(), id, lag, syncs, batches: 0 };
         let durable = Durable::new(disk).expect("invariant: it is in memory");
-        Box::new(Remembering::new(Box::new(durable), Arc::default()))
+        Box::new(IdempotentStore::new(Box::new(durable), Arc::default()))
     };
     Subject {
         make: Box::new(make),

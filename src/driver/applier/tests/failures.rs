@@ -3,9 +3,9 @@
 use std::io;
 
 use super::*;
-use crate::store::answers::{Remembering, snapshot_check};
 use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::feed::Feed;
+use crate::store::idempotency::{IdempotentStore, snapshot_check};
 use crate::store::stream::{BoxError, Capture};
 use crate::store::{Command, Context};
 use crate::testing::vfs::{CrashStyle, FaultyVfs};
@@ -180,7 +180,7 @@ async fn the_feed_shows_no_command_of_an_entry_that_failed() {
     use futures::StreamExt as _;
     let feed = Arc::new(Feed::default());
     let changes = feed.follow(0);
-    let rig = Rig::new(Remembering::new(Box::new(Scripted::default()), feed));
+    let rig = Rig::new(IdempotentStore::new(Box::new(Scripted::default()), feed));
     drop((rig.apply(2, &["a"]), rig.apply(3, &["b", "fatal"])));
     rig.fatal().await;
     let commands: Vec<_> = changes.map(|change| change.unwrap().command).collect().await;

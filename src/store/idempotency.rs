@@ -1,6 +1,6 @@
 //! The answers to commands that came with a key, for a Store whose state is in memory.
 //!
-//! [`Remembering`] wraps the Store of a node. It is between the log and the Store, so all nodes remember the same
+//! [`IdempotentStore`] wraps the Store of a node. It is between the log and the Store, so all nodes remember the same
 //! keys. It also tells the [`Feed`] what was applied. Invariant: whether a command is answered from memory follows
 //! from the log alone, not from how entries are batched, nor from what the Store answers.
 
@@ -23,23 +23,23 @@ use super::{Command, SnapshotCheck, Store, panic_text};
 use crate::error::{Error, Result};
 use crate::pb::{self, kept::Answer};
 use crate::types::{Incarnation, Index};
-use section::{Unmarked, read, scan, write};
+use section::{EscapeMagic, read, scan, write};
 
 /// How long a key is remembered, by the agreed time. In docs/guarantees.md.
-const KEPT_FOR: Duration = Duration::from_secs(24 * 3600);
+const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
 /// If there are more keys, the oldest are forgotten earlier. In docs/guarantees.md.
-const MOST_KEYS: usize = 500_000;
+const MAX_KEYS: usize = 500_000;
 /// If the answers take more bytes, the oldest ones are dropped. Their keys stay. In docs/guarantees.md.
-const MOST_BYTES: u64 = 64 << 20;
+const MAX_REPLY_BYTES: u64 = 64 << 20;
 /// From this protocol version on, the size of a key or an answer does not shorten the life of small ones. Replicas
 /// must forget alike, so older entries follow the rules of release 0.2.
-const FAIR: u32 = 3;
-/// A longer key is remembered by its hash, and only longer answers are dropped. [`MOST_KEYS`] of this size take
+const V3: u32 = 3;
+/// A longer key is remembered by its hash, and only longer answers are dropped. [`MAX_KEYS`] of this size take
 /// 61 MiB. In docs/guarantees.md.
-const SMALL: usize = 128;
-/// Below [`FAIR`], the oldest keys are forgotten if all take more bytes than this.
-const MOST_KEY_BYTES: u64 = 64 << 20;
-const OTHER_BYTES: &str = "this key came before with another command, which was applied. If that was yours, read the \
+const SMALL_BYTES: usize = 128;
+/// Below [`V3`], the oldest keys are forgotten if all take more bytes than this.
+const MAX_KEY_BYTES: u64 = 64 << 20;
+const KEY_REUSED: &str = "this key came before with another command, which was applied. If that was yours, read the \
     state; else use a new key";
 const ANSWERS_UNUSABLE: &str = "the snapshot holds answers to commands with a key, which a Store that is durable by \
     itself cannot take over. With the earlier version of the program, wait until a day has passed since the last such \
@@ -49,41 +49,41 @@ pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied b
 
 /// The remembered keys, oldest first. Each has a number; the oldest has `first`.
 #[derive(Debug, Default)]
-struct Answers {
+struct IdempotencyCache {
     first: u64,
     kept: VecDeque<Arc<pb::Kept>>,
     by_key: HashMap<Bytes, u64>,
     key_bytes: u64,
     /// The size of all answers.
     bytes: u64,
-    /// The size of those that are larger than [`SMALL`].
+    /// The size of those that are larger than [`SMALL_BYTES`].
     large_bytes: u64,
     /// The answers below this number were dropped, or are small.
     dropped: u64,
     /// Whether a command may have other bytes when it comes again.
-    any_bytes: bool,
+    ignores_payload: bool,
 }
 
-impl Answers {
+impl IdempotencyCache {
     /// Forgets what is too old at the time of this command. It must see every entry: the agreed time can be set back,
     /// and the batches of replicas differ.
-    fn pass(&mut self, command: &Command<'_>) {
+    fn expire(&mut self, command: &Command<'_>) {
         let Some(newest) = self.kept.back() else { return };
         let now = millis(command);
-        if newest.time > now && command.context.protocol >= FAIR {
+        if newest.time > now && command.context.protocol >= V3 {
             for kept in self.kept.iter_mut().rev().take_while(|kept| kept.time > now) {
                 Arc::make_mut(kept).time = now;
             }
         }
-        let oldest = now.saturating_sub(KEPT_FOR.as_millis() as u64);
+        let oldest = now.saturating_sub(KEY_TTL.as_millis() as u64);
         while self.kept.front().is_some_and(|kept| kept.time < oldest) {
-            self.forget_first();
+            self.evict_oldest();
         }
     }
 
-    fn forget_first(&mut self) {
+    fn evict_oldest(&mut self) {
         if let Some(kept) = self.kept.pop_front() {
-            self.release(size_of(&kept));
+            self.release(reply_size(&kept));
             self.key_bytes -= kept.key.len() as u64;
             self.by_key.remove(&kept.key);
             self.first += 1;
@@ -102,12 +102,12 @@ impl Answers {
 
     fn push(&mut self, kept: pb::Kept, protocol: u32) -> u64 {
         let number = self.first + self.kept.len() as u64;
-        self.hold(size_of(&kept));
+        self.hold(reply_size(&kept));
         self.key_bytes += kept.key.len() as u64;
         self.by_key.insert(kept.key.clone(), number);
         self.kept.push_back(Arc::new(kept));
-        while self.kept.len() > MOST_KEYS || (protocol < FAIR && self.key_bytes > MOST_KEY_BYTES) {
-            self.forget_first();
+        while self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES) {
+            self.evict_oldest();
         }
         number
     }
@@ -117,7 +117,7 @@ impl Answers {
     }
 
     /// Notes the answer to a command whose key was pushed before.
-    fn fill(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
+    fn record_reply(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
         let answer = match reply {
             Ok(reply) => Answer::Reply(reply.clone().into()),
             Err(Error::Rejected(reason)) => Answer::Rejected(reason.clone()),
@@ -126,21 +126,21 @@ impl Answers {
         };
         let Some(kept) = self.at(number) else { return };
         let filled = pb::Kept { answer: Some(answer), ..pb::Kept::clone(kept) };
-        let size = size_of(&filled);
+        let size = reply_size(&filled);
         *kept = Arc::new(filled);
         self.hold(size);
-        self.drop_answers(number, protocol >= FAIR);
+        self.evict_replies(number, protocol >= V3);
     }
 
     /// Drops the oldest answers, but not this one, until the others fit.
-    fn drop_answers(&mut self, newest: u64, keeps_small: bool) {
+    fn evict_replies(&mut self, newest: u64, keeps_small: bool) {
         self.dropped = self.dropped.max(self.first);
         let counted = |all: &Self| if keeps_small { all.large_bytes } else { all.bytes };
-        while counted(self) > MOST_BYTES && self.dropped < newest {
+        while counted(self) > MAX_REPLY_BYTES && self.dropped < newest {
             let number = self.dropped;
             self.dropped += 1;
             let Some(kept) = self.at(number) else { return };
-            let size = size_of(kept);
+            let size = reply_size(kept);
             if large(size) > 0 || !keeps_small {
                 *kept = Arc::new(pb::Kept { answer: None, ..pb::Kept::clone(kept) });
                 self.release(size);
@@ -150,30 +150,35 @@ impl Answers {
 
     /// What is to be done with a command, at its place in the log. `begun`: the numbers and places of the keys that are
     /// new in its batch.
-    fn judge(&mut self, command: &Command<'_>, key: &[u8], begun: &HashMap<u64, usize>) -> Source {
+    fn classify(
+        &mut self,
+        command: &Command<'_>,
+        key: &[u8],
+        new_in_batch: &HashMap<u64, usize>,
+    ) -> Source {
         let (time, check) = (millis(command), fingerprint(command.data));
-        let any_bytes = self.any_bytes;
+        let ignores_payload = self.ignores_payload;
         // A long key may be known in either form, whatever the version of this entry.
-        let hashed = (key.len() > SMALL).then(|| hashed(key));
+        let hashed = (key.len() > SMALL_BYTES).then(|| hashed(key));
         let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
         match known.copied() {
             None => {
                 let protocol = command.context.protocol;
                 let key = hashed
-                    .filter(|_| protocol >= FAIR)
+                    .filter(|_| protocol >= V3)
                     .unwrap_or_else(|| Bytes::copy_from_slice(key));
                 Source::Store(Some(
                     self.push(pb::Kept { key, time, check, answer: None }, protocol),
                 ))
             }
             Some(number)
-                if self.at(number).is_some_and(|kept| any_bytes || kept.check == check) =>
+                if self.at(number).is_some_and(|kept| ignores_payload || kept.check == check) =>
             {
                 // NB: a later command of the batch may make it too old.
-                let same = begun.get(&number).copied().map(Source::Same);
-                same.unwrap_or_else(|| Source::Known(self.answer(number)))
+                let same = new_in_batch.get(&number).copied().map(Source::SameBatch);
+                same.unwrap_or_else(|| Source::Cached(self.answer(number)))
             }
-            Some(_) => Source::Known(Err(Error::rejected(OTHER_BYTES))),
+            Some(_) => Source::Cached(Err(Error::rejected(KEY_REUSED))),
         }
     }
 
@@ -186,7 +191,7 @@ impl Answers {
     }
 }
 
-fn size_of(kept: &pb::Kept) -> u64 {
+fn reply_size(kept: &pb::Kept) -> u64 {
     match &kept.answer {
         Some(Answer::Reply(reply)) => reply.len() as u64,
         Some(Answer::Rejected(reason)) => reason.len() as u64,
@@ -194,9 +199,9 @@ fn size_of(kept: &pb::Kept) -> u64 {
     }
 }
 
-/// What an answer of this size adds to [`Answers::large_bytes`].
+/// What an answer of this size adds to [`IdempotencyCache::large_bytes`].
 fn large(size: u64) -> u64 {
-    if size > SMALL as u64 { size } else { 0 }
+    if size > SMALL_BYTES as u64 { size } else { 0 }
 }
 
 /// What is remembered of a long key. The prefix keeps it apart from a short key that is a caller's own hash.
@@ -221,17 +226,17 @@ enum Source {
     /// The Store applies it. The number is that of its key.
     Store(Option<u64>),
     /// It came before.
-    Known(Result<Vec<u8>>),
+    Cached(Result<Vec<u8>>),
     /// It came before in the same batch, at this place.
-    Same(usize),
+    SameBatch(usize),
 }
 
 /// See the module documentation.
 #[derive(Debug)]
-pub(crate) struct Remembering<S: ?Sized> {
+pub(crate) struct IdempotentStore<S: ?Sized> {
     store: Box<S>,
-    answers: Answers,
-    feed: Open,
+    cache: IdempotencyCache,
+    feed: FeedGuard,
     /// Whether the Store says that its state lives in memory. Some durable ones do so while they are empty.
     pub(crate) in_memory: Arc<AtomicBool>,
     pub(crate) oldest: Arc<OldestKey>,
@@ -265,7 +270,7 @@ fn whole_entries<'a, 'b>(
     }
 }
 
-/// The check for the snapshots that a [`Remembering`] around this Store writes.
+/// The check for the snapshots that a [`IdempotentStore`] around this Store writes.
 pub(crate) fn snapshot_check<S: Store>(store: &S) -> SnapshotCheck {
     match store.applied() {
         Some(_) => |snapshot| check_snapshot(snapshot, true, S::check_snapshot),
@@ -279,7 +284,7 @@ fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotChec
     if is_durable && has_answers {
         return Err(Error::fatal(ANSWERS_UNUSABLE));
     }
-    snapshot.leave_out(bytes);
+    snapshot.exclude_prefix(bytes);
     catch_unwind(AssertUnwindSafe(|| state(snapshot))).unwrap_or_else(|panic| {
         Err(Error::fatal(format!("check_snapshot panicked: {}", panic_text(&*panic))))
     })?;
@@ -288,23 +293,26 @@ fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotChec
 
 /// Closes the feed when the Store is dropped.
 #[derive(Debug)]
-struct Open(Arc<Feed>);
+struct FeedGuard(Arc<Feed>);
 
-impl Drop for Open {
+impl Drop for FeedGuard {
     fn drop(&mut self) {
         self.0.close();
     }
 }
 
-impl<S: Store + ?Sized> Remembering<S> {
+impl<S: Store + ?Sized> IdempotentStore<S> {
     pub(crate) fn new(store: Box<S>, feed: Arc<Feed>) -> Self {
         let applied = store.applied();
         feed.restored(applied.unwrap_or(0));
-        let answers = Answers { any_bytes: !store.repeats_are_equal(), ..Answers::default() };
+        let cache = IdempotencyCache {
+            ignores_payload: !store.repeats_are_equal(),
+            ..IdempotencyCache::default()
+        };
         Self {
             store,
-            answers,
-            feed: Open(feed),
+            cache,
+            feed: FeedGuard(feed),
             in_memory: Arc::new(applied.is_none().into()),
             oldest: Arc::default(),
         }
@@ -312,9 +320,7 @@ impl<S: Store + ?Sized> Remembering<S> {
 
     /// Publishes the oldest key, and whether the Store has turned out to be durable by itself.
     fn refresh(&self) {
-        self.oldest
-            .0
-            .store(self.answers.kept.front().map_or(0, |kept| kept.time), Ordering::Relaxed);
+        self.oldest.0.store(self.cache.kept.front().map_or(0, |kept| kept.time), Ordering::Relaxed);
         if self.in_memory.load(Ordering::Relaxed) && self.store.applied().is_some() {
             self.in_memory.store(false, Ordering::Relaxed);
         }
@@ -327,19 +333,19 @@ impl<S: Store + ?Sized> Remembering<S> {
         repeated: &mut Vec<usize>,
     ) -> Vec<Result<Vec<u8>>> {
         let (mut sources, mut firsts) = (Vec::with_capacity(batch.len()), Vec::new());
-        let mut begun = HashMap::new();
-        for (place, command) in batch.iter().enumerate() {
-            self.answers.pass(command);
+        let mut new_in_batch = HashMap::new();
+        for (position, command) in batch.iter().enumerate() {
+            self.cache.expire(command);
             let source = match command.key {
-                Some(key) => self.answers.judge(command, key, &begun),
+                Some(key) => self.cache.classify(command, key, &new_in_batch),
                 None => Source::Store(None),
             };
             match source {
                 Source::Store(number) => {
                     firsts.push(Command { key: None, ..*command });
-                    begun.extend(number.map(|number| (number, place)));
+                    new_in_batch.extend(number.map(|number| (number, position)));
                 }
-                Source::Known(_) | Source::Same(_) => repeated.push(place),
+                Source::Cached(_) | Source::SameBatch(_) => repeated.push(position),
             }
             sources.push(source);
         }
@@ -354,12 +360,12 @@ impl<S: Store + ?Sized> Remembering<S> {
                 Source::Store(number) => {
                     let Some(reply) = given.next() else { return replies };
                     if let Some(number) = number {
-                        self.answers.fill(number, &reply, command.context.protocol);
+                        self.cache.record_reply(number, &reply, command.context.protocol);
                     }
                     reply
                 }
-                Source::Known(answer) => answer,
-                Source::Same(first) => match replies.get(first) {
+                Source::Cached(answer) => answer,
+                Source::SameBatch(first) => match replies.get(first) {
                     Some(Ok(reply)) => Ok(Vec::clone(reply)),
                     Some(Err(Error::Rejected(reason))) => Err(Error::Rejected(reason.clone())),
                     // The node ends.
@@ -375,7 +381,7 @@ impl<S: Store + ?Sized> Remembering<S> {
 }
 
 #[async_trait]
-impl<S: Store + ?Sized> Store for Remembering<S> {
+impl<S: Store + ?Sized> Store for IdempotentStore<S> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut repeated = Vec::new();
         let keyed = batch.iter().find(|c| c.key.is_some());
@@ -392,9 +398,9 @@ impl<S: Store + ?Sized> Store for Remembering<S> {
                 remedy: "Start the version of the program whose Store does (Store::remembers_answers)",
             })],
         };
-        if keyed.is_none() && !self.answers.kept.is_empty() {
+        if keyed.is_none() && !self.cache.kept.is_empty() {
             let entries = batch.chunk_by(|a, b| a.context.index == b.context.index);
-            entries.filter_map(<[_]>::first).for_each(|command| self.answers.pass(command));
+            entries.filter_map(<[_]>::first).for_each(|command| self.cache.expire(command));
         }
         let whole = whole_entries(batch, &replies);
         if whole.len() == batch.len() {
@@ -410,15 +416,15 @@ impl<S: Store + ?Sized> Store for Remembering<S> {
 
     async fn capture(&self) -> Result<Capture> {
         let capture = self.store.capture().await?;
-        if self.answers.kept.is_empty() {
-            return Ok(capture.within(0, |capture, out| {
-                let mut out = Unmarked::new(out);
+        if self.cache.kept.is_empty() {
+            return Ok(capture.wrap(0, |capture, out| {
+                let mut out = EscapeMagic::new(out);
                 capture.write_to(&mut out)?;
                 Ok(out.finish()?)
             }));
         }
-        let kept: Vec<_> = self.answers.kept.iter().cloned().collect();
-        Ok(capture.within(self.answers.bytes + self.answers.key_bytes, move |capture, out| {
+        let kept: Vec<_> = self.cache.kept.iter().cloned().collect();
+        Ok(capture.wrap(self.cache.bytes + self.cache.key_bytes, move |capture, out| {
             write(&kept, out)?;
             capture.write_to(out)
         }))
@@ -429,10 +435,13 @@ impl<S: Store + ?Sized> Store for Remembering<S> {
         if self.store.applied().is_some() && !kept.is_empty() {
             return Err(Error::fatal(ANSWERS_UNUSABLE));
         }
-        snapshot.leave_out(bytes);
-        self.answers = Answers { any_bytes: self.answers.any_bytes, ..Answers::default() };
+        snapshot.exclude_prefix(bytes);
+        self.cache = IdempotencyCache {
+            ignores_payload: self.cache.ignores_payload,
+            ..IdempotencyCache::default()
+        };
         for kept in kept {
-            self.answers.push(kept, FAIR);
+            self.cache.push(kept, V3);
         }
         self.store.restore_from(snapshot).await?;
         self.refresh();

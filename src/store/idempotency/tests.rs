@@ -37,7 +37,7 @@ fn at(index: Index, hours: u64) -> Context {
     Context::new(index, SystemTime::UNIX_EPOCH + Duration::from_secs(3600 * hours))
 }
 
-async fn one(store: &mut Remembering<Lines>, key: &str, data: &str, hours: u64) -> String {
+async fn one(store: &mut IdempotentStore<Lines>, key: &str, data: &str, hours: u64) -> String {
     let command = Command::new(data.as_bytes(), at(1, hours)).with_key(key.as_bytes());
     match store.apply_commands(&[command]).await.pop().unwrap() {
         Ok(reply) => String::from_utf8(reply).unwrap(),
@@ -51,8 +51,9 @@ async fn captured(store: &impl Store) -> Vec<u8> {
     bytes
 }
 
-async fn restored(bytes: &[u8]) -> Remembering<Lines> {
-    let mut store = Remembering::new(Box::new(Lines(b"to be replaced".to_vec())), Arc::default());
+async fn restored(bytes: &[u8]) -> IdempotentStore<Lines> {
+    let mut store =
+        IdempotentStore::new(Box::new(Lines(b"to be replaced".to_vec())), Arc::default());
     let mut snapshot = Snapshot::new(9, bytes.len() as u64, Cursor::new(bytes.to_vec()));
     store.restore_from(&mut snapshot).await.unwrap();
     store
@@ -60,7 +61,7 @@ async fn restored(bytes: &[u8]) -> Remembering<Lines> {
 
 #[tokio::test]
 async fn a_key_gives_the_same_answer_until_it_is_too_old_also_after_a_snapshot() {
-    let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
+    let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
     assert_eq!(one(&mut store, "a", "xx", 100).await, "2");
     assert!(one(&mut store, "b", "no", 101).await.contains("not this"));
     assert_eq!(one(&mut store, "c", "x", 102).await, "3");
@@ -76,7 +77,7 @@ async fn a_key_gives_the_same_answer_until_it_is_too_old_also_after_a_snapshot()
 #[tokio::test]
 async fn any_state_comes_back() {
     for state in [&b""[..], b"short", &MAGIC, &[&MAGIC[..], b"and more"].concat(), &[7; 100_000]] {
-        let store = Remembering::new(Box::new(Lines(state.to_vec())), Arc::default());
+        let store = IdempotentStore::new(Box::new(Lines(state.to_vec())), Arc::default());
         let bytes = captured(&store).await;
         assert!(state.starts_with(&MAGIC) || bytes == state);
         assert_eq!(restored(&bytes).await.store.0, state);
@@ -84,16 +85,16 @@ async fn any_state_comes_back() {
         one(&mut store, "k", "!", 1).await;
         let again = restored(&captured(&store).await).await;
         assert_eq!(again.store.0, [state, b"!"].concat());
-        assert_eq!(again.answers.bytes, store.answers.bytes);
+        assert_eq!(again.cache.bytes, store.cache.bytes);
     }
 }
 
 #[tokio::test]
 async fn a_snapshot_that_ends_in_the_answers_is_refused() {
-    let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
+    let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
     one(&mut store, "key", "x", 1).await;
     let bytes = captured(&store).await;
-    let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
+    let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
     for end in MAGIC.len()..bytes.len() - 1 {
         let cut = bytes[..end].to_vec();
         let mut snapshot = Snapshot::new(9, end as u64, Cursor::new(cut));
@@ -104,19 +105,19 @@ async fn a_snapshot_that_ends_in_the_answers_is_refused() {
 /// Whether a command is applied must not depend on the answers, which may differ between versions of a program.
 #[test]
 fn large_answers_are_dropped_and_their_keys_stay() {
-    let mut answers = Answers::default();
+    let mut cache = IdempotencyCache::default();
     let command = Command::new(b"x", at(1, 1));
     for key in 0..100_u64 {
         let Source::Store(Some(number)) =
-            answers.judge(&command, &key.to_le_bytes(), &HashMap::new())
+            cache.classify(&command, &key.to_le_bytes(), &HashMap::new())
         else {
             panic!("{key} is new")
         };
-        answers.fill(number, &Ok(vec![7; 1 << 20]), FAIR);
-        assert!(answers.bytes <= MOST_BYTES);
+        cache.record_reply(number, &Ok(vec![7; 1 << 20]), V3);
+        assert!(cache.bytes <= MAX_REPLY_BYTES);
     }
     for key in 0..100_u64 {
-        let Source::Known(answer) = answers.judge(&command, &key.to_le_bytes(), &HashMap::new())
+        let Source::Cached(answer) = cache.classify(&command, &key.to_le_bytes(), &HashMap::new())
         else {
             panic!("{key} is known")
         };
@@ -126,21 +127,21 @@ fn large_answers_are_dropped_and_their_keys_stay() {
 
 #[test]
 fn only_the_last_keys_are_remembered() {
-    let mut answers = Answers::default();
+    let mut cache = IdempotencyCache::default();
     let command = Command::new(b"x", at(1, 1));
-    for key in 0..MOST_KEYS as u64 + 10 {
+    for key in 0..MAX_KEYS as u64 + 10 {
         assert!(matches!(
-            answers.judge(&command, &key.to_le_bytes(), &HashMap::new()),
+            cache.classify(&command, &key.to_le_bytes(), &HashMap::new()),
             Source::Store(_)
         ));
     }
-    assert_eq!((answers.kept.len(), answers.by_key.len()), (MOST_KEYS, MOST_KEYS));
+    assert_eq!((cache.kept.len(), cache.by_key.len()), (MAX_KEYS, MAX_KEYS));
     assert!(matches!(
-        answers.judge(&command, &10_u64.to_le_bytes(), &HashMap::new()),
-        Source::Known(_)
+        cache.classify(&command, &10_u64.to_le_bytes(), &HashMap::new()),
+        Source::Cached(_)
     ));
     assert!(matches!(
-        answers.judge(&command, &9_u64.to_le_bytes(), &HashMap::new()),
+        cache.classify(&command, &9_u64.to_le_bytes(), &HashMap::new()),
         Source::Store(_)
     ));
 }
@@ -167,7 +168,7 @@ async fn batches_make_no_difference() {
         .collect();
     let mut expected = None;
     for round in 0..20 {
-        let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
+        let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
         let (mut rest, mut replies) = (&commands[..], Vec::new());
         while !rest.is_empty() {
             let most = if round == 0 { 0 } else { rng.below(40) as usize };
@@ -202,7 +203,7 @@ async fn a_durable_store_without_answers_stops() {
             Some(0)
         }
     }
-    let mut store = Remembering::new(Box::new(Durable(Lines::default())), Arc::default());
+    let mut store = IdempotentStore::new(Box::new(Durable(Lines::default())), Arc::default());
     assert!(!store.remembers_answers());
     let command = Command::new(b"x", at(1, 1));
     assert_eq!(store.apply_commands(&[command]).await.len(), 1);
@@ -223,38 +224,38 @@ fn long_key(number: u64) -> Vec<u8> {
     key
 }
 
-fn is_known(answers: &mut Answers, key: &[u8], protocol: u32) -> bool {
+fn is_known(cache: &mut IdempotencyCache, key: &[u8], protocol: u32) -> bool {
     let command = Command::new(b"x", Context { protocol, ..at(1, 1) });
-    matches!(answers.judge(&command, key, &HashMap::new()), Source::Known(_))
+    matches!(cache.classify(&command, key, &HashMap::new()), Source::Cached(_))
 }
 
 #[test]
 fn long_keys_push_others_out_only_while_release_0_2_may_be_a_member() {
-    let fit = MOST_KEY_BYTES / 1024;
-    let mut answers = Answers::default();
+    let fit = MAX_KEY_BYTES / 1024;
+    let mut cache = IdempotencyCache::default();
     for number in 0..=fit {
-        assert!(!is_known(&mut answers, &long_key(number), 2));
+        assert!(!is_known(&mut cache, &long_key(number), 2));
     }
-    assert_eq!(answers.first, 1);
+    assert_eq!(cache.first, 1);
     for number in fit + 1..fit + 10 {
-        assert!(!is_known(&mut answers, &long_key(number), 3));
+        assert!(!is_known(&mut cache, &long_key(number), 3));
     }
-    assert_eq!((answers.first, answers.key_bytes), (1, MOST_KEY_BYTES + 9 * 48));
+    assert_eq!((cache.first, cache.key_bytes), (1, MAX_KEY_BYTES + 9 * 48));
     for (number, protocol) in [(1, 3), (fit + 1, 3), (fit + 1, 2)] {
-        assert!(is_known(&mut answers, &long_key(number), protocol), "{number} {protocol}");
+        assert!(is_known(&mut cache, &long_key(number), protocol), "{number} {protocol}");
     }
 }
 
 #[test]
 fn large_answers_push_small_ones_out_only_while_release_0_2_may_be_a_member() {
     for protocol in [2, 3] {
-        let mut answers = Answers::default();
-        for (number, size) in (0..).zip([SMALL, 40 << 20, 40 << 20]) {
-            assert!(!is_known(&mut answers, &long_key(number), protocol));
-            answers.fill(number, &Ok(vec![7; size]), protocol);
+        let mut cache = IdempotencyCache::default();
+        for (number, size) in (0..).zip([SMALL_BYTES, 40 << 20, 40 << 20]) {
+            assert!(!is_known(&mut cache, &long_key(number), protocol));
+            cache.record_reply(number, &Ok(vec![7; size]), protocol);
         }
         assert_eq!(
-            [0, 1, 2].map(|number| answers.answer(number).is_ok()),
+            [0, 1, 2].map(|number| cache.answer(number).is_ok()),
             [protocol == 3, false, true]
         );
     }
@@ -272,7 +273,7 @@ async fn a_long_key_and_the_age_of_the_oldest_key_survive_a_snapshot() {
 
 #[tokio::test]
 async fn replicas_forget_alike_whatever_their_batches_when_the_time_is_set_back() {
-    let command = |index, hours| Command::new(b"x", Context { protocol: FAIR, ..at(index, hours) });
+    let command = |index, hours| Command::new(b"x", Context { protocol: V3, ..at(index, hours) });
     let log = [
         command(1, 100).with_key(b"early"),
         command(2, 9000),
@@ -285,7 +286,7 @@ async fn replicas_forget_alike_whatever_their_batches_when_the_time_is_set_back(
     ];
     // Each bit of `ends` ends a batch after one entry.
     for ends in 0..1_u32 << log.len() {
-        let mut store = Remembering::new(Box::new(Lines::default()), Arc::default());
+        let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
         for batch in log.chunk_by(|entry, _| ends >> (entry.context.index - 1) & 1 == 0) {
             store.apply_commands(batch).await;
         }

@@ -57,13 +57,13 @@ pub(super) fn scan(mut body: Body, mut found: impl FnMut(pb::Kept)) -> io::Resul
 }
 
 /// Writes a state without answers. If the state itself begins like answers, none are written in front of it.
-pub(super) struct Unmarked<'a> {
+pub(super) struct EscapeMagic<'a> {
     out: &'a mut dyn Write,
     /// The first bytes, until there are enough to tell.
     first: Vec<u8>,
 }
 
-impl<'a> Unmarked<'a> {
+impl<'a> EscapeMagic<'a> {
     pub(super) fn new(out: &'a mut dyn Write) -> Self {
         Self { out, first: Vec::new() }
     }
@@ -73,7 +73,7 @@ impl<'a> Unmarked<'a> {
     }
 }
 
-impl Write for Unmarked<'_> {
+impl Write for EscapeMagic<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let missing = MAGIC.len() - self.first.len();
         if missing == 0 {
