@@ -1,20 +1,18 @@
-//! The trait that users implement: their state machine.
+//! [`Store`], the state machine that users implement, and the commands that it receives.
 //!
-//! Who calls what, where and in which order:
-//! - one task owns the Store. It runs on the runtime that `start`, `lead` or `join` was called in, or on a
-//!   thread of its own if [`Store::blocks`] says so;
-//! - `apply_batch` (and through it `apply`) and `restore_from` (and `restore`) run alone, in the order of
-//!   the log;
-//! - `query` runs between applies, concurrently with other queries;
-//! - `capture` (and through it `snapshot`) runs between two entries of the log. What it returns is written
-//!   to a file while applies go on;
-//! - before anything else, `belongs_to` runs. While the log still begins at the founding, a Store without
-//!   [`Store::applied`] is then asked for a `capture`: it must be what it was at the founding;
-//! - nothing is ever called twice for the same entry within one run. After a restart, entries
-//!   above the newest snapshot are applied again, unless [`Store::applied`] says that the Store
-//!   holds them already;
-//! - after a failure or a panic while it applies, restores or syncs, the Store is not called again in that run. Only
-//!   if it cannot restore what it was at the founding is it asked whether it is unchanged.
+//! How the library calls a Store:
+//! - One task owns the Store. It runs on the runtime that called `start`, `lead` or `join`, or on
+//!   its own thread if [`Store::blocks`] returns true.
+//! - Applies and restores run one at a time, in log order.
+//! - `query` runs between applies, concurrently with other queries.
+//! - `capture` runs between two log entries. Its view is written to a file while applies continue.
+//! - `belongs_to` runs first. If the log has never been compacted, a Store without
+//!   [`Store::applied`] is then captured, to check that it holds the initial state of the cluster.
+//! - Within one run, no entry is applied twice. After a restart, the entries above the newest
+//!   snapshot are applied again, except those that [`Store::applied`] covers.
+//! - After a failure or a panic in an apply, restore or sync, the Store is not called again in that
+//!   run. The exception is a failed restore of the initial state: the Store is then captured, to
+//!   check that it is unchanged.
 
 pub(crate) mod durable;
 pub(crate) mod feed;
@@ -32,63 +30,65 @@ use crate::protocol::NEWEST;
 use crate::types::{Incarnation, Index, Term};
 use stream::{Capture, Missing, Snapshot};
 
-/// A proposal that a majority has made durable.
+/// A committed command, as [`Store::apply_batch`] receives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed<'a> {
-    /// Index of the log entry that it is part of. Several proposals can share one; a batch always
-    /// ends with the last proposal of an entry.
+    /// Index of its log entry. Several commands can share an entry; a batch never ends in the
+    /// middle of one.
     pub index: Index,
     /// The bytes given to `Mailbox::propose`.
     pub data: &'a [u8],
 }
 
-/// A command that a majority has made durable, with what the log says about it.
+/// A committed command, with its position in the log, its timestamp and its idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Command<'a> {
     /// The bytes given to `Mailbox::propose`.
     pub data: &'a [u8],
-    /// Its place in the log, and the agreed time.
+    /// Its position in the log, and the agreed time.
     pub context: Context,
-    /// The key given to [`Mailbox::propose_once`](crate::Mailbox::propose_once). Only a Store that is durable by
-    /// itself sees it: see [`Store::remembers_answers`].
+    /// The idempotency key given to [`Mailbox::propose_once`](crate::Mailbox::propose_once). Only a
+    /// Store that persists its own state receives it: see [`Store::remembers_answers`].
     pub key: Option<&'a [u8]>,
 }
 
 impl<'a> Command<'a> {
-    /// A command for the tests of a Store.
+    /// Creates a command, for testing a Store.
     pub fn new(data: &'a [u8], context: Context) -> Self {
         Self { data, context, key: None }
     }
 
-    /// The same command with a key.
+    /// Adds an idempotency key.
     #[must_use]
     pub fn with_key(self, key: &'a [u8]) -> Self {
         Self { key: Some(key), ..self }
     }
 }
 
-/// What every replica knows alike about a command: use it where `apply` must not read a clock.
+/// Metadata of a command that is identical on every replica. Use its time instead of the system
+/// clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Context {
-    /// Index of the log entry. Several commands can share one; a batch always ends with the last command of
-    /// an entry.
+    /// Index of the log entry. Several commands can share an entry; a batch never ends in the
+    /// middle of one.
     pub index: Index,
-    /// The term of the leader that has appended the entry.
+    /// The term in which the entry was appended.
     pub term: Term,
-    /// The agreed time when the leader appended the entry, in milliseconds: its clock, kept within a quarter of a
-    /// second of the time that a quorum of the voters has reached. Only
-    /// [`Mailbox::reset_time`](crate::Mailbox::reset_time) sets it back. In a cluster that was founded from a backup,
-    /// it begins anew.
-    /// `UNIX_EPOCH` as long as a member runs release 0.1.
+    /// The agreed time at which the leader appended the entry, with millisecond precision. It is
+    /// the leader's clock, kept within 250 ms of the time that a quorum of the voters has reached.
+    ///
+    /// It never goes back, except through [`Mailbox::reset_time`](crate::Mailbox::reset_time) or in
+    /// a cluster that was bootstrapped from a backup. It is `UNIX_EPOCH` while the cluster uses
+    /// protocol version 1.
     pub time: SystemTime,
     /// The protocol version that the entry was written with.
     pub(crate) protocol: u32,
 }
 
 impl Context {
-    /// A context for the tests of a Store.
+    /// Creates a context, for testing a Store.
     pub fn new(index: Index, time: SystemTime) -> Self {
         Self { index, term: 1, time, protocol: NEWEST }
     }
@@ -99,18 +99,20 @@ impl Context {
     }
 }
 
-/// A replicated state machine.
+/// A replicated state machine that works with bytes. If the state fits in memory and implements
+/// serde's traits, `StateMachine` is simpler.
 ///
-/// `apply` must be deterministic: every replica applies the same proposals in the same order and
-/// must come to the same state and the same replies.
+/// `apply` must be deterministic: every replica applies the same commands in the same order, and
+/// must reach the same state and the same replies.
 ///
-/// Errors are of two kinds. A *rejection* ([`Error::rejected`], or `?` on a `String`, `&str` or
-/// `bincode::Error`) is a normal answer to the proposer; the proposal counts as applied. A *fatal*
-/// error ([`Error::fatal`], or `?` on a `std::io::Error` or boxed error) says that this replica is
-/// broken: the node stops. A panic is the same, contained. A `bincode::Error` that wraps an error of the disk is
-/// fatal, too.
+/// Errors are of two kinds:
+/// - A *rejection* is a normal reply to the proposer, and the command counts as applied. Return
+///   [`Error::reject`], or use `?` on a `String`, `&str` or `bincode::Error`.
+/// - A *fatal* error means that this replica is broken, and stops the node. Return
+///   [`Error::fatal`], or use `?` on a `std::io::Error`, a boxed error, or a `bincode::Error` that
+///   wraps a disk error. A panic is caught and has the same effect.
 ///
-/// `query` is always needed, and one method of each of these pairs:
+/// Implement `query`, and one method of each of these pairs:
 ///
 /// | simple | when you need more |
 /// | --- | --- |
@@ -119,6 +121,7 @@ impl Context {
 /// | [`restore`](Self::restore): all bytes in memory | [`restore_from`](Self::restore_from): piece by piece |
 ///
 /// If your state is in a database, implement [`DurableStore`](crate::DurableStore) instead.
+#[doc(alias = "FSM")]
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     /// Applies one command, and returns the reply for its proposer. The call is never cancelled and
@@ -139,63 +142,63 @@ pub trait Store: Send + Sync + 'static {
         Err(Error::fatal(Missing::APPLY))
     }
 
-    /// Answers a query from the present state. Runs concurrently with other queries; it is
-    /// cancelled when `Config::request_timeout` has passed.
+    /// Answers a query from the current state. It runs concurrently with other queries, and is
+    /// cancelled after `Config::request_timeout`.
     ///
     /// # Errors
-    /// Go to the caller of the query.
+    /// An error is returned to the caller of the query.
     async fn query(&self, query: &[u8]) -> Result<Vec<u8>>;
 
-    /// The whole state, as of the last applied proposal. Not called if the Store has
+    /// Returns the whole state as of the last applied command. Not called if the Store implements
     /// [`Store::capture`].
     ///
     /// # Errors
-    /// Are logged; it is asked again later.
+    /// An error is logged, and the snapshot is retried later.
     async fn snapshot(&self) -> Result<Vec<u8>> {
         Err(Error::fatal(Missing::CAPTURE))
     }
 
-    /// Replaces the whole state by that of a snapshot. Not called if the Store has
+    /// Replaces the whole state with a snapshot. Not called if the Store implements
     /// [`Store::restore_from`].
     ///
     /// # Errors
-    /// Stop this node; the snapshot is restored again on its next start.
+    /// An error stops this node. The next start restores the snapshot again.
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
         let _ = snapshot;
         Err(Error::fatal(Missing::RESTORE))
     }
 
-    /// A view of the whole state, as of the last applied proposal. It must be quick, because nothing is
-    /// applied meanwhile; the library writes the view to a file later, while applies go on. The default
-    /// takes the bytes of [`Store::snapshot`].
+    /// Returns a frozen view of the whole state as of the last applied command. It must be quick,
+    /// because it blocks applies; the library writes the view to a file later, while applies
+    /// continue. The default calls [`Store::snapshot`].
     ///
     /// # Errors
-    /// Are logged; it is asked again later.
+    /// An error is logged, and the snapshot is retried later.
     async fn capture(&self) -> Result<Capture> {
         Ok(self.snapshot().await?.into())
     }
 
-    /// Replaces the whole state by that of a snapshot, which is read piece by piece. The default gives all
-    /// bytes to [`Store::restore`]. Reading blocks on the disk: see [`Store::blocks`].
+    /// Replaces the whole state with a snapshot that is read as a stream. The default reads it into
+    /// memory and calls [`Store::restore`]. Reading blocks on the disk: see [`Store::blocks`].
     ///
     /// # Errors
-    /// Stop this node; the snapshot is restored again on its next start.
+    /// An error stops this node. The next start restores the snapshot again.
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         let bytes = snapshot.read_all().await?;
         self.restore(&bytes).await
     }
 
-    /// Applies many commands, in order, with one reply each. Each [`Context`] tells the index of the entry and
-    /// the agreed time. The default calls [`Store::apply_batch`]. The answers may end early only behind a fatal
-    /// error.
+    /// Applies a batch in order, and returns one reply for each command. It may return fewer only
+    /// if the last is a fatal error. The default calls [`Store::apply_batch`]. The rules of
+    /// [`Store::apply`] hold.
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let batch: Vec<Committed<'_>> =
             batch.iter().map(|c| Committed { index: c.context.index, data: c.data }).collect();
         self.apply_batch(&batch).await
     }
 
-    /// Applies many proposals, in order, with one reply each. The default calls [`Store::apply`]
-    /// for each. The answers may end early only behind a fatal error.
+    /// Like [`Store::apply_commands`], without the agreed time and the keys. The default calls
+    /// [`Store::apply`] for each command.
     async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());
         for proposal in batch {
@@ -210,93 +213,100 @@ pub trait Store: Send + Sync + 'static {
         replies
     }
 
-    /// For a Store that is durable by itself: the index up to which its own disk already holds
-    /// the effects; nothing at or below it is applied again. Such a Store must implement
-    /// [`Store::apply_batch`] and commit a batch and its last index in one atomic write. While it is
-    /// empty, it returns `Some(0)`. Default: None, the state lives in memory and is rebuilt from snapshot and log.
+    /// For a Store that persists its own state: the last log index whose effect is on its disk, or
+    /// `Some(0)` while it is empty. Entries up to that index are not applied again. Such a Store
+    /// implements [`Store::apply_commands`] or [`Store::apply_batch`], and writes each batch and
+    /// its last index atomically. The default, `None`, means that the state is in memory and is
+    /// rebuilt from the snapshot and the log.
     ///
-    /// **A Store that keeps its state on disk must implement this.** Without it every start applies
-    /// the log again, on top of what the disk holds. The node puts such a Store back to its beginning
-    /// where it can, and warns; `raftline::testing::store_suite` finds the mistake in a test.
+    /// **A Store that keeps its state on disk must implement this.** Otherwise every start replays
+    /// the log on top of what the disk holds. Where it can, the node resets such a Store to its
+    /// initial state and logs a warning; `raftline::testing::store_suite` detects the mistake.
     ///
-    /// It must be true, and belongs to the data directory beside it: a Store that says more than the
-    /// log holds is refused at the start. After a `restore` it is the index that the Store had when
-    /// the snapshot was taken, so keep it in the snapshot, too; [`Store::restore_from`] is told the index.
-    /// For a backup, see [`Store::restores_at_any_index`].
+    /// The index refers to the log in this node's data directory: the start is refused if it is
+    /// beyond the end of that log. After a restore it must be the index of the snapshot, so either
+    /// store it in the snapshot or take it from [`Snapshot::index`]. For backups, see
+    /// [`Store::restores_at_any_index`].
     fn applied(&self) -> Option<Index> {
         None
     }
 
-    /// For a Store that is durable by itself: makes the present state survive a loss of power, together with
-    /// `index` as its [`Store::applied`], and returns true. Then the library compacts the log without a snapshot,
-    /// and the Store holds the only copy of this node's state. The default returns false: the library takes
-    /// periodic snapshots. No command is applied meanwhile.
+    /// For a Store that persists its own state: syncs the current state to disk, with `index` as
+    /// its [`Store::applied`], and returns true. The library then compacts the log without a
+    /// snapshot, so the Store holds the only copy of this node's state. The default returns false,
+    /// and the library takes periodic snapshots. No command is applied during the call.
     ///
     /// # Errors
-    /// Stop this node.
+    /// An error stops this node.
     async fn sync_through(&mut self, index: Index) -> Result<bool> {
         let _ = index;
         Ok(false)
     }
 
-    /// Whether [`Mailbox::restore`](crate::Mailbox::restore) may give this Store a state that was captured at
-    /// another index. Default: true if the state lives in memory. A Store that is durable by itself may return true
-    /// if it restores in one atomic write, and takes its [`Store::applied`] from [`Snapshot::index`].
+    /// Whether this Store can restore a backup, whose state was captured at another index than the
+    /// one that it is restored at ([`Mailbox::restore`](crate::Mailbox::restore)). The default is
+    /// true if the state is in memory. A Store that persists its own state may return true if it
+    /// restores atomically and takes its [`Store::applied`] from [`Snapshot::index`].
     fn restores_at_any_index(&self) -> bool {
         self.applied().is_none()
     }
 
-    /// Whether commands with a key ([`Mailbox::propose_once`](crate::Mailbox::propose_once)) may be proposed.
+    /// Whether this Store supports idempotency keys
+    /// ([`Mailbox::propose_once`](crate::Mailbox::propose_once)).
     ///
-    /// If the state lives in memory, the library remembers the answers, and the Store never sees a key. A Store
-    /// that is durable by itself remembers them in the transaction that applies the command. It looks the
-    /// [`Command::key`] up first. If the key is there, it changes nothing and gives the same answer again. The
-    /// answers belong to the state, so snapshots hold them, too. Default: false for such a Store. If your program
-    /// learns this while a cluster runs, raise [`Config::program_version`](crate::Config::program_version) with it:
-    /// keys are then held back until every member has the new program.
+    /// If the state is in memory, the library caches the replies, the Store never sees a key, and
+    /// the default is true. For a Store that persists its own state, the default is false. To
+    /// return true, it must look up [`Command::key`] first, and for a known key change nothing and
+    /// return the stored reply. It stores each new reply in the transaction that applies the
+    /// command, and includes the replies in its snapshots.
+    ///
+    /// If you add this to a running cluster, also raise
+    /// [`Config::program_version`](crate::Config::program_version): commands with a key then wait
+    /// until every member runs the new program.
+    #[doc(alias = "idempotency")]
     fn remembers_answers(&self) -> bool {
         self.applied().is_none()
     }
 
-    /// Whether a command has the same bytes each time that a caller repeats it under its key. Default: true, so the
-    /// library refuses a used key that comes with other bytes. Return false if one command has several encodings, as
-    /// it has with a `HashMap` in it.
+    /// Whether a command has the same bytes each time that it is retried with its idempotency key.
+    /// If true, the default, the library rejects a known key that comes with other bytes. Return
+    /// false if a command has several encodings, for example because it contains a `HashMap`.
     fn repeats_are_equal(&self) -> bool {
         true
     }
 
-    /// Called once at each start, before anything else that changes the Store: this is the data directory
-    /// beside it. A durable Store remembers the directory together with [`Store::applied`], because an
-    /// index means nothing without its log, and refuses any other.
+    /// Passes the id of this node's data directory. Called once at each start, before the Store is
+    /// changed. A Store that persists its own state stores the id with [`Store::applied`] and
+    /// refuses any other, because an index is only valid for one log.
     ///
     /// # Errors
-    /// If the state was written beside another directory. The start is refused then.
+    /// Return an error if the state was written with another data directory. The start then fails.
     async fn belongs_to(&mut self, directory: Incarnation) -> Result<()> {
         let _ = directory;
         Ok(())
     }
 
-    /// Whether calls of this Store block their thread: on files, on a database, on locks that are held for
-    /// long. If true, the library makes all of them on a thread that nothing else needs. If false, the
-    /// default, they run on the runtime that the node was started in, and a call that blocks holds up your
-    /// own tasks there. [`Store::applied`], [`Store::check`] and this method must never block.
+    /// Whether the methods of this Store block their thread, for example on files, a database or
+    /// contended locks. If true, the library calls them on a dedicated thread. If false, the
+    /// default, they run on the runtime that started the node, where a blocking call delays your
+    /// own tasks. [`Store::applied`], [`Store::check`] and this method must never block.
     fn blocks(&self) -> bool {
         false
     }
 
-    /// For a Store that is durable by itself: a file or directory on the disk that it writes to. The node refuses
-    /// writes before that disk is full (`Config::disk_reserve`). Called once, at the start. None, the default: the
-    /// node watches the disk of its data directory.
+    /// For a Store that persists its own state: a file or directory on the disk that it writes to.
+    /// The node refuses writes before that disk is full (`Config::disk_reserve`). Called once, at
+    /// the start. With `None`, the default, the node watches the disk of its data directory.
     fn disk_path(&self) -> Option<std::path::PathBuf> {
         None
     }
 
-    /// Refuses malformed bytes before they are appended, on the node that proposes them. It runs
-    /// in the caller's task and sees the bytes alone: what depends on the state is for
-    /// [`Store::apply`] to reject, alike on every replica.
+    /// Validates a command on the proposing node, before it enters the log. It runs in the caller's
+    /// task and has no access to the state; checks that depend on the state belong in
+    /// [`Store::apply`].
     ///
     /// # Errors
-    /// A rejection goes to the caller; nothing is appended.
+    /// The error is returned to the caller, and nothing is appended.
     fn check(message: &[u8]) -> Result<()>
     where
         Self: Sized,
@@ -305,16 +315,16 @@ pub trait Store: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Checks that [`Store::restore_from`] could read this snapshot, without changing any state. The default accepts
-    /// everything.
+    /// Checks that [`Store::restore_from`] could read this snapshot, without changing any state.
+    /// The default accepts everything.
     ///
-    /// The library calls it for each snapshot that this node takes, before the log is compacted behind it, and for a
-    /// backup before [`Mailbox::restore`](crate::Mailbox::restore) replaces the state. It runs on a thread that may
-    /// block, concurrently with the other methods.
+    /// The library calls it for each snapshot that this node takes, before the log is compacted
+    /// behind it, and for a backup before [`Mailbox::restore`](crate::Mailbox::restore) replaces
+    /// the state. It runs on a thread that may block, concurrently with the other methods.
     ///
     /// # Errors
-    /// A snapshot is discarded: the log stays, and the node's health shows the error. A backup is refused. A panic
-    /// has the same effect.
+    /// A snapshot is discarded: the log stays, and the node's health shows the error. A backup is
+    /// refused. A panic has the same effect.
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()>
     where
         Self: Sized,
@@ -327,11 +337,11 @@ pub trait Store: Send + Sync + 'static {
 /// [`Store::check_snapshot`] for the body of a snapshot file. It may block, and does not panic.
 pub(crate) type SnapshotCheck = fn(&mut Snapshot) -> Result<()>;
 
-/// What to do about a command that makes the Store panic or fail.
+/// The remedy for a command that makes the Store panic or fail.
 pub(crate) const SKIP_REMEDY: &str = "Fix the Store and restart. Only if the command itself is the cause, not a disk \
     or another resource, and no replica has applied it: list this index in Config::skip_apply on every node";
 
-/// `apply` has panicked at the command that has this error as its answer.
+/// A panic in `apply`, returned in place of the reply to the command that caused it.
 #[derive(Debug, thiserror::Error)]
 #[error("apply panicked: {0}")]
 pub(crate) struct Panicked(String);
@@ -348,11 +358,11 @@ pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
         .downcast_ref::<&str>()
         .map(|s| (*s).to_owned())
         .or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "a panic without a message".to_owned())
+        .unwrap_or_else(|| "a panic with no message".to_owned())
 }
 
-/// No state machine: [`Raft::election`](crate::Raft::election). It takes no commands and answers no
-/// queries; both are refused before anything is appended. A snapshot of it is empty.
+/// The Store of [`Raft::election`](crate::Raft::election). It rejects all commands and queries
+/// before anything is appended, and its snapshots are empty.
 #[async_trait]
 impl Store for () {
     async fn apply(&mut self, _message: &[u8]) -> Result<Vec<u8>> {
@@ -376,5 +386,5 @@ impl Store for () {
     }
 }
 
-const NO_STORE: &str = "this node elects a leader and has no Store for commands and queries; give \
-    Raft::new a Store of your own";
+const NO_STORE: &str = "this node only takes part in elections and has no Store: to use commands \
+    and queries, pass a Store to Raft::new";

@@ -1,10 +1,10 @@
 //! A state machine in your own types: the library encodes commands, replies and snapshots.
 //!
-//! It is a thin layer over [`Store`]; nothing below knows it. Invariants:
-//! - A command that does not decode never enters the log through a node that knows better.
-//! - If a replica cannot decode a committed command, it stops. It never skips the command, because its state
-//!   would then differ from that of the others.
-//! - No command, reply or snapshot is used before its bytes were decoded again.
+//! This is a thin layer over [`Store`]; the lower layers do not depend on it. Invariants:
+//! - A node never proposes a command that it cannot decode.
+//! - If a replica cannot decode a committed command, it stops. It never skips the command, because
+//!   its state would then differ from that of the others.
+//! - A command or a snapshot is only used after its bytes have been decoded again as a check.
 
 mod codec;
 mod depth;
@@ -33,10 +33,10 @@ use crate::types::Index;
 pub use codec::MessagePack;
 use codec::{Checked, Subject, Unchecked, decode_as, decode_stored, encode_checked};
 
-const UNKNOWN_COMMAND: &str = "The program that proposed the command could decode it, so that was an older or a newer \
-    version of it, or another program. Start that one here";
+const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or by an older or newer \
+    version of this one. Run the program that proposed it on this node";
 
-/// Your state, and what a command does to it.
+/// Your replicated state, and how a command changes it.
 ///
 /// ```
 /// use std::collections::BTreeMap;
@@ -71,21 +71,26 @@ const UNKNOWN_COMMAND: &str = "The program that proposed the command could decod
 /// }
 /// ```
 ///
-/// `apply` must be deterministic, like [`Store::apply`]: no clock, no random numbers, no order of a `HashMap`.
-/// While a snapshot is encoded, nothing is applied. It is then decoded on another thread, as a check, which takes the
-/// memory of a second state. For a state of many hundred megabytes, implement [`Store`].
+/// `apply` must be deterministic: it must not depend on the system clock, random numbers, or the
+/// iteration order of a `HashMap`. No command is applied while a snapshot is encoded. The snapshot
+/// is then decoded on another thread as a check, which takes the memory of a second state. For a
+/// state above a few hundred megabytes, implement [`Store`].
 ///
 /// # New versions of your types
-/// Fields and variants are stored by their names. A field that you add needs `#[serde(default)]`. A field or variant
-/// that you rename needs `#[serde(rename = "old name")]`: with a default alone, its stored value is lost without an
-/// error. A field with `#[serde(skip)]` is reset by each snapshot, so `apply` must not depend on it. A command with
-/// a new variant or a new field may be proposed only when every node runs the program that knows it: older programs
-/// ignore the field. [`StateMachine::needs`] holds it back until then.
-/// A node that cannot decode a command stops, and says so.
+/// Fields and variants are stored by name.
+/// - A new field needs `#[serde(default)]`.
+/// - A renamed field or variant needs `#[serde(rename = "old name")]`. With a default alone, its
+///   stored value is silently lost.
+/// - A field with `#[serde(skip)]` is reset whenever a snapshot is restored, so `apply` must not
+///   depend on it.
+/// - Propose a command with a new variant or field only when every node runs a program that knows
+///   it; [`StateMachine::needs`] enforces that. An older program ignores an unknown field, and
+///   stops with an error at an unknown variant.
+#[doc(alias = "FSM")]
 pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
-    /// What callers propose.
+    /// The type of the commands that callers propose.
     type Command: Serialize + DeserializeOwned;
-    /// What a caller gets for its command. Use a `Result` if a command can be refused.
+    /// The reply to a command. Use a `Result` if a command can be refused.
     type Reply: Serialize + DeserializeOwned;
 
     /// Changes the state. Every node applies the same commands in the same order. Use
@@ -99,36 +104,36 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// `apply` to return, so it fails with [`Error::Reentrant`]. [`Handle::peek`] would deadlock.
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Reply;
 
-    /// The [`Config::program_version`] that every member must run before this command may be proposed. Default: 0,
-    /// any.
+    /// The [`Config::program_version`] that every member must run before this command may be
+    /// proposed. Default: 0, any.
     fn needs(command: &Self::Command) -> u32 {
         let _ = command;
         0
     }
 }
 
-/// How values become bytes, in the log and in snapshots. All nodes of a cluster need the same one.
+/// Encodes values for the log and for snapshots. All nodes of a cluster must use the same codec.
 pub trait Codec: Send + Sync + 'static {
     /// Encodes a value.
     ///
     /// # Errors
-    /// A text that says what cannot be encoded.
+    /// A description of what cannot be encoded.
     fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String>;
 
     /// Decodes a value.
     ///
     /// # Errors
-    /// A text that says what is wrong with the bytes.
+    /// A description of what is wrong with the bytes.
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String>;
 }
 
-/// A state, and the index of the last entry whose commands it was given.
+/// The state, and the index of the last entry applied to it.
 struct Applied<M> {
     machine: M,
     index: Index,
 }
 
-/// The [`Store`] of a [`StateMachine`].
+/// Adapts a [`StateMachine`] to [`Store`]. Clones share the state.
 pub struct Machine<M, C = MessagePack> {
     state: Arc<RwLock<Applied<M>>>,
     codec: PhantomData<C>,
@@ -141,8 +146,8 @@ impl<M, C> Clone for Machine<M, C> {
 }
 
 impl<M: StateMachine, C: Codec> Machine<M, C> {
-    /// Wraps a state machine. [`Raft::typed`] does it for you; for the other constructors of [`Raft`], give them
-    /// a clone, and keep the original for [`Machine::handle`].
+    /// Wraps a state machine. [`Raft::typed`] does this for you. With another constructor of
+    /// [`Raft`], pass a clone, and keep the original for [`Machine::handle`].
     pub fn new(state: M) -> Self {
         Self {
             state: Arc::new(RwLock::new(Applied { machine: state, index: 0 })),
@@ -150,7 +155,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         }
     }
 
-    /// The handle that calls this state machine through the mailbox of its node.
+    /// Returns a handle to this state machine. `mailbox` must belong to the node that runs it.
     pub fn handle(&self, mailbox: Mailbox) -> Handle<M, C> {
         Handle { mailbox, state: self.state.clone(), codec: PhantomData }
     }
@@ -162,7 +167,8 @@ impl<M, C> fmt::Debug for Machine<M, C> {
     }
 }
 
-/// Decodes the commands of one entry. All are decoded before one is applied, so readers never see half an entry.
+/// Decodes the commands of one entry. All are decoded before one is applied, so readers never see
+/// half an entry.
 fn decode_entry<M: StateMachine, C: Codec>(
     entry: &[store::Command<'_>],
 ) -> Result<Vec<M::Command>> {
@@ -179,9 +185,10 @@ fn decode_entry<M: StateMachine, C: Codec>(
     entry.iter().map(decode).collect()
 }
 
-/// A reply may have any format: a caller that cannot read it could not read an older one either.
+/// Encodes a reply in whichever format preserves it. There is no need to wait for a protocol
+/// version: a caller that cannot read that format could not have read this value in the older one.
 fn encode_reply<M: StateMachine, C: Codec>(reply: &M::Reply) -> Result<Vec<u8>> {
-    // Only the caller misses the reply, so the node goes on.
+    // A lost reply affects only the caller, so the node keeps running.
     codec::encode_reply::<_, C>(reply).map_err(|reason| {
         Error::rejected(format!(
             "the command was applied, and its reply cannot be encoded: {reason}"
@@ -207,10 +214,10 @@ fn unencodable(reason: &str) -> String {
 impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     async fn apply_commands(&mut self, batch: &[store::Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());
-        // Readers see whole entries, so that an index says what they have seen.
+        // Hold the lock for a whole entry, so that an index identifies exactly what a reader saw.
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let index = entry.first().map_or(0, |first| first.context.index);
-            // A panic poisons the lock, so that nobody reads half a command.
+            // A panic poisons the lock, so no reader sees a half-applied command.
             let applied = catch_unwind(AssertUnwindSafe(|| {
                 let commands = decode_entry::<M, C>(entry)?;
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
@@ -282,7 +289,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 }
 
-/// Calls a replicated [`StateMachine`]. Cheap to clone.
+/// Proposes commands to a replicated [`StateMachine`], and reads it. Cheap to clone.
 pub struct Handle<M, C = MessagePack> {
     mailbox: Mailbox,
     state: Arc<RwLock<Applied<M>>>,
@@ -305,19 +312,22 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// Replicates a command, and returns the reply of [`StateMachine::apply`].
     ///
     /// # Errors
-    /// As [`Mailbox::propose`]: [`Error::outcome`] says whether the command took effect. `NotReady` if a member runs
-    /// a program that is too old for the command ([`StateMachine::needs`]), or a release that cannot read it. `Invalid`
-    /// if the command would not come back unchanged from its bytes.
+    /// As [`Mailbox::propose`]: [`Error::outcome`] reports whether the command took effect.
+    /// `NotReady` if a member runs a program that is too old for the command
+    /// ([`StateMachine::needs`]), or a release that cannot decode it. `Invalid` if the command
+    /// changes when it is encoded and decoded again.
     pub async fn propose(&self, command: M::Command) -> Result<M::Reply> {
         let (mailbox, command) = self.prepare(command).await?;
         Self::decode(&mailbox.propose(command).await?)
     }
 
-    /// As [`Handle::propose`], for callers that may ask again themselves. See [`Mailbox::propose_once`].
-    /// The key alone counts: another command under a used key gets the reply to the first one.
+    /// Like [`Handle::propose`], with an idempotency key that makes retries safe: see
+    /// [`Mailbox::propose_once`]. Only the key is compared, so a different command with a known key
+    /// gets the reply to the first one.
     ///
     /// # Errors
     /// As [`Mailbox::propose_once`].
+    #[doc(alias = "idempotency")]
     pub async fn propose_once(
         &self,
         key: impl AsRef<[u8]>,
@@ -327,13 +337,14 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         Self::decode(&mailbox.propose_once(key, command).await?.data)
     }
 
-    /// Encodes a command, and waits until every member can read it. Returns a mailbox with the rest of the deadline.
+    /// Encodes a command, and waits until every member can read it. Returns a mailbox with the rest
+    /// of the deadline.
     async fn prepare(&self, command: M::Command) -> Result<(Mailbox, Vec<u8>)> {
         let program = M::needs(&command);
         let Checked { bytes, protocol } = match encode_checked::<_, C>(&command) {
             Ok(checked) => checked,
             Err(reason) => {
-                // Dropping a value recurses, too.
+                // Dropping a deeply nested value also recurses, and needs the larger stack.
                 depth::with_stack(depth::MAX_STORED_DEPTH, || drop(command));
                 return Err(Error::Invalid(format!("the command cannot be encoded: {reason}")));
             }
@@ -350,8 +361,8 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         })
     }
 
-    /// Reads the state of this node. `inspect` sees every write that was acknowledged before the call. Keep it
-    /// short, because nothing is applied here meanwhile.
+    /// Reads this node's state linearizably: `inspect` sees every write that was acknowledged
+    /// before the call. Keep it short, because it blocks applies on this node.
     ///
     /// # Errors
     /// As [`Mailbox::read_index`].
@@ -359,8 +370,9 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         Ok(self.read_indexed(inspect).await?.0)
     }
 
-    /// As [`Handle::read`], and returns the index after which [`Mailbox::changes`] goes on from what `inspect` has
-    /// seen. [`Codec::decode`] reads the commands of that stream.
+    /// Like [`Handle::read`], and also returns the log index of the state that `inspect` saw. Pass
+    /// it to [`Mailbox::changes`] to receive all later commands, and decode those with
+    /// [`Codec::decode`].
     ///
     /// # Errors
     /// As [`Handle::read`].
@@ -370,22 +382,25 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         Ok((inspect(&state.machine), state.index.max(least)))
     }
 
-    /// Reads whatever the state of this node holds, and asks nobody.
+    /// Reads this node's state without contacting the leader, so the result may be stale.
     ///
     /// # Errors
-    /// `ShuttingDown` if [`StateMachine::apply`] has panicked: the state may hold half a command, and the node ends.
+    /// `ShuttingDown` if [`StateMachine::apply`] has panicked: the state may be inconsistent, and
+    /// the node is stopping.
+    #[doc(alias = "stale_read")]
     pub fn peek<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<R> {
         Ok(inspect(&self.state.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 
-    /// Everything else that the node offers: status, members, leadership, shutdown.
+    /// The mailbox of the node, for status, membership, leadership and shutdown.
     pub fn mailbox(&self) -> &Mailbox {
         &self.mailbox
     }
 }
 
 impl<M: StateMachine> Raft<Machine<M>> {
-    /// Like [`Raft::new`], for a state machine in your own types. The handle calls it.
+    /// Like [`Raft::new`], for a [`StateMachine`]. Returns the node, and the handle for proposals
+    /// and reads.
     ///
     /// # Errors
     /// As [`Raft::new`].

@@ -1,11 +1,11 @@
-//! A Store whose state is in a database: what it implements, and how the library uses it.
+//! Stores that keep their state in a database.
 //!
-//! [`DurableStore`] has ordinary functions that may block, because databases do. [`Durable`] makes a
-//! [`Store`] of it, and keeps what every such Store needs: the index and the data directory that its state
-//! belongs to, in one [`Mark`]. Invariants:
-//! - a state is never used beside another data directory than the one that it was written in;
-//! - an error of the database never becomes an answer to a command;
-//! - after `apply`, `restore` or `sync_through` has failed or panicked, the database is not called again (R3).
+//! [`DurableStore`] has synchronous methods, because databases block. [`Durable`] adapts it to
+//! [`Store`], and tracks the applied index and the data directory in one [`Mark`]. Invariants:
+//! - A state is only used with the data directory that it was written with.
+//! - A database error never becomes the reply to a command.
+//! - After `apply`, `restore` or `sync_through` has failed or panicked, the database is not called
+//!   again (R3).
 
 use async_trait::async_trait;
 
@@ -15,11 +15,12 @@ use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
 use crate::zoo::{self, Bug};
 
-/// How far a state in a database is, and which data directory it belongs to.
+/// The applied index of a database, and the id of the data directory that it belongs to.
 ///
-/// The library gives a new one with each change. Write it in the same transaction as the change, and
-/// return the last one from [`DurableStore::mark`]. Nothing else needs to be remembered.
+/// The library passes a new mark with each change. Write it in the same transaction as the change,
+/// and return the last one from [`DurableStore::mark`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(alias = "applied_index")]
 pub struct Mark {
     directory: Incarnation,
     index: Index,
@@ -34,7 +35,7 @@ impl Mark {
         self.index
     }
 
-    /// The bytes to store.
+    /// Encodes the mark for storage.
     pub fn to_bytes(self) -> [u8; Self::SIZE] {
         let mut bytes = [0; Self::SIZE];
         let (directory, index) = bytes.split_at_mut(16);
@@ -43,17 +44,17 @@ impl Mark {
         bytes
     }
 
-    /// The mark in stored bytes.
+    /// Decodes a stored mark.
     ///
     /// # Errors
-    /// If [`Mark::to_bytes`] did not make them.
+    /// If the length is not [`Mark::SIZE`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, BoxError> {
         let parts = bytes.split_at_checked(16).and_then(|(directory, index)| {
             Some((Incarnation::from_slice(directory)?, u64::from_be_bytes(index.try_into().ok()?)))
         });
         let Some((directory, index)) = parts else {
             let found = bytes.len();
-            return Err(format!("a mark has {} bytes, not {found}", Self::SIZE).into());
+            return Err(format!("invalid mark: expected {} bytes, got {found}", Self::SIZE).into());
         };
         Ok(Self { directory, index })
     }
@@ -61,27 +62,29 @@ impl Mark {
 
 /// A replicated state machine whose state is in a database on the node's own disk.
 ///
-/// Every function may block: the library calls them on a thread of their own, one at a time. Any error
-/// can be returned with `?`, and says that the database failed. The node then stops, and goes on from the
-/// last [`Mark`] when it is started again; until then the Store gets no further call. A panic is the same.
+/// Every method but `check` may block: the library calls them one at a time on a dedicated thread.
+/// Any error can be returned with `?`, and means that the database has failed. After an error or a
+/// panic, the node stops without calling the Store again, and its next start resumes from the last
+/// [`Mark`].
 ///
-/// Wrap it in [`Durable`] and give that to [`Raft::new`](crate::Raft::new).
+/// Wrap it in [`Durable`] and pass that to [`Raft::new`](crate::Raft::new).
 pub trait DurableStore: Send + Sync + 'static {
-    /// The mark that was written last. None: the database is empty. Called by [`Durable::new`], and after
-    /// [`DurableStore::sync_through`].
+    /// Returns the last mark written, or `None` if the database is empty. Called by
+    /// [`Durable::new`], and after [`DurableStore::sync_through`].
     ///
-    /// After a crash it may be an older one, if data and mark are of the same moment. So a database may
-    /// commit without a sync: the library applies again what is missing.
+    /// After a crash it may be an older mark, as long as it matches the data. So a database may
+    /// commit without a sync: the library replays the missing entries.
     ///
     /// # Errors
     /// If the database cannot be read.
     fn mark(&self) -> Result<Option<Mark>, BoxError>;
 
-    /// Applies commands in order, and writes `mark`, in one transaction. Returns an answer for each: bytes
-    /// for its proposer, or why the state refuses it. It must be deterministic, as [`Store`] says.
+    /// Applies the commands in order and writes `mark`, in one transaction. Returns a reply or a
+    /// rejection for each command. As with [`Store::apply`], it must be deterministic, have no side
+    /// effects outside the database, and not call the `Mailbox` of its node.
     ///
     /// # Errors
-    /// If the database failed. Nothing may have been committed then.
+    /// If the database has failed. The transaction must not have been committed.
     fn apply(
         &mut self,
         batch: &[Command<'_>],
@@ -91,39 +94,43 @@ pub trait DurableStore: Send + Sync + 'static {
     /// Answers a query. No command is applied meanwhile, so it must be quick.
     ///
     /// # Errors
-    /// Go to the caller, and do not stop the node. Return [`Error::rejected`] for a query that makes no
-    /// sense.
+    /// An error is returned to the caller, and does not stop the node. Use [`Error::reject`] for an
+    /// invalid query.
     fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError>;
 
-    /// A view of the present state, without its mark: usually a read transaction. See [`Capture`].
+    /// Returns a frozen view of the current state, without its mark: usually a read transaction.
+    /// See [`Capture`].
     ///
     /// # Errors
-    /// Are logged; it is asked again later.
+    /// An error is logged, and the snapshot is retried later.
     fn capture(&self) -> Result<Capture, BoxError>;
 
-    /// Replaces the whole state by that of a snapshot, and writes `mark`, in one atomic step. For a large state,
-    /// fill new tables in short transactions, and swap them in with the mark: `examples/jobs` shows how.
+    /// Replaces the whole state with a snapshot and writes `mark`, atomically. For a large state,
+    /// fill new tables in short transactions, then swap them in together with the mark, as
+    /// `examples/jobs` does.
     ///
     /// # Errors
-    /// Stop this node; the snapshot is restored again on its next start.
+    /// An error stops this node. The next start restores the snapshot again.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError>;
 
-    /// Writes `mark`, makes it survive a loss of power together with everything before it, and returns true. Then
-    /// the library compacts the log without a copy of the database. The default writes nothing and returns false:
-    /// the library takes periodic snapshots.
+    /// Writes `mark`, syncs it and all earlier commits to disk, and returns true. The library then
+    /// compacts the log without a snapshot. The default writes nothing and returns false, and the
+    /// library takes periodic snapshots.
     ///
-    /// If every commit of your database is synced, this is `self.apply(&[], mark).map(|_| true)`. Otherwise
-    /// it must sync.
+    /// If every commit of your database is synced, this is `self.apply(&[], mark).map(|_| true)`.
+    /// Otherwise it must sync.
     ///
     /// # Errors
-    /// Stop this node.
+    /// An error stops this node.
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
         let _ = mark;
         Ok(false)
     }
 
-    /// Whether this Store remembers the answer to each command with a [`Command::key`]. See
-    /// [`Store::remembers_answers`]. `examples/jobs` shows how.
+    /// Whether this Store keeps the reply to each command with an idempotency key
+    /// ([`Command::key`]). See [`Store::remembers_answers`], and `examples/jobs` for an
+    /// implementation.
+    #[doc(alias = "idempotency")]
     fn remembers_answers(&self) -> bool {
         false
     }
@@ -133,10 +140,10 @@ pub trait DurableStore: Send + Sync + 'static {
         None
     }
 
-    /// Refuses malformed bytes before they enter the log. See [`Store::check`].
+    /// Validates a command before it enters the log. It must not block. See [`Store::check`].
     ///
     /// # Errors
-    /// Go to the caller.
+    /// The error is returned to the caller.
     fn check(command: &[u8]) -> Result<(), BoxError>
     where
         Self: Sized,
@@ -145,7 +152,8 @@ pub trait DurableStore: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Checks that [`DurableStore::restore`] could read this snapshot. See [`Store::check_snapshot`].
+    /// Checks that [`DurableStore::restore`] could read this snapshot. See
+    /// [`Store::check_snapshot`].
     ///
     /// # Errors
     /// A snapshot is discarded, and a backup is refused. The node keeps running.
@@ -158,11 +166,11 @@ pub trait DurableStore: Send + Sync + 'static {
     }
 }
 
-/// Makes a [`Store`] of a [`DurableStore`].
+/// Adapts a [`DurableStore`] to [`Store`].
 #[derive(Debug)]
 pub struct Durable<D> {
     store: D,
-    /// What [`DurableStore::mark`] said when it was opened.
+    /// The mark that the database held when it was opened.
     found: Option<Mark>,
     /// The data directory of this node.
     directory: Incarnation,
@@ -171,7 +179,7 @@ pub struct Durable<D> {
 }
 
 impl<D: DurableStore> Durable<D> {
-    /// Takes a database that was just opened.
+    /// Wraps a newly opened database.
     ///
     /// # Errors
     /// If its mark cannot be read.
@@ -185,8 +193,8 @@ impl<D: DurableStore> Durable<D> {
         Mark { directory: self.directory, index }
     }
 
-    /// Makes a call that changes the database. After an error or a panic, the memory of the Store may not match its
-    /// database any more, so it gets no further call.
+    /// Makes a call that changes the database. After an error or a panic, the memory of the Store
+    /// may not match its database any more, so it gets no further call.
     fn change<T>(&mut self, call: impl FnOnce(&mut D) -> Result<T, BoxError>) -> Result<T> {
         self.working()?;
         self.has_failed = true;
@@ -197,13 +205,13 @@ impl<D: DurableStore> Durable<D> {
 
     fn working(&self) -> Result<&D> {
         match self.has_failed {
-            true => Err(Error::fatal("the database has failed before: open it again")),
+            true => Err(Error::fatal("the database failed earlier: reopen it")),
             false => Ok(&self.store),
         }
     }
 }
 
-/// An error of a database. One of the crate's own stays as it is.
+/// Converts a database error to a fatal one, but keeps an [`Error`] of this crate unchanged.
 fn error(e: BoxError) -> Error {
     match e.downcast::<Error>() {
         Ok(own) => *own,
@@ -211,7 +219,7 @@ fn error(e: BoxError) -> Error {
     }
 }
 
-/// The same, where nobody is to take it for an answer.
+/// Like [`error`], but also makes a rejection fatal, so that it cannot be mistaken for a reply.
 fn failure(e: BoxError) -> Error {
     match error(e) {
         Error::Rejected(reason) => Error::fatal(reason),

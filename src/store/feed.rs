@@ -1,7 +1,7 @@
-//! The commands that a node has applied, for caches and change feeds of the same program.
+//! The change feed: the commands that this node has applied, for subscribers in the same process.
 //!
-//! The last commands are kept in memory from the first subscription on. Invariant: a subscriber gets every
-//! command in order, or is told up to which index it has missed some.
+//! Recent commands are buffered in memory from the first subscription on. Invariant: a subscriber
+//! receives every command in order, or a [`Missed`] error with the last index that it may lack.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -14,9 +14,10 @@ use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::types::Index;
 
-/// Older commands go when the kept ones take more bytes than this. In docs/reference.md.
+/// Size limit of the buffer; above it, the oldest changes are evicted. Documented in
+/// docs/reference.md.
 const MAX_BYTES: usize = 16 << 20;
-/// What a change takes besides its bytes.
+/// Memory overhead per change, in bytes.
 const OVERHEAD: usize = 128;
 
 /// A command that the Store of this node has applied.
@@ -25,19 +26,19 @@ const OVERHEAD: usize = 128;
 pub struct Change {
     /// The command.
     pub command: Vec<u8>,
-    /// What the Store answered, or why it refused the command.
+    /// The Store's reply, or the reason for its rejection.
     pub answer: Result<Vec<u8>, String>,
-    /// Its place in the log, and the agreed time.
+    /// Its position in the log, and the agreed time.
     pub context: Context,
-    /// Its key, if it has one.
+    /// Its idempotency key, if it has one.
     pub key: Option<Vec<u8>>,
 }
 
-/// Commands up to this index are missing from a stream of changes, perhaps because the node has restored a snapshot.
-/// Read the state, then go on behind the index of the answer.
+/// A stream of changes has a gap, for example because the subscriber was too slow or the node
+/// restored a snapshot. Read the state, then subscribe again from the index of that read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "commands up to index {through} are missing: read the state, and follow the changes behind it"
+    "missed changes up to index {through}: read the state, then subscribe again from the index of that read"
 )]
 pub struct Missed {
     /// The last index that may be missing.
@@ -47,18 +48,18 @@ pub struct Missed {
 #[derive(Debug, Default)]
 struct Buffer {
     is_enabled: bool,
-    /// Every command above this index is here.
+    /// The buffer holds every command above this index.
     begin: Index,
     applied: Index,
     changes: VecDeque<Arc<Change>>,
     bytes: usize,
 }
 
-/// See the module documentation.
+/// Buffers applied commands, and wakes the subscribers.
 #[derive(Debug)]
 pub(crate) struct Feed {
     buffer: Mutex<Buffer>,
-    /// Changes when there is something new. Closed when the node has ended.
+    /// Wakes the subscribers. `None` once the node has stopped.
     notify: Mutex<Option<watch::Sender<()>>>,
 }
 
@@ -69,7 +70,8 @@ impl Default for Feed {
 }
 
 impl Feed {
-    /// The Store has applied these commands. `repeated`: it has not seen the command at this place.
+    /// Records an applied batch. `repeated` lists the positions of duplicates, which the Store did
+    /// not see and subscribers do not receive.
     pub(super) fn push(
         &self,
         batch: &[Command<'_>],
@@ -85,7 +87,7 @@ impl Feed {
             let answer = match answer {
                 Ok(answer) => Ok(answer.clone()),
                 Err(Error::Rejected(reason)) => Err(reason.clone()),
-                // The node ends.
+                // A fatal error: the node is stopping.
                 Err(_) => break,
             };
             if !repeated.contains(&position) {
@@ -101,7 +103,7 @@ impl Feed {
         self.wake();
     }
 
-    /// The Store has restored a snapshot at this index.
+    /// Clears the buffer, because the Store has restored a snapshot at `index`.
     pub(super) fn restored(&self, index: Index) {
         let mut buffer = lock(&self.buffer);
         *buffer = Buffer {
@@ -114,7 +116,7 @@ impl Feed {
         self.wake();
     }
 
-    /// The node has ended: nothing more comes.
+    /// Ends all streams, because the node has stopped.
     pub(super) fn close(&self) {
         drop(lock(&self.notify).take());
     }
@@ -125,7 +127,7 @@ impl Feed {
         }
     }
 
-    /// Everything that the Store applies above this index.
+    /// Subscribes to the commands above the index `after`.
     pub(crate) fn follow(
         self: &Arc<Self>,
         after: Index,
@@ -151,7 +153,7 @@ impl Buffer {
     fn insert(&mut self, change: Change) {
         self.bytes += size_of(&change);
         self.changes.push_back(Arc::new(change));
-        // The newest stays, however large it is.
+        // Always keep the newest change, even if it exceeds the limit.
         while self.bytes > MAX_BYTES && self.changes.len() > 1 {
             let Some(oldest) = self.changes.pop_front() else { return };
             self.bytes -= size_of(&oldest);
@@ -159,7 +161,7 @@ impl Buffer {
         }
     }
 
-    /// The changes above this index, from at most one log entry.
+    /// Returns the changes of the first buffered log entry above `after`.
     fn entry_after(&self, after: Index) -> Result<VecDeque<Arc<Change>>, Missed> {
         if after < self.begin {
             return Err(Missed { through: self.begin });
@@ -183,7 +185,7 @@ struct Reader {
     feed: Arc<Feed>,
     notify: Option<watch::Receiver<()>>,
     after: Index,
-    /// The rest of a log entry.
+    /// Changes of the current log entry that were not yet returned.
     next: VecDeque<Arc<Change>>,
     ended: bool,
 }

@@ -1,8 +1,9 @@
-//! The answers to commands that came with a key, for a Store whose state is in memory.
+//! Idempotency keys: applies a command once per key, for a Store whose state is in memory.
 //!
-//! [`IdempotentStore`] wraps the Store of a node. It is between the log and the Store, so all nodes remember the same
-//! keys. It also tells the [`Feed`] what was applied. Invariant: whether a command is answered from memory follows
-//! from the log alone, not from how entries are batched, nor from what the Store answers.
+//! [`IdempotentStore`] wraps the user's Store. It sees commands in log order, so every replica
+//! caches the same keys. It also passes applied commands to the [`Feed`]. Invariant: whether a
+//! command is a duplicate depends only on the log, not on how entries are batched or on the Store's
+//! replies.
 
 mod section;
 
@@ -25,48 +26,51 @@ use crate::pb::{self, kept::Answer};
 use crate::types::{Incarnation, Index};
 use section::{EscapeMagic, read, scan, write};
 
-/// How long a key is remembered, by the agreed time. In docs/guarantees.md.
+/// Lifetime of a key, in agreed time. Documented in docs/guarantees.md.
 const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
-/// If there are more keys, the oldest are forgotten earlier. In docs/guarantees.md.
+/// Above this many keys, the oldest are evicted early. Documented in docs/guarantees.md.
 const MAX_KEYS: usize = 500_000;
-/// If the answers take more bytes, the oldest ones are dropped. Their keys stay. In docs/guarantees.md.
+/// Above this total size, the oldest replies are evicted; their keys stay. Documented in
+/// docs/guarantees.md.
 const MAX_REPLY_BYTES: u64 = 64 << 20;
-/// From this protocol version on, the size of a key or an answer does not shorten the life of small ones. Replicas
-/// must forget alike, so older entries follow the rules of release 0.2.
+/// From this protocol version on, large keys and replies no longer evict small ones. All replicas
+/// must evict alike, so entries of version 2 keep the old rules.
 const V3: u32 = 3;
-/// A longer key is remembered by its hash, and only longer answers are dropped. [`MAX_KEYS`] of this size take
-/// 61 MiB. In docs/guarantees.md.
+/// Longer keys are stored as hashes, and only longer replies are evicted. [`MAX_KEYS`] of this size
+/// take 61 MiB. Documented in docs/guarantees.md.
 const SMALL_BYTES: usize = 128;
-/// Below [`V3`], the oldest keys are forgotten if all take more bytes than this.
+/// Below [`V3`], the oldest keys are evicted when all keys together exceed this size.
 const MAX_KEY_BYTES: u64 = 64 << 20;
-const KEY_REUSED: &str = "this key came before with another command, which was applied. If that was yours, read the \
-    state; else use a new key";
-const ANSWERS_UNUSABLE: &str = "the snapshot holds answers to commands with a key, which a Store that is durable by \
-    itself cannot take over. With the earlier version of the program, wait until a day has passed since the last such \
-    command, apply another command, and call Mailbox::snapshot_now on every node";
+const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
+    If that command was yours, read the state; otherwise use a new key";
+const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempotency keys, which a \
+    Store that persists its own state cannot take over. Run the previous version of the program, \
+    wait until a day has passed since the last command with a key, apply another command, and call \
+    Mailbox::snapshot_now on every node";
 /// The mailbox tells the caller of it as [`Error::ReplyLost`].
 pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied before, and its answer is no longer known: read the state";
 
-/// The remembered keys, oldest first. Each has a number; the oldest has `first`.
+/// The cached keys and their replies, oldest first. Records are numbered consecutively from
+/// `first`.
 #[derive(Debug, Default)]
 struct IdempotencyCache {
     first: u64,
     kept: VecDeque<Arc<pb::Kept>>,
     by_key: HashMap<Bytes, u64>,
     key_bytes: u64,
-    /// The size of all answers.
+    /// Total size of the cached replies.
     bytes: u64,
-    /// The size of those that are larger than [`SMALL_BYTES`].
+    /// Total size of the replies that are larger than [`SMALL_BYTES`].
     large_bytes: u64,
-    /// The answers below this number were dropped, or are small.
+    /// Eviction cursor: the replies of records below this number are evicted or small.
     dropped: u64,
-    /// Whether a command may have other bytes when it comes again.
+    /// Whether a retry may have other bytes than the first command with its key.
     ignores_payload: bool,
 }
 
 impl IdempotencyCache {
-    /// Forgets what is too old at the time of this command. It must see every entry: the agreed time can be set back,
-    /// and the batches of replicas differ.
+    /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
+    /// once per batch: the agreed time can be set back, and replicas batch differently.
     fn expire(&mut self, command: &Command<'_>) {
         let Some(newest) = self.kept.back() else { return };
         let now = millis(command);
@@ -116,12 +120,12 @@ impl IdempotencyCache {
         self.kept.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
     }
 
-    /// Notes the answer to a command whose key was pushed before.
+    /// Stores the reply in the record that [`Self::classify`] created for its key.
     fn record_reply(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
         let answer = match reply {
             Ok(reply) => Answer::Reply(reply.clone().into()),
             Err(Error::Rejected(reason)) => Answer::Rejected(reason.clone()),
-            // The node ends.
+            // A fatal error: the node is stopping.
             Err(_) => return,
         };
         let Some(kept) = self.at(number) else { return };
@@ -132,7 +136,7 @@ impl IdempotencyCache {
         self.evict_replies(number, protocol >= V3);
     }
 
-    /// Drops the oldest answers, but not this one, until the others fit.
+    /// Evicts the oldest replies, but never that of `newest`, until the size limit is met.
     fn evict_replies(&mut self, newest: u64, keeps_small: bool) {
         self.dropped = self.dropped.max(self.first);
         let counted = |all: &Self| if keeps_small { all.large_bytes } else { all.bytes };
@@ -148,8 +152,9 @@ impl IdempotencyCache {
         }
     }
 
-    /// What is to be done with a command, at its place in the log. `begun`: the numbers and places of the keys that are
-    /// new in its batch.
+    /// Decides whether a command is new or a duplicate, and records its key if it is new.
+    /// `new_in_batch` maps the record numbers of keys first seen in this batch to their positions
+    /// in it.
     fn classify(
         &mut self,
         command: &Command<'_>,
@@ -158,7 +163,7 @@ impl IdempotencyCache {
     ) -> Source {
         let (time, check) = (millis(command), fingerprint(command.data));
         let ignores_payload = self.ignores_payload;
-        // A long key may be known in either form, whatever the version of this entry.
+        // A long key may be stored plain or hashed, whatever the version of this entry.
         let hashed = (key.len() > SMALL_BYTES).then(|| hashed(key));
         let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
         match known.copied() {
@@ -174,7 +179,7 @@ impl IdempotencyCache {
             Some(number)
                 if self.at(number).is_some_and(|kept| ignores_payload || kept.check == check) =>
             {
-                // NB: a later command of the batch may make it too old.
+                // Copy the reply now: a later command of the batch may evict the record.
                 let same = new_in_batch.get(&number).copied().map(Source::SameBatch);
                 same.unwrap_or_else(|| Source::Cached(self.answer(number)))
             }
@@ -199,17 +204,19 @@ fn reply_size(kept: &pb::Kept) -> u64 {
     }
 }
 
-/// What an answer of this size adds to [`IdempotencyCache::large_bytes`].
+/// How much a reply of this size adds to [`IdempotencyCache::large_bytes`].
 fn large(size: u64) -> u64 {
     if size > SMALL_BYTES as u64 { size } else { 0 }
 }
 
-/// What is remembered of a long key. The prefix keeps it apart from a short key that is a caller's own hash.
+/// The stored form of a long key. The prefix distinguishes it from a short key that is the caller's
+/// own hash.
 fn hashed(key: &[u8]) -> Bytes {
     [&section::MAGIC[..], &Sha256::digest(key)[..]].concat().into()
 }
 
-/// NB: no CRC-32, which is the same for all commands that end with their own.
+/// Hashes a command, to detect a reused key. CRC-32 would give the same value for all commands that
+/// end with their own CRC-32.
 fn fingerprint(command: &[u8]) -> u64 {
     let mut hasher = fnv::FnvHasher::default();
     hasher.write(command);
@@ -221,23 +228,25 @@ fn millis(command: &Command<'_>) -> u64 {
     time.unwrap_or_default().as_millis() as u64
 }
 
-/// Where the answer to a command comes from.
+/// Where the reply to a command comes from.
 enum Source {
-    /// The Store applies it. The number is that of its key.
+    /// A new command, which the Store applies. Holds the record number of its key, if it has one.
     Store(Option<u64>),
-    /// It came before.
+    /// The key is known: the cached reply, or a rejection if the key was reused.
     Cached(Result<Vec<u8>>),
-    /// It came before in the same batch, at this place.
+    /// A duplicate of the command at this position in the same batch.
     SameBatch(usize),
 }
 
-/// See the module documentation.
+/// Wraps the user's Store: filters out duplicates by idempotency key, and publishes to the change
+/// feed.
 #[derive(Debug)]
 pub(crate) struct IdempotentStore<S: ?Sized> {
     store: Box<S>,
     cache: IdempotencyCache,
     feed: FeedGuard,
-    /// Whether the Store says that its state lives in memory. Some durable ones do so while they are empty.
+    /// Whether [`Store::applied`] has only returned `None` so far. Some durable Stores return
+    /// `None` while they are empty.
     pub(crate) in_memory: Arc<AtomicBool>,
     pub(crate) oldest: Arc<OldestKey>,
 }
@@ -247,7 +256,7 @@ pub(crate) struct IdempotentStore<S: ?Sized> {
 pub(crate) struct OldestKey(AtomicU64);
 
 impl OldestKey {
-    /// Its age at this time. Zero without a key.
+    /// The age of the oldest key at `now`, or zero if there is none.
     pub(crate) fn age(&self, now: SystemTime) -> Duration {
         let time = Some(self.0.load(Ordering::Relaxed)).filter(|time| *time > 0);
         let now = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -255,7 +264,8 @@ impl OldestKey {
     }
 }
 
-/// The commands of the entries that count as applied. After a failure, no part of its entry does.
+/// Returns the commands of the entries that were applied completely. A failure excludes its whole
+/// entry.
 fn whole_entries<'a, 'b>(
     batch: &'a [Command<'b>],
     replies: &[Result<Vec<u8>>],
@@ -270,7 +280,7 @@ fn whole_entries<'a, 'b>(
     }
 }
 
-/// The check for the snapshots that a [`IdempotentStore`] around this Store writes.
+/// Returns the function that validates the snapshots of an [`IdempotentStore`] around `store`.
 pub(crate) fn snapshot_check<S: Store>(store: &S) -> SnapshotCheck {
     match store.applied() {
         Some(_) => |snapshot| check_snapshot(snapshot, true, S::check_snapshot),
@@ -318,7 +328,8 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         }
     }
 
-    /// Publishes the oldest key, and whether the Store has turned out to be durable by itself.
+    /// Publishes the time of the oldest key, and whether the Store has turned out to persist its
+    /// own state.
     fn refresh(&self) {
         self.oldest.0.store(self.cache.kept.front().map_or(0, |kept| kept.time), Ordering::Relaxed);
         if self.in_memory.load(Ordering::Relaxed) && self.store.applied().is_some() {
@@ -326,7 +337,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         }
     }
 
-    /// Applies commands of which some have a key. Notes the places of those that the Store has not seen.
+    /// Applies a batch that contains keys. Appends the positions of the duplicates to `repeated`.
     async fn apply_keyed(
         &mut self,
         batch: &[Command<'_>],
@@ -368,13 +379,13 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
                 Source::SameBatch(first) => match replies.get(first) {
                     Some(Ok(reply)) => Ok(Vec::clone(reply)),
                     Some(Err(Error::Rejected(reason))) => Err(Error::Rejected(reason.clone())),
-                    // The node ends.
+                    // A fatal error: the node is stopping.
                     _ => return replies,
                 },
             };
             replies.push(reply);
         }
-        // NB: too many answers are an error of the Store, which the caller finds by their number.
+        // Pass surplus replies on, so that the caller detects this bug of the Store by their count.
         replies.extend(given);
         replies
     }
@@ -391,11 +402,12 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             (Some(_), Some(_)) if self.store.remembers_answers() => {
                 self.store.apply_commands(batch).await
             }
-            // Others may remember them: this replica must not become different.
+            // Other replicas may filter out this command, so stop rather than diverge.
             (Some(command), Some(_)) => vec![Err(Error::StoreFailed {
                 index: command.context.index,
-                reason: "the command has a key, and this Store remembers no answers".to_owned(),
-                remedy: "Start the version of the program whose Store does (Store::remembers_answers)",
+                reason: "the command has an idempotency key, which this Store does not support"
+                    .to_owned(),
+                remedy: "Start a version of the program whose Store::remembers_answers returns true",
             })],
         };
         if keyed.is_none() && !self.cache.kept.is_empty() {

@@ -1,6 +1,6 @@
-//! The two streams between a Store and the files of its snapshots: [`Capture`] out, [`Snapshot`] in.
+//! Streams between a Store and its snapshot files: [`Capture`] writes one, [`Snapshot`] reads one.
 //!
-//! They hold a position or a view, never the whole state. Who writes and reads the files is elsewhere.
+//! Neither needs the whole state in memory. The files themselves are managed in `crate::snapshot`.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -10,21 +10,22 @@ use crate::protocol::NEWEST;
 use crate::tasks;
 use crate::types::Index;
 
-/// Any error; `?` turns every error into one.
+/// A boxed error. `?` converts any error into it.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The bytes of a snapshot.
 pub(super) type Body = Box<dyn Read + Send>;
 
-/// The number is the protocol version that the bytes may need.
+/// Writes a view. The `u32` is the protocol version of the cluster, which limits the formats that
+/// it may use.
 type WriteView = Box<dyn FnOnce(&mut dyn Write, u32) -> Result<(), BoxError> + Send>;
 
-/// The state of a Store at one moment, which is written out later.
+/// A frozen view of a Store's state, which is written to a snapshot later.
 ///
-/// It holds a view that does not change when the Store goes on: a read transaction, a checkpoint, a
-/// clone of an `Arc`. [`Store::capture`](crate::Store::capture) makes it, and must be quick, because no
-/// command is applied meanwhile. The library then writes it to a file, on a thread that may block, while
-/// the Store applies more commands.
+/// The view must not change as further commands are applied: use a read transaction, a checkpoint,
+/// or a clone of an `Arc`. [`Store::capture`](crate::Store::capture) creates it, and must be quick,
+/// because it blocks applies. The library then writes the view to a file, on a thread that may
+/// block, while applies continue.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -50,11 +51,12 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// Writes the view with this function. It is called at most once. Small writes are collected.
+    /// Creates a capture from a function that writes the view. The function is called at most once,
+    /// with a buffered writer.
     ///
-    /// If it fails or panics, there is no snapshot, and the Store is asked again later. So pass on every
-    /// error. If it writes nothing for ten minutes, it counts as failed, and no other view is taken until
-    /// it returns.
+    /// If it fails or panics, the snapshot is discarded and retried later, so propagate every
+    /// error. If it writes nothing for ten minutes, it counts as failed, and no other capture
+    /// starts until it returns.
     pub fn new(
         write: impl FnOnce(&mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
@@ -62,7 +64,9 @@ impl Capture {
         Self { write, size: None, protocol: NEWEST, is_checked: false }
     }
 
-    /// A view of about `size` bytes that writes only what it has read back. It gets the protocol version of the cluster.
+    /// Creates a capture of about `size` bytes whose function verifies its own output, so that
+    /// `check_snapshot` can be skipped. The function also receives the protocol version of the
+    /// cluster.
     #[cfg(feature = "typed")]
     pub(crate) fn checked(
         size: u64,
@@ -75,12 +79,12 @@ impl Capture {
         self.is_checked
     }
 
-    /// The same view, for a cluster that uses this protocol version.
+    /// Sets the protocol version that the cluster uses.
     pub(crate) fn for_protocol(self, protocol: u32) -> Self {
         Self { protocol, ..self }
     }
 
-    /// How many bytes it will write, if that is known.
+    /// The expected size in bytes, if known.
     pub(crate) fn size(&self) -> Option<u64> {
         self.size
     }
@@ -88,13 +92,13 @@ impl Capture {
     /// Writes the view.
     ///
     /// # Errors
-    /// Those of the view, and of `out`.
+    /// If the view or `out` fails.
     pub fn write_to(self, out: &mut dyn Write) -> Result<(), BoxError> {
         (self.write)(out, self.protocol)
     }
 }
 
-/// A state that is in memory as a whole.
+/// Captures a state that is already encoded in memory.
 impl From<Vec<u8>> for Capture {
     fn from(state: Vec<u8>) -> Self {
         let size = Some(state.len() as u64);
@@ -103,7 +107,7 @@ impl From<Vec<u8>> for Capture {
 }
 
 impl Capture {
-    /// Writes the view with another function, which gets this one.
+    /// Wraps the capture in `write`, which adds about `more` bytes to its output.
     pub(super) fn wrap(
         self,
         more: u64,
@@ -122,37 +126,39 @@ impl fmt::Debug for Capture {
     }
 }
 
-/// A snapshot on its way into a Store: the bytes that a [`Capture`] has written, in the same order.
+/// A reader of the bytes that a [`Capture`] wrote, passed to a Store that restores them.
 ///
-/// All of them were checked before the Store gets the first one. Reading blocks on the disk.
+/// The checksums of the whole file are verified before the Store reads the first byte. Reading
+/// blocks on the disk.
 pub struct Snapshot {
     index: Index,
     size: u64,
     body: Body,
-    /// Why it could not be read to its end.
+    /// The first read error.
     failure: Option<String>,
 }
 
 impl Snapshot {
-    /// A snapshot of `size` bytes that was taken at this log index. For tests of a Store.
+    /// Creates a snapshot of `size` bytes that was taken at `index`, for testing a Store.
     pub fn new(index: Index, size: u64, body: impl Read + Send + 'static) -> Self {
         Self { index, size, body: Box::new(body), failure: None }
     }
 
-    /// The last log index whose effect is in it. A durable Store keeps this index together with the data.
+    /// The last log index that the snapshot includes. A Store that persists its own state stores it
+    /// with the data.
     pub fn index(&self) -> Index {
         self.index
     }
 
-    /// How many bytes it has.
+    /// The size in bytes.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// Everything that was not read yet, in memory. It blocks no thread of the runtime.
+    /// Reads the remaining bytes into memory, without blocking the runtime.
     ///
     /// # Errors
-    /// If it cannot be read, or does not fit into the memory.
+    /// If it cannot be read, or does not fit in memory.
     pub async fn read_all(&mut self) -> Result<Vec<u8>> {
         let size = self.size;
         let read = move |mut body: Body| {
@@ -165,7 +171,8 @@ impl Snapshot {
         self.read_with(read).await
     }
 
-    /// Gives the rest to a function that may block, and goes on with the body that it returns.
+    /// Passes the unread body to `read` on a blocking thread, and continues with the body that it
+    /// returns.
     pub(super) async fn read_with<T: Send + 'static>(
         &mut self,
         read: impl FnOnce(Body) -> io::Result<(T, Body)> + Send + 'static,
@@ -189,12 +196,12 @@ impl Snapshot {
         Ok(result)
     }
 
-    /// So many bytes did not belong to the state.
+    /// Reduces the size by a prefix of `bytes` that was consumed and is not part of the state.
     pub(super) fn exclude_prefix(&mut self, bytes: u64) {
         self.size = self.size.saturating_sub(bytes);
     }
 
-    /// Why it could not be read to its end, if somebody has tried.
+    /// The first read error, even if the Store ignored it.
     pub(crate) fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }
@@ -206,8 +213,8 @@ impl Snapshot {
 
 fn too_large(size: u64) -> io::Error {
     let reason = format!(
-        "the snapshot has {size} bytes, which do not fit into the memory: implement Store::restore_from, \
-         which reads it piece by piece"
+        "the snapshot has {size} bytes, which do not fit in memory: implement \
+         Store::restore_from to read it as a stream"
     );
     io::Error::new(io::ErrorKind::OutOfMemory, reason)
 }
@@ -231,7 +238,7 @@ impl fmt::Debug for Snapshot {
     }
 }
 
-/// What a Store says that has neither of two methods, of which it needs one.
+/// The error of a Store that implements neither of two alternative methods.
 #[derive(Debug, thiserror::Error)]
 #[error("the Store has neither {one} nor {other}: implement one of them")]
 pub(crate) struct Missing {
@@ -244,7 +251,7 @@ impl Missing {
     pub(crate) const CAPTURE: Self = Self { one: "Store::capture", other: "Store::snapshot" };
     pub(crate) const RESTORE: Self = Self { one: "Store::restore_from", other: "Store::restore" };
 
-    /// Whether this error says that a method is missing.
+    /// Whether `error` wraps a [`Missing`].
     pub(crate) fn is_in(error: &Error) -> bool {
         matches!(error, Error::Fatal(source) if source.is::<Self>())
     }

@@ -1,9 +1,11 @@
-//! The default codec and its two formats, and the check that a value comes back from its bytes.
+//! The default codec, its two formats, and the check that a value survives a round trip.
 //!
-//! Some types have a compact and a readable form. serde expects the readable one under `tag`, `flatten` and
-//! `untagged`, whatever the codec has written. Format 1 holds the compact form, and format 2 the readable one.
+//! Some types have a compact and a readable form. serde expects the readable one under `tag`,
+//! `flatten` and `untagged`, whatever the codec has written. Format 1 holds the compact form, and
+//! format 2 the readable one.
 //!
-//! Invariant: a node writes format 1 wherever that comes back unchanged, because every release reads it.
+//! Invariant: a node writes format 1 whenever that preserves the value, because every release reads
+//! it.
 
 use std::any::TypeId;
 use std::cell::Cell;
@@ -17,36 +19,38 @@ use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stac
 use super::narrow::Narrow;
 use super::shape::Shape;
 
-/// No MessagePack value begins with this byte. Formats after the first do, followed by their number.
+/// The first byte of every format after format 1, followed by the format number. No MessagePack
+/// value begins with it.
 const LATER_FORMAT: u8 = 0xc1;
 const READABLE: u8 = 2;
 /// The protocol version from which every member reads format 2.
 const READABLE_PROTOCOL: u32 = 3;
 
-const CHANGED: &str = "it would come back as another value. The usual causes are an untagged enum with an earlier \
-    variant that fits the same data, a flattened Option, and a field that is serialized but not deserialized";
+const CHANGED: &str = "it would decode to a different value. The usual causes are an untagged enum \
+    with an earlier variant that fits the same data, a flattened Option, and a field that is \
+    serialized but not deserialized";
 
 /// The default codec: [MessagePack](https://msgpack.org), with the names of fields and variants.
 ///
-/// It refuses `Some(None)` and `Some(())`, because it would read them as `None`, and values that are nested more than
-/// 1023 levels deep.
+/// It refuses `Some(None)` and `Some(())`, because it would read them as `None`, and values that
+/// are nested more than 1023 levels deep.
 #[derive(Clone, Copy, Debug)]
 pub struct MessagePack;
 
-/// What the library exchanges with [`MessagePack`] during one call of a [`Codec`]. It is no argument, because the
-/// codec of a program may wrap the default one.
+/// Options and results of one call of a [`Codec`], shared with [`MessagePack`] through a
+/// thread-local. They cannot be arguments, because a user's codec may wrap the default one.
 #[derive(Clone, Copy, Debug, Default)]
 struct Call {
     formats: Formats,
     subject: Subject,
-    /// The value that was encoded last.
+    /// The shape of the last value encoded.
     shape: Option<Shape>,
 }
 
-/// What is encoded or decoded.
+/// The kind of value being encoded or decoded, which sets the depth limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Subject {
-    /// Any value of a program that calls the codec itself.
+    /// A value that the user's program passes to the codec directly.
     #[default]
     Own,
     /// A new command or reply.
@@ -71,9 +75,10 @@ impl Subject {
 enum Formats {
     Compact,
     Readable,
-    /// Format 1, followed by format 2 if that differs. For a program that calls the codec itself: nothing checks which
-    /// one it needs, and release 0.2 ignores what follows the first value. So does a state machine, or replicas of
-    /// the two releases would differ.
+    /// Format 1, followed by format 2 if that differs. Used when a program calls the codec
+    /// directly, where no round-trip check chooses the format. Release 0.2 ignores the bytes after
+    /// the first value; a state machine must ignore them too, or replicas of the two releases would
+    /// diverge.
     #[default]
     Both,
 }
@@ -83,7 +88,7 @@ thread_local! {
 }
 
 impl Call {
-    /// Runs work with these settings. Also returns the shape of what it has encoded.
+    /// Runs `work` with these options. Also returns the shape of the value that it encoded.
     fn run<R>(self, work: impl FnOnce() -> R) -> (R, Option<Shape>) {
         struct Restore(Call);
         impl Drop for Restore {
@@ -148,7 +153,8 @@ impl Codec for MessagePack {
     }
 }
 
-/// Decodes bytes from the log, from a snapshot or from a reply, which an earlier release may have written.
+/// Decodes bytes from the log, from a snapshot or from a reply, which an earlier release may have
+/// written.
 pub(super) fn decode_stored<T: DeserializeOwned, C: Codec>(bytes: &[u8]) -> Result<T, String> {
     decode_as::<T, C>(Subject::Stored, bytes)
 }
@@ -160,25 +166,27 @@ pub(super) fn decode_as<T: DeserializeOwned, C: Codec>(
     Call { subject, ..Call::default() }.run(|| C::decode(bytes)).0
 }
 
-/// A value in each format that may carry it. Checking it does not need the value.
+/// A value encoded in each candidate format. The round-trip check needs only this, not the value,
+/// so it can run on another thread.
 pub(super) struct Unchecked {
     subject: Subject,
     compact: Vec<u8>,
     readable: Option<Vec<u8>>,
-    /// Only the default codec promises to keep every bit.
+    /// Digest of the original value. `None` for other codecs, which need not preserve a value
+    /// exactly.
     digest: Option<u64>,
 }
 
-/// Bytes from which their value comes back.
+/// An encoding that has passed the round-trip check.
 pub(super) struct Checked {
     pub(super) bytes: Vec<u8>,
-    /// The protocol version from which every member reads them. 0: any.
+    /// The protocol version that the cluster needs for these bytes, or 0 for any.
     pub(super) protocol: u32,
 }
 
 impl Unchecked {
     /// # Errors
-    /// Those of the codec.
+    /// If the codec fails.
     pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
         let encode = |formats| Call { formats, subject, shape: None }.run(|| C::encode(value));
         let (compact, shape) = encode(Formats::Compact);
@@ -199,16 +207,16 @@ impl Unchecked {
         self.compact.len() as u64
     }
 
-    /// Chooses the oldest format from which the value comes back.
+    /// Chooses the oldest format that preserves the value.
     ///
     /// # Errors
-    /// If the value comes back from neither format.
+    /// If neither format preserves the value.
     pub(super) fn check<T: Serialize + DeserializeOwned, C: Codec>(
         self,
     ) -> Result<Checked, String> {
         let checked = |bytes: Vec<u8>, protocol| {
             let back = decode_as::<T, C>(self.subject, &bytes)
-                .map_err(|reason| format!("its own bytes cannot be decoded ({reason})"))?;
+                .map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
             match self.digest {
                 Some(digest) if Shape::of(&back, self.subject.max_depth())?.digest != digest => {
                     Err(CHANGED.to_owned())
@@ -223,15 +231,15 @@ impl Unchecked {
     }
 }
 
-/// Encodes a value, and checks that it comes back.
+/// Encodes a value, and checks that it survives a round trip.
 pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
     value: &T,
 ) -> Result<Checked, String> {
     Unchecked::new::<T, C>(Subject::Message, value)?.check::<T, C>()
 }
 
-/// Encodes a reply. Every replica does that for each command, and a refusal would undo nothing. So it is checked only
-/// to choose between two formats.
+/// Encodes a reply. The round-trip check runs only to choose between two formats: every replica
+/// encodes every reply, and a failed check could not undo the command anyway.
 pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     reply: &T,
 ) -> Result<Vec<u8>, String> {

@@ -1,21 +1,23 @@
-//! How deeply MessagePack is nested, and enough stack for that depth. serde recurses once for each level.
+//! Limits the nesting depth of MessagePack values, and provides enough stack for it: serde recurses
+//! once per level.
 
-/// The most levels of arrays and maps in a new value. An enum variant with data is a map. A deeper value is refused.
-/// In docs/encoding.md.
+/// Maximum nesting of arrays and maps in a new command or reply; a deeper value is refused. An enum
+/// variant with data counts as a map. Documented in docs/encoding.md.
 pub(super) const MAX_DEPTH: usize = 1023;
-/// The same for a state, which cannot be refused before the log. Release 0.2 read [`MAX_DEPTH`] levels and did not count
-/// enums, so this is above what it has stored.
+/// Maximum nesting of a state. It is higher, because a state cannot be refused before it is
+/// committed, and because release 0.2 allowed [`MAX_DEPTH`] levels without counting enums.
 pub(super) const MAX_STATE_DEPTH: usize = 4095;
-/// The most levels in stored data, for which release 0.2 did not count enums. Its stacks overflowed far below this.
+/// Maximum nesting when decoding stored data. Release 0.2 did not count enums, but overflowed its
+/// stack far below this depth, so everything that it stored is accepted.
 pub(super) const MAX_STORED_DEPTH: usize = 100_000;
-/// So many levels fit on any stack.
+/// Nesting up to this depth fits on any stack.
 pub(super) const SHALLOW: usize = 16;
 /// Bytes of stack for each level: several times what an unoptimised build takes for a large struct.
 const STACK_PER_LEVEL: usize = 32 << 10;
 /// The largest stack, in bytes. Only the pages that are used take memory.
 const MAX_STACK: usize = 512 << 20;
 
-/// Runs work that recurses so many levels, on a new stack if the present one may be too small.
+/// Runs `work`, which recurses `depth` levels, on a new stack if the current one may be too small.
 pub(super) fn with_stack<R>(depth: usize, work: impl FnOnce() -> R) -> R {
     if depth <= SHALLOW {
         return work();
@@ -24,20 +26,20 @@ pub(super) fn with_stack<R>(depth: usize, work: impl FnOnce() -> R) -> R {
     stacker::maybe_grow(size, size, work)
 }
 
-/// Why a value is refused.
+/// The error message for a value that exceeds `limit`.
 pub(super) fn too_deep(limit: usize) -> String {
     format!(
         "it is nested more than {limit} levels deep: keep the parts of a recursive type in a list or a map"
     )
 }
 
-/// The depth of the first value in these bytes, measured without recursion, and the bytes after it. Malformed bytes count
-/// up to the fault, which the decoder reports.
+/// Returns the depth of the first value in `bytes`, measured without recursion, and the bytes after
+/// it. Malformed input is measured up to the error, which the decoder then reports.
 ///
 /// # Errors
-/// It is above `limit`.
+/// If the depth exceeds `limit`.
 pub(super) fn of_bytes(mut bytes: &[u8], limit: usize) -> Result<(usize, &[u8]), String> {
-    // How many values the innermost open level still has, and each level around it.
+    // Values remaining in the innermost open array or map, and in each enclosing one.
     let (mut left, mut outer, mut deepest) = (1_u64, Vec::new(), 0);
     while let Some(item) = next(&mut bytes) {
         left -= 1;
@@ -63,7 +65,7 @@ enum Item {
     Level(u64),
 }
 
-/// Takes one item off the front, by the table of formats in the MessagePack specification.
+/// Consumes one item, following the format table of the MessagePack specification.
 fn next(bytes: &mut &[u8]) -> Option<Item> {
     let marker = *bytes.split_off_first()?;
     let mut length = |size: usize| {

@@ -1,10 +1,12 @@
 //! Writes a 128-bit number as an ordinary integer if it fits into 64 bits.
 //!
-//! rmp-serde writes 16 bytes otherwise, which an untagged enum may take for a string. It reads both forms.
+//! rmp-serde writes 16 bytes otherwise, which an untagged enum may take for a string. It reads both
+//! forms.
 
 use serde::ser::{self, Serialize, Serializer};
 
-/// Wraps a value, a serializer, or the serializer of a value with parts.
+/// Wraps a value, a serializer or a compound serializer, so that nested 128-bit numbers are
+/// narrowed too.
 pub(super) struct Narrow<T>(pub(super) T);
 
 impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {
@@ -15,14 +17,14 @@ impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {
 
 type Name = &'static str;
 
-/// Methods for values without parts.
+/// Forwards the serializer methods for scalars.
 macro_rules! plain {
     ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
         fn $name(self, $($arg: $type),*) -> Result<S::Ok, S::Error> { self.0.$name($($arg),*) }
     )*};
 }
 
-/// Methods for values around one other.
+/// Forwards the serializer methods for `Some` and newtypes.
 macro_rules! around {
     ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
         fn $name<T: Serialize + ?Sized>(self, $($arg: $type,)* value: &T) -> Result<S::Ok, S::Error> {
@@ -31,7 +33,7 @@ macro_rules! around {
     )*};
 }
 
-/// Methods that begin a value with parts.
+/// Forwards the serializer methods that begin a compound value.
 macro_rules! begin {
     ($($kind:ident $name:ident($($arg:ident: $type:ty),*))*) => {$(
         type $kind = Narrow<S::$kind>;
@@ -39,7 +41,7 @@ macro_rules! begin {
     )*};
 }
 
-/// Wraps each part of such a value.
+/// Implements a compound serializer that wraps each element.
 macro_rules! parts {
     ($($kind:ident { $($name:ident($($field:ident)?))* })*) => {$(
         impl<S: ser::$kind> ser::$kind for Narrow<S> {

@@ -1,7 +1,8 @@
-//! Walks through a value before it is encoded: refuses what MessagePack cannot carry, and measures the rest.
+//! Walks a value before it is encoded: refuses what MessagePack cannot represent, and computes its
+//! depth and digest.
 //!
-//! MessagePack writes `None` and `()` as nil, and `Some(x)` as `x`. So `Some(None)` and `Some(())` would come back as
-//! `None`, and a replica that restores a snapshot would differ from the others.
+//! MessagePack writes `None` and `()` as nil, and `Some(x)` as `x`. So `Some(None)` and `Some(())`
+//! would come back as `None`, and a replica that restores a snapshot would differ from the others.
 
 use std::cell::Cell;
 
@@ -10,27 +11,29 @@ use serde::ser::{self, Error as _, Serialize, Serializer};
 
 use super::depth::{SHALLOW, too_deep};
 
-/// The most calls inside each other for each level. Options and newtypes are calls, but no levels.
+/// Maximum nested serializer calls per level of depth. Options and newtypes add a call, but no
+/// level.
 const CALLS_PER_LEVEL: usize = 8;
-/// With fewer bytes of stack left, the walk goes on with a new stack of `NEW_STACK` bytes.
+/// With less stack left than this, the walk continues on a new stack of `NEW_STACK` bytes.
 const RED_ZONE: usize = 128 << 10;
 const NEW_STACK: usize = 2 << 20;
 
-/// What a walk has found.
+/// The depth and digest of a value.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Shape {
     /// Levels of arrays and maps.
     pub(super) depth: usize,
     /// Whether it holds a type with a compact and a readable form, such as `IpAddr`.
     pub(super) has_two_forms: bool,
-    /// A hash of types, names and values. It ignores the order in maps and sequences, which hashed collections do not
-    /// keep. It is never stored.
+    /// A hash of types, names and values. It ignores the order in maps and sequences, which hashed
+    /// collections do not keep. It is never stored.
     pub(super) digest: u64,
 }
 
 impl Shape {
     /// # Errors
-    /// The value has more levels than `limit`, holds a `Some` that would be read as `None`, or fails to serialize.
+    /// The value has more levels than `limit`, holds a `Some` that would be read as `None`, or
+    /// fails to serialize.
     pub(super) fn of<T: Serialize + ?Sized>(value: &T, limit: usize) -> Result<Self, String> {
         let found = Found { limit, ..Found::default() };
         let walk = Walk { found: &found, depth: 0, calls: 0, in_some: false };
@@ -56,7 +59,7 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Enters a value with parts, which takes so many levels.
+    /// Enters a compound value that adds `levels` to the depth.
     fn begin(self, levels: usize, digest: u64) -> Result<Parts<'a>, Error> {
         let depth = self.depth + levels;
         if depth > self.found.limit {
@@ -84,7 +87,7 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// A value with parts, as far as it was walked.
+/// A compound value that is being walked.
 struct Parts<'a> {
     walk: Walk<'a>,
     digest: u64,
@@ -107,7 +110,7 @@ fn named(kind: u64, names: &[Name]) -> u64 {
     names.iter().fold(kind, |digest, name| mix_bytes(digest, name.as_bytes()))
 }
 
-// The number in each method below stands for the kind of value in the digest.
+// The constant in each method below tags the kind of value in the digest.
 
 macro_rules! numbers {
     ($($kind:literal $name:ident($type:ty))*) => {$(
@@ -115,7 +118,7 @@ macro_rules! numbers {
     )*};
 }
 
-/// Values whose parts have a fixed order.
+/// Implements the compound serializers whose elements have a fixed order.
 macro_rules! ordered {
     ($($kind:ident $name:ident($($field:ident)?))*) => {$(
         impl ser::$kind for Parts<'_> {

@@ -1,6 +1,8 @@
-//! The answers in a snapshot: a section in front of the state. `docs/snapshot-format.md` has it byte by byte.
+//! The idempotency section of a snapshot, which precedes the state. `docs/snapshot-format.md`
+//! describes the bytes.
 //!
-//! Invariant: without answers, a snapshot is exactly what the Store has written. So it opens in every release.
+//! Invariant: without cached keys, a snapshot is exactly what the Store wrote, so every release can
+//! read it. [`EscapeMagic`] handles the one exception.
 
 use std::io::{self, Cursor, Read, Write};
 use std::sync::Arc;
@@ -11,11 +13,11 @@ use crate::pb;
 use crate::store::stream::{Body, BoxError};
 use crate::zoo::{self, Bug};
 
-/// In front of the answers in a snapshot. Random, so that no state begins with it by chance.
+/// Marks the start of the section. It is random, so that no state begins with it by chance.
 pub(super) const MAGIC: [u8; 16] =
     *b"\x9d\x3a\xe1\x7c\x05\xb8\x4f\xd2\x61\xf6\x8e\x13\xca\x27\x90\x5b";
 
-/// Writes the answers: each with its length as u32 LE, then a length of 0.
+/// Writes the section: each record with its length as u32 LE, then a length of 0.
 pub(super) fn write(kept: &[Arc<pb::Kept>], out: &mut dyn Write) -> Result<(), BoxError> {
     out.write_all(&MAGIC)?;
     for kept in kept.iter().filter(|_| !zoo::has(Bug::AnswersLeftOut)) {
@@ -26,14 +28,15 @@ pub(super) fn write(kept: &[Arc<pb::Kept>], out: &mut dyn Write) -> Result<(), B
     Ok(out.write_all(&[0; 4])?)
 }
 
-/// Reads the answers in front of a state, and how many bytes they take. Returns the body of the state.
+/// Reads the section, if there is one. Returns its records, its size in bytes, and the rest of the
+/// body.
 pub(super) fn read(body: Body) -> io::Result<((Vec<pb::Kept>, u64), Body)> {
     let mut answers = Vec::new();
     let (total, body) = scan(body, |kept| answers.push(kept))?;
     Ok(((answers, total), body))
 }
 
-/// As [`read`], but passes each answer to `found` and keeps none.
+/// Like [`read`], but passes each record to `found` instead of collecting it.
 pub(super) fn scan(mut body: Body, mut found: impl FnMut(pb::Kept)) -> io::Result<(u64, Body)> {
     let mut first = Vec::new();
     (&mut body).take(MAGIC.len() as u64).read_to_end(&mut first)?;
@@ -56,10 +59,11 @@ pub(super) fn scan(mut body: Body, mut found: impl FnMut(pb::Kept)) -> io::Resul
     }
 }
 
-/// Writes a state without answers. If the state itself begins like answers, none are written in front of it.
+/// Writes a state that has no section. If the state happens to begin with [`MAGIC`], an empty
+/// section is written first.
 pub(super) struct EscapeMagic<'a> {
     out: &'a mut dyn Write,
-    /// The first bytes, until there are enough to tell.
+    /// The first bytes, buffered until they can be compared with [`MAGIC`].
     first: Vec<u8>,
 }
 

@@ -102,7 +102,8 @@ async fn a_snapshot_that_ends_in_the_answers_is_refused() {
     }
 }
 
-/// Whether a command is applied must not depend on the answers, which may differ between versions of a program.
+/// Whether a command is applied must not depend on the answers, which may differ between versions
+/// of a program.
 #[test]
 fn large_answers_are_dropped_and_their_keys_stay() {
     let mut cache = IdempotencyCache::default();

@@ -21,7 +21,8 @@ types! {
 
 const IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 
-/// The protocol version that the value needs, after a check that it comes back through the node and the bare codec.
+/// The protocol version that the value needs, after a check that it comes back through the node and
+/// the bare codec.
 fn carried<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) -> u32 {
     let checked = encode_checked::<T, MessagePack>(&value).unwrap();
     for bytes in [checked.bytes, MessagePack::encode(&value).unwrap()] {
