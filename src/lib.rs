@@ -119,6 +119,8 @@ mod manual {
     struct Tutorial;
     #[doc = include_str!("../docs/embedding.md")]
     struct Embedding;
+    #[doc = include_str!("../docs/coming-from.md")]
+    struct ComingFrom;
     #[doc = include_str!("../docs/reference.md")]
     struct Reference;
     #[doc = include_str!("../docs/stores.md")]
