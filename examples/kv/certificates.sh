@@ -4,8 +4,8 @@
 #   examples/kv/certificates.sh DIR kv-1 kv-2 10.0.0.3
 #
 # writes DIR/ca.pem, and DIR/kv-1.pem with DIR/kv-1.key, and so on. Called again, it uses the same CA. For
-# real nodes, keep DIR/ca.key where no node can read it: who has a certificate of this CA may join.
-# Names with commas between them share a certificate, which is called after the first: kv-1,kv-2,kv-3.
+# real nodes, keep DIR/ca.key where no node can read it: any holder of a certificate of this CA may join.
+# Names with commas between them share a certificate, which is named after the first: kv-1,kv-2,kv-3.
 set -euo pipefail
 
 [ $# -ge 2 ] || { sed -n '2,/^set/{s/^# \{0,1\}//p}' "$0" >&2; exit 2; }

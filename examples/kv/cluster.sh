@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# A cluster of kv processes on 127.0.0.1, for a script: start and end them, ask them as a user does,
+# A cluster of kv processes on 127.0.0.1, for a script: start and stop them, call them with curl,
 # write, and read back what was acknowledged. To be sourced, with `set -euo pipefail`; the script
 # then sets kv (the program) and peers (the flags that name them), and calls choose_ports.
 
-PATIENCE=60 # seconds that anything may take
-PAUSE=0.05  # between two looks
+PATIENCE=60 # the timeout of every step, in seconds
+PAUSE=0.05  # the polling interval
 BATCH=20    # keys written at each step
 READERS=8   # at a time
 
@@ -55,7 +55,7 @@ check() {
   pass "$what"
 }
 
-# soon WHAT COMMAND..: it must hold before the patience ends.
+# soon WHAT COMMAND..: it must hold before the timeout.
 soon() {
   local what=$1 deadline=$((SECONDS + PATIENCE))
   shift
@@ -80,7 +80,7 @@ exits() {
 is_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
 # Sets raft, moved and http: addresses without the last digit of the port, which is the node's id.
-# They lie below the ports that systems hand out for outgoing connections.
+# They are below the ephemeral ports.
 choose_ports() {
   local at tries n
   for ((tries = 0; tries < 100; tries++)); do
@@ -100,7 +100,7 @@ start_at() {
   start_as "$2" "$2" --raft-addr "$1{id}" --http-addr "$http{id}" --data-dir "$dir/node-{id}"
 }
 
-# start_as NAME ID FLAG..: a process that is called so here.
+# start_as NAME ID FLAG..: starts a process under this name.
 start_as() {
   local name=$1 id=$2
   shift 2
@@ -108,7 +108,7 @@ start_as() {
   pid[$name]=$!
 }
 
-# The machine is gone, at once.
+# Kills the process.
 crash() {
   kill -9 "${pid[$1]}"
   wait "${pid[$1]}" 2>/dev/null || true
@@ -133,7 +133,7 @@ ends() {
   unset "pid[$1]"
 }
 
-# said ID TEXT: the node's log has it.
+# said ID TEXT: the node's log contains the text.
 said() { grep -qF -- "$2" "$dir/node-$1.log"; }
 
 # -- what a user does with curl -------------------------------------------------------------------
@@ -198,7 +198,7 @@ leader_at() {
   printf '%s' "${line%% *}"
 }
 
-# health_has ID TEXT: what the node says of the health of its cluster has this.
+# health_has ID TEXT: the health that the node reports contains the text.
 # An unavailable one answers 503.
 health_has() {
   curl -sS --max-time 10 "$(at "$1")/health" >"$dir/health" 2>"$dir/answer" &&

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# The life of a cluster, on real processes: it is founded, grows from 1 to 3 to 5 nodes, machines
-# are replaced and moved, it shrinks, loses its majority for good, and is recovered. A client writes
+# The life cycle of a cluster on real processes: it bootstraps, grows from 1 to 3 to 5 nodes, machines
+# are replaced and moved, it shrinks, loses quorum permanently, and is recovered. A client writes
 # all the time; after every step each acknowledged write is read back from every node.
 #
 #   examples/kv/operations.sh [KV ADMIN]      the two programs; without them, cargo builds them
 #
-# What it does is what docs/operations.md and docs/recovery.md describe.
+# It follows docs/operations.md and docs/recovery.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -16,16 +16,16 @@ found_alone() {
   step 'a cluster of one'
   peers=(--peer "${raft}1")
   start 1
-  soon 'node 1 founded a cluster, and leads it' all_see 1 1
+  soon 'node 1 bootstrapped a cluster, and leads it' all_see 1 1
   check 'its health says so' health_has 1 'healthy'
   writes_through 1
   start_writer
   check 'the last voter may not be removed' answers 409 1 '/members/remove?id=1' 'last voter'
-  check 'a request without a node id is refused with what to write' \
+  check 'a request without a node id is rejected with a hint' \
     answers 400 1 /members/remove 'say which node: id=4'
-  check 'an address that is none is refused with what to write' \
+  check 'an invalid address is rejected with a hint' \
     answers 400 1 '/members/add?id=2&addr=nowhere' 'addr=HOST:PORT'
-  check 'who is no member cannot be promoted' answers 409 1 '/members/promote?id=9' 'no member'
+  check 'a non-member cannot be promoted' answers 409 1 '/members/promote?id=9' 'no member'
   verify one 1
 }
 
@@ -35,7 +35,7 @@ grow_to_three() {
   peers=(--peer "${raft}1" --peer "${raft}2" --peer "${raft}3")
   start 2
   start 3
-  soon 'nodes 2 and 3 came by themselves, caught up, and vote' all_see '1 2 3' 1 2 3
+  soon 'nodes 2 and 3 joined automatically, caught up, and vote' all_see '1 2 3' 1 2 3
   writes_through 1 2 3
   verify three 1 2 3
 }
@@ -44,7 +44,7 @@ grow_to_five() {
   step 'from 3 to 5: one added by name first, one that waits to be promoted'
   soon 'node 4 is expected, as a learner' \
     answers 200 2 "/members/add?id=4&addr=${raft}4&learner=1"
-  check 'it cannot vote before it is there' \
+  check 'it cannot vote before it has joined' \
     answers 409 1 '/members/promote?id=4' 'has not joined'
   start 4
   soon 'node 4 was promoted' answers 200 3 '/members/promote?id=4'
@@ -65,7 +65,7 @@ refuse_mistyped_id() {
   ends mistyped
   check 'it ends with an error' test "$ended" -ne 0
   check 'which says that there is such a member' said mistyped 'node 2 is a member already'
-  check 'node 2 is who it was' test "$(data_dir_of 1 2)" == "$before"
+  check 'node 2 is unchanged' test "$(data_dir_of 1 2)" == "$before"
   verify mistyped 1 2 3 4 5
 }
 
@@ -75,7 +75,7 @@ replace_machine() {
   crash 5
   rm -r "$dir/node-5"
   misses_5() { health_has "$(leader_at 1)" 'not heard from node 5'; }
-  soon 'the leader says who is missing' misses_5
+  soon 'the leader reports the missing node' misses_5
   soon 'node 6 is added, as a learner' answers 200 1 "/members/add?id=6&addr=${raft}6&learner=1"
   start 6
   soon 'node 6 replaced node 5' answers 200 2 '/members/replace?old=5&new=6'
@@ -93,13 +93,13 @@ readmit_wiped() {
   rm -r "$dir/node-3"
   start 3
   readmitted() { [[ $(data_dir_of 1 3) != "$before" ]] && all_see '1 2 3 4 6' 1 2 3 4 6; }
-  soon 'node 3 was let in again, as another directory, and votes' readmitted
+  soon 'node 3 rejoined with a new directory, and votes' readmitted
   writes_through 1 2 3 4 6
   verify wiped 1 2 3 4 6
 }
 
 hand_over() {
-  step 'leadership is handed over'
+  step 'leadership is transferred'
   leads() { [[ $(leader_at 1) == "$1" ]]; }
   local to leader
   leader=$(leader_at 1)
@@ -109,7 +109,7 @@ hand_over() {
   soon 'it hands over to any other' answers 200 4 /members/transfer
   does_not_lead() { ! leads "$to"; }
   soon "node $to leads no more" does_not_lead
-  check 'who is no member cannot lead' answers 409 1 '/members/transfer?to=9'
+  check 'a non-member cannot lead' answers 409 1 '/members/transfer?to=9'
   verify handed 1 2 3 4 6
 }
 
@@ -149,7 +149,7 @@ shrink_to_three() {
   peers=()
   for id in "${left[@]}"; do peers+=(--peer "$raft$id"); done
   start 7
-  soon 'node 7 comes' all_see "${left[*]} 7" "${left[@]}" 7
+  soon 'node 7 joins' all_see "${left[*]} 7" "${left[@]}" 7
   soon 'and leaves' answers 200 7 /leave
   ends 7
   check 'its process ends without an error' test "$ended" -eq 0
@@ -172,26 +172,26 @@ move_machine() {
 }
 
 lose_the_majority() {
-  step "two of three machines are lost for good; ${left[0]} is left"
+  step "two of three machines are lost permanently; ${left[0]} is left"
   survivor=${left[0]} returned=${left[1]}
   stop_writer
   cat "$dir/written" "$dir/steady" >"$dir/acknowledged"
   check 'the one that is left has all acknowledged writes' holds_all "$survivor" "$dir/acknowledged"
   crash "${left[1]}"
   crash "${left[2]}"
-  # One disk turns up again much later.
+  # One disk reappears much later.
   mv "$dir/node-$returned" "$dir/node-returned"
   rm -r "$dir/node-${left[2]}"
-  check 'no write is taken' takes_no_write "$survivor"
+  check 'no write is accepted' takes_no_write "$survivor"
   soon 'its health says so' health_has "$survivor" 'unavailable'
-  check 'and so does the code of the answer' gets 503 "$survivor" /health
-  check 'the tools refuse a directory that is used' \
+  check 'and so does the HTTP status' gets 503 "$survivor" /health
+  check 'the tools refuse a directory that is in use' \
     exits 1 'locked by another process' "$admin" recover "$dir/node-$survivor" --yes
   shut_down "$survivor"
 }
 
 recover() {
-  step 'what is left is looked at, and a new cluster is made of it'
+  step 'the survivor is inspected, and recovered as a new cluster'
   local here=$dir/node-$survivor
   check 'admin inspect: it is sound' exits 0 "node $survivor" "$admin" inspect "$here"
   check 'admin survey: a majority is missing' exits 3 'recover' "$admin" survey "$here"
@@ -203,23 +203,23 @@ recover() {
   verify recovered "$survivor"
   start 8
   start 9
-  soon 'nodes 8 and 9 came, and vote' all_see "$survivor 8 9" "$survivor" 8 9
+  soon 'nodes 8 and 9 joined, and vote' all_see "$survivor 8 9" "$survivor" 8 9
   verify regrown "$survivor" 8 9
 }
 
 refuse_returned() {
-  step "machine $returned turns up again, with the disk of the old cluster"
+  step "machine $returned comes back, with the disk of the old cluster"
   start_as "$returned" "$returned" --raft-addr "$raft{id}" --http-addr "$http{id}" \
     --data-dir "$dir/node-returned"
   turned_away() { said "$returned" 'this is cluster'; }
-  soon 'the others turn it away, and say which cluster they are' turned_away
-  check 'it takes no write' takes_no_write "$returned"
+  soon 'the others reject it, and name their cluster' turned_away
+  check 'it accepts no write' takes_no_write "$returned"
   check 'the cluster has not changed' all_see "$survivor 8 9" "$survivor" 8 9
   crash "$returned"
   start "$returned"
   local all
   all=$(printf '%s\n' "$survivor" "$returned" 8 9 | sort -n | xargs)
-  soon 'with an empty directory it comes as any other' all_see "$all" "$survivor" "$returned" 8 9
+  soon 'with an empty directory it joins like any new node' all_see "$all" "$survivor" "$returned" 8 9
   verify returned "$survivor" "$returned" 8 9
 }
 

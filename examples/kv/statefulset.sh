@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# A Kubernetes StatefulSet, played on one machine: every pod is a network namespace with a host name, a
-# volume, and an address that is another one at every start. A DNS server follows the pods, late. The flags
+# A Kubernetes StatefulSet, simulated on one machine: every pod is a network namespace with a host name, a
+# volume, and a new address at every start. A DNS server follows the pods with a delay. The flags
 # are those of kubernetes/kv.yaml. A client writes all the time; after every step each acknowledged write is
 # read back from every node.
 #
 #   examples/kv/statefulset.sh [--short] [KV]      the program; without it, cargo builds it
 #
 # With --short it ends after the rolling restart, before it scales.
-# What it does is what docs/kubernetes.md describes. It needs Linux, root, dnsmasq and openssl.
+# It follows docs/kubernetes.md. It needs Linux, root, dnsmasq and openssl.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -111,7 +111,7 @@ run_pods() {
     pod=kv-$((id - 1))
     take_address "$id"
     ip netns add "$pod"
-    # A hardware address that belongs to the address, so that no neighbour remembers another one.
+    # The MAC address is derived from the IP address, so that no ARP cache is stale.
     ip link add "$pod" type veth peer name eth0 address "02:42:00:00:00:${addr[$id]##*.}" netns "$pod"
     ip link set "$pod" master pods up
     ip -n "$pod" addr add "${addr[$id]}/24" dev eth0
@@ -225,7 +225,7 @@ rolling_restart() {
   : >"$dir/times"
   for id in 3 2 1; do
     mapfile -t others < <(printf '%s\n' 1 2 3 | grep -v "$id")
-    # A Service leaves a pod out as soon as it is to end.
+    # A Service drops a pod as soon as it is terminating.
     writes_through "${others[@]}"
     stop_pod "$id"
     start_pods "$id"
@@ -259,7 +259,7 @@ turn_on_tls() {
 scale_up() {
   step "from 3 to 5 ${more[*]}"
   start_pods 4 5
-  soon 'kv-3 and kv-4 come by themselves, and vote' all_see '1 2 3 4 5' 1 2 3 4 5
+  soon 'kv-3 and kv-4 join automatically, and vote' all_see '1 2 3 4 5' 1 2 3 4 5
   writes_through 1 2 3 4 5
   verify "$1" 1 2 3 4 5
 }

@@ -1,10 +1,11 @@
-//! The conformance suite of [`Store`]: checks that your state machine keeps the rules for replication.
+//! The conformance suite of [`Store`]: checks that your state machine keeps the rules for
+//! replication.
 //!
-//! Each seed gives a random log of commands, and random queries. Several Stores go through them in every
-//! way in which a node may use a Store: with single commands and with batches; with many queries and with
-//! none; with snapshots at any point, restored into new and used Stores; with crashes between any two
-//! calls. All of them must give the answers of the first one. A failure names the [`Law`], the seed and the
-//! step.
+//! Each seed gives a random log of commands, and random queries. Several Stores process them in
+//! every way that a node may use a Store: with single commands and with batches; with many queries
+//! and with none; with snapshots at any point, restored into new and used Stores; with crashes
+//! between any two calls. All of them must give the answers of the first one. A failure names the
+//! [`Law`], the seed and the step.
 //!
 //! For a Store in memory, pass a closure that creates an empty one to [`check`]:
 //!
@@ -93,7 +94,8 @@ pub enum Law {
     SnapshotIsPure,
     /// What `capture` has returned stays as it is while the Store applies more commands.
     ViewStaysAsItIs,
-    /// A new Store that has restored a snapshot gives the same answers as the Store that made the snapshot.
+    /// A new Store that has restored a snapshot gives the same answers as the Store that made the
+    /// snapshot.
     RestoreIsExact,
     /// `restore` replaces the whole previous state.
     RestoreReplaces,
@@ -107,7 +109,8 @@ pub enum Law {
     /// A durable Store belongs to its own data directory, also after it has restored a snapshot of
     /// another Store.
     KeepsItsDirectory,
-    /// `applied` never decreases, not even after a crash, and is never above what the Store was given.
+    /// `applied` never decreases, not even after a crash, and is never above what the Store was
+    /// given.
     AppliedIsTrue,
     /// The result of `check` depends only on the bytes of the command.
     CheckIsPure,
@@ -141,7 +144,7 @@ impl fmt::Display for Law {
 pub struct Broken {
     /// The broken law.
     pub law: Law,
-    /// The seed that showed it. Run only this seed to repeat the failure.
+    /// The seed that exposed it. Run only this seed to repeat the failure.
     pub seed: u64,
     /// The number of log entries that were applied before.
     pub step: usize,
@@ -170,7 +173,7 @@ impl std::error::Error for Broken {}
 ///
 /// # Panics
 /// If the Store breaks a law. The message names the law, the seed and the step.
-#[expect(clippy::panic, reason = "a suite tells what failed by panicking")]
+#[expect(clippy::panic, reason = "a test suite reports failures by panicking")]
 pub fn check<S: Store>(
     new: impl FnMut() -> S + Send + 'static,
     command: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,
@@ -209,7 +212,7 @@ pub fn find<S: Store>(
 ///
 /// # Panics
 /// If the Store breaks a law. The message names the law, the seed and the step.
-#[expect(clippy::panic, reason = "a suite tells what failed by panicking")]
+#[expect(clippy::panic, reason = "a test suite reports failures by panicking")]
 pub fn check_durable<S: Store>(
     open: impl FnMut(usize) -> S + Send + 'static,
     command: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,

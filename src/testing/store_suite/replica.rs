@@ -19,12 +19,12 @@ use crate::types::{Incarnation, Index};
 /// A broken law, before the seed and the step are added.
 pub(super) type Fault = (Law, String);
 
-/// How far a seed has come, and the record of its calls.
+/// The progress of a seed, and the record of its calls.
 #[derive(Debug)]
 pub(super) struct Progress {
     pub(super) calls: Calls,
     pub(super) seed: u64,
-    /// How many entries have been applied since the present Store began.
+    /// How many entries have been applied since the current Store was created.
     pub(super) step: Cell<usize>,
 }
 

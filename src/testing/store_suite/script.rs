@@ -6,11 +6,11 @@ use crate::rng::Rng;
 use crate::store::{Command, Context, Store};
 use crate::types::Index;
 
-/// The most log entries of a seed.
+/// The maximum number of log entries per seed.
 const ENTRIES: u64 = 24;
-/// The most commands of an entry.
+/// The maximum number of commands per entry.
 const COMMANDS: u64 = 4;
-/// How many queries show the state.
+/// The number of queries that sample the state.
 const QUERIES: usize = 8;
 /// How often a command is drawn until one passes `check`.
 const DRAWS: usize = 1000;

@@ -1,4 +1,5 @@
-//! The ways in which the Stores of a seed are used. Each result is compared with that of the first Store.
+//! The ways in which the Stores of a seed are used. Each result is compared with that of the first
+//! Store.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -21,7 +22,7 @@ const RESTORES: u64 = 3;
 const KEPT: &str = "If it keeps its state on disk, it must implement applied, and is checked by \
                     check_durable";
 
-/// Clocks in milliseconds differ after this time.
+/// Long enough for a clock with millisecond resolution to advance.
 const TWO_MOMENTS: Duration = Duration::from_millis(2);
 
 /// The most common reasons why two replicas differ.
@@ -243,8 +244,8 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         Ok(())
     }
 
-    /// Compares what two Stores write into their snapshots after the same commands. A Store that keeps the
-    /// time of its machine may show it to clients only much later.
+    /// Compares what two Stores write into their snapshots after the same commands. A Store that
+    /// keeps the time of its machine may show it to clients only much later.
     async fn twin_state(&mut self) -> Result<(), Fault> {
         let first = self.whole_life().await?;
         let mut restored = self.fresh().await?;
