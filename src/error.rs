@@ -4,6 +4,7 @@
 //! answers ([`Error::outcome`]), and every variant gives one of them.
 
 mod codes;
+pub(crate) mod legacy;
 
 use std::fmt::Display;
 use std::path::PathBuf;

@@ -30,14 +30,13 @@ use crate::driver::metrics::spans;
 use crate::driver::reachability::outcomes::Path;
 use crate::driver::reachability::patience;
 use crate::driver::shared::{Keeper, Phase, Shared};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, legacy};
 use crate::node::envelope::{self, V2};
 use crate::node::event::{Again, Applied, Event, Freshness, Proposal, Read};
 use crate::reply::clock::{self, Time};
 use crate::reply::{Reply, Waiter};
 use crate::status::alarm::Kind;
 use crate::status::{LeaderChange, Role, Status};
-use crate::store::idempotency::ANSWER_DROPPED;
 use crate::types::{Index, NodeId};
 
 /// How fresh the answer of a query must be.
@@ -151,10 +150,7 @@ impl Mailbox {
         let program = if is_first { self.shared.config.program_version } else { 0 };
         let left = self.await_versions(V2, program).await?;
         let waiter = self.post(data, true)?;
-        match self.settle(waiter, left).await {
-            Err(Error::Rejected(reason)) if reason == ANSWER_DROPPED => Err(Error::ReplyLost),
-            answer => Ok(answer?.into()),
-        }
+        Ok(self.settle(waiter, left).await.map_err(legacy::keyed_error)?.into())
     }
 
     /// Waits until every member knows these versions of the protocol and of the user's program. Returns what is left

@@ -2,6 +2,7 @@
 
 pub(crate) mod alarm;
 mod health;
+mod remedy;
 
 use std::fmt;
 
@@ -11,6 +12,7 @@ use crate::types::{Index, NodeId, Term};
 use alarm::{Alarm, Kind};
 pub use health::{Health, Level, Problem};
 pub(crate) use health::{NO_FIRST_SNAPSHOT, time as span};
+pub(crate) use remedy::Audience;
 
 /// What this node is right now (raft-rs `StateRole`, and learners told apart).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
@@ -263,9 +265,14 @@ impl Status {
 
     /// The health that follows from the other fields and these alarms.
     pub(crate) fn health_with(&self, alarms: &[Alarm]) -> Health {
-        let mut health =
-            health::evaluate(self, alarms.iter().any(|a| a.kind == Kind::VolatileNoQuorum));
-        alarm::add(if self.role == Role::Stopped { &[] } else { alarms }, &mut health);
+        self.health_for(Audience::Program, alarms)
+    }
+
+    /// The same, with remedies for this audience.
+    pub(crate) fn health_for(&self, audience: Audience, alarms: &[Alarm]) -> Health {
+        let volatile = alarms.iter().any(|alarm| alarm.kind == Kind::VolatileNoQuorum);
+        let mut health = health::evaluate(self, audience, volatile);
+        alarm::add(if self.role == Role::Stopped { &[] } else { alarms }, audience, &mut health);
         health
     }
 

@@ -9,6 +9,7 @@ pub(crate) mod staging;
 mod trial;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::join_all;
 use slog::{info, warn};
@@ -17,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::lifecycle::open::random_number;
 use super::requests::caller::Caller;
 use super::shared::Shared;
-use crate::error::{Error, Leader, Result};
+use crate::error::{Error, Leader, Result, legacy};
 use crate::pb::restore::Step;
 use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::outcomes;
@@ -35,6 +36,8 @@ pub(crate) struct Restore {
     caller: Caller,
     membership: Membership,
     number: u64,
+    /// Whether a member has refused a step for lack of disk space.
+    lacks_space: AtomicBool,
 }
 
 impl Restore {
@@ -47,7 +50,8 @@ impl Restore {
                 "every member needs the backup, and node {node_id} has not joined: start it or remove it"
             )));
         }
-        Ok(Self { shared, caller, membership, number: random_number()?.max(1) })
+        let number = random_number()?.max(1);
+        Ok(Self { shared, caller, membership, number, lacks_space: AtomicBool::new(false) })
     }
 
     /// Returns the index of the entry when that is committed. If `given_up` says so before the leader is asked,
@@ -65,11 +69,11 @@ impl Restore {
             self.ask_leader(self.number, &given_up).await
         };
         let replaced = steps.await;
-        if let Err(error) = &replaced {
+        if replaced.is_err() {
             // A member that misses this removes its part of the file later.
             join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
             // The file of an earlier try may be what takes the room.
-            if finishes || error.to_string().contains(staging::LACKS_ROOM) {
+            if finishes || self.lacks_space.load(Ordering::Relaxed) {
                 self.drop_files().await;
             }
         }
@@ -150,25 +154,32 @@ impl Restore {
         let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
         let request = pb::Restore { membership, number, to, step: Some(step) };
         let view = self.shared.view();
-        if view.cluster().is_some_and(|(_, me)| me == to) {
-            return staging::serve(&self.shared, request).await;
-        }
-        let addr = view.reach(Leader { id: member.node_id, addr: member.addr.clone() }).addr;
-        let request = pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
-        let (cluster, timeout) = (self.membership.cluster_id, self.shared.config.request_timeout);
-        match self.caller.send(&addr, Some(cluster), request, timeout).await {
+        let response = if view.cluster().is_some_and(|(_, me)| me == to) {
+            Ok(staging::respond(&self.shared, request).await.kind)
+        } else {
+            let addr = view.reach(Leader { id: member.node_id, addr: member.addr.clone() }).addr;
+            let request =
+                pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
+            let (cluster, timeout) =
+                (self.membership.cluster_id, self.shared.config.request_timeout);
+            self.caller.send(&addr, Some(cluster), request, timeout).await
+        };
+        match response {
             Ok(Some(Answer::Done(done))) => Ok(done.index),
             Ok(Some(Answer::Refused(refused))) if refused.code() == Code::Invalid => {
                 Err(Error::Invalid(refused.message))
             }
-            Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
+            Ok(Some(Answer::Refused(refused))) => {
+                self.lacks_space.fetch_or(legacy::is_no_space(&refused), Ordering::Relaxed);
+                Err(outcomes::error(&refused, 0, 0))
+            }
             Ok(_) => Err(Error::unknown("the answer is of another kind")),
             Err(e @ TransportError::Lost { .. }) => Err(Error::unknown(e.to_string())),
             Err(TransportError::Unreachable { addr, reason }) => {
                 Err(Error::Unreachable { addr, reason })
             }
             Err(TransportError::Refused(r)) => {
-                Err(Error::Unreachable { addr, reason: r.to_string() })
+                Err(Error::Unreachable { addr: member.addr.clone(), reason: r.to_string() })
             }
         }
     }

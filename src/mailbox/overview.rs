@@ -10,54 +10,18 @@ use serde::Serialize;
 use super::Mailbox;
 use crate::error::Leader;
 use crate::pb::{self, outcome, response};
+use crate::status::Audience;
 
 const NULL: &str = "null";
 
 /// How long a node waits for the view of another one.
 const PATIENCE: Duration = Duration::from_millis(1500);
 
-/// Calls of the library, and the commands of `raftctl` that make them. A longer name stands before its prefix.
-const COMMANDS: [(&str, &str); 12] = [
-    (", another)", ", NEW)"),
-    ("Mailbox::add_voter", "raftctl add ID ADDR"),
-    ("Mailbox::promote", "raftctl promote"),
-    ("Mailbox::remove", "raftctl remove"),
-    ("Mailbox::replace", "raftctl replace"),
-    ("Mailbox::restore_foreign", "raftctl restore --foreign"),
-    ("Mailbox::reset_time", "raftctl reset-time"),
-    ("Mailbox::transfer_leadership to", "raftctl transfer ID, with the id of"),
-    ("Mailbox::transfer_leadership", "raftctl transfer"),
-    ("raftline::offline::recover_as", "raftctl recover --node"),
-    ("raftline::offline::recover", "raftctl recover"),
-    ("raftline::offline::set_addresses", "raftctl addresses"),
-];
-
-/// The same text for somebody who has `raftctl` and no compiler: `Mailbox::remove(3)` becomes `raftctl remove 3`.
-pub(super) fn for_operators(text: &str) -> String {
-    COMMANDS.iter().fold(text.to_owned(), |text, (call, command)| {
-        let mut parts = text.split(call);
-        let first = parts.next().unwrap_or_default().to_owned();
-        parts.fold(first, |told, rest| {
-            match rest.strip_prefix('(').and_then(|r| r.split_once(')')) {
-                Some((arguments, rest)) => {
-                    format!("{told}{command} {}{rest}", arguments.replace(',', ""))
-                }
-                None => format!("{told}{command}{rest}"),
-            }
-        })
-    })
-}
-
 impl Mailbox {
     /// The published status, which is there also while the disk holds the event loop up.
     fn own_view(&self, charts: bool) -> String {
         let status = self.shared.status.borrow().clone();
-        let mut health = status.health();
-        health.summary = for_operators(&health.summary);
-        health
-            .problems
-            .iter_mut()
-            .for_each(|problem| problem.remedy = for_operators(&problem.remedy));
+        let health = status.health_for(Audience::Operator, &status.alarms());
         let view = self.shared.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights: BTreeMap<_, _> =
@@ -131,13 +95,5 @@ mod tests {
     fn any_text_of_any_length_stays_text() {
         let text = "\"}\n\u{0}\\ä</script>".repeat(2000);
         assert_eq!(serde_json::from_str::<String>(&super::json(&text)).ok(), Some(text));
-    }
-
-    #[test]
-    fn calls_become_commands() {
-        let told = super::for_operators(
-            "Mailbox::replace(1, 4), or Mailbox::remove(1) (Mailbox::add_voter)",
-        );
-        assert_eq!(told, "raftctl replace 1 4, or raftctl remove 1 (raftctl add ID ADDR)");
     }
 }

@@ -14,7 +14,6 @@ use bytes::Bytes;
 use slog::info;
 
 use super::Mailbox;
-use super::overview::for_operators;
 use crate::driver::requests::handler::Orders;
 use crate::error::{Error, Result};
 use crate::logger::ALWAYS;
@@ -126,7 +125,7 @@ impl Orders for Remote {
             Err(error) => {
                 let code =
                     if error.outcome_unknown() { Code::UnknownOutcome } else { Code::Invalid };
-                let message = for_operators(&error.to_string());
+                let message = error.to_string();
                 response::Kind::Refused(pb::Refused {
                     code: code.into(),
                     message,

@@ -94,7 +94,7 @@ impl Mailbox {
         if theirs != ours && !foreign {
             return Err(Error::Invalid(format!(
                 "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the same program, use \
-                 Mailbox::restore_foreign"
+                 Mailbox::restore_foreign, or raftctl restore --foreign"
             )));
         }
         // So that this node knows the present members.

@@ -6,7 +6,7 @@
 //! Invariant: no other text of a `Health` contains [`START`], so a message of a Store or of a peer never
 //! becomes an alarm.
 
-use super::{Health, Level, Problem};
+use super::{Audience, Health, Level, Problem};
 use crate::types::NodeId;
 
 /// What precedes the code of an alarm in the text of a `Health`.
@@ -53,7 +53,7 @@ impl Kind {
         Self::VolatileNoQuorum,
     ];
 
-    fn wording(self) -> Wording {
+    fn wording(self, audience: Audience) -> Wording {
         match self {
             Self::CallsFail => Wording {
                 code: "calls-fail",
@@ -78,7 +78,10 @@ impl Kind {
                 code: "time-ahead",
                 level: Level::Degraded,
                 summary: "the agreed time stands still",
-                remedy: "if the clocks are right, set the agreed time back: Mailbox::reset_time",
+                remedy: match audience {
+                    Audience::Program => "if the clocks are correct, call Mailbox::reset_time",
+                    Audience::Operator => "if the clocks are correct, run raftctl reset-time",
+                },
             },
             Self::OutOfFiles => Wording {
                 code: "out-of-files",
@@ -125,22 +128,24 @@ pub(super) fn parse(health: &str) -> Vec<Alarm> {
     let alarm = |text: &str| {
         let (head, rest) = text.split_once("] ")?;
         let (code, node) = head.split_once(' ')?;
-        let kind = Kind::ALL.into_iter().find(|kind| kind.wording().code == code)?;
-        let (detail, _) = rest.split_once(&format!(" ({})", kind.wording().remedy))?;
+        let kind =
+            Kind::ALL.into_iter().find(|kind| kind.wording(Audience::Program).code == code)?;
+        let (detail, _) =
+            rest.split_once(&format!(" ({})", kind.wording(Audience::Program).remedy))?;
         Some(Alarm { kind, node: node.parse().ok()?, detail: detail.to_owned() })
     };
     health.split(START).skip(1).filter_map(alarm).collect()
 }
 
 /// Adds alarms to what the fields of a status show.
-pub(super) fn add(alarms: &[Alarm], health: &mut Health) {
+pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut Health) {
     escape(&mut health.summary);
     for problem in &mut health.problems {
         escape(&mut problem.what);
         escape(&mut problem.remedy);
     }
     for Alarm { kind, node, detail } in alarms {
-        let Wording { code, level, summary, remedy } = kind.wording();
+        let Wording { code, level, summary, remedy } = kind.wording(audience);
         let mut detail = detail.clone();
         escape(&mut detail);
         let what = format!("[{code} {node}] {detail}");
@@ -179,7 +184,7 @@ mod tests {
             status.snapshot_failure = "no space".to_owned();
             status.reword();
             assert_eq!(status.alarms(), alarms);
-            assert_eq!(status.health().level, kind.wording().level);
+            assert_eq!(status.health().level, kind.wording(Audience::Program).level);
             assert_eq!(status.health().to_string(), status.health);
             status.set_alarms(&[]);
             assert_eq!(status.alarms(), []);

@@ -10,13 +10,13 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::{MemberStatus, Replication, Role, Status, VotingRole};
+use super::remedy::Action;
+use super::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::NodeId;
 
 /// What to do if a node has joined and no snapshot arrives.
 pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to the address of this \
     node, Config::advertise_addr; the health of the leader has the reason";
-const CHECK_NETWORK: &str = "if they are still running, check the network between the nodes";
 
 /// How well a cluster is, the worst last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -90,17 +90,17 @@ impl fmt::Display for Health {
 }
 
 /// `volatile`: the cluster has no data directories to recover from.
-pub(super) fn evaluate(s: &Status, volatile: bool) -> Health {
+pub(super) fn evaluate(s: &Status, to: Audience, volatile: bool) -> Health {
     let mut health = match s.role {
         Role::Stopped => said(Level::Unavailable, "stopped"),
         _ if s.removed => removed(s),
         Role::Starting => starting(s),
-        Role::Leader => leading(s, volatile),
+        Role::Leader => leading(s, to, volatile),
         Role::Follower | Role::Learner | Role::PreCandidate | Role::Candidate => {
-            if s.leader_id == 0 { leaderless(s, volatile) } else { following(s) }
+            if s.leader_id == 0 { leaderless(s, to, volatile) } else { following(s) }
         }
     };
-    own::add(s, &mut health);
+    own::add(s, to, &mut health);
     health
 }
 
@@ -166,7 +166,7 @@ pub(super) fn lacks_quorum(s: &Status) -> bool {
     is_member && (s.is_leader() || !s.has_leader()) && spare(s, |m| m.reachable != Some(false)) < 0
 }
 
-fn leading(s: &Status, volatile: bool) -> Health {
+fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
     let receives = |m: &MemberStatus| m.replication == Some(Replication::Snapshot);
     let there = |m: &MemberStatus| m.reachable != Some(false) && !receives(m);
     let sure = spare(s, |m| there(m) && m.acknowledges == Some(true));
@@ -176,8 +176,9 @@ fn leading(s: &Status, volatile: bool) -> Health {
     // Whoever fails, one must remain whose Store keeps up: the others commit, and answer late.
     let keep_up = s.members.iter().filter(|m| m.voter && there(m) && !m.store_lags).count();
     let spare = spare.min((keep_up as i64 - 1).max(0));
-    let mut problems: Vec<Problem> = s.members.iter().filter_map(|m| about(s, m, spare)).collect();
-    problems.extend(left_over(s));
+    let mut problems: Vec<Problem> =
+        s.members.iter().filter_map(|m| about(s, to, m, spare)).collect();
+    problems.extend(left_over(s, to));
     let level = match spare {
         ..0 => Level::Unavailable,
         0 if !problems.is_empty() => Level::AtRisk,
@@ -187,25 +188,24 @@ fn leading(s: &Status, volatile: bool) -> Health {
     let voters = s.members.iter().filter(|m| m.voter).count();
     let mut summary = match level {
         Level::Unavailable => "this node leads, and nothing can be committed".to_owned(),
-        Level::Healthy if voters < 3 => {
-            "every member is reachable; voters that may fail: 0, with three of them 1 \
-             (Mailbox::add_voter)"
-                .to_owned()
-        }
+        Level::Healthy if voters < 3 => format!(
+            "every member is reachable; voters that may fail: 0, with three of them 1 ({})",
+            to.name(Action::AddVoter)
+        ),
         Level::Healthy => format!("every member is reachable; voters that may fail: {spare}"),
         Level::Degraded | Level::AtRisk => format!("voters that may fail besides: {spare}"),
     };
     if is_joint(s) {
         summary += ", while the members change: the old and the new voters each need a majority";
     }
-    let lost = (spare < 0).then(|| majority_missing(-spare, volatile));
+    let lost = (spare < 0).then(|| quorum_missing(-spare, to, volatile));
     let problems = lost.into_iter().chain(problems).collect();
     Health { level, spare: Some(usize::try_from(spare).unwrap_or(0)), summary, problems }
 }
 
 /// Of one or two voters none may fail. Who founded so has chosen it; where there were more, one is
 /// missing, and whoever restarts the next node stops the cluster.
-fn left_over(s: &Status) -> Option<Problem> {
+fn left_over(s: &Status, to: Audience) -> Option<Problem> {
     let voters = s.members.iter().filter(|m| m.voter).count();
     let what = match voters {
         1 => "one voter is left of a cluster that had more members: it must not fail".to_owned(),
@@ -213,40 +213,53 @@ fn left_over(s: &Status) -> Option<Problem> {
             .to_owned(),
         _ => return None,
     };
-    let remedy = "with three voters one may: Mailbox::add_voter".to_owned();
+    let remedy = format!("with three voters one may: {}", to.name(Action::AddVoter));
     (s.departed > 0).then_some(Problem { node: 0, what, remedy })
 }
 
-/// No majority, whoever leads: so many more are needed.
-fn majority_missing(lacking: i64, volatile: bool) -> Problem {
+/// The leader reaches `lacking` voters fewer than a quorum.
+fn quorum_missing(lacking: i64, to: Audience, volatile: bool) -> Problem {
     let what = format!("a majority of the voters is missing: {lacking} more must be reached");
-    let remedy = "start them again, or mend the network; if they run at new addresses that nobody here \
-        knows, tell where: raftline::offline::set_addresses; if they are lost for good, stop all and \
-        recover from the most advanced data directory: raftline::offline::recover, docs/recovery.md";
-    Problem { node: 0, what, remedy: if volatile { CHECK_NETWORK } else { remedy }.to_owned() }
+    Problem { node: 0, what, remedy: restore_quorum(to, volatile) }
 }
 
-/// Too few answer when this node asks for votes. That is no proof: who hears a leader does not answer.
-fn unanswered(lacking: i64, volatile: bool) -> Problem {
+/// Too few voters answer the vote requests of this node. That does not prove that they are down: a
+/// voter that hears a leader ignores them.
+fn unanswered(lacking: i64, to: Audience, volatile: bool) -> Problem {
     let what = format!(
         "too few voters answer this node, {lacking} more must: they are down, cannot be reached, or follow \
          a leader that this node cannot hear"
     );
-    let remedy = "ask one of the others for its status. If they have a leader, mend the network to \
-        this node; if they are down, start them; if they run at new addresses that nobody here knows, \
-        tell where: raftline::offline::set_addresses; only if a majority is lost for good, stop all \
-        and recover: raftline::offline::recover, docs/recovery.md";
-    Problem { node: 0, what, remedy: if volatile { CHECK_NETWORK } else { remedy }.to_owned() }
+    let remedy = format!(
+        "check the status of another node. If it has a leader, fix the network to this node; \
+         otherwise, {}",
+        restore_quorum(to, volatile)
+    );
+    Problem { node: 0, what, remedy }
+}
+
+fn restore_quorum(to: Audience, volatile: bool) -> String {
+    if volatile {
+        return "if the missing voters are running, fix the network".to_owned();
+    }
+    format!(
+        "start the missing voters, or fix the network; if their addresses have changed, set the new \
+         ones: {}; only if a quorum is permanently lost, stop all nodes and recover from the most \
+         up-to-date data directory: {}, docs/recovery.md",
+        to.name(Action::SetAddresses),
+        to.name(Action::Recover)
+    )
 }
 
 /// What the leader finds wrong with a member.
-fn about(s: &Status, m: &MemberStatus, spare: i64) -> Option<Problem> {
+fn about(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Option<Problem> {
     let MemberStatus { id, addr, .. } = m;
+    let remove = || to.name(Action::Remove(*id));
     let problem = |what: String, remedy: String| Some(Problem { node: *id, what, remedy });
     if m.incarnation.is_empty() {
         return problem(
             format!("node {id} at {addr} was added, and its data directory has not joined yet"),
-            format!("start it, or Mailbox::remove({id})"),
+            format!("start it, or {}", remove()),
         );
     }
     if m.reachable == Some(false) {
@@ -264,10 +277,11 @@ fn about(s: &Status, m: &MemberStatus, spare: i64) -> Option<Problem> {
             }
             true => format!(
                 "start it if it does not run, with an empty data directory only if its disk is lost; \
-                 if the machine does not come back, Mailbox::replace({id}, another) or \
-                 Mailbox::remove({id})"
+                 if the machine does not come back, {} or {}",
+                to.name(Action::Replace(*id)),
+                remove()
             ),
-            false => format!("start it if it does not run, or Mailbox::remove({id})"),
+            false => format!("start it if it does not run, or {}", remove()),
         };
         return problem(silence(s, m), remedy);
     }
@@ -397,7 +411,7 @@ fn following(s: &Status) -> Health {
     health
 }
 
-fn leaderless(s: &Status, volatile: bool) -> Health {
+fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
     // Before a restart there may have been none either.
     let since = if s.leader_ms >= s.up_ms { " since this node started," } else { "" };
     let none = format!("no leader is known{since} for {}", time(s.leader_ms));
@@ -414,7 +428,7 @@ fn leaderless(s: &Status, volatile: bool) -> Health {
     }
     let lacking = -spare(s, |m| m.reachable != Some(false));
     health.problems.push(if lacking > 0 {
-        unanswered(lacking, volatile)
+        unanswered(lacking, to, volatile)
     } else if s.role == Role::Learner {
         let what = "a learner takes no part in elections and cannot tell why".to_owned();
         Problem { node: 0, what, remedy: "ask a voter for its status".to_owned() }

@@ -21,6 +21,7 @@ use sha2::{Digest as _, Sha256};
 use super::feed::Feed;
 use super::stream::{Capture, Snapshot};
 use super::{Command, SnapshotCheck, Store, panic_text};
+use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
 use crate::pb::{self, kept::Answer};
 use crate::types::{Incarnation, Index};
@@ -47,8 +48,6 @@ const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempot
     Store that persists its own state cannot take over. Run the previous version of the program, \
     wait until a day has passed since the last command with a key, apply another command, and call \
     Mailbox::snapshot_now on every node";
-/// The mailbox tells the caller of it as [`Error::ReplyLost`].
-pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied before, and its answer is no longer known: read the state";
 
 /// The cached keys and their replies, oldest first. Records are numbered consecutively from
 /// `first`.

@@ -18,18 +18,6 @@ use serde_json::Value;
 /// How long a node may take for an answer that needs no work.
 const QUICK: Duration = Duration::from_secs(5);
 
-/// What the transport says to a node, and what that means here.
-const FLAGS: [(&str, &str); 5] = [
-    ("set Config::tls on the node that connects", "give --cert, --key and --ca"),
-    ("set Config::tls there", "leave out --cert, --key and --ca, or turn TLS on there"),
-    ("Config::tls of this node", "--ca"),
-    (
-        "give all nodes certificates of one CA",
-        "use the CA of the cluster, and a certificate that it has signed",
-    ),
-    ("path in Config::tls", "path in --cert, --key or --ca"),
-];
-
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
     /// The raft address of any node, host:port. Of several, with commas, the first that reaches its leader is used.
@@ -166,14 +154,17 @@ impl Target {
             .ok_or_else(|| Usage("name a node: --at HOST:PORT".to_owned()))
     }
 
+    /// The errors of the transport name `Config::tls`, for which raftctl has flags.
     fn explain(&self, failures: &[String]) -> String {
-        let told =
-            FLAGS.iter().fold(failures.join("; "), |told, (field, flag)| told.replace(field, flag));
-        // With TLS 1.3, the refusal of our certificate may be lost behind the end of the connection.
-        if matches!(self.tls(), Ok(Some(_))) && told.contains("transport error") {
-            return format!("{told}. If the node has refused --cert, its log says why");
-        }
-        told
+        let hint = match self.tls() {
+            // With TLS 1.3, the rejection of our certificate may be lost when the connection ends.
+            Ok(Some(_)) => {
+                "For raftctl, Config::tls means --cert, --key and --ca; leave them out if the \
+                 cluster uses no TLS. If the node has rejected --cert, its log has the reason"
+            }
+            _ => "If the cluster uses TLS, give --cert, --key and --ca",
+        };
+        format!("{}. {hint}", failures.join("; "))
     }
 }
 

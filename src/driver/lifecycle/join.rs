@@ -39,7 +39,7 @@ const PATIENCE: Duration = Duration::from_millis(250);
 /// seconds, even on loopback.
 const REFUSAL_DELAY: Duration = Duration::from_millis(if cfg!(windows) { 2200 } else { 0 });
 /// Timeout for one node when many are asked. It is longer than [`REFUSAL_DELAY`], so that a closed
-/// port is reported as such, and a name whose first IP address is closed still gets an answer.
+/// port is reported as refused, and not as a timeout.
 pub(crate) const INFO_TIMEOUT: Duration = Duration::from_secs(2).saturating_add(REFUSAL_DELAY);
 /// The longest time between two attempts of a member to reconnect to a peer: its backoff, and the
 /// attempt that fails.

@@ -301,10 +301,7 @@ impl Handler for PeerHandler {
             return orders.carry_out(&request.order).await;
         }
         if let (None, Some(restore)) = (&request.kind, request.restore) {
-            return match staging::serve(&self.shared, *restore).await {
-                Ok(index) => respond(Answer::Done(pb::Done { index, waits: None })),
-                Err(e) => outcomes::refused(&e, self.hint()),
-            };
+            return staging::respond(&self.shared, *restore).await;
         }
         let Some(kind) = request.kind else {
             let e = Error::Membership("a request of an unknown kind".to_owned());

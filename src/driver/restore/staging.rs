@@ -13,11 +13,13 @@ use super::trial::Trial;
 use crate::config::Config;
 use crate::driver::lifecycle::open::blocking;
 use crate::driver::shared::{Keeper, Phase, Shared};
+use crate::error::legacy::NO_SPACE_FOR_BACKUP;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::node::event::Event;
 use crate::offline::numbering;
-use crate::pb::{self, restore::Step};
+use crate::pb::{self, response::Kind as Answer, restore::Step};
+use crate::replica::outcomes;
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::stream::BoxError;
 use crate::tasks;
@@ -25,7 +27,6 @@ use crate::types::{BackupId, Index, SnapshotMeta, Term};
 
 const SILENCE: Duration = Duration::from_secs(60);
 
-pub(super) const LACKS_ROOM: &str = "its disk lacks room for twice the backup";
 const LATE: &str = "the members have changed meanwhile: restore it again";
 
 /// See the module documentation.
@@ -57,12 +58,30 @@ pub(super) fn takeover(config: &Config) -> Duration {
     config.election_timeout() * 2
 }
 
+/// Executes one step, and returns the response for the node that coordinates the restore.
+pub(crate) async fn respond(shared: &Arc<Shared>, request: pb::Restore) -> pb::Response {
+    let begins = matches!(request.step, Some(Step::Begin(_)));
+    outcomes::respond(match serve(shared, request).await {
+        Ok(index) => Answer::Done(pb::Done { index, waits: None }),
+        // Release 0.2 expects this code and this text, and ignores `disk`.
+        Err(Error::DiskFull { node, free, reserve }) if begins => {
+            let text = format!("{NO_SPACE_FOR_BACKUP}, {reserve} bytes: free some space");
+            let refused = outcomes::refuse(&Error::Membership(text), None);
+            Answer::Refused(pb::Refused {
+                disk: Some(pb::DiskFull { node, free, reserve }),
+                ..refused
+            })
+        }
+        Err(error) => Answer::Refused(outcomes::refuse(&error, shared.leader())),
+    })
+}
+
 /// Takes one step. Returns the index of the entry if that was asked for, otherwise 0.
 ///
 /// # Errors
 /// `Membership` says why this node does not take the backup, and `Invalid` why its Store cannot read it.
 /// `Overloaded`: repeat the step later. Any other is the leader's answer.
-pub(crate) async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<Index> {
+async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<Index> {
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
     if shared.view().cluster().is_none_or(|(_, me)| me != to) {
@@ -89,8 +108,11 @@ pub(crate) async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<
         if held.phase() >= Phase::Stopping {
             return Err(Error::Membership("it shuts down".to_owned()));
         }
-        if matches!(step, Step::Begin(_)) {
+        if let Step::Begin(header) = &step {
             state.make_way(backup, takeover(&held.config))?;
+            if state.partial.is_none() {
+                check_space(&held, &dir, header.size)?;
+            }
         }
         state.take(&held, &dir, backup, step).map_err(|e| Error::Membership(e.to_string()))?;
         Ok(state.finished.clone())
@@ -101,6 +123,16 @@ pub(crate) async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<
             trial.passed(shared.config.request_timeout / 2).await.map(|()| 0)
         }
         None => Ok(0),
+    }
+}
+
+/// A backup needs twice its size: its file stays until the new state has a snapshot, or is in the
+/// database beside the old state.
+fn check_space(shared: &Shared, dir: &SnapshotDir, size: u64) -> Result<()> {
+    let (node, reserve) = (shared.status.borrow().id, size.saturating_mul(2));
+    match dir.free_space() {
+        Some(free) if free < reserve => Err(Error::DiskFull { node, free, reserve }),
+        _ => Ok(()),
     }
 }
 
@@ -150,14 +182,7 @@ impl State {
         let own = self.partial.take_if(|(id, ..)| *id == backup).map(|(_, writer, _)| writer);
         let writer = match (step, own) {
             (Step::Begin(_), Some(writer)) => writer,
-            (Step::Begin(header), None) => {
-                // The file stays until the new state has a snapshot, or is in the database beside the old one.
-                let twice = header.size.saturating_mul(2);
-                if dir.free_space().is_some_and(|free| free < twice) {
-                    return Err(format!("{LACKS_ROOM}, {twice} bytes: free some space").into());
-                }
-                dir.receive(SnapshotMeta::from_pb(header)?)?
-            }
+            (Step::Begin(header), None) => dir.receive(SnapshotMeta::from_pb(header)?)?,
             (Step::Piece(_), Some(_)) if is_late() => return Err(LATE.into()),
             (Step::Piece(piece), Some(mut writer)) => {
                 // If a piece is missing, the file ends early, and is not kept.

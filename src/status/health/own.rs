@@ -2,9 +2,10 @@
 //! top of what the node knows of its cluster.
 
 use super::{Health, Level, Problem, time};
-use crate::status::{Role, Status, StoreState};
+use crate::status::remedy::Action;
+use crate::status::{Audience, Role, Status, StoreState};
 
-pub(super) fn add(s: &Status, health: &mut Health) {
+pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
     let runs = !matches!(s.role, Role::Stopped | Role::Starting);
     if runs {
         store(s, health);
@@ -12,7 +13,7 @@ pub(super) fn add(s: &Status, health: &mut Health) {
         plain(s, health);
     }
     elsewhere(s, health);
-    disk(s, health);
+    disk(s, to, health);
     snapshots(s, health);
     certificate(s, health);
 }
@@ -86,7 +87,7 @@ fn elsewhere(s: &Status, health: &mut Health) {
     worsen(health, Level::Degraded, "this node has to do with two clusters");
 }
 
-fn disk(s: &Status, health: &mut Health) {
+fn disk(s: &Status, to: Audience, health: &mut Health) {
     if s.disk_short || s.disk_lacks > 0 {
         let (free, lacks) = (s.disk_free.map_or(0, |free| free >> 10), s.disk_lacks >> 10);
         let what = match s.disk_short {
@@ -98,9 +99,12 @@ fn disk(s: &Status, health: &mut Health) {
                  beside its reserve"
             ),
         };
-        let remedy = "free some space on the disk of its data directory, or enlarge it; while it leads, \
-            Mailbox::transfer_leadership to a node that has room";
-        health.problems.insert(0, problem(s, what, remedy));
+        let remedy = format!(
+            "free some space on the disk of its data directory, or enlarge it; if this node is the \
+             leader, move leadership to a node with free space: {}",
+            to.name(Action::Transfer)
+        );
+        health.problems.insert(0, problem(s, what, &remedy));
         let leads = s.role == Role::Leader;
         let none = leads && s.disk_short;
         health.level = health.level.max(if none { Level::Unavailable } else { Level::AtRisk });

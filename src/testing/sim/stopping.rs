@@ -142,7 +142,9 @@ impl World {
             Refusal::Contents { what, explained } => (what.clone(), *explained),
         };
         // An older copy of a disk comes with an empty Store.
-        if self.at(id).rolled_back && what.contains("the Store keeps the only copy") {
+        let store_lost =
+            matches!(refusal, Refusal::Files(Error::Storage(StorageError::StoreLost { .. })));
+        if self.at(id).rolled_back && store_lost {
             return self.refused_boot(id);
         }
         let rotten = self.nemesis.is_rotten(id);

@@ -51,8 +51,7 @@ pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) ->
         }
         Durability::Fsync => {
             "If this persists, start a quorum of the voters with their data directories. If those \
-             are lost, stop all nodes and recover from a remaining one: raftline::offline::recover, \
-             docs/recovery.md"
+             are lost, stop all nodes and recover from a remaining one: see docs/recovery.md"
         }
     };
     Attempt::NoLeader(format!(

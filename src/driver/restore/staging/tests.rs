@@ -92,7 +92,14 @@ async fn a_backup_is_refused_without_room_or_after_a_change_of_the_members() {
     rig.0.update_view(|view| view.membership = Some(membership(6)));
     assert!(rig.take(7, [Step::Finish(true)]).await.contains(LATE) && rig.files().is_empty());
     rig.1.leave_room(Some(11));
-    assert!(rig.take(8, [begin()]).await.contains(LACKS_ROOM));
+    let request = pb::Restore { membership: 5, number: 8, to: 1, step: Some(begin()) };
+    let Some(Answer::Refused(refused)) = respond(&rig.0, request).await.kind else { panic!() };
+    assert_eq!(refused.disk.map(|disk| disk.reserve), Some(12));
+    assert_eq!(
+        refused.message,
+        "its disk lacks room for twice the backup, 12 bytes: free some space"
+    );
+    assert!(crate::error::legacy::is_no_space(&pb::Refused { disk: None, ..refused }));
 }
 
 #[tokio::test]

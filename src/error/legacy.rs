@@ -1,0 +1,25 @@
+//! Causes that earlier releases send only as text. No other code recognises an error by its text.
+//!
+//! Those releases also match these texts in what they receive, so the texts must never change.
+
+use super::Error;
+
+/// The rejection that answers a repeated key whose answer was evicted. It is a rejection on the wire
+/// because the entry counts as applied.
+pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied before, and its answer is no longer known: read the state";
+
+/// Begins the refusal of a member that has no space for the backup of a restore.
+pub(crate) const NO_SPACE_FOR_BACKUP: &str = "its disk lacks room for twice the backup";
+
+/// Translates the error of a proposal with a key.
+pub(crate) fn keyed_error(error: Error) -> Error {
+    match error {
+        Error::Rejected(reason) if reason == ANSWER_DROPPED => Error::ReplyLost,
+        other => other,
+    }
+}
+
+/// Whether a member refused a backup for lack of space. Release 0.2 does not set `Refused::disk`.
+pub(crate) fn is_no_space(refused: &crate::pb::Refused) -> bool {
+    refused.disk.is_some() || refused.message.starts_with(NO_SPACE_FOR_BACKUP)
+}

@@ -1,0 +1,42 @@
+//! The actions that a remedy can name, as calls of the library or as commands of `raftctl`.
+
+use crate::types::NodeId;
+
+/// The reader of a remedy.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Audience {
+    /// The author of the program, who calls the library.
+    Program,
+    /// An operator, who has `raftctl`.
+    Operator,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Action {
+    AddVoter,
+    Remove(NodeId),
+    Replace(NodeId),
+    Transfer,
+    SetAddresses,
+    Recover,
+}
+
+impl Audience {
+    /// The call or the command that performs this action.
+    pub(super) fn name(self, action: Action) -> String {
+        match (action, self) {
+            (Action::AddVoter, Self::Program) => "Mailbox::add_voter".into(),
+            (Action::AddVoter, Self::Operator) => "raftctl add ID ADDR".into(),
+            (Action::Remove(id), Self::Program) => format!("Mailbox::remove({id})"),
+            (Action::Remove(id), Self::Operator) => format!("raftctl remove {id}"),
+            (Action::Replace(id), Self::Program) => format!("Mailbox::replace({id}, another)"),
+            (Action::Replace(id), Self::Operator) => format!("raftctl replace {id} NEW"),
+            (Action::Transfer, Self::Program) => "Mailbox::transfer_leadership".into(),
+            (Action::Transfer, Self::Operator) => "raftctl transfer ID".into(),
+            (Action::SetAddresses, Self::Program) => "raftline::offline::set_addresses".into(),
+            (Action::SetAddresses, Self::Operator) => "raftctl addresses".into(),
+            (Action::Recover, Self::Program) => "raftline::offline::recover".into(),
+            (Action::Recover, Self::Operator) => "raftctl recover".into(),
+        }
+    }
+}
