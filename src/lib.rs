@@ -65,6 +65,7 @@ pub mod pb;
 mod protocol;
 mod replica;
 mod reply;
+mod retry;
 mod rng;
 mod status;
 mod store;

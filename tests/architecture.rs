@@ -17,7 +17,7 @@ const LAYERS: &[&[&str]] = &[
     &["tasks", "types"],
     &["error"],
     &["config", "status", "reply"],
-    &["store", "log", "snapshot"],
+    &["store", "log", "snapshot", "retry"],
     &["transport"],
     &["log::memory", "log::wal", "snapshot::dir", "transport::memory"],
     &["node", "offline"],

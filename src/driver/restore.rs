@@ -10,10 +10,10 @@ mod trial;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures::future::join_all;
 use slog::{info, warn};
-use tokio::time::{Instant, sleep};
 
 use super::lifecycle::open::random_number;
 use super::requests::caller::Caller;
@@ -22,6 +22,7 @@ use crate::error::{Error, Leader, Result, legacy};
 use crate::pb::restore::Step;
 use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::outcomes;
+use crate::retry::Retry;
 use crate::transport::TransportError;
 use crate::types::{Index, Member, Membership};
 use source::Source;
@@ -107,24 +108,27 @@ impl Restore {
     async fn ask_all(&self, step: Step, given_up: &impl Fn() -> bool) -> Result<()> {
         let (config, step) = (&self.shared.config, &step);
         let insist = |member| async move {
-            let mut deadline = Instant::now() + config.request_timeout;
+            let (timeout, mut retry) = (config.request_timeout, Retry::every(config.heartbeat));
             loop {
-                match self.ask(member, step.clone()).await {
-                    Err(Error::Unreachable { .. }) if Instant::now() < deadline => {}
+                let Err(error) = self.ask(member, step.clone()).await else { return Ok(()) };
+                let limit = match error {
+                    Error::Unreachable { .. } => timeout,
                     // A lost answer has used up one deadline already.
-                    Err(Error::Unknown { .. })
-                        if Instant::now() < deadline + config.request_timeout => {}
-                    Err(Error::Overloaded { .. }) if given_up() => return Err(Error::Timeout),
+                    Error::Unknown { .. } => timeout * 2,
+                    Error::Overloaded { .. } if given_up() => return Err(Error::Timeout),
                     // The member is still checking the backup, which takes as long as a restore.
-                    Err(Error::Overloaded { .. }) if matches!(step, Step::Finish(_)) => {
-                        deadline = Instant::now() + config.request_timeout;
+                    Error::Overloaded { .. } if matches!(step, Step::Finish(_)) => {
+                        retry = Retry::every(config.heartbeat);
+                        Duration::MAX
                     }
                     // The member has a part of another backup, whose sender may have crashed.
-                    Err(Error::Overloaded { .. })
-                        if Instant::now() < deadline + staging::takeover(config) => {}
-                    answer => return answer.map(drop).map_err(|e| refused(member, e)),
+                    Error::Overloaded { .. } => timeout + staging::takeover(config),
+                    _ => Duration::ZERO,
+                };
+                retry = retry.within(limit);
+                if !retry.wait().await {
+                    return Err(refused(member, error));
                 }
-                sleep(config.heartbeat).await;
             }
         };
         join_all(self.membership.members.iter().map(insist)).await.into_iter().collect()
@@ -132,8 +136,8 @@ impl Restore {
 
     async fn ask_leader(&self, number: u64, given_up: impl Fn() -> bool) -> Result<Index> {
         let config = &self.shared.config;
-        let deadline =
-            Instant::now() + config.request_timeout + config.election_timeout() * ELECTIONS;
+        let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
+        let mut retry = Retry::every(config.heartbeat).within(limit);
         loop {
             if given_up() {
                 return Err(Error::Timeout);
@@ -142,11 +146,9 @@ impl Restore {
                 Some(leader) => self.ask(leader, Step::Commit(number)).await,
                 None => Err(Error::NoLeader),
             };
-            match answer {
-                Err(e) if outcomes::may_retry(&e) && Instant::now() < deadline => {}
-                answer => return answer,
+            if !(answer.as_ref().is_err_and(outcomes::may_retry) && retry.wait().await) {
+                return answer;
             }
-            sleep(config.heartbeat).await;
         }
     }
 

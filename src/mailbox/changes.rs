@@ -5,7 +5,8 @@ use futures::stream::{self, Stream, StreamExt};
 use super::Mailbox;
 use crate::error::Result;
 use crate::node::event::{Applied, Event, Freshness, Read};
-use crate::reply::{Waiter, clock};
+use crate::reply::Waiter;
+use crate::retry::Retry;
 use crate::store::feed::{Change, Missed};
 use crate::types::Index;
 
@@ -48,13 +49,14 @@ impl Mailbox {
 
     /// An index at or above all that the cluster had returned when `barrier` was posted. None: the node has ended.
     async fn reached(&self, mut barrier: Result<Waiter<Applied>>) -> Option<Index> {
+        let mut retry = Retry::on_any_executor(self.shared.config.heartbeat);
         loop {
             match async { barrier?.wait(self.timeout).await }.await {
                 Ok(applied) => return Some(applied.index),
                 Err(error) if error.is_retryable() => {}
                 Err(_) => return None,
             }
-            clock::sleep(self.shared.config.heartbeat).await;
+            retry.wait().await;
             barrier = self.post_barrier();
         }
     }

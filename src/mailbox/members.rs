@@ -23,8 +23,12 @@ use crate::driver::shared::Phase;
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Changed, Event};
 use crate::replica::changes;
-use crate::reply::clock::{self, Time};
+use crate::reply::clock;
+use crate::retry::Retry;
 use crate::types::{Member, MemberRole, Membership, NodeId, Progress};
+
+/// The shortest pause between two attempts of a change.
+const MIN_PAUSE: Duration = Duration::from_millis(20);
 
 impl Mailbox {
     /// Adds a member that receives the log and does not vote, for good: [`Mailbox::promote`] makes
@@ -184,24 +188,23 @@ impl Mailbox {
     async fn make(&self, change: Change) -> Result<()> {
         changes::check(&change)?;
         let change = self.shared.spell(change)?;
-        let deadline = Time::now() + self.timeout;
+        let retry = self.retry();
         match self.ask_change(change.clone(), self.timeout).await {
-            Err(e) if e.outcome_unknown() => self.look_for(&change, deadline, e).await,
+            Err(e) if e.outcome_unknown() => self.look_for(&change, retry, e).await,
             answer => answer.map(|_| ()),
         }
     }
 
     /// The answer was lost, as that of a leader which ends because the change removes it: looks
     /// whether the change is in force.
-    async fn look_for(&self, change: &Change, deadline: Time, lost: Error) -> Result<()> {
+    async fn look_for(&self, change: &Change, mut retry: Retry, lost: Error) -> Result<()> {
         while self.shared.phase() < Phase::Stopping {
-            let left = deadline.saturating_duration_since(Time::now());
-            let there = self.with_timeout(left).read_index().await.is_ok();
+            let there = self.with_timeout(retry.remaining()).read_index().await.is_ok();
             let view = self.shared.view();
             if there && view.membership.as_ref().is_some_and(|m| is_in_force(change, m)) {
                 return Ok(());
             }
-            if !self.pauses_before(deadline).await {
+            if !retry.wait().await {
                 return Err(lost);
             }
         }
@@ -214,14 +217,8 @@ impl Mailbox {
         if told { Ok(()) } else { Err(lost) }
     }
 
-    /// Waits before the next attempt; false when there is no time for one.
-    async fn pauses_before(&self, deadline: Time) -> bool {
-        let pause = self.shared.config.heartbeat.max(Duration::from_millis(20));
-        if Time::now() + pause >= deadline {
-            return false;
-        }
-        clock::sleep(pause).await;
-        true
+    fn retry(&self) -> Retry {
+        Retry::on_any_executor(self.shared.config.heartbeat.max(MIN_PAUSE)).within(self.timeout)
     }
 
     /// A change that waits for a node, asked for until it is in force: so it survives every change
@@ -234,14 +231,13 @@ impl Mailbox {
     ) -> Result<()> {
         changes::check(&change)?;
         change = self.shared.spell(change)?;
-        let deadline = Time::now() + self.timeout;
+        let mut retry = self.retry();
         let mut known = None;
         let mut last = None;
         // An answer that was lost is never forgotten: what was asked for then may still happen.
         let mut lost = None;
         loop {
-            let left = deadline.saturating_duration_since(Time::now());
-            match self.ask_change(change.clone(), left).await {
+            match self.ask_change(change.clone(), retry.remaining()).await {
                 Ok(Changed { progress: Progress::Done, .. }) => {
                     told(Progress::Done);
                     return Ok(());
@@ -258,7 +254,7 @@ impl Mailbox {
                 // Who waits for a vote goes on waiting, and does not add it once more.
                 Err(e) if e.outcome_unknown() => {
                     let Change::AddVoter { added, .. } = &mut change else {
-                        return self.look_for(&change, deadline, e).await;
+                        return self.look_for(&change, retry, e).await;
                     };
                     *added = true;
                     lost = Some(e);
@@ -266,7 +262,7 @@ impl Mailbox {
                 Err(e) if e.is_retryable() => last = Some(e),
                 Err(e) => return Err(refused(node, e, &change, lost.is_some())),
             }
-            if !self.pauses_before(deadline).await {
+            if !retry.wait().await {
                 return Err(unfinished(node, known, lost.or(last)));
             }
         }

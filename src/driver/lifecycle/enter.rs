@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slog::warn;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::driver::lifecycle::founding::decide::record;
 use crate::driver::lifecycle::founding::{self, End};
@@ -21,6 +21,7 @@ use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared};
 use crate::error::{Error, Result};
 use crate::pb::InfoAnswer;
+use crate::retry::Retry;
 use crate::tasks;
 use crate::types::{self, ClusterId, Membership};
 
@@ -135,13 +136,13 @@ async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()
 /// Waits a moment for members of a cluster that still call this node because it is a member of theirs, and has
 /// lost its directory. Another node may have been at this address before: nobody calls this one then.
 async fn callers(shared: &Shared, caller: &Caller) -> Option<Foreign> {
-    let until = Instant::now() + REDIALLED;
+    let mut retry = Retry::every(REDIALLED / 30).within(REDIALLED);
     let identity = shared.view().identity?;
     let is_member = |info: &InfoAnswer| {
         let members = info.membership.iter().flat_map(|m| &m.members);
         members.into_iter().any(|m| m.node_id == identity.node_id)
     };
-    while shared.view().is_known && Instant::now() < until {
+    while shared.view().is_known && retry.wait().await {
         let foreign = shared.reports().callers(&shared.view()).cloned();
         if let Some(foreign) = foreign {
             let answers = caller.infos(std::slice::from_ref(&foreign.addr), REDIALLED).await;
@@ -149,7 +150,6 @@ async fn callers(shared: &Shared, caller: &Caller) -> Option<Foreign> {
                 return Some(foreign);
             }
         }
-        sleep(REDIALLED / 30).await;
     }
     None
 }

@@ -51,15 +51,16 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use slog::{debug, info, warn};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::join::{INFO_TIMEOUT, Pauses, REDIALLED};
+use super::join::{INFO_TIMEOUT, REDIALLED};
 use super::open::{Opened, blocking};
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::Shared;
 use crate::error::{Error, Result};
 use crate::pb;
 use crate::replica::changes::check_addr;
+use crate::retry::Retry;
 use crate::types::{ClusterId, Incarnation, Membership};
 use candidate::{Answer, Answers, Candidate};
 use decide::{Step, check, decide, may_agree};
@@ -146,7 +147,7 @@ pub(crate) async fn run(
 
 impl Founding<'_> {
     async fn run(mut self, seat: &mut Seat) -> Result<End> {
-        let mut pauses = Pauses::default();
+        let (mut backoff, mut quick) = (Retry::with_backoff(), Retry::every(SHORT));
         let timeout = self.shared.config.request_timeout.min(INFO_TIMEOUT);
         loop {
             self.agreed_since = false;
@@ -178,10 +179,10 @@ impl Founding<'_> {
                 Step::Refuse(e) => return Err(e),
                 Step::Wait(words) => {
                     if self.say(words::explained(words, &failures)) {
-                        pauses = Pauses::default();
+                        backoff = Retry::with_backoff();
                     }
-                    let pause = if self.me.agreed.is_some() { SHORT } else { pauses.next() };
-                    self = self.wait(pause, seat).await?;
+                    let retry = if self.me.agreed.is_some() { &mut quick } else { &mut backoff };
+                    self = self.wait(retry, seat).await?;
                 }
             }
         }
@@ -204,11 +205,11 @@ impl Founding<'_> {
     }
 
     /// Answers what is asked until the time is over, or until it is worth to ask again.
-    async fn wait(mut self, pause: Duration, seat: &mut Seat) -> Result<Self> {
-        let mut over = pin!(sleep(pause));
+    async fn wait(mut self, retry: &mut Retry, seat: &mut Seat) -> Result<Self> {
+        let mut over = pin!(retry.wait());
         loop {
             tokio::select! {
-                () = &mut over => return Ok(self),
+                _ = &mut over => return Ok(self),
                 Some(ask) = seat.next() => {
                     let from = ask.found.from.as_ref();
                     let from = from.and_then(|f| Incarnation::from_slice(&f.incarnation));

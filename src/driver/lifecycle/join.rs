@@ -11,12 +11,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use litemap::LiteMap;
 use slog::{info, warn};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::Shared;
@@ -24,6 +23,7 @@ use crate::error::{Error, Result};
 use crate::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
 use crate::protocol;
 use crate::replica::outcomes;
+use crate::retry::Retry;
 use crate::tasks;
 use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Identity, Membership, RaftId};
@@ -31,8 +31,6 @@ pub(super) use advice::CHECK_PEER;
 
 /// Hints that are followed before the list of known addresses is tried again.
 const MAX_HOPS: usize = 8;
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// How long an answer is waited for before another node is asked to let this one in as well.
 const PATIENCE: Duration = Duration::from_millis(250);
 /// How long a connection to a closed port may take to fail. Windows repeats the attempt for about two
@@ -99,7 +97,7 @@ pub(crate) async fn find_leader(
     pause: Duration,
     resumes: bool,
 ) -> Result<Option<(u64, String)>> {
-    let deadline = Instant::now() + timeout;
+    let mut retry = Retry::every(pause).within(timeout);
     let member = |info: &pb::InfoAnswer| !info.cluster_id.is_empty();
     let names_leader =
         |info: &pb::InfoAnswer| member(info) && info.leader_id != 0 && !info.leader_addr.is_empty();
@@ -113,10 +111,9 @@ pub(crate) async fn find_leader(
         // member yet is led on from there.
         let first = answers.iter().find(|(_, info)| member(info));
         let Some((addr, info)) = first else { return Ok(None) };
-        if resumes || Instant::now() >= deadline {
+        if resumes || !retry.wait().await {
             return Ok(Some((info.node_id, addr.clone())));
         }
-        sleep(pause).await;
     }
 }
 
@@ -127,7 +124,7 @@ pub(crate) async fn find_membership(
     addrs: &[String],
     cluster: ClusterId,
 ) -> Membership {
-    let mut pauses = Pauses::default();
+    let mut retry = Retry::with_backoff();
     loop {
         let told = |info: &pb::InfoAnswer| {
             let membership = Membership::from_pb(info.membership.clone()?).ok();
@@ -147,28 +144,7 @@ pub(crate) async fn find_membership(
             warn!(shared.logger, "cannot go on yet"; "reason" => &words);
             shared.say_waiting(&words);
         }
-        sleep(pauses.next()).await;
-    }
-}
-
-/// Ever longer pauses, without an end.
-#[derive(Debug)]
-pub(crate) struct Pauses(ExponentialBackoff);
-
-impl Default for Pauses {
-    fn default() -> Self {
-        let builder = ExponentialBuilder::default()
-            .with_min_delay(FIRST_PAUSE)
-            .with_max_delay(LONGEST_PAUSE)
-            .with_jitter()
-            .without_max_times();
-        Self(builder.build())
-    }
-}
-
-impl Pauses {
-    pub(crate) fn next(&mut self) -> Duration {
-        self.0.next().unwrap_or(LONGEST_PAUSE)
+        retry.wait().await;
     }
 }
 
@@ -213,7 +189,7 @@ pub(crate) async fn join(
     });
     let request = (identity.cluster.map(|(cluster, _)| cluster), request);
     let mut judge = Judge { shared, refused_since: None, reasons: LiteMap::new() };
-    let mut pauses = Pauses::default();
+    let mut retry = Retry::with_backoff();
     let mut asked = FuturesUnordered::new();
     let mut silent: BTreeSet<String> = BTreeSet::new();
     loop {
@@ -231,10 +207,10 @@ pub(crate) async fn join(
                 }
             }
         }
-        let mut pause = pin!(sleep(pauses.next()));
+        let mut pause = pin!(retry.wait());
         loop {
             tokio::select! {
-                () = &mut pause => break,
+                _ = &mut pause => break,
                 Some(told) = asked.next() => {
                     silent.remove(&told.0);
                     if let Some(joined) = judge.hear(told)? {

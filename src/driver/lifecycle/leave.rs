@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slog::info;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::driver::addresses::known::KnownAddresses;
 use crate::driver::applier::reentry;
@@ -21,6 +21,7 @@ use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared};
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Event};
+use crate::retry::Retry;
 use crate::tasks;
 use crate::types::{Identity, Member, Membership, NodeId, RaftId};
 
@@ -66,7 +67,9 @@ pub(crate) fn depart(shared: Arc<Shared>) {
 
 async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {
     // A new leader that has not heard of everybody yet refuses what it allows a moment later.
-    let settled = Instant::now() + shared.config.election_timeout() * 2;
+    let warm_up = shared.config.election_timeout() * 2;
+    let limit = deadline.saturating_duration_since(Instant::now());
+    let mut retry = Retry::every(shared.config.heartbeat).within(limit);
     let mut last = Error::Timeout;
     let mut lost = None;
     while Instant::now() < deadline {
@@ -76,8 +79,10 @@ async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {
         }
         let view = shared.view();
         let (Some(identity), Some(membership)) = (view.identity, view.membership.as_ref()) else {
-            pause(shared, deadline).await;
-            continue;
+            if retry.wait().await {
+                continue;
+            }
+            break;
         };
         if identity.cluster.is_some_and(|(_, me)| membership.conf_state.voters == [me]) {
             let reason =
@@ -94,18 +99,15 @@ async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {
                 }
                 lost = Some(e);
             }
-            Err(e @ Error::Membership(_)) if Instant::now() < settled => last = e,
+            Err(e @ Error::Membership(_)) if retry.elapsed() < warm_up => last = e,
             Err(e) if e.is_retryable() => last = e,
             Err(e) => return Err(lost.unwrap_or(e)),
         }
-        pause(shared, deadline).await;
+        if !retry.wait().await {
+            break;
+        }
     }
     Err(lost.unwrap_or(last))
-}
-
-/// Before it looks again, or the deadline passes.
-async fn pause(shared: &Shared, deadline: Instant) {
-    sleep_until(deadline.min(Instant::now() + shared.config.heartbeat)).await;
 }
 
 /// One attempt; true once this node is no member any more.
