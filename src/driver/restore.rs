@@ -4,6 +4,7 @@
 //! [`staging`] is the other end. Invariant: the entry is asked for only after every member has confirmed that the
 //! whole file is durable there, and that its program can read it ([`trial`]).
 
+pub(crate) mod chunks;
 pub(crate) mod source;
 pub(crate) mod staging;
 mod trial;
@@ -96,7 +97,10 @@ impl Restore {
         self.ask_all(Step::Begin(source.meta.to_pb()), &given_up).await?;
         let mut offset = 0;
         while !given_up() {
-            let Some(data) = source.next_chunk().await? else { return Ok(()) };
+            let data = source.chunks.next().await?;
+            if data.is_empty() {
+                return Ok(());
+            }
             let end = offset + data.len() as u64;
             self.ask_all(Step::Piece(pb::Piece { offset, data }), &given_up).await?;
             offset = end;

@@ -3,8 +3,7 @@
 //! Invariant: unless every connection shows a certificate, or `Config::admin_without_tls` is set, an order can only
 //! read the status.
 
-mod download;
-mod upload;
+mod transfer;
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -20,13 +19,10 @@ use crate::logger::ALWAYS;
 use crate::pb::{self, outcome, refused::Code, response};
 use crate::replica::outcomes;
 use crate::types::NodeId;
-use download::Downloads;
-use upload::Uploads;
+use transfer::{Transfer, download, upload};
 
 /// The most bytes of the words of an order.
 const MAX_ORDER: usize = 4096;
-/// A download or an upload ends if `raftctl` is silent for this long.
-const SILENCE: Duration = Duration::from_secs(60);
 /// Begins the order that carries a piece of an upload: its words end with the first line, and the bytes follow.
 const UPLOAD: &[u8] = b"upload ";
 
@@ -35,8 +31,8 @@ const UPLOAD: &[u8] = b"upload ";
 pub(crate) struct Remote {
     mailbox: Mailbox,
     may_act: bool,
-    downloads: Downloads,
-    uploads: Uploads,
+    download: Transfer,
+    upload: Transfer,
 }
 
 impl Remote {
@@ -45,7 +41,7 @@ impl Remote {
         let config = &mailbox.shared.config;
         let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
         let may_act = certified || config.admin_without_tls;
-        Self { mailbox, may_act, downloads: Downloads::default(), uploads: Uploads::default() }
+        Self { mailbox, may_act, download: Transfer::default(), upload: Transfer::default() }
     }
 
     async fn obey(&self, order: &[u8]) -> Result<Bytes> {
@@ -63,10 +59,10 @@ impl Remote {
                  allow_plain, or Config::admin_without_tls"
                     .to_owned(),
             )),
-            ["piece", download] => self.downloads.next(number(download)?).await,
-            ["upload", upload] => {
-                let piece = Bytes::copy_from_slice(piece.ok_or_else(unknown)?);
-                Ok(self.uploads.take(number(upload)?, piece).await?.to_string().into())
+            ["piece", id] => self.download.exchange(number(id)?, Bytes::new()).await,
+            ["upload", id] => {
+                let chunk = Bytes::copy_from_slice(piece.ok_or_else(unknown)?);
+                self.upload.exchange(number(id)?, chunk).await
             }
             ["within", seconds, ref action @ ..] => Ok(self.act(action, number(seconds)?).await?.to_string().into()),
             _ => Err(unknown()),
@@ -94,9 +90,9 @@ impl Remote {
             }
             ["reset-time"] => mailbox.reset_time().await?,
             ["snapshot"] => return mailbox.snapshot_now().await,
-            ["backup"] => return self.downloads.begin(mailbox),
-            ["restore"] => return self.uploads.begin(mailbox, false),
-            ["restore", "foreign"] => return self.uploads.begin(mailbox, true),
+            ["backup"] => return self.download.begin(mailbox, download),
+            ["restore"] => return self.upload.begin(mailbox, |m, r| upload(m, r, false)),
+            ["restore", "foreign"] => return self.upload.begin(mailbox, |m, r| upload(m, r, true)),
             _ => return Err(unknown()),
         }
         Ok(0)

@@ -2,11 +2,12 @@
 //!
 //! Invariant: the body ends without an error only if the whole backup was verified.
 
+use std::fmt::Display;
 use std::io::Read;
 
-use bytes::Bytes;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
+use super::chunks;
 use crate::error::{Error, Result, StorageError};
 use crate::snapshot::sequential::BackupReader;
 use crate::tasks;
@@ -18,7 +19,8 @@ const AHEAD: usize = 4;
 /// A backup whose head has been read. If it is dropped, the thread ends after its current read.
 pub(crate) struct Source {
     pub(crate) meta: SnapshotMeta,
-    chunks: mpsc::Receiver<Result<Option<Bytes>, StorageError>>,
+    /// The body. Its errors are `Invalid`.
+    pub(super) chunks: chunks::Receiver,
 }
 
 impl Source {
@@ -27,7 +29,7 @@ impl Source {
     pub(crate) async fn open<R: Read>(
         open: impl FnOnce() -> Result<BackupReader<R>, StorageError> + Send + 'static,
     ) -> Result<Self> {
-        let ((head, meta), (body, chunks)) = (oneshot::channel(), mpsc::channel(AHEAD));
+        let ((head, meta), (body, chunks)) = (oneshot::channel(), chunks::pipe(AHEAD));
         // A send fails only if the restore has ended, and then needs no result.
         let read = move || {
             let mut reader = match open() {
@@ -37,25 +39,18 @@ impl Source {
             let mut more = head.send(Ok(reader.meta().clone())).is_ok();
             while more {
                 let chunk = reader.next_chunk();
-                more = matches!(chunk, Ok(Some(_))) & body.blocking_send(chunk).is_ok();
+                more = matches!(chunk, Ok(Some(_)))
+                    & body.blocking_send(chunk.map(Option::unwrap_or_default).map_err(unreadable));
             }
         };
         tasks::thread("raftline-restore", read).map_err(|error| Error::NotReady {
             reason: format!("no thread can be started to read the backup: {error}"),
         })?;
-        Ok(Self { meta: received(meta.await.ok())?, chunks })
-    }
-
-    /// The next bytes of the body. None after the last ones.
-    ///
-    /// # Errors
-    /// `Invalid`, with what is wrong with the backup.
-    pub(super) async fn next_chunk(&mut self) -> Result<Option<Bytes>> {
-        received(self.chunks.recv().await)
+        let meta = meta.await.map_err(|_| unreadable("its reader panicked"))?;
+        Ok(Self { meta: meta.map_err(unreadable)?, chunks })
     }
 }
 
-fn received<T>(read: Option<Result<T, StorageError>>) -> Result<T> {
-    let read = read.map_or(Err("its reader panicked".to_owned()), |r| r.map_err(|e| e.to_string()));
-    read.map_err(|reason| Error::Invalid(format!("the backup cannot be read: {reason}")))
+fn unreadable(reason: impl Display) -> Error {
+    Error::Invalid(format!("the backup cannot be read: {reason}"))
 }

@@ -1,0 +1,95 @@
+//! Moves a backup between `raftctl` and this node, one chunk per request, without a temporary file.
+//!
+//! Invariants:
+//! - One upload and one download run at a time. A new one cancels the previous one.
+//! - A transfer without a request for [`IDLE_TIMEOUT`] is cancelled, so that it holds no file.
+//! - An upload replaces the state only after `raftctl` has sent the empty last chunk.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::Mailbox;
+use crate::driver::lifecycle::open::random_number;
+use crate::driver::restore::chunks;
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::tasks;
+
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Chunks that a download reads ahead.
+const READ_AHEAD: usize = 4;
+
+/// What `raftctl` has sent, and the channel for the reply.
+type Request = (Bytes, oneshot::Sender<Result<Bytes>>);
+
+/// The id of the running transfer, and the channel to its task.
+#[derive(Debug, Default)]
+pub(super) struct Transfer(Mutex<Option<(u64, mpsc::Sender<Request>)>>);
+
+impl Transfer {
+    /// Starts `serve`, which is [`download`] or [`upload`]. Returns the id of the transfer.
+    pub(super) fn begin<F: Future<Output = ()> + Send + 'static>(
+        &self,
+        mailbox: Mailbox,
+        serve: impl FnOnce(Mailbox, mpsc::Receiver<Request>) -> F,
+    ) -> Result<u64> {
+        let (id, (sender, requests)) = (random_number()?, mpsc::channel(1));
+        *lock(&self.0) = Some((id, sender));
+        mailbox.shared.caller().ok_or(Error::ShuttingDown)?.detach(serve(mailbox, requests));
+        Ok(id)
+    }
+
+    /// Passes one request to the transfer with this id, and returns its reply.
+    pub(super) async fn exchange(&self, id: u64, chunk: Bytes) -> Result<Bytes> {
+        let ended = || Error::Invalid("the transfer timed out, or a newer one replaced it".into());
+        let running = lock(&self.0).clone().filter(|(running, _)| *running == id);
+        let (reply, replied) = oneshot::channel();
+        running.ok_or_else(ended)?.1.send((chunk, reply)).await.map_err(|_| ended())?;
+        replied.await.map_err(|_| Error::unknown("the transfer ended without a result"))?
+    }
+}
+
+/// Replies to each request with the next chunk of a new backup. The last one is empty.
+pub(super) async fn download(mailbox: Mailbox, mut requests: mpsc::Receiver<Request>) {
+    let (sender, mut receiver) = chunks::pipe(READ_AHEAD);
+    let writing = tasks::spawn(async move {
+        sender.send(mailbox.backup(sender.clone()).await.map(|_| Bytes::new())).await;
+    });
+    while let Ok(Some((_, mut reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
+        let chunk = tokio::select! {
+            chunk = receiver.next() => chunk,
+            () = reply.closed() => break,
+        };
+        if reply.send(chunk).is_err() {
+            break;
+        }
+    }
+    writing.abort();
+}
+
+/// Restores the chunks of the requests. Replies with 0, and to the last one with the log index of
+/// the restore.
+pub(super) async fn upload(mailbox: Mailbox, mut requests: mpsc::Receiver<Request>, foreign: bool) {
+    let (sender, receiver) = chunks::pipe(1);
+    let mut restore = mailbox.restore_stream(receiver, foreign).boxed();
+    // The restore is polled only during a request, so that its error can be returned.
+    while let Ok(Some((chunk, reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
+        let is_last = chunk.is_empty();
+        let result = tokio::select! {
+            ended = &mut restore => ended,
+            sent = sender.send(Ok(chunk)) => match sent && !is_last {
+                true => Ok(0),
+                false => (&mut restore).await,
+            },
+        };
+        let continues = matches!(result, Ok(0));
+        if reply.send(result.map(|index| index.to_string().into())).is_err() || !continues {
+            return;
+        }
+    }
+}
