@@ -22,7 +22,6 @@ use tokio::time::Instant;
 
 use super::applier::Applier;
 use super::inbox::{Classes, Stop};
-use super::lifecycle::leave;
 use super::log_writer::{Close, LogQueue};
 use super::metrics::observer::Observer;
 use super::requests::forwarder::Forwarder;
@@ -390,7 +389,7 @@ impl EventLoop {
         let identity = self.shared.view().identity;
         let me = identity.and_then(|i| i.cluster).map(|(_, me)| me);
         if me.is_some_and(|me| membership.was_removed(me)) {
-            leave::depart(self.shared.clone());
+            self.shared.departure.notify_one();
         }
         self.shared.update_view(|view| {
             view.said += 1;

@@ -54,7 +54,6 @@ use crate::reply::reply;
 use crate::store::Store;
 use crate::store::idempotency::OldestKey;
 use crate::transport::Transport;
-use addresses::search;
 use applier::Applier;
 use applier::notes::{Note, Notes};
 use event_loop::{EventLoop, Ports};
@@ -92,8 +91,6 @@ pub(crate) struct Start<S> {
     pub(crate) store: S,
     pub(crate) boot: Boot,
     pub(crate) storage: Storage,
-    /// Where peers reach this node.
-    pub(crate) addr: String,
     /// The notes of the apply task, and those that earlier runs have left.
     pub(crate) notes: (Notes, Vec<Note>),
     pub(crate) oldest_key: Arc<OldestKey>,
@@ -106,14 +103,14 @@ pub(crate) struct Start<S> {
 pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
     let shared = start.shared.clone();
     let _abort = AbortOnDrop(shared.clone());
-    let (addr, transport) = (start.addr.clone(), start.transport.clone());
+    let transport = start.transport.clone();
     let oldest_key = start.oldest_key.clone();
     let (order, applying, log) = match launch(start) {
         Ok(parts) => parts,
         Err(e) => return host.cancel().await.and(Err(e)),
     };
     let ended = host.run(order);
-    let result = watch(&shared, &addr, &log, &*transport, &oldest_key).await;
+    let result = watch(&shared, &log, &*transport, &oldest_key).await;
     match &result {
         Ok(()) => drain(&shared).await,
         Err(_) => shared.abort(),
@@ -200,7 +197,6 @@ fn main(
 /// Waits for what ends the node: a failure, or an order.
 async fn watch(
     shared: &Arc<Shared>,
-    addr: &str,
     log: &LogQueue,
     transport: &dyn Transport,
     oldest_key: &OldestKey,
@@ -213,7 +209,6 @@ async fn watch(
         pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
         pace
     };
-    let mut whereabouts = pin!(search::keep(shared, addr, pace()));
     let mut reports = pin!(look_around(shared, log, transport, oldest_key, pace()));
     let mut calls = pin!(reachability::watch(shared, pace()));
     loop {
@@ -221,7 +216,6 @@ async fn watch(
             biased;
             error = shared.fatal.wait() => return Err(error),
             () = shared.reached(Phase::Stopping) => return Ok(()),
-            () = &mut whereabouts => {}
             () = &mut reports => {}
             () = &mut calls => {}
         }

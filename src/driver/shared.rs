@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use slog::{Logger, info, warn};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::addresses::boot_counters::BootCounters;
 use super::addresses::known::KnownAddresses;
@@ -136,7 +136,8 @@ pub(crate) struct Shared {
     /// Calls of `leave` whose removal is under way, or may still happen.
     leaving: AtomicUsize,
     removed: AtomicBool,
-    departing: AtomicBool,
+    /// Notified when this node learns that it was removed. The node then ends, once its peers know.
+    pub(crate) departure: Notify,
     caller: RwLock<Option<Caller>>,
     /// None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
@@ -170,7 +171,7 @@ impl Shared {
             view: RwLock::default(),
             leaving: AtomicUsize::new(0),
             removed: AtomicBool::new(false),
-            departing: AtomicBool::new(false),
+            departure: Notify::new(),
             caller: RwLock::default(),
             snapshots: OnceLock::new(),
             staging: Staging::default(),
@@ -364,11 +365,6 @@ impl Shared {
     pub(crate) fn note_removal(&self) {
         self.removed.store(true, Ordering::Release);
         self.status.send_modify(|s| self.complete(s));
-    }
-
-    /// True for the first who sees to the end of a removed node.
-    pub(crate) fn begin_departing(&self) -> bool {
-        !self.departing.swap(true, Ordering::AcqRel)
     }
 
     /// The end of a node that was removed.

@@ -25,7 +25,7 @@ use crate::offline;
 use crate::snapshot::dir::SnapshotDir;
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport};
-use crate::types::{ClusterId, Index, NodeId};
+use crate::types::{ClusterId, Identity, Index, NodeId};
 use crate::vfs::{MemVfs, RealVfs, Vfs};
 
 /// How long a name may take to be looked up.
@@ -152,6 +152,22 @@ pub(super) fn open(
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
     shared.assume(membership.as_ref(), moved);
     Ok(opened)
+}
+
+/// Returns a function that hands the directory of a removed member to its new identity, and opens it
+/// again (R25).
+pub(super) fn reopen(
+    shared: Arc<Shared>,
+    given: Given,
+) -> impl FnOnce(Opened, Identity) -> Result<Opened> {
+    move |opened, new| {
+        let (dir, old) = (opened.storage.dir.clone(), opened.identity);
+        let lifetime = opened.lifetime.clone();
+        // Releases the lock of the directory.
+        drop(opened);
+        succession::begin(&RealVfs, &dir, &old, new)?;
+        open(&shared, None, Arc::new(RealVfs), Given { others: true, ..given }, lifetime.as_ref())
+    }
 }
 
 /// The file layer of the data directory: that of the program's own log, or the default.

@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use slog::info;
 
-use super::opening::{Given, open};
 use crate::driver::lifecycle::enter::{Entry, enter, meet, unique};
 use crate::driver::lifecycle::join;
 use crate::driver::lifecycle::leave::Inquiry;
@@ -17,21 +16,20 @@ use crate::driver::lifecycle::open::{Opened, blocking, random_failed};
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::Shared;
 use crate::error::Result;
-use crate::log::wal::succession;
 use crate::types::{Identity, Incarnation};
-use crate::vfs::RealVfs;
 
 /// Joins again if the members say that this node was removed. Otherwise it does what [`enter`] does.
+/// `reopen` gives the directory a new identity, and may block.
 ///
 /// # Errors
 /// Those of [`enter`]. If the cluster refuses the node, the directory keeps its data.
-pub(super) async fn enter_again(
+pub(crate) async fn enter_again(
     shared: &Arc<Shared>,
     caller: &Caller,
     opened: Opened,
     entry: Entry,
     known: Vec<String>,
-    given: Given,
+    reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
 ) -> Result<Opened> {
     let view = shared.view();
     if let Some((cluster, me)) = opened.identity.cluster {
@@ -44,7 +42,7 @@ pub(super) async fn enter_again(
         let inquiry = inquiry.run(caller, &seeds, shared.config.election_timeout()).await;
         let through = inquiry.remaining().map(|m| unique(m.chain(&seeds).cloned(), &view.addr));
         if let Some(through) = through {
-            return rejoin(shared, caller, opened, &through, given).await;
+            return rejoin(shared, caller, opened, &through, reopen).await;
         }
     }
     shared.update_view(|view| view.may_rejoin = false);
@@ -57,7 +55,7 @@ async fn rejoin(
     caller: &Caller,
     opened: Opened,
     through: &[String],
-    given: Given,
+    reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
 ) -> Result<Opened> {
     let words = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
     info!(shared.logger, "{}", words);
@@ -67,15 +65,7 @@ async fn rejoin(
     let mut new = Identity { incarnation, boot: 0, ..old };
     let joined = join::join(shared, caller, &new, &addr, through).await?;
     new.cluster = Some((joined.cluster_id, joined.raft_id));
-    let (opening, lifetime) = (shared.clone(), opened.lifetime.clone());
-    let opened = blocking(move || {
-        let dir = opened.storage.dir.clone();
-        // Releases the lock of the directory.
-        drop(opened);
-        succession::begin(&RealVfs, &dir, &old, new)?;
-        open(&opening, None, Arc::new(RealVfs), Given { others: true, ..given }, lifetime.as_ref())
-    });
-    let opened = opened.await?;
+    let opened = blocking(move || reopen(opened, new)).await?;
     meet(shared, caller, &opened, joined.membership);
     shared.update_view(|view| view.may_rejoin = false);
     Ok(opened)

@@ -15,13 +15,14 @@ use super::kept_state::{Start, prepare};
 use super::opening::{self, Given, check_id, has_data, open, own_addr, require_runtime, spelled};
 use super::rejoin;
 use crate::config::Config;
+use crate::driver::addresses::search;
 use crate::driver::applier::notes::{Note, Notes};
 use crate::driver::applier::reentry::{self, Access};
 use crate::driver::applier::thread::lend;
 use crate::driver::host::Host;
 use crate::driver::lifecycle::enter::{Entry, enter, unique};
-use crate::driver::lifecycle::join;
 use crate::driver::lifecycle::open::{Opened, Storage, blocking};
+use crate::driver::lifecycle::{join, leave};
 use crate::driver::requests::caller::Caller;
 use crate::driver::requests::handler::PeerHandler;
 use crate::driver::shared::{Keeper, Lifetime, Phase, Shared};
@@ -240,7 +241,10 @@ impl Unstarted {
         let caller = core.serve(format!("raftline-{id}"))?;
         let entering = async {
             let opened = match shared.config.rejoin {
-                true => rejoin::enter_again(&shared, &caller, opened, entry, known, given).await?,
+                true => {
+                    let reopen = opening::reopen(shared.clone(), given);
+                    rejoin::enter_again(&shared, &caller, opened, entry, known, reopen).await?
+                }
                 false => enter(&shared, &caller, opened, &addr, entry, known).await?,
             };
             core.make_ready(opened, vfs, store, store_applied).await
@@ -250,28 +254,8 @@ impl Unstarted {
             () = shared.reached(Phase::Stopping) => Ok(None),
             entered = entering => entered.map(Some),
         };
-        let Some(host) = lock(&core.host).take() else { return Err(Error::ShuttingDown) };
-        let (boot, storage, notes, store) = match entered {
-            Ok(Some(entered)) => entered,
-            Ok(None) => return host.cancel().await,
-            Err(e) => return host.cancel().await.and(Err(e)),
-        };
-        info!(shared.logger, "starts"; "node" => id, "addr" => &addr,
-            "cluster" => boot.identity.cluster.map(|(c, _)| c.to_string()),
-            "boot" => boot.identity.boot);
-        let (handler, oldest_key) = (core.handler.clone(), store.oldest.clone());
-        let start = driver::Start {
-            shared,
-            transport,
-            handler,
-            store,
-            boot,
-            storage,
-            addr,
-            notes,
-            oldest_key,
-        };
-        driver::run(start, host).await
+        caller.detach(leave::end_when_removed(shared.clone()));
+        core.run(entered, &addr).await
     }
 }
 
@@ -279,6 +263,31 @@ impl Unstarted {
 type Ready = (Boot, Storage, (Notes, Vec<Note>), IdempotentStore<dyn Store>);
 
 impl Core {
+    /// Runs a node that has entered its cluster. `Ok(None)`: it was shut down before that.
+    async fn run(&self, entered: Result<Option<Ready>>, addr: &str) -> Result<()> {
+        let shared = &self.shared;
+        let Some(host) = lock(&self.host).take() else { return Err(Error::ShuttingDown) };
+        let (boot, storage, notes, store) = match entered {
+            Ok(Some(entered)) => entered,
+            Ok(None) => return host.cancel().await,
+            Err(e) => return host.cancel().await.and(Err(e)),
+        };
+        info!(shared.logger, "starts"; "node" => boot.identity.node_id, "addr" => addr,
+            "cluster" => boot.identity.cluster.map(|(c, _)| c.to_string()),
+            "boot" => boot.identity.boot);
+        let start = driver::Start {
+            shared: shared.clone(),
+            transport: self.transport.clone(),
+            handler: self.handler.clone(),
+            oldest_key: store.oldest.clone(),
+            store,
+            boot,
+            storage,
+            notes,
+        };
+        tokio::join!(biased; driver::run(start, host), search::run(shared, addr)).0
+    }
+
     /// Prepares the directory and the Store of a node that belongs to a cluster.
     async fn make_ready(
         &self,

@@ -14,11 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slog::{info, warn};
-use tokio::time::{Instant, Interval};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-use crate::driver::lifecycle::leave;
 use crate::driver::requests::caller::Caller;
-use crate::driver::shared::{Shared, View};
+use crate::driver::shared::{Phase, Shared, View};
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Event};
 use crate::pb::InfoAnswer;
@@ -75,9 +74,20 @@ fn misses(status: &Status) -> bool {
     }
 }
 
-/// Keeps the members informed of this node's address, and this node of theirs, at this pace: once
-/// in an election timeout. Never ends.
-pub(crate) async fn keep(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
+/// Announces this node's address and searches for missing members, once per election timeout.
+/// Returns when the node stops.
+pub(crate) async fn run(shared: &Arc<Shared>, addr: &str) {
+    let period = shared.config.election_timeout();
+    let mut pace = interval_at(Instant::now() + period, period);
+    pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    tokio::select! {
+        biased;
+        () = shared.reached(Phase::Stopping) => {}
+        () = keep(shared, addr, pace) => {}
+    }
+}
+
+async fn keep(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
     // Once: a person who then records another address means it.
     let mut announced = false;
@@ -141,7 +151,7 @@ async fn look_around(shared: &Arc<Shared>, view: &View, addr: &str) -> Answers {
         // As when a peer turns this node away for that; whoever leads may not know where it is.
         info!(shared.logger, "this node was removed from the cluster");
         shared.note_removal();
-        leave::depart(shared.clone());
+        shared.departure.notify_one();
     }
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut news = false;

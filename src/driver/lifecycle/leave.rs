@@ -22,7 +22,6 @@ use crate::driver::shared::{Phase, Shared};
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Event};
 use crate::retry::Retry;
-use crate::tasks;
 use crate::types::{Identity, Member, Membership, NodeId, RaftId};
 
 /// Leaves the cluster and ends the node.
@@ -51,18 +50,15 @@ pub(crate) async fn leave(shared: &Arc<Shared>, timeout: Duration) -> Result<()>
     Ok(())
 }
 
-/// Starts a task that ends a node that has learned of its own removal, once the others know: a voter that has not
-/// heard of it yet may need this one's vote to find out.
-pub(crate) fn depart(shared: Arc<Shared>) {
-    tasks::spawn(async move {
-        if shared.begin_departing() {
-            linger(&shared).await;
-            // Whoever shut it down meanwhile gets no failure for it.
-            if shared.phase() < Phase::Stopping {
-                shared.end_removed();
-            }
-        }
-    });
+/// Waits until this node learns of its own removal, and ends it once the others know too: a voter
+/// that has not applied the removal may need this node's vote to elect a leader.
+pub(crate) async fn end_when_removed(shared: Arc<Shared>) {
+    shared.departure.notified().await;
+    linger(&shared).await;
+    // A shutdown that began meanwhile is not reported as a failure.
+    if shared.phase() < Phase::Stopping {
+        shared.end_removed();
+    }
 }
 
 async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {

@@ -17,7 +17,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use slog::{info, warn};
 
-use crate::driver::lifecycle::leave;
 use crate::driver::restore::staging;
 use crate::driver::shared::{Shared, View};
 use crate::driver::snapshot_transfer::Snapshotter;
@@ -267,7 +266,7 @@ impl Handler for PeerHandler {
             let teller = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
             info!(self.shared.logger, "this node was removed from the cluster"; "told_by" => teller);
             self.shared.note_removal();
-            leave::depart(self.shared.clone());
+            self.shared.departure.notify_one();
         }
     }
 
