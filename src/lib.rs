@@ -72,6 +72,8 @@ mod store;
 mod tasks;
 mod types;
 
+mod admin;
+mod cluster;
 mod driver;
 pub mod log;
 mod mailbox;

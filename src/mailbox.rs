@@ -6,14 +6,10 @@
 //! - a call always ends by its deadline;
 //! - dropping the future of a call abandons its answer, never the node.
 
-mod backup;
 mod changes;
 pub(crate) mod listing;
 mod many;
 mod members;
-mod overview;
-pub(crate) mod remote;
-mod restore;
 mod time;
 
 use std::sync::Arc;
@@ -82,7 +78,7 @@ impl From<Applied> for Answer {
 /// the Store spawns may make any call, but if the Store waits for such a task, the call times out.
 #[derive(Clone, Debug)]
 pub struct Mailbox {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     timeout: Duration,
 }
 
@@ -339,7 +335,7 @@ impl Mailbox {
     }
 
     /// Fails if the caller is this node's Store, and the call would wait for it.
-    fn check_caller(&self, access: Access) -> Result<()> {
+    pub(crate) fn check_caller(&self, access: Access) -> Result<()> {
         reentry::check(&self.shared.inbox, access)
     }
 
@@ -387,7 +383,11 @@ impl Mailbox {
         self.explain(result)
     }
 
-    async fn read(&self, query: Option<Vec<u8>>, freshness: Freshness) -> Result<Applied> {
+    pub(crate) async fn read(
+        &self,
+        query: Option<Vec<u8>>,
+        freshness: Freshness,
+    ) -> Result<Applied> {
         self.check_caller(Access::Shared)?;
         let size = query.as_ref().map_or(0, Vec::len) as u64;
         let needs_leader = freshness == Freshness::Linearizable;
@@ -438,7 +438,7 @@ impl Mailbox {
         })
     }
 
-    async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
+    pub(crate) async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
         self.shared.ask(self.timeout, event).await
     }
 }

@@ -7,7 +7,6 @@
 mod kept_state;
 mod late_log;
 mod opening;
-mod rejoin;
 mod unstarted;
 
 use std::fmt;
@@ -19,8 +18,8 @@ use std::sync::Arc;
 
 use slog::Logger;
 
+use crate::cluster::enter::Entry;
 use crate::config::Config;
-use crate::driver::lifecycle::enter::Entry;
 use crate::error::Result;
 use crate::log::LogStorage;
 use crate::mailbox::Mailbox;

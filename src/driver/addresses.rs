@@ -2,4 +2,3 @@
 
 pub(crate) mod boot_counters;
 pub(crate) mod known;
-pub(crate) mod search;

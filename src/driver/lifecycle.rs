@@ -1,8 +1,4 @@
-//! The life of a data directory: a node opens it, enters a cluster with it, and leaves that cluster.
+//! What a node needs before its event loop runs: its data directory, and an inbox for bootstrap requests.
 
-pub(crate) mod enter;
-pub(crate) mod founding;
-pub(crate) mod join;
-pub(crate) mod leave;
+pub(crate) mod desk;
 pub(crate) mod open;
-mod restored;

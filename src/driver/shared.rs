@@ -18,7 +18,7 @@ use super::addresses::boot_counters::BootCounters;
 use super::addresses::known::KnownAddresses;
 use super::fatal::FatalSink;
 use super::inbox::{Inbox, Stop};
-use super::lifecycle::founding::desk::Desk;
+use super::lifecycle::desk::Desk;
 use super::metrics::Metrics;
 use super::peer_reports::{Foreign, PeerReports};
 use super::reachability::outcomes::Outcomes;

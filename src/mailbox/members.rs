@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Mailbox;
-use crate::driver::lifecycle::leave;
+use crate::cluster::leave;
 use crate::driver::shared::Phase;
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Changed, Event};

@@ -13,16 +13,15 @@ use slog::{Logger, error, info, warn};
 
 use super::kept_state::{Start, prepare};
 use super::opening::{self, Given, check_id, has_data, open, own_addr, require_runtime, spelled};
-use super::rejoin;
+use crate::admin::remote::Remote;
+use crate::cluster::enter::{Entry, enter, unique};
+use crate::cluster::{discovery, join, leave, rejoin};
 use crate::config::Config;
-use crate::driver::addresses::search;
 use crate::driver::applier::notes::{Note, Notes};
 use crate::driver::applier::reentry::{self, Access};
 use crate::driver::applier::thread::lend;
 use crate::driver::host::Host;
-use crate::driver::lifecycle::enter::{Entry, enter, unique};
 use crate::driver::lifecycle::open::{Opened, Storage, blocking};
-use crate::driver::lifecycle::{join, leave};
 use crate::driver::requests::caller::Caller;
 use crate::driver::requests::handler::PeerHandler;
 use crate::driver::shared::{Keeper, Lifetime, Phase, Shared};
@@ -32,7 +31,6 @@ use crate::lock::lock;
 use crate::log::LogStorage;
 use crate::logger;
 use crate::mailbox::Mailbox;
-use crate::mailbox::remote::Remote;
 use crate::node::Boot;
 use crate::pb::raft_server::RaftServer;
 use crate::reply::clock;
@@ -285,7 +283,7 @@ impl Core {
             storage,
             notes,
         };
-        tokio::join!(biased; driver::run(start, host), search::run(shared, addr)).0
+        tokio::join!(biased; driver::run(start, host), discovery::run(shared, addr)).0
     }
 
     /// Prepares the directory and the Store of a node that belongs to a cluster.

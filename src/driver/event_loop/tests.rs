@@ -11,8 +11,8 @@ use tokio::time::sleep_until;
 
 use super::super::applier::Parts;
 use super::*;
+use crate::cluster::bootstrap::decide::record;
 use crate::config::Config;
-use crate::driver::lifecycle::founding::decide::record;
 use crate::driver::lifecycle::open::{FOUNDING, Opened, Storage};
 use crate::log::memory::MemoryLog;
 use crate::node::Boot;

@@ -54,7 +54,7 @@ struct Finished {
 }
 
 /// How long the sender of a partial backup must be silent before another backup takes its place.
-pub(super) fn takeover(config: &Config) -> Duration {
+pub(crate) fn takeover(config: &Config) -> Duration {
     config.election_timeout() * 2
 }
 

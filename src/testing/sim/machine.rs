@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use super::plan::{Knob, Plan};
 use super::schedule::Time;
+use crate::cluster::discovery::Search;
 use crate::config::Config;
 use crate::driver::addresses::known::KnownAddresses;
-use crate::driver::addresses::search::Search;
 use crate::driver::lifecycle::open::{Opened, Storage};
 use crate::error::Error;
 use crate::log::LogStorage;

@@ -8,7 +8,7 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::Time;
 use super::world::{What, World};
-use crate::driver::lifecycle::leave::Inquiry;
+use crate::cluster::leave::Inquiry;
 use crate::error::{Error, StorageError};
 use crate::testing::vfs::CrashStyle;
 use crate::types::NodeId;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::driver::lifecycle::founding::decide::record;
+use crate::cluster::bootstrap::decide::record;
 use crate::log::SnapshotRecord;
 use crate::log::memory::MemoryLog;
 use crate::snapshot::fake_disk::FakeDisk;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use slog::info;
 
-use crate::driver::lifecycle::enter::{Entry, enter, meet, unique};
-use crate::driver::lifecycle::join;
-use crate::driver::lifecycle::leave::Inquiry;
+use crate::cluster::enter::{Entry, enter, meet, unique};
+use crate::cluster::join;
+use crate::cluster::leave::Inquiry;
 use crate::driver::lifecycle::open::{Opened, blocking, random_failed};
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::Shared;

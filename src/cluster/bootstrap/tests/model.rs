@@ -4,9 +4,9 @@
 use std::fmt;
 
 use super::addr;
-use crate::driver::lifecycle::founding::candidate::{Answer, Answers, Candidate, proposer};
-use crate::driver::lifecycle::founding::decide::{Step, decide, may_agree, record};
-use crate::driver::lifecycle::founding::terms::Terms;
+use crate::cluster::bootstrap::candidate::{Answer, Answers, Candidate, proposer};
+use crate::cluster::bootstrap::decide::{Step, decide, may_agree, record};
+use crate::cluster::bootstrap::terms::Terms;
 use crate::types::{ClusterId, Incarnation, Membership, NodeId};
 
 /// A rule that is broken on purpose.

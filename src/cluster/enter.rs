@@ -11,11 +11,11 @@ use std::time::Duration;
 use slog::warn;
 use tokio::time::{sleep, timeout};
 
-use crate::driver::lifecycle::founding::decide::record;
-use crate::driver::lifecycle::founding::{self, End};
-use crate::driver::lifecycle::join::{Look, REDIALLED};
+use crate::cluster::bootstrap::decide::record;
+use crate::cluster::bootstrap::{self, End};
+use crate::cluster::join::{Look, REDIALLED};
+use crate::cluster::{join, restored};
 use crate::driver::lifecycle::open::{Opened, blocking};
-use crate::driver::lifecycle::{join, restored};
 use crate::driver::peer_reports::Foreign;
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::{Phase, Shared};
@@ -199,7 +199,7 @@ async fn lead(
         return Err(Error::ClusterExists { addr, cluster });
     }
     if shared.config.min_members > 1 {
-        return Err(founding::too_few(1, shared.config.min_members));
+        return Err(bootstrap::too_few(1, shared.config.min_members));
     }
     warn_of_unseen(shared, &look);
     let founding = match interrupted {
@@ -276,8 +276,8 @@ async fn start(
     // DNS may know more by now.
     check_alone(caller, addr, given).await?;
     let mut seat = shared.desk.open();
-    match founding::run(shared, caller, opened, addr, given, &mut seat).await? {
-        // NB: while `seat` lives, `founding::run` answers the other founding members; afterwards the node
+    match bootstrap::run(shared, caller, opened, addr, given, &mut seat).await? {
+        // NB: while `seat` lives, `bootstrap::run` answers the other founding members; afterwards the node
         // does. So the node must know the cluster before `seat` is dropped.
         End::Founded(opened) => {
             shared.know(opened.identity, opened.membership()?);

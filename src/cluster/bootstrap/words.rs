@@ -4,7 +4,7 @@
 use litemap::LiteMap;
 
 use super::candidate::{Answer, Answers, Candidate, candidates, proposer};
-use crate::driver::lifecycle::join::CHECK_PEER;
+use crate::cluster::join::CHECK_PEER;
 use crate::error::Error;
 use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Membership, NodeId};

@@ -37,7 +37,6 @@
 
 mod candidate;
 pub(crate) mod decide;
-pub(crate) mod desk;
 mod round;
 mod terms;
 #[cfg(test)]
@@ -54,7 +53,8 @@ use slog::{debug, info, warn};
 use tokio::time::Instant;
 
 use super::join::{INFO_TIMEOUT, REDIALLED};
-use super::open::{Opened, blocking};
+use crate::driver::lifecycle::desk::{Ask, Seat};
+use crate::driver::lifecycle::open::{Opened, blocking};
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::Shared;
 use crate::error::{Error, Result};
@@ -64,7 +64,6 @@ use crate::retry::Retry;
 use crate::types::{ClusterId, Incarnation, Membership};
 use candidate::{Answer, Answers, Candidate};
 use decide::{Step, check, decide, may_agree};
-use desk::{Ask, Seat};
 use round::{Round, candidate, to_pb};
 use terms::Terms;
 

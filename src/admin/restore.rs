@@ -1,19 +1,23 @@
 //! Replaces the state of a running cluster by a backup.
 
+mod coordinator;
+mod source;
+
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{Access, Mailbox};
 use crate::config::LONGEST_TIMEOUT;
-use crate::driver::restore::Restore;
-use crate::driver::restore::source::Source;
+use crate::driver::applier::reentry::Access;
 use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
 use crate::node::envelope::V2;
 use crate::node::event::Freshness;
 use crate::offline::STREAM;
 use crate::snapshot::sequential::BackupReader;
 use crate::types::Index;
+use coordinator::Restore;
+use source::Source;
 
 impl Mailbox {
     /// Replaces the state of every member by a [backup](Mailbox::backup) of this cluster. **Every write since the

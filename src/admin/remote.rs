@@ -12,10 +12,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use slog::info;
 
-use super::Mailbox;
 use crate::driver::requests::handler::Orders;
 use crate::error::{Error, Result};
 use crate::logger::ALWAYS;
+use crate::mailbox::Mailbox;
 use crate::pb::{self, outcome, refused::Code, response};
 use crate::replica::outcomes;
 use crate::types::NodeId;

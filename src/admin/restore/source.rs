@@ -7,7 +7,7 @@ use std::io::Read;
 
 use tokio::sync::oneshot;
 
-use super::chunks;
+use crate::admin::chunks;
 use crate::error::{Error, Result, StorageError};
 use crate::snapshot::sequential::BackupReader;
 use crate::tasks;

@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::oneshot;
 
-use super::{Access, Mailbox};
 use crate::config::LONGEST_TIMEOUT;
+use crate::driver::applier::reentry::Access;
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
+use crate::mailbox::Mailbox;
 use crate::node::event::Event;
 use crate::offline::Backup;
 use crate::snapshot::SnapshotReader;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::Serialize;
 
-use super::Mailbox;
 use crate::error::Leader;
+use crate::mailbox::Mailbox;
 use crate::pb::{self, outcome, response};
 use crate::status::Audience;
 

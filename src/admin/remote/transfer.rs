@@ -13,11 +13,11 @@ use futures::FutureExt;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::Mailbox;
+use crate::admin::chunks;
 use crate::driver::lifecycle::open::random_number;
-use crate::driver::restore::chunks;
 use crate::error::{Error, Result};
 use crate::lock::lock;
+use crate::mailbox::Mailbox;
 use crate::tasks;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);

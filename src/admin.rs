@@ -1,0 +1,9 @@
+//! Operations for operators: backup, restore, the requests of `raftctl`, and the cluster overview.
+//!
+//! They are built on the calls of the `Mailbox`, to which they add methods. No lower layer imports them.
+
+mod backup;
+mod chunks;
+mod overview;
+pub(crate) mod remote;
+mod restore;

@@ -1,0 +1,208 @@
+//! Replaces the state of a running cluster by a backup (R27).
+//!
+//! The node that was asked sends the file to every member, and then asks the leader for the entry that names it.
+//! [`staging`] is the other end. Invariant: the entry is asked for only after every member has confirmed that the
+//! whole file is durable there, and that its program can read it (`Store::check_snapshot`).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::future::join_all;
+use slog::{info, warn};
+
+use super::source::Source;
+use crate::driver::lifecycle::open::random_number;
+use crate::driver::requests::caller::Caller;
+use crate::driver::restore::staging;
+use crate::driver::shared::Shared;
+use crate::error::{Error, Leader, Result, legacy};
+use crate::pb::restore::Step;
+use crate::pb::{self, refused::Code, response::Kind as Answer};
+use crate::replica::outcomes;
+use crate::retry::Retry;
+use crate::transport::TransportError;
+use crate::types::{Index, Member, Membership};
+
+/// Election timeouts that the leader gets beyond `Config::request_timeout`. Before it appends the entry for a backup
+/// of another cluster, it raises the term, which takes an election.
+const ELECTIONS: u32 = 10;
+
+/// One try to restore a backup. It runs in the node's runtime.
+pub(crate) struct Restore {
+    shared: Arc<Shared>,
+    caller: Caller,
+    membership: Membership,
+    number: u64,
+    /// Whether a member has refused a step for lack of disk space.
+    lacks_space: AtomicBool,
+}
+
+impl Restore {
+    /// # Errors
+    /// `Membership` if a member has no data directory yet.
+    pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Result<Self> {
+        let membership = shared.view().membership.clone().ok_or(Error::NoLeader)?;
+        if let Some(Member { node_id, .. }) = membership.members.iter().find(|m| !m.has_joined()) {
+            return Err(Error::Membership(format!(
+                "every member needs the backup, and node {node_id} has not joined: start it or remove it"
+            )));
+        }
+        let number = random_number()?.max(1);
+        Ok(Self { shared, caller, membership, number, lacks_space: AtomicBool::new(false) })
+    }
+
+    /// Returns the index of the entry when that is committed. If `given_up` says so before the leader is asked,
+    /// nothing is replaced.
+    ///
+    /// # Errors
+    /// `Unknown` if the entry may be committed; after any other error it is not.
+    pub(crate) async fn run(self, source: Source, given_up: impl Fn() -> bool) -> Result<Index> {
+        info!(self.shared.logger, "sending a backup to all members"; "bytes" => source.meta.size);
+        let mut finishes = false;
+        let steps = async {
+            self.send(source, &given_up).await?;
+            finishes = true;
+            self.ask_all(Step::Finish(true), &given_up).await?;
+            self.ask_leader(self.number, &given_up).await
+        };
+        let replaced = steps.await;
+        if replaced.is_err() {
+            // A member that misses this removes its part of the file later.
+            join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
+            // The file of an earlier try may be what takes the room.
+            if finishes || self.lacks_space.load(Ordering::Relaxed) {
+                self.drop_files().await;
+            }
+        }
+        replaced
+    }
+
+    /// An entry without a file lets the members remove theirs. If the members have changed, they do it anyway.
+    async fn drop_files(&self) {
+        match self.ask_leader(0, || false).await {
+            Ok(_) | Err(Error::Membership(_)) => {}
+            Err(error) => {
+                warn!(self.shared.logger, "the members keep their copy of the backup until the next \
+                restore or change of the members"; "reason" => %error)
+            }
+        }
+    }
+
+    async fn send(&self, mut source: Source, given_up: impl Fn() -> bool) -> Result<()> {
+        self.ask_all(Step::Begin(source.meta.to_pb()), &given_up).await?;
+        let mut offset = 0;
+        while !given_up() {
+            let data = source.chunks.next().await?;
+            if data.is_empty() {
+                return Ok(());
+            }
+            let end = offset + data.len() as u64;
+            self.ask_all(Step::Piece(pb::Piece { offset, data }), &given_up).await?;
+            offset = end;
+        }
+        Err(Error::Timeout)
+    }
+
+    /// Lets every member take a step. A step that comes twice counts once, so a lost answer is asked for again.
+    async fn ask_all(&self, step: Step, given_up: &impl Fn() -> bool) -> Result<()> {
+        let (config, step) = (&self.shared.config, &step);
+        let insist = |member| async move {
+            let (timeout, mut retry) = (config.request_timeout, Retry::every(config.heartbeat));
+            loop {
+                let Err(error) = self.ask(member, step.clone()).await else { return Ok(()) };
+                let limit = match error {
+                    Error::Unreachable { .. } => timeout,
+                    // A lost answer has used up one deadline already.
+                    Error::Unknown { .. } => timeout * 2,
+                    Error::Overloaded { .. } if given_up() => return Err(Error::Timeout),
+                    // The member is still checking the backup, which takes as long as a restore.
+                    Error::Overloaded { .. } if matches!(step, Step::Finish(_)) => {
+                        retry = Retry::every(config.heartbeat);
+                        Duration::MAX
+                    }
+                    // The member has a part of another backup, whose sender may have crashed.
+                    Error::Overloaded { .. } => timeout + staging::takeover(config),
+                    _ => Duration::ZERO,
+                };
+                retry = retry.within(limit);
+                if !retry.wait().await {
+                    return Err(refused(member, error));
+                }
+            }
+        };
+        join_all(self.membership.members.iter().map(insist)).await.into_iter().collect()
+    }
+
+    async fn ask_leader(&self, number: u64, given_up: impl Fn() -> bool) -> Result<Index> {
+        let config = &self.shared.config;
+        let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
+        let mut retry = Retry::every(config.heartbeat).within(limit);
+        loop {
+            if given_up() {
+                return Err(Error::Timeout);
+            }
+            let answer = match self.shared.leader().and_then(|l| self.membership.by_node(l.id)) {
+                Some(leader) => self.ask(leader, Step::Commit(number)).await,
+                None => Err(Error::NoLeader),
+            };
+            if !(answer.as_ref().is_err_and(outcomes::may_retry) && retry.wait().await) {
+                return answer;
+            }
+        }
+    }
+
+    async fn ask(&self, member: &Member, step: Step) -> Result<Index> {
+        let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
+        let request = pb::Restore { membership, number, to, step: Some(step) };
+        let view = self.shared.view();
+        let response = if view.cluster().is_some_and(|(_, me)| me == to) {
+            Ok(staging::respond(&self.shared, request).await.kind)
+        } else {
+            let addr = view.reach(Leader { id: member.node_id, addr: member.addr.clone() }).addr;
+            let request =
+                pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
+            let (cluster, timeout) =
+                (self.membership.cluster_id, self.shared.config.request_timeout);
+            self.caller.send(&addr, Some(cluster), request, timeout).await
+        };
+        match response {
+            Ok(Some(Answer::Done(done))) => Ok(done.index),
+            Ok(Some(Answer::Refused(refused))) if refused.code() == Code::Invalid => {
+                Err(Error::Invalid(refused.message))
+            }
+            Ok(Some(Answer::Refused(refused))) => {
+                self.lacks_space.fetch_or(legacy::is_no_space(&refused), Ordering::Relaxed);
+                Err(outcomes::error(&refused, 0, 0))
+            }
+            Ok(_) => Err(Error::unknown("the answer is of another kind")),
+            Err(e @ TransportError::Lost { .. }) => Err(Error::unknown(e.to_string())),
+            Err(TransportError::Unreachable { addr, reason }) => {
+                Err(Error::Unreachable { addr, reason })
+            }
+            Err(TransportError::Refused(r)) => {
+                Err(Error::Unreachable { addr: member.addr.clone(), reason: r.to_string() })
+            }
+        }
+    }
+}
+
+fn refused(member: &Member, error: Error) -> Error {
+    let node = member.node_id;
+    let why = match error {
+        Error::Invalid(why) => {
+            return Error::Invalid(format!(
+                "the program of node {node} cannot read the state in the backup, so nothing was replaced: {why}"
+            ));
+        }
+        Error::Overloaded { .. } => "another backup is being restored".to_owned(),
+        Error::Membership(why) => why,
+        Error::Unknown { reason } | Error::Unreachable { reason, .. } => {
+            format!("it does not answer ({reason}): start it or remove it")
+        }
+        other => other.to_string(),
+    };
+    Error::NotReady {
+        reason: format!("every member needs the backup, and node {node} did not take it: {why}"),
+    }
+}

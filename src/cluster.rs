@@ -1,0 +1,11 @@
+//! How a node enters and leaves its cluster: bootstrap, join, rejoin, leave, and discovery of peers.
+//!
+//! This layer sends requests to peers and posts events to the node. The driver never calls it.
+
+pub(crate) mod bootstrap;
+pub(crate) mod discovery;
+pub(crate) mod enter;
+pub(crate) mod join;
+pub(crate) mod leave;
+pub(crate) mod rejoin;
+mod restored;
