@@ -26,11 +26,6 @@ pub(super) fn ended(_: &(dyn std::error::Error + 'static)) -> Option<String> {
     None
 }
 
-/// Whether the other end refused our certificate; there is none.
-pub(super) fn was_refused(_: &str) -> bool {
-    false
-}
-
 /// Always `None`: without TLS, a connection has no certificate that expires.
 pub(super) fn time_left(_: &Io) -> Option<std::time::Duration> {
     None

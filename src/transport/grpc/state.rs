@@ -23,13 +23,20 @@ const RETIRE_MIN: Duration = Duration::from_secs(1);
 /// Up to so many milliseconds are added at random, so that the connections of a node are not replaced all at once.
 const RETIRE_JITTER_MS: u32 = 3000;
 
+/// The peer refused this node's certificate, so it has read nothing from the connection.
+#[derive(Debug, thiserror::Error)]
+#[error("the other node refuses the certificate of this one: {0}")]
+#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only TLS constructs it"))]
+pub(super) struct CertificateRefused(pub(super) &'static str);
+
 /// See the module.
 #[derive(Debug)]
 pub(super) struct State {
     /// When bytes were last received.
     heard: Mutex<Instant>,
     closed: AtomicBool,
-    failure: OnceLock<String>,
+    /// The first error of the socket, and whether it is a [`CertificateRefused`].
+    failure: OnceLock<(String, bool)>,
     retires: Option<Instant>,
 }
 
@@ -68,14 +75,14 @@ impl State {
 
     /// The first error of the socket.
     pub(super) fn failure(&self) -> Option<&str> {
-        self.failure.get().map(String::as_str)
+        self.failure.get().map(|(reason, _)| reason.as_str())
     }
 
     /// The error of a request, with the error of the socket as its reason if there is one.
     pub(super) fn explain(&self, error: TransportError) -> TransportError {
-        let Some(reason) = self.failure().map(str::to_owned) else { return error };
+        let Some((reason, is_refusal)) = self.failure.get().cloned() else { return error };
         match error {
-            TransportError::Lost { addr, .. } if !tls::was_refused(&reason) => {
+            TransportError::Lost { addr, .. } if !is_refusal => {
                 TransportError::Lost { addr, reason }
             }
             TransportError::Lost { addr, .. } | TransportError::Unreachable { addr, .. } => {
@@ -88,7 +95,8 @@ impl State {
     fn fail(&self, error: io::Error) -> io::Error {
         // An end without a TLS alert is how a process that stops closes its connections.
         if error.kind() != io::ErrorKind::UnexpectedEof {
-            self.failure.get_or_init(|| error.to_string());
+            let is_refusal = error.get_ref().is_some_and(|e| e.is::<CertificateRefused>());
+            self.failure.get_or_init(|| (error.to_string(), is_refusal));
         }
         self.closed.store(true, Ordering::Relaxed);
         error

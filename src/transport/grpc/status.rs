@@ -42,7 +42,7 @@ pub(super) fn failure(addr: &str, status: &Status) -> TransportError {
         return TransportError::Refused(refusal);
     }
     let reason = describe(status);
-    if surely_undone(status) || tls::was_refused(&reason) {
+    if surely_undone(status) {
         return TransportError::Unreachable { addr: addr.to_owned(), reason };
     }
     TransportError::Lost { addr: addr.to_owned(), reason }
@@ -95,12 +95,13 @@ pub(super) fn describe(status: &Status) -> String {
             status.message()
         );
     }
-    let mut text = status.message().to_owned();
-    if text.contains("grpc-status header missing") {
-        return format!(
-            "no raftline node answers there, but something else: is it another port? ({text})"
-        );
+    // Another gRPC service returns this code, and tonic maps HTTP status 404 to it.
+    if status.code() == Code::Unimplemented {
+        return "not a raftline node: another HTTP/2 or gRPC service, such as rmqtt-raft, listens \
+                there; check the port"
+            .to_owned();
     }
+    let mut text = status.message().to_owned();
     if text.is_empty() {
         text = status.code().description().to_owned();
     }
@@ -161,6 +162,13 @@ mod tests {
             failure("h:1", &Status::from_error(cause())),
             TransportError::Lost { .. }
         ));
+    }
+
+    #[test]
+    fn the_text_of_a_status_never_decides_the_outcome() {
+        let text = super::super::state::CertificateRefused("it has expired").to_string();
+        assert!(matches!(failure("h:1", &Status::internal(text)), TransportError::Lost { .. }));
+        assert!(describe(&Status::unimplemented("")).starts_with("not a raftline node"));
     }
 
     #[test]

@@ -44,7 +44,7 @@ use io::Encrypted;
 pub(super) use io::{Accepted, Io, time_left};
 use names::{AnyOf, Names, may_be};
 use open::{Grant, Grants};
-pub(super) use words::{ended, was_refused};
+pub(super) use words::ended;
 
 /// How often the files are read again, and how often open connections are checked.
 const RECHECK: Duration = Duration::from_secs(1);

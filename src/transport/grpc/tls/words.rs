@@ -7,25 +7,24 @@ use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 use super::names::Names;
 use crate::transport::grpc::socket::is_closed_by_peer;
-
-/// How the text begins when the other end has refused the certificate of this one.
-const REFUSED: &str = "the other node refuses the certificate of this one";
+use crate::transport::grpc::state::CertificateRefused;
 
 /// The algorithms of the crypto provider.
 pub(super) const ALGORITHMS: &str = "use ECDSA on P-256 or P-384 with SHA-256 or SHA-384, Ed25519, or \
     RSA of 2048 to 4096 bits with SHA-256, SHA-384 or SHA-512";
 
-/// An error of reading in words. The HTTP stack keeps nothing else of it.
+/// Replaces a TLS error by its explanation, because the HTTP stack keeps only the text of an error.
+/// A refusal of this node's certificate becomes a [`CertificateRefused`].
 pub(super) fn reworded(error: io::Error) -> io::Error {
+    if let Some(Error::AlertReceived(alert)) = find(&error)
+        && let Some(refused) = refusal(*alert)
+    {
+        return io::Error::new(error.kind(), refused);
+    }
     match ended(&error) {
         Some(reason) => io::Error::new(error.kind(), reason),
         None => error,
     }
-}
-
-/// Whether a connection ended because the other end refused our certificate: it has read nothing then.
-pub(in crate::transport::grpc) fn was_refused(reason: &str) -> bool {
-    reason.contains(REFUSED)
 }
 
 /// Whether the other end answers TLS with something else.
@@ -137,6 +136,11 @@ pub(super) fn withdrawn(whose: &str, error: &Error) -> String {
 
 /// The other end refuses our certificate, and says why.
 fn ours(alert: AlertDescription) -> String {
+    refusal(alert).map_or_else(|| format!("the other node ended TLS: {alert:?}"), |r| r.to_string())
+}
+
+/// Returns `None` for an alert that is not about the certificate.
+fn refusal(alert: AlertDescription) -> Option<CertificateRefused> {
     use AlertDescription as A;
     let why = match alert {
         A::CertificateExpired => "it has expired, or the clocks differ: renew it",
@@ -153,9 +157,9 @@ fn ours(alert: AlertDescription) -> String {
         }
         A::CertificateUnknown => "it breaks a rule of X.509, which the log of the other node names",
         A::AccessDenied => "its name may not do that",
-        other => return format!("the other node ended TLS: {other:?}"),
+        _ => return None,
     };
-    format!("{REFUSED}: {why}")
+    Some(CertificateRefused(why))
 }
 
 /// The error of TLS behind an error.
