@@ -8,9 +8,14 @@ pub(crate) mod to_tracing;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
 
+use litemap::LiteMap;
 use slog::{Drain, Level, Logger, Never, OwnedKVList, Record, o};
+
+pub(crate) use rate::Throttle;
+
+/// Lines per period that one call site may log. Further ones are counted and dropped.
+const LINES_PER_SITE: u64 = 30;
 
 /// The tag of a line that no limit leaves out.
 pub(crate) const ALWAYS: &str = "always";
@@ -22,16 +27,17 @@ pub(crate) fn harmless(logger: Logger) -> Logger {
     Logger::root(Harmless(logger, Mutex::default()), o!())
 }
 
-struct Harmless(Logger, Mutex<rate::Rate>);
+/// A logger, and a throttle for each file and line that has used it.
+struct Harmless(Logger, Mutex<LiteMap<(&'static str, u32), Throttle<LINES_PER_SITE>>>);
 
 impl Drain for Harmless {
     type Ok = ();
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
-        let place = (record.file(), record.line());
-        let admitted =
-            self.1.lock().unwrap_or_else(PoisonError::into_inner).admit(place, Instant::now());
+        let mut sites = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let admitted = sites.entry((record.file(), record.line())).or_default().admit();
+        drop(sites);
         let write = || match admitted {
             _ if record.tag() == ALWAYS => Drain::log(&self.0, record, values),
             None => Ok(()),
@@ -99,5 +105,9 @@ mod tests {
             slog::info!(logger, "a line");
         }
         assert_eq!(LINES.load(Ordering::Relaxed), 4, "it is tried again");
+        for _ in 0..100 {
+            slog::info!(logger, "a flood from another call site");
+        }
+        assert_eq!(LINES.load(Ordering::Relaxed), 4 + LINES_PER_SITE as usize);
     }
 }

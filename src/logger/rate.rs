@@ -1,27 +1,30 @@
-//! Limits how often one place in the code may write a line, so that a fault does not flood the log of the program.
+//! Limits the rate of log lines, so that a recurring fault does not flood the program's log.
 
-use litemap::LiteMap;
+use std::time::Duration;
 
-use std::time::{Duration, Instant};
+use tokio::time::Instant;
 
-/// So many lines of one place pass in one period.
-const MOST: u64 = 30;
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// For each file and line, when its period began, and how many lines it has had since.
+/// Admits `LINES` log lines per [`PERIOD`], and counts the suppressed ones.
 #[derive(Debug, Default)]
-pub(super) struct Rate(LiteMap<(&'static str, u32), (Instant, u64)>);
+pub(crate) struct Throttle<const LINES: u64 = 1> {
+    /// The start of the current period.
+    start: Option<Instant>,
+    /// Lines in this period, including the suppressed ones.
+    count: u64,
+}
 
-impl Rate {
-    /// If the line may pass, how many were left out before it.
-    pub(super) fn admit(&mut self, place: (&'static str, u32), now: Instant) -> Option<u64> {
-        let (began, count) = self.0.entry(place).or_insert((now, 0));
-        if now.duration_since(*began) >= PERIOD {
-            *began = now;
-            return Some(std::mem::replace(count, 1).saturating_sub(MOST));
+impl<const LINES: u64> Throttle<LINES> {
+    /// If the line may be logged, returns how many lines were suppressed before it.
+    pub(crate) fn admit(&mut self) -> Option<u64> {
+        let now = Instant::now();
+        if self.start.is_none_or(|start| now.duration_since(start) >= PERIOD) {
+            self.start = Some(now);
+            return Some(std::mem::replace(&mut self.count, 1).saturating_sub(LINES));
         }
-        *count += 1;
-        (*count <= MOST).then_some(0)
+        self.count += 1;
+        (self.count <= LINES).then_some(0)
     }
 }
 
@@ -29,11 +32,11 @@ impl Rate {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_flood_is_cut_and_counted_and_other_places_go_on() {
-        let (mut rate, now) = (Rate::default(), Instant::now());
-        assert_eq!((0..100).filter_map(|_| rate.admit(("a", 1), now)).count(), 30);
-        assert_eq!(rate.admit(("a", 2), now), Some(0));
-        assert_eq!([0; 2].map(|_| rate.admit(("a", 1), now + PERIOD)), [Some(70), Some(0)]);
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_is_suppressed_and_counted() {
+        let mut throttle = Throttle::<30>::default();
+        assert_eq!((0..100).filter_map(|_| throttle.admit()).count(), 30);
+        tokio::time::advance(PERIOD).await;
+        assert_eq!([0; 2].map(|_| throttle.admit()), [Some(70), Some(0)]);
     }
 }

@@ -35,13 +35,12 @@ use super::socket::{explain, is_closed_by_peer};
 use super::tls::{Accepted, Shown};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
+use crate::logger::Throttle;
 
 /// Connections that the kernel keeps waiting for `accept`.
 const BACKLOG: i32 = 1024;
 /// The pause after an error of `accept`: file descriptors may be used up.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// From one line in the log about such errors to the next.
-const ACCEPT_TOLD: Duration = Duration::from_secs(60);
 
 /// Binds and listens, without a runtime.
 ///
@@ -95,10 +94,11 @@ pub(super) async fn accept_all(
     mut take: impl FnMut(Connection),
 ) {
     let permits = Arc::new(Semaphore::new(options.max_connections));
-    let mut acceptor = Acceptor { listener, logger: options.logger.clone(), told: None };
+    let mut throttle = Throttle::default();
     let accepting = async {
         while let Ok(permit) = permits.clone().acquire_owned().await {
-            take(Connection::new(acceptor.accept().await, &options, closing.clone(), permit));
+            let io = accept(&listener, &options.logger, &mut throttle).await;
+            take(Connection::new(io, &options, closing.clone(), permit));
         }
     };
     tokio::select! {
@@ -108,39 +108,25 @@ pub(super) async fn accept_all(
     }
 }
 
-struct Acceptor {
-    listener: TcpListener,
-    logger: Logger,
-    /// When a failure was logged last.
-    told: Option<Instant>,
-}
-
-impl Acceptor {
-    async fn accept(&mut self) -> TcpStream {
-        loop {
-            match self.listener.accept().await {
-                Ok((io, _)) => {
-                    // Without it a lone message would wait for the peer's delayed acknowledgement;
-                    // a socket that refuses the option is about to fail anyway.
-                    let _ = io.set_nodelay(true);
-                    return io;
+async fn accept(listener: &TcpListener, logger: &Logger, throttle: &mut Throttle) -> TcpStream {
+    loop {
+        match listener.accept().await {
+            Ok((io, _)) => {
+                // Without this, a single message would wait for the peer's delayed ACK. A socket
+                // that rejects the option is about to fail anyway.
+                let _ = io.set_nodelay(true);
+                return io;
+            }
+            // The client closed the connection while it was in the backlog.
+            Err(error) if is_closed_by_peer(&error) => {}
+            Err(error) => {
+                if let Some(suppressed) = throttle.admit() {
+                    warn!(logger, "peers cannot connect to this node; retrying";
+                        "error" => explain(&error), "left_out_before" => suppressed);
                 }
-                // The client closed the connection while it was in the backlog.
-                Err(e) if is_closed_by_peer(&e) => {}
-                Err(e) => {
-                    self.tell(&e);
-                    sleep(ACCEPT_PAUSE).await;
-                }
+                sleep(ACCEPT_PAUSE).await;
             }
         }
-    }
-
-    fn tell(&mut self, error: &io::Error) {
-        if self.told.is_some_and(|told| told.elapsed() < ACCEPT_TOLD) {
-            return;
-        }
-        self.told = Some(Instant::now());
-        warn!(self.logger, "peers cannot connect to this node; retrying"; "error" => explain(error));
     }
 }
 

@@ -14,13 +14,12 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::lock::lock;
+use crate::logger::Throttle;
 use crate::transport::{Handler, Peer, Refusal};
 use crate::types::RaftId;
 
 /// An outage is logged once it has lasted so long.
 const LASTING: Duration = Duration::from_secs(1);
-/// From one logged outage of a peer to the next.
-const APART: Duration = Duration::from_secs(10);
 
 /// How a connection ended.
 pub(super) enum End {
@@ -47,8 +46,7 @@ pub(super) struct Teller {
 #[derive(Debug, Default)]
 struct Outage {
     since: Option<Instant>,
-    /// The last one that was logged.
-    last: Option<Instant>,
+    throttle: Throttle,
     /// The present one was.
     logged: bool,
 }
@@ -120,11 +118,10 @@ impl Teller {
         let now = Instant::now();
         let mut outage = self.outage();
         let lasts = now - *outage.since.get_or_insert(now) >= LASTING;
-        let due = outage.last.is_none_or(|last| now - last >= APART);
-        if outage.logged || !lasts || !due {
+        if outage.logged || !lasts || outage.throttle.admit().is_none() {
             return;
         }
-        (outage.logged, outage.last) = (true, Some(now));
+        outage.logged = true;
         drop(outage);
         warn!(self.log, "peer is unreachable, and is tried again until it answers; see that it runs, and \
             that this machine reaches its address"; "reason" => reason);

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use slog::{Logger, info, warn};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::{TlsConnector, TlsStream};
 
@@ -35,6 +35,7 @@ use super::socket;
 use crate::config::Tls;
 use crate::error::{Error, Result};
 use crate::lock::lock;
+use crate::logger::Throttle;
 use crate::tasks;
 use crate::transport::Refusal;
 use crate::types::NodeId;
@@ -48,8 +49,6 @@ pub(super) use words::ended;
 
 /// How often the files are read again, and how often open connections are checked.
 const RECHECK: Duration = Duration::from_secs(1);
-/// Between two log lines about connections whose TLS failed.
-const PAUSE: Duration = Duration::from_secs(10);
 
 /// What the other end of an accepted connection has shown of itself: nothing, or its certificate.
 #[derive(Clone, Debug, Default)]
@@ -75,8 +74,8 @@ pub(super) struct Security {
     loaded: Mutex<Result<Arc<Loaded>, String>>,
     /// Why the files cannot be used as they are now.
     trouble: Mutex<Option<String>>,
-    /// When a failed handshake was logged last, and how many were not since.
-    failures: Mutex<(Option<Instant>, u64)>,
+    /// Limits the log lines about failed handshakes.
+    failures: Mutex<Throttle>,
     /// The members that spoke TLS when this node connected to them last.
     with_tls: Mutex<BTreeSet<NodeId>>,
     log: Logger,
@@ -242,17 +241,10 @@ impl Security {
         if socket::is_closed_by_peer(error) {
             return;
         }
-        let mut failures = lock(&self.failures);
-        if failures.0.is_some_and(|last| last.elapsed() < PAUSE) {
-            failures.1 += 1;
-            return;
-        }
-        let unsaid = std::mem::take(&mut failures.1);
-        failures.0 = Some(Instant::now());
-        drop(failures);
+        let Some(suppressed) = lock(&self.failures).admit() else { return };
         warn!(self.log, "a connection was refused: TLS failed";
             "from" => from.map(|from| from.to_string()), "reason" => words::accepted(error),
-            "left_out_before" => unsaid);
+            "left_out_before" => suppressed);
     }
 
     /// What is wrong with the certificate of this node, or will be soon; None: nothing.

@@ -3,6 +3,8 @@
 use futures::FutureExt;
 use rcgen::ExtendedKeyUsagePurpose::ServerAuth;
 
+use tokio::time::Instant;
+
 use super::*;
 
 const DAY: Time = 24 * 3600;
