@@ -19,12 +19,49 @@ use eraftpb::{EntryType, MessageType};
 
 /// Size in memory of an entry of the engine, without its payload.
 pub(super) const ENTRY_SIZE: usize = size_of::<eraftpb::Entry>();
-/// The type of a last entry that is no part of the log, and holds [`Message::vitals`].
+/// In memory, a last entry of this type holds [`Message::vitals`] on their way to or from the codec.
+/// The generated gRPC service passes only a `pb::Batch`, which is public and can get no new field.
+/// On the wire they have a field of their own: see [`BatchExtension`].
 const VITALS: u32 = 100;
 /// Larger vitals are malformed.
 pub(super) const MAX_VITALS: usize = 16 << 10;
 /// Maximum length of the text of a refusal, in bytes. gRPC sends it in a header of limited size.
 const MAX_TEXT: usize = 512;
+
+/// The fields of `Batch` that `pb::Batch` lacks. Its bytes follow those of the batch, which protobuf
+/// reads as one message. Older releases ignore them.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct BatchExtension {
+    #[prost(message, repeated, tag = "4")]
+    vitals: Vec<Vitals>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Vitals {
+    /// The position of their message in the batch.
+    #[prost(uint32, tag = "1")]
+    message: u32,
+    #[prost(bytes = "bytes", tag = "2")]
+    data: Bytes,
+}
+
+impl BatchExtension {
+    /// Moves the vitals out of the messages of a batch.
+    pub(super) fn take(batch: &mut pb::Batch) -> Self {
+        let take = |(wire, message)| Some(Vitals { message, data: take_vitals(wire)? });
+        Self { vitals: batch.messages.iter_mut().zip(0..).filter_map(take).collect() }
+    }
+
+    /// Moves the vitals back into their messages.
+    pub(super) fn restore(self, batch: &mut pb::Batch) -> Result<(), Refusal> {
+        for Vitals { message, data } in self.vitals {
+            let wire = batch.messages.get_mut(message as usize);
+            let wire = wire.ok_or_else(|| malformed("vitals without a message"))?;
+            wire.entries.push(vitals_entry(data));
+        }
+        Ok(())
+    }
+}
 
 /// The wire form of a message.
 pub(crate) fn to_wire(message: Message) -> pb::Message {
@@ -66,12 +103,7 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
 /// `Malformed` when a type is unknown, or a snapshot and its header do not go together.
 pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     let msg_type = message_type(wire.msg_type)?;
-    let is_vitals = |entry: &mut pb::Entry| {
-        entry.entry_type == VITALS
-            && entry.data.len() <= MAX_VITALS
-            && *entry == vitals_entry(entry.data.clone())
-    };
-    let vitals = wire.entries.pop_if(is_vitals).map(|entry| entry.data);
+    let vitals = take_vitals(&mut wire);
     let entries =
         wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, Refusal>>()?;
     let mut inner = eraftpb::Message::default();
@@ -119,6 +151,15 @@ fn engine_snapshot(meta: &SnapshotMeta) -> eraftpb::Snapshot {
     metadata.term = meta.position.term;
     metadata.set_conf_state((&meta.membership.conf_state).into());
     snapshot
+}
+
+fn take_vitals(wire: &mut pb::Message) -> Option<Bytes> {
+    let is_vitals = |entry: &mut pb::Entry| {
+        entry.entry_type == VITALS
+            && entry.data.len() <= MAX_VITALS
+            && *entry == vitals_entry(entry.data.clone())
+    };
+    wire.entries.pop_if(is_vitals).map(|entry| entry.data)
 }
 
 fn vitals_entry(data: Bytes) -> pb::Entry {

@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 
+use super::convert::BatchExtension;
 use super::wire::encoded;
 use super::{Refusal, convert};
 use crate::pb;
@@ -25,6 +26,12 @@ const FIELD_COST: usize = 32;
 /// `Malformed`, with what is wrong.
 pub(crate) fn decode<U: Shaped>(wire: Bytes) -> Result<U, Refusal> {
     check(&wire, U::SHAPE).map_err(Refusal::Malformed)?;
+    let mut message: U = parse(wire.clone())?;
+    message.read_extension(wire)?;
+    Ok(message)
+}
+
+fn parse<U: prost::Message + Default>(wire: Bytes) -> Result<U, Refusal> {
     U::decode(wire).map_err(|e| Refusal::Malformed(e.to_string()))
 }
 
@@ -41,6 +48,28 @@ pub(crate) struct Shape {
 pub(crate) trait Shaped: prost::Message + Default {
     /// Its shape.
     const SHAPE: &'static Shape;
+
+    /// Removes what has no field in this type, and returns the bytes to append to its encoding.
+    fn take_extension(&mut self) -> Vec<u8> {
+        Vec::new()
+    }
+
+    /// The inverse of [`Shaped::take_extension`]. `wire` is the whole encoding.
+    fn read_extension(&mut self, _wire: Bytes) -> Result<(), Refusal> {
+        Ok(())
+    }
+}
+
+impl Shaped for pb::Batch {
+    const SHAPE: &'static Shape = &BATCH;
+
+    fn take_extension(&mut self) -> Vec<u8> {
+        prost::Message::encode_to_vec(&BatchExtension::take(self))
+    }
+
+    fn read_extension(&mut self, wire: Bytes) -> Result<(), Refusal> {
+        parse::<BatchExtension>(wire)?.restore(self)
+    }
 }
 
 const fn leaf(size: usize) -> Shape {
@@ -66,7 +95,7 @@ static MESSAGE: Shape = of(
 );
 static START: Shape = of(0, &[(1, &HELLO), (2, &MESSAGE)]);
 static WELCOME: Shape = of(0, &[(1, &HELLO)]);
-static BATCH: Shape = of(0, &[(1, &HELLO), (2, &MESSAGE)]);
+static BATCH: Shape = of(0, &[(1, &HELLO), (2, &MESSAGE), (4, &ENTRY)]);
 static CHUNK: Shape = of(0, &[(1, &START)]);
 static REFUSED: Shape = leaf(size_of::<pb::Refused>());
 static OUTCOME: Shape = of(size_of::<pb::Outcome>() * 2, &[(4, &REFUSED)]);
@@ -95,7 +124,6 @@ macro_rules! shaped {
 }
 
 shaped! {
-    pb::Batch = BATCH,
     pb::Welcome = WELCOME,
     pb::Chunk = CHUNK,
     pb::SnapshotReceived = RECEIVED,
@@ -176,6 +204,24 @@ mod tests {
             let batch = pb::Batch { messages: vec![message], ..pb::Batch::default() };
             prop_assert_eq!(check(&batch.encode_to_vec(), &BATCH), Ok(()));
         }
+    }
+
+    #[test]
+    fn vitals_travel_in_a_field_that_older_releases_ignore() {
+        let plain = [1, 2].map(|commit| crate::transport::recorder::heartbeat(1, 2, commit));
+        let mut sent = plain.clone();
+        sent[1].vitals = Some(Bytes::from_static(b"v"));
+        let batch = |all: [_; 2]| pb::Batch {
+            messages: all.map(convert::to_wire).into(),
+            ..Default::default()
+        };
+        let mut encoded = batch(sent.clone());
+        let extension = encoded.take_extension();
+        assert_eq!(extension, b"\x22\x05\x08\x01\x12\x01v");
+        let wire = Bytes::from([encoded.encode_to_vec(), extension.clone()].concat());
+        assert_eq!(pb::Batch::decode(wire.clone()), Ok(batch(plain)));
+        assert_eq!(decode(wire), Ok(batch(sent)));
+        assert!(decode::<pb::Batch>(extension.into()).is_err());
     }
 
     #[test]

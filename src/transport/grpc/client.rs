@@ -333,7 +333,7 @@ impl Run {
             let Target { addr, node, traffic } = self.target();
             let io = self.options.security.dial(at, addr, node).await?;
             let mut frames = Frames::dialled(Box::new(io), traffic.keepalive(&self.options));
-            frames.push(&pb::Batch {
+            frames.push(pb::Batch {
                 hello: Some(self.hello()),
                 messages: Vec::new(),
                 lane: self.number(),
@@ -373,7 +373,7 @@ async fn carry(mut frames: Frames, mut session: Session) -> Result<(), Status> {
         tokio::select! {
             biased;
             batch = session.batch() => match batch {
-                Some(batch) => frames.push(&batch),
+                Some(batch) => frames.push(batch),
                 None => return Ok(()),
             },
             more = frames.receive::<pb::Welcome>() => drop(more?),

@@ -2,7 +2,7 @@
 
 use std::marker::PhantomData;
 
-use bytes::Buf;
+use bytes::{Buf, BufMut};
 use tonic::Status;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
@@ -25,7 +25,7 @@ impl<T, U> Default for Codec<T, U> {
 
 impl<T, U> tonic::codec::Codec for Codec<T, U>
 where
-    T: prost::Message + 'static,
+    T: Shaped + 'static,
     U: Shaped + 'static,
 {
     type Encode = T;
@@ -42,14 +42,17 @@ where
     }
 }
 
-impl<T: prost::Message, U> Encoder for Codec<T, U> {
+impl<T: Shaped, U> Encoder for Codec<T, U> {
     type Item = T;
     type Error = Status;
 
-    fn encode(&mut self, item: T, buf: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, mut item: T, buf: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        let extension = item.take_extension();
         // One allocation instead of a growing buffer: appends are large.
-        buf.reserve(item.encoded_len());
-        item.encode(buf).map_err(|e| Status::internal(e.to_string()))
+        buf.reserve(item.encoded_len() + extension.len());
+        item.encode_raw(buf);
+        buf.put_slice(&extension);
+        Ok(())
     }
 
     fn buffer_settings(&self) -> BufferSettings {

@@ -95,9 +95,11 @@ impl Frames {
     }
 
     /// Queues a message. It leaves during [`Frames::flush`] or [`Frames::receive`].
-    pub(super) fn push(&mut self, message: &impl prost::Message) {
-        self.begin(MESSAGE, message.encoded_len());
+    pub(super) fn push(&mut self, mut message: impl Shaped) {
+        let extension = message.take_extension();
+        self.begin(MESSAGE, message.encoded_len() + extension.len());
         message.encode_raw(&mut self.output);
+        self.output.extend_from_slice(&extension);
     }
 
     fn begin(&mut self, kind: u8, length: usize) {

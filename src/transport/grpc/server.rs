@@ -206,7 +206,7 @@ impl RaftService {
         match opened {
             Ok((lane, welcome)) => {
                 frames.allow(options.message_size);
-                frames.push(&welcome);
+                frames.push(welcome);
                 lane.run(Source::Frames(frames)).await;
             }
             Err(status) => frames.close(&status).await,

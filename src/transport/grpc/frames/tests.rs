@@ -48,7 +48,7 @@ proptest! {
     ) {
         run(async {
             let (mut near, mut far) = ends(pipe);
-            sizes.iter().for_each(|size| near.push(&chunk(*size)));
+            sizes.iter().for_each(|size| near.push(chunk(*size)));
             let receive = async {
                 for size in &sizes {
                     assert!(far.receive::<pb::Batch>().await.unwrap() == chunk(*size));
@@ -73,7 +73,7 @@ async fn a_silent_end_is_given_up_and_an_idle_one_is_not() {
     let (mut near, mut far) = ends(100);
     let both = async { tokio::try_join!(near.receive::<pb::Batch>(), far.receive::<pb::Batch>()) };
     timeout(100 * SECOND, both).await.unwrap_err();
-    near.push(&chunk(1000));
+    near.push(chunk(1000));
     let ended = timeout(KEEPALIVE.0 + KEEPALIVE.1, near.flush()).await.unwrap();
     assert_eq!(ended.unwrap_err().message(), "the peer fell silent");
 }
@@ -81,7 +81,7 @@ async fn a_silent_end_is_given_up_and_an_idle_one_is_not() {
 #[tokio::test(start_paused = true)]
 async fn a_frame_may_take_longer_than_the_keepalive() {
     let (mut near, mut far) = ends(100);
-    near.push(&chunk(10_000));
+    near.push(chunk(10_000));
     // It never pings, and reads 100 bytes a second.
     far.keepalive.0 = 1000 * SECOND;
     let slowly = async {
