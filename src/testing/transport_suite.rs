@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use crate::pb;
 use crate::transport::{Held, Refusal, SnapshotStream, Transport, TransportError};
 use crate::types::{Message, RaftId, Resume};
-use recorder::{Recorder, Told, append, heartbeat, peers, recorder, snapshot, until};
+use recorder::{Event, Recorder, append, heartbeat, peers, recorder, snapshot, until};
 
 /// A check fails if it takes longer than this.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -72,7 +72,7 @@ struct Node {
     transport: Arc<dyn Transport>,
     addr: String,
     handler: Recorder,
-    events: UnboundedReceiver<Told>,
+    events: UnboundedReceiver<Event>,
 }
 
 impl Suite<'_> {
@@ -125,7 +125,7 @@ impl Suite<'_> {
         connect("messages reach a peer", &one, &mut two).await;
         one.drain();
         within("`close` returns", two.transport.close()).await;
-        let reported = until(&mut one.events, |told| (told == Told::Unreachable(2)).then_some(()));
+        let reported = until(&mut one.events, |told| (told == Event::Unreachable(2)).then_some(()));
         let rule = "`Handler::unreachable` reports a peer that has closed";
         within(rule, resending(&*one.transport, 1, 2, reported)).await;
         let mut moved = self.node(2, |_| {});
@@ -156,7 +156,7 @@ impl Suite<'_> {
         let response = within(RULE, one.transport.call(&two.addr, request.clone(), DEADLINE)).await;
         check(RULE, response == Ok(two.handler.response()), response);
         let events = two.drain();
-        check(RULE, events == [Told::Called(request)], format_args!("{} calls", events.len()));
+        check(RULE, events == [Event::Called(request)], format_args!("{} calls", events.len()));
     }
 
     async fn classifies_failed_requests(&mut self) {
@@ -211,10 +211,10 @@ impl Suite<'_> {
             let sent = one.send_snapshot(message, body(rest)).await;
             let events = two.drain();
             let rule = "`send_snapshot` returns `Ok` after the handler has the whole body";
-            let expected = Told::Snapshot { from: 1, index: 9, body: Ok(rest.to_vec()) };
+            let expected = Event::Snapshot { from: 1, index: 9, body: Ok(rest.to_vec()) };
             check(rule, sent.is_ok() && events.last() == Some(&expected), sent);
             let rule = "the message of a resumed snapshot keeps its offset";
-            check(rule, resume.offset == 0 || events.contains(&Told::Resumed(resume)), "offset 0");
+            check(rule, resume.offset == 0 || events.contains(&Event::Resumed(resume)), "offset 0");
         }
     }
 
@@ -235,7 +235,7 @@ impl Node {
         self.transport.set_peers(peers(self.id, &[(peer.id, &peer.addr)]));
     }
 
-    fn drain(&mut self) -> Vec<Told> {
+    fn drain(&mut self) -> Vec<Event> {
         std::iter::from_fn(|| self.events.try_recv().ok()).collect()
     }
 
@@ -249,7 +249,7 @@ impl Node {
 
     /// Waits until node 2 reports that this node was removed.
     async fn is_refused(&mut self, rule: &str) {
-        let expected = Told::Refused(2, Refusal::Removed(10));
+        let expected = Event::Refused(2, Refusal::Removed(10));
         let refused = until(&mut self.events, |told| (told == expected).then_some(()));
         within(rule, resending(&*self.transport, self.id, 2, refused)).await;
     }
@@ -277,9 +277,9 @@ async fn resending(transport: &dyn Transport, from: RaftId, to: RaftId, done: im
     }
 }
 
-fn messages(told: Told) -> Option<(RaftId, Vec<Message>)> {
+fn messages(told: Event) -> Option<(RaftId, Vec<Message>)> {
     match told {
-        Told::Messages(from, messages) => Some((from, messages)),
+        Event::Messages(from, messages) => Some((from, messages)),
         _ => None,
     }
 }

@@ -8,7 +8,7 @@
 //! - the same seed and the same order of calls give the same faults; time is tokio's, so that a
 //!   paused clock works.
 
-mod flight;
+mod delay;
 mod hub;
 
 use std::sync::{Arc, Mutex};
@@ -26,8 +26,8 @@ use crate::transport::{
     Handler, Held, Peer, Peers, Refusal, SnapshotStream, Transport, TransportError, check_welcome,
 };
 use crate::types::{Message, RaftId};
-use flight::{Flight, Way};
-use hub::Served;
+use delay::{DelayQueue, Route};
+use hub::Listener;
 pub use hub::{Faults, MemoryNetwork};
 
 impl MemoryNetwork {
@@ -51,7 +51,7 @@ pub struct MemoryTransport {
 }
 
 struct Local {
-    handler: Option<Served>,
+    handler: Option<Listener>,
     peers: Option<Peers>,
     links: LiteMap<RaftId, Link>,
 }
@@ -63,7 +63,7 @@ struct Link {
     admitted: Option<(u64, u64)>,
     down: bool,
     refusal: Option<Refusal>,
-    flight: Option<Flight>,
+    delayed: Option<DelayQueue>,
 }
 
 impl fmt::Debug for MemoryTransport {
@@ -73,7 +73,7 @@ impl fmt::Debug for MemoryTransport {
 }
 
 /// What `send` found out about a peer, told without holding a lock.
-enum Word {
+enum Failure {
     Down,
     Refused(Refusal),
 }
@@ -93,80 +93,80 @@ impl MemoryTransport {
 
     fn send_to(&self, to: RaftId, messages: Vec<Message>) {
         match self.connect(to) {
-            Ok((peer, served, from)) => self.fly(&peer, &served, from, messages),
-            Err(word) => self.tell(to, word),
+            Ok((peer, listener, from)) => self.transmit(&peer, &listener, from, messages),
+            Err(failure) => self.report(to, failure),
         }
     }
 
     /// The peer's handler, once it has admitted us.
-    fn connect(&self, to: RaftId) -> Result<(Peer, Served, RaftId), Word> {
-        let (peer, hello) = self.peer(to).ok_or(Word::Down)?;
-        let served = self.network.route(&self.addr, &peer.addr).ok_or(Word::Down)?;
+    fn connect(&self, to: RaftId) -> Result<(Peer, Listener, RaftId), Failure> {
+        let (peer, hello) = self.peer(to).ok_or(Failure::Down)?;
+        let listener = self.network.route(&self.addr, &peer.addr).ok_or(Failure::Down)?;
         let known = lock(&self.local).links.entry(to).or_default().admitted;
-        let now = Some((served.run, served.judged));
+        let now = Some((listener.run, listener.peer_changes));
         if known != now {
             // The answer of a hello must find its way back.
-            self.network.route(&peer.addr, &self.addr).ok_or(Word::Down)?;
-            let welcome = served.handler.admit(&hello).map_err(Word::Refused)?;
-            check_welcome(&hello, &welcome).map_err(Word::Refused)?;
+            self.network.route(&peer.addr, &self.addr).ok_or(Failure::Down)?;
+            let welcome = listener.handler.admit(&hello).map_err(Failure::Refused)?;
+            check_welcome(&hello, &welcome).map_err(Failure::Refused)?;
         }
         let mut local = lock(&self.local);
         let link = local.links.entry(to).or_default();
         (link.admitted, link.down, link.refusal) = (now, false, None);
-        Ok((peer, served, hello.from))
+        Ok((peer, listener, hello.from))
     }
 
-    fn connect_for_snapshot(&self, to: RaftId) -> Result<(Peer, Served, RaftId), TransportError> {
-        self.connect(to).map_err(|word| match word {
-            Word::Refused(refusal) => TransportError::Refused(refusal),
-            Word::Down => self.unreachable(&format!("raft id {to}")),
+    fn connect_for_snapshot(&self, to: RaftId) -> Result<(Peer, Listener, RaftId), TransportError> {
+        self.connect(to).map_err(|failure| match failure {
+            Failure::Refused(refusal) => TransportError::Refused(refusal),
+            Failure::Down => self.unreachable(&format!("raft id {to}")),
         })
     }
 
-    fn tell(&self, to: RaftId, word: Word) {
+    fn report(&self, to: RaftId, failure: Failure) {
         let mut local = lock(&self.local);
-        let Some(served) = local.handler.clone() else { return };
+        let Some(listener) = local.handler.clone() else { return };
         let link = local.links.entry(to).or_default();
         link.admitted = None;
         let was_down = std::mem::replace(&mut link.down, true);
-        let news = match word {
+        let report = match failure {
             // That it was removed is news once; anything else goes on as long as it is told.
-            Word::Refused(refusal)
+            Failure::Refused(refusal)
                 if link.refusal.as_ref() != Some(&refusal)
                     || !matches!(refusal, Refusal::Removed(_)) =>
             {
                 link.refusal = Some(refusal.clone());
                 Some(refusal)
             }
-            Word::Refused(_) | Word::Down => None,
+            Failure::Refused(_) | Failure::Down => None,
         };
         drop(local);
-        if let Some(refusal) = news {
-            served.handler.refused(to, refusal);
+        if let Some(refusal) = report {
+            listener.handler.refused(to, refusal);
         }
         if !was_down {
-            served.handler.unreachable(to);
+            listener.handler.unreachable(to);
         }
     }
 
     /// Lets the messages go, now or later.
-    fn fly(&self, peer: &Peer, served: &Served, from: RaftId, messages: Vec<Message>) {
-        let mut fates = Vec::with_capacity(messages.len());
+    fn transmit(&self, peer: &Peer, listener: &Listener, from: RaftId, messages: Vec<Message>) {
+        let mut copies = Vec::with_capacity(messages.len());
         let mut hub = self.network.hub();
         for message in messages {
-            fates.extend(hub.fate().into_iter().map(|fate| (fate, message.clone())));
+            copies.extend(hub.draw_delays().into_iter().map(|delay| (delay, message.clone())));
         }
         drop(hub);
         let mut local = lock(&self.local);
-        let flight = &mut local.links.entry(peer.raft_id).or_default().flight;
-        let empty = flight.as_ref().is_none_or(|f| f.is_empty());
-        if empty && fates.iter().all(|((delay, _), _)| delay.is_zero()) {
+        let delayed = &mut local.links.entry(peer.raft_id).or_default().delayed;
+        let empty = delayed.as_ref().is_none_or(|f| f.is_empty());
+        if empty && copies.iter().all(|((delay, _), _)| delay.is_zero()) {
             drop(local);
-            deliver(served, from, peer.raft_id, fates.into_iter().map(|(_, m)| m).collect());
+            deliver(listener, from, peer.raft_id, copies.into_iter().map(|(_, m)| m).collect());
             return;
         }
-        let flight = flight.get_or_insert_with(|| {
-            Flight::take_off(Way {
+        let delayed = delayed.get_or_insert_with(|| {
+            DelayQueue::start(Route {
                 network: self.network.clone(),
                 here: self.addr.clone(),
                 there: peer.addr.clone(),
@@ -174,7 +174,7 @@ impl MemoryTransport {
                 to: peer.raft_id,
             })
         });
-        flight.board(served, fates);
+        delayed.push(listener, copies);
     }
 
     fn unreachable(&self, addr: &str) -> TransportError {
@@ -184,11 +184,11 @@ impl MemoryTransport {
 }
 
 /// Hands messages over, as the receiving end of a stream `from` -> `to` would.
-fn deliver(served: &Served, from: RaftId, to: RaftId, mut messages: Vec<Message>) {
+fn deliver(listener: &Listener, from: RaftId, to: RaftId, mut messages: Vec<Message>) {
     // NB: a snapshot travels with its body, by `send_snapshot`.
     messages.retain(|m| (m.from(), m.to()) == (from, to) && m.snapshot.is_none());
     if !messages.is_empty() {
-        served.handler.messages(from, messages);
+        listener.handler.messages(from, messages);
     }
 }
 
@@ -196,17 +196,17 @@ fn deliver(served: &Served, from: RaftId, to: RaftId, mut messages: Vec<Message>
 impl Transport for MemoryTransport {
     fn start(&self, handler: Arc<dyn Handler>) -> io::Result<()> {
         let mut hub = self.network.hub();
-        if hub.served.contains_key(&self.addr) {
+        if hub.listeners.contains_key(&self.addr) {
             return Err(io::Error::new(
                 io::ErrorKind::AddrInUse,
                 format!("another endpoint serves {}", self.addr),
             ));
         }
         hub.runs += 1;
-        let served = Served { handler, run: hub.runs, cuts: 0, judged: 0 };
-        hub.served.insert(self.addr.clone(), served.clone());
+        let listener = Listener { handler, run: hub.runs, cuts: 0, peer_changes: 0 };
+        hub.listeners.insert(self.addr.clone(), listener.clone());
         drop(hub);
-        lock(&self.local).handler = Some(served);
+        lock(&self.local).handler = Some(listener);
         Ok(())
     }
 
@@ -222,13 +222,13 @@ impl Transport for MemoryTransport {
             after.is_some() && before == after
         });
         *old = Some(peers);
-        let run = local.handler.as_ref().map(|served| served.run);
+        let run = local.handler.as_ref().map(|listener| listener.run);
         drop(local);
         // Who was admitted says hello again with the next message.
-        if let Some(served) = self.network.hub().served.get_mut(&self.addr)
-            && Some(served.run) == run
+        if let Some(listener) = self.network.hub().listeners.get_mut(&self.addr)
+            && Some(listener.run) == run
         {
-            served.judged += 1;
+            listener.peer_changes += 1;
         }
     }
 
@@ -249,10 +249,10 @@ impl Transport for MemoryTransport {
     ) -> Result<(), TransportError> {
         let size = message.snapshot.as_ref().map_or(0, |meta| meta.size);
         let size = size.saturating_sub(message.resume.offset);
-        let (peer, served, from) = self.connect_for_snapshot(message.to())?;
+        let (peer, listener, from) = self.connect_for_snapshot(message.to())?;
         sleep(self.network.delay()).await;
-        let link = (self.network.clone(), self.addr.clone(), peer.addr.clone(), served.clone());
-        let result = served.handler.snapshot(from, message, whole(body, size, link)).await;
+        let link = (self.network.clone(), self.addr.clone(), peer.addr.clone(), listener.clone());
+        let result = listener.handler.snapshot(from, message, checked_body(body, size, link)).await;
         result?;
         if self.network.route(&peer.addr, &self.addr).is_none() {
             let reason = "the answer did not come back".to_owned();
@@ -262,8 +262,8 @@ impl Transport for MemoryTransport {
     }
 
     async fn snapshot_held(&self, to: RaftId, file: u64) -> Result<Held, TransportError> {
-        let (_, served, from) = self.connect_for_snapshot(to)?;
-        Ok(served.handler.snapshot_held(from, file)?)
+        let (_, listener, from) = self.connect_for_snapshot(to)?;
+        Ok(listener.handler.snapshot_held(from, file)?)
     }
 
     async fn call(
@@ -272,16 +272,16 @@ impl Transport for MemoryTransport {
         request: pb::Request,
         limit: Duration,
     ) -> Result<pb::Response, TransportError> {
-        let Some(served) = self.network.route(&self.addr, addr) else {
+        let Some(listener) = self.network.route(&self.addr, addr) else {
             return Err(self.unreachable(addr));
         };
         let answer = async {
             sleep(self.network.delay()).await;
             let there = self.network.route(&self.addr, addr);
-            if there.is_none_or(|now| !now.same(&served)) {
+            if there.is_none_or(|now| !now.same(&listener)) {
                 return None;
             }
-            let response = served.handler.call(request).await;
+            let response = listener.handler.call(request).await;
             sleep(self.network.delay()).await;
             self.network.route(addr, &self.addr).map(|_| response)
         };
@@ -295,32 +295,32 @@ impl Transport for MemoryTransport {
 
     async fn close(&self) {
         let mut local = lock(&self.local);
-        let served = local.handler.take();
+        let listener = local.handler.take();
         local.peers = None;
         let links = std::mem::take(&mut local.links);
         drop(local);
         drop(links);
         let mut hub = self.network.hub();
-        if let Some(served) = served
-            && hub.served.get(&self.addr).is_some_and(|now| now.run == served.run)
+        if let Some(listener) = listener
+            && hub.listeners.get(&self.addr).is_some_and(|now| now.run == listener.run)
         {
-            hub.served.remove(&self.addr);
+            hub.listeners.remove(&self.addr);
         }
     }
 }
 
 /// The body of a snapshot: exactly `size` bytes, or an error, also when the link is cut.
-fn whole(
+fn checked_body(
     body: SnapshotStream,
     size: u64,
-    link: (MemoryNetwork, String, String, Served),
+    link: (MemoryNetwork, String, String, Listener),
 ) -> SnapshotStream {
     let state = Some((body, size, link));
     stream::unfold(state, |state| async move {
         let (mut body, left, link) = state?;
         let chunk = body.next().await;
-        let (network, from, to, served) = &link;
-        if network.route(from, to).is_none_or(|now| !now.same(served)) {
+        let (network, from, to, listener) = &link;
+        if network.route(from, to).is_none_or(|now| !now.same(listener)) {
             return Some((Err(io::ErrorKind::ConnectionReset.into()), None));
         }
         match chunk {

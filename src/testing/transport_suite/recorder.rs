@@ -22,7 +22,7 @@ pub(crate) const CLUSTER: ClusterId = ClusterId::from_u128(0xc1);
 
 /// What a handler was told.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Told {
+pub(crate) enum Event {
     Admitted(RaftId),
     Messages(RaftId, Vec<Message>),
     Unreachable(RaftId),
@@ -42,7 +42,7 @@ pub(crate) struct Recorder {
     pub(crate) hung: bool,
     /// Snapshots are turned away.
     pub(crate) busy: bool,
-    told: UnboundedSender<Told>,
+    told: UnboundedSender<Event>,
 }
 
 impl fmt::Debug for Recorder {
@@ -56,7 +56,7 @@ pub(crate) fn incarnation(raft_id: RaftId) -> Incarnation {
 }
 
 /// A handler for the node with this raft id, and what it is told.
-pub(crate) fn recorder(raft_id: RaftId) -> (Recorder, UnboundedReceiver<Told>) {
+pub(crate) fn recorder(raft_id: RaftId) -> (Recorder, UnboundedReceiver<Event>) {
     let (told, events) = unbounded_channel();
     let recorder = Recorder {
         raft_id,
@@ -134,8 +134,8 @@ pub(crate) fn snapshot(from: RaftId, to: RaftId, size: u64) -> Message {
 
 /// The next news of the kind that `pick` takes; others are dropped.
 pub(crate) async fn until<T>(
-    events: &mut UnboundedReceiver<Told>,
-    mut pick: impl FnMut(Told) -> Option<T>,
+    events: &mut UnboundedReceiver<Event>,
+    mut pick: impl FnMut(Event) -> Option<T>,
 ) -> T {
     loop {
         let told = events.recv().await.expect("the handler is alive");
@@ -147,11 +147,11 @@ pub(crate) async fn until<T>(
 
 /// Waits until `count` messages have arrived, and gives their `index` or `commit`.
 #[cfg(test)]
-pub(crate) async fn arrived(events: &mut UnboundedReceiver<Told>, count: usize) -> Vec<u64> {
+pub(crate) async fn arrived(events: &mut UnboundedReceiver<Event>, count: usize) -> Vec<u64> {
     let mut seen = Vec::new();
     while seen.len() < count {
         let more = until(events, |told| match told {
-            Told::Messages(_, messages) => Some(messages),
+            Event::Messages(_, messages) => Some(messages),
             _ => None,
         });
         seen.extend(more.await.iter().map(|m| m.inner.index.max(m.inner.commit)));
@@ -160,7 +160,7 @@ pub(crate) async fn arrived(events: &mut UnboundedReceiver<Told>, count: usize) 
 }
 
 impl Recorder {
-    fn tell(&self, told: Told) {
+    fn record(&self, told: Event) {
         let _ = self.told.send(told);
     }
 
@@ -204,7 +204,7 @@ impl Handler for Recorder {
         if hello.from_incarnation[..] != incarnation(hello.from).to_bytes() {
             return Err(Refusal::Sender("an unknown data directory".to_owned()));
         }
-        self.tell(Told::Admitted(hello.from));
+        self.record(Event::Admitted(hello.from));
         Ok(pb::Hello {
             protocol: hello.protocol,
             newest: PROTOCOL,
@@ -221,15 +221,15 @@ impl Handler for Recorder {
     }
 
     fn messages(&self, from: RaftId, messages: Vec<Message>) {
-        self.tell(Told::Messages(from, messages));
+        self.record(Event::Messages(from, messages));
     }
 
     fn unreachable(&self, peer: RaftId) {
-        self.tell(Told::Unreachable(peer));
+        self.record(Event::Unreachable(peer));
     }
 
     fn refused(&self, peer: RaftId, refusal: Refusal) {
-        self.tell(Told::Refused(peer, refusal));
+        self.record(Event::Refused(peer, refusal));
     }
 
     async fn snapshot(
@@ -242,7 +242,7 @@ impl Handler for Recorder {
             return Err(Refusal::Busy("no room".to_owned()));
         }
         if message.resume != Resume::default() {
-            self.tell(Told::Resumed(message.resume));
+            self.record(Event::Resumed(message.resume));
         }
         let index = message.snapshot.map_or(0, |meta| meta.position.index);
         let mut bytes = Vec::new();
@@ -250,12 +250,12 @@ impl Handler for Recorder {
             match chunk {
                 Ok(chunk) => bytes.extend_from_slice(&chunk),
                 Err(error) => {
-                    self.tell(Told::Snapshot { from, index, body: Err(error.kind()) });
+                    self.record(Event::Snapshot { from, index, body: Err(error.kind()) });
                     return Err(Refusal::Malformed(error.to_string()));
                 }
             }
         }
-        self.tell(Told::Snapshot { from, index, body: Ok(bytes) });
+        self.record(Event::Snapshot { from, index, body: Ok(bytes) });
         Ok(())
     }
 
@@ -268,7 +268,7 @@ impl Handler for Recorder {
     }
 
     async fn call(&self, request: pb::Request) -> pb::Response {
-        self.tell(Told::Called(request));
+        self.record(Event::Called(request));
         if self.hung {
             pending::<()>().await;
         }

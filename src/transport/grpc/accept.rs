@@ -32,7 +32,7 @@ use tonic::transport::server::Connected;
 use super::GrpcOptions;
 use super::closing::Closing;
 use super::socket::{explain, is_closed_by_peer};
-use super::tls::{Accepted, Shown};
+use super::tls::{Accepted, PeerCertificate};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
 use crate::logger::Throttle;
@@ -135,7 +135,7 @@ async fn accept(listener: &TcpListener, logger: &Logger, throttle: &mut Throttle
 pub(super) struct Activity {
     usage: Arc<Usage>,
     /// The certificate of the far end.
-    pub(super) shown: Shown,
+    pub(super) shown: PeerCertificate,
 }
 
 #[derive(Debug, Default)]

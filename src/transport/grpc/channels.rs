@@ -10,7 +10,7 @@ use litemap::LiteMap;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::GrpcOptions;
-use super::dial::{Dialled, Progress, Target, Traffic, connect_with, leads_to};
+use super::dial::{Dialled, Progress, Target, Traffic, connect_with, resolves_to};
 use crate::lock::lock;
 use crate::tasks;
 
@@ -20,7 +20,7 @@ const MAX_CHANNELS: usize = 64;
 /// request does not run into a connection that is just being closed.
 const MAX_IDLE: Duration = Duration::from_secs(20);
 /// How long requests may still go to the machine to which a name led when the channel was made.
-const MAX_ASTRAY: Duration = Duration::from_secs(3);
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(3);
 /// A channel gets no new requests once the answer to a keepalive ping is overdue by this much.
 const OVERDUE: Duration = Duration::from_secs(1);
 
@@ -35,21 +35,21 @@ const OVERDUE: Duration = Duration::from_secs(1);
 /// - a channel follows its name, however much it is used: another node may have the old IP by now.
 #[derive(Debug, Default)]
 pub(super) struct Channels {
-    kept: Arc<Mutex<Kept>>,
+    cache: Arc<Mutex<Cache>>,
 }
 
 /// A connection that is being made, or was.
 type Attempt = Shared<BoxFuture<'static, Result<Dialled, String>>>;
 
 #[derive(Debug, Default)]
-struct Kept {
-    by_addr: LiteMap<String, One>,
+struct Cache {
+    by_addr: LiteMap<String, Entry>,
     /// The number of the last one.
     last: u64,
 }
 
 #[derive(Clone, Debug)]
-struct One {
+struct Entry {
     attempt: Attempt,
     progress: Arc<Progress>,
     number: u64,
@@ -72,13 +72,15 @@ impl Channels {
     ) -> Result<(Dialled, u64), String> {
         let (began, mut earlier) = (Instant::now(), None);
         loop {
-            let (one, begun) = self.attempt(addr, options);
-            match timeout_at(until, one.attempt).await {
-                Ok(Ok(dialled)) => return Ok((dialled, one.number)),
+            let (entry, begun) = self.attempt(addr, options);
+            match timeout_at(until, entry.attempt).await {
+                Ok(Ok(dialled)) => return Ok((dialled, entry.number)),
                 Ok(Err(reason)) if begun || earlier.is_some() => return Err(reason),
                 Ok(Err(reason)) => earlier = Some(reason),
                 Err(_) => {
-                    return Err(earlier.unwrap_or_else(|| one.progress.timed_out(began.elapsed())));
+                    return Err(
+                        earlier.unwrap_or_else(|| entry.progress.timed_out(began.elapsed()))
+                    );
                 }
             }
         }
@@ -95,41 +97,44 @@ impl Channels {
     }
 
     /// The attempt to connect to `addr`, and whether it was begun just now.
-    fn attempt(&self, addr: &str, options: &Arc<GrpcOptions>) -> (One, bool) {
-        let mut kept = self.lock();
+    fn attempt(&self, addr: &str, options: &Arc<GrpcOptions>) -> (Entry, bool) {
+        let mut cache = self.lock();
         let max_silence = options.keepalive_interval.saturating_add(OVERDUE);
-        if let Some(one) = kept.by_addr.get_mut(addr)
-            && one.used.elapsed() < MAX_IDLE
-            && !matches!(one.attempt.peek(), Some(Ok(made)) if !made.state.is_usable(max_silence))
+        if let Some(entry) = cache.by_addr.get_mut(addr)
+            && entry.used.elapsed() < MAX_IDLE
+            && !matches!(entry.attempt.peek(), Some(Ok(made)) if !made.state.is_usable(max_silence))
         {
-            one.used = Instant::now();
-            return (one.clone(), false);
+            entry.used = Instant::now();
+            return (entry.clone(), false);
         }
-        kept.last += 1;
-        let one = begin(addr, options, self.kept.clone(), kept.last);
-        kept.by_addr.insert(addr.to_owned(), one.clone());
-        if kept.by_addr.len() > MAX_CHANNELS
-            && let Some(oldest) =
-                kept.by_addr.iter().min_by_key(|(_, one)| one.used).map(|(addr, _)| addr.clone())
+        cache.last += 1;
+        let entry = begin(addr, options, self.cache.clone(), cache.last);
+        cache.by_addr.insert(addr.to_owned(), entry.clone());
+        if cache.by_addr.len() > MAX_CHANNELS
+            && let Some(oldest) = cache
+                .by_addr
+                .iter()
+                .min_by_key(|(_, entry)| entry.used)
+                .map(|(addr, _)| addr.clone())
         {
-            kept.by_addr.remove(&oldest);
+            cache.by_addr.remove(&oldest);
         }
-        (one, true)
+        (entry, true)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
-        lock(&self.kept)
+    fn lock(&self) -> MutexGuard<'_, Cache> {
+        lock(&self.cache)
     }
 }
 
-impl Kept {
+impl Cache {
     /// When this channel was used last; None: it was forgotten.
     fn used(&self, addr: &str, number: u64) -> Option<Instant> {
-        self.by_addr.get(addr).filter(|one| one.number == number).map(|one| one.used)
+        self.by_addr.get(addr).filter(|entry| entry.number == number).map(|entry| entry.used)
     }
 
     fn forget(&mut self, addr: &str, number: u64) {
-        if self.by_addr.get(addr).is_some_and(|one| one.number == number) {
+        if self.by_addr.get(addr).is_some_and(|entry| entry.number == number) {
             self.by_addr.remove(addr);
         }
     }
@@ -137,7 +142,7 @@ impl Kept {
 
 /// Begins to connect, on a task of its own: who asked may give up while others wait. The task
 /// then sees to it that the channel is closed when nobody uses it any more.
-fn begin(addr: &str, options: &Arc<GrpcOptions>, kept: Arc<Mutex<Kept>>, number: u64) -> One {
+fn begin(addr: &str, options: &Arc<GrpcOptions>, cache: Arc<Mutex<Cache>>, number: u64) -> Entry {
     let (addr, options) = (addr.to_owned(), options.clone());
     let progress = Arc::<Progress>::default();
     let reported = progress.clone();
@@ -145,11 +150,11 @@ fn begin(addr: &str, options: &Arc<GrpcOptions>, kept: Arc<Mutex<Kept>>, number:
         let to = Target { addr: &addr, node: None, traffic: Traffic::Light };
         match connect_with(to, &options, &reported).await {
             Ok(dialled) => {
-                tasks::spawn(watch_over(addr, Arc::downgrade(&kept), number, dialled.at));
+                tasks::spawn(evict_when_stale(addr, Arc::downgrade(&cache), number, dialled.at));
                 Ok(dialled)
             }
             Err(reason) => {
-                lock(&kept).forget(&addr, number);
+                lock(&cache).forget(&addr, number);
                 Err(reason)
             }
         }
@@ -159,27 +164,28 @@ fn begin(addr: &str, options: &Arc<GrpcOptions>, kept: Arc<Mutex<Kept>>, number:
         .map(|done| done.unwrap_or_else(|_| Err("this node is shutting down".to_owned())))
         .boxed()
         .shared();
-    One { attempt, progress, number, used: Instant::now() }
+    Entry { attempt, progress, number, used: Instant::now() }
 }
 
 /// Forgets a channel once it was not used for [`MAX_IDLE`], or once the name that it was made for leads
 /// elsewhere than to `at`: another node may be there by now. That closes it when the requests on it are done.
 /// Ends when somebody else has forgotten it.
-async fn watch_over(addr: String, kept: Weak<Mutex<Kept>>, number: u64, at: SocketAddr) {
-    let pace = if addr.parse::<SocketAddr>().is_ok() { MAX_IDLE } else { MAX_ASTRAY };
-    let mut looked = Instant::now();
+async fn evict_when_stale(addr: String, cache: Weak<Mutex<Cache>>, number: u64, at: SocketAddr) {
+    let interval = if addr.parse::<SocketAddr>().is_ok() { MAX_IDLE } else { RESOLVE_INTERVAL };
+    let mut resolved_at = Instant::now();
     loop {
-        let Some(used) = kept.upgrade().and_then(|kept| lock(&kept).used(&addr, number)) else {
+        let Some(used) = cache.upgrade().and_then(|cache| lock(&cache).used(&addr, number)) else {
             return;
         };
         let now = Instant::now();
         // Nobody is led astray by a channel that nobody uses.
-        let astray = pace == MAX_ASTRAY && used > looked && !leads_to(&addr, &[at]).await;
-        if astray || used + MAX_IDLE <= now {
-            return kept.upgrade().map_or((), |kept| lock(&kept).forget(&addr, number));
+        let has_moved =
+            interval == RESOLVE_INTERVAL && used > resolved_at && !resolves_to(&addr, &[at]).await;
+        if has_moved || used + MAX_IDLE <= now {
+            return cache.upgrade().map_or((), |cache| lock(&cache).forget(&addr, number));
         }
-        looked = now;
-        sleep_until((now + pace).min(used + MAX_IDLE)).await;
+        resolved_at = now;
+        sleep_until((now + interval).min(used + MAX_IDLE)).await;
     }
 }
 
@@ -285,13 +291,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_channel_in_use_is_forgotten_when_its_name_leads_elsewhere() {
         let addr = "localhost:1".to_owned();
-        for (at, leads_elsewhere) in [("127.0.0.1:1", false), ("127.0.0.9:1", true)] {
+        for (at, address_changed) in [("127.0.0.1:1", false), ("127.0.0.9:1", true)] {
             let channels = Channels::default();
             let attempt = ready(Err("never asked for".to_owned())).boxed().shared();
-            let one = One { attempt, progress: Arc::default(), number: 1, used: Instant::now() };
-            channels.lock().by_addr.insert(addr.clone(), one);
-            let kept = Arc::downgrade(&channels.kept);
-            let forgotten = watch_over(addr.clone(), kept, 1, at.parse().unwrap());
+            let entry =
+                Entry { attempt, progress: Arc::default(), number: 1, used: Instant::now() };
+            channels.lock().by_addr.insert(addr.clone(), entry);
+            let cache = Arc::downgrade(&channels.cache);
+            let forgotten = evict_when_stale(addr.clone(), cache, 1, at.parse().unwrap());
             let used_all_the_time = async {
                 for _ in 0..MAX_IDLE.as_secs() * 3 {
                     sleep(Duration::from_secs(1)).await;
@@ -299,8 +306,8 @@ mod tests {
                 }
             };
             tokio::select! {
-                () = forgotten => assert!(leads_elsewhere),
-                () = used_all_the_time => assert!(!leads_elsewhere),
+                () = forgotten => assert!(address_changed),
+                () = used_all_the_time => assert!(!address_changed),
             }
         }
     }

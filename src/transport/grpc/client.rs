@@ -31,8 +31,8 @@ use tonic::{Status, Streaming};
 use super::dial::{Dialled, Target, Traffic};
 use super::frames::{self, Frames};
 use super::outbox::{Outbox, Push, Session};
+use super::peer_status::{End, PeerStatus};
 use super::status::{describe, refusal};
-use super::teller::{End, Teller};
 use super::{GrpcOptions, dial};
 use crate::lock::lock;
 use crate::pb;
@@ -44,7 +44,7 @@ use crate::types::Message;
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) peer: Peer,
-    greeting: Arc<Mutex<Greeting>>,
+    handshake: Arc<Mutex<Handshake>>,
     /// Appends and what answers them; votes, heartbeats and reads.
     lanes: [Arc<Lane>; 2],
     tasks: [AbortHandle; 2],
@@ -54,7 +54,7 @@ pub(super) struct Link {
 
 /// What the two ends of a link have said about themselves.
 #[derive(Debug)]
-struct Greeting {
+struct Handshake {
     hello: pb::Hello,
     /// The newest protocol version of the peer, by the last welcome on each lane.
     spoken: [Option<u32>; 2],
@@ -87,7 +87,7 @@ impl Link {
         options: &Arc<GrpcOptions>,
         handler: Arc<dyn Handler>,
     ) -> Self {
-        let teller = Arc::new(Teller::new(&peer, &options.logger, handler));
+        let peer_status = Arc::new(PeerStatus::new(&peer, &options.logger, handler));
         let lanes = [(); 2].map(|()| {
             Arc::new(Lane {
                 outbox: Arc::new(Outbox::new(options.outbox_bytes)),
@@ -95,7 +95,7 @@ impl Link {
                 start: AtomicU64::new(0),
             })
         });
-        let greeting = Arc::new(Mutex::new(Greeting { hello, spoken: [None; 2] }));
+        let handshake = Arc::new(Mutex::new(Handshake { hello, spoken: [None; 2] }));
         let newest = watch::Sender::new(0);
         let mut traffic = [Traffic::Bulk, Traffic::Light].into_iter();
         let tasks = lanes.each_ref().map(|lane| {
@@ -103,30 +103,30 @@ impl Link {
                 lane: lane.clone(),
                 traffic: traffic.next().unwrap_or(Traffic::Light),
                 peer: peer.clone(),
-                greeting: greeting.clone(),
+                handshake: handshake.clone(),
                 options: options.clone(),
-                teller: teller.clone(),
+                peer_status: peer_status.clone(),
                 newest: newest.subscribe(),
                 frames_failed: AtomicBool::new(false),
             };
             tasks::spawn(run.forever())
         });
-        Self { peer, greeting, lanes, tasks, newest }
+        Self { peer, handshake, lanes, tasks, newest }
     }
 
     /// The hello that this node says to the peer.
     pub(super) fn hello(&self) -> pb::Hello {
-        lock(&self.greeting).hello.clone()
+        lock(&self.handshake).hello.clone()
     }
 
     /// Uses this hello from now on, if the open connections stay valid with it: at most the protocol version
     /// differs, and the peer speaks it. False: the link has to be made anew.
     pub(super) fn adopt(&self, hello: &pb::Hello) -> bool {
-        let mut greeting = lock(&self.greeting);
-        let is_same = pb::Hello { protocol: hello.protocol, ..greeting.hello.clone() } == *hello;
-        let is_spoken = greeting.spoken.iter().flatten().all(|spoken| *spoken >= hello.protocol);
+        let mut handshake = lock(&self.handshake);
+        let is_same = pb::Hello { protocol: hello.protocol, ..handshake.hello.clone() } == *hello;
+        let is_spoken = handshake.spoken.iter().flatten().all(|spoken| *spoken >= hello.protocol);
         if is_same && is_spoken {
-            greeting.hello.protocol = hello.protocol;
+            handshake.hello.protocol = hello.protocol;
         }
         is_same && is_spoken
     }
@@ -140,7 +140,7 @@ impl Link {
 
     /// This start of the peer has connected to this node: a lane that waits tries again now, and one that
     /// has to do with an earlier start begins anew.
-    pub(super) fn heard(&self, boot: u64) {
+    pub(super) fn on_admitted(&self, boot: u64) {
         let newer = self.newest.send_if_modified(|newest| {
             let newer = boot > *newest;
             *newest = boot.max(*newest);
@@ -168,9 +168,9 @@ struct Run {
     lane: Arc<Lane>,
     traffic: Traffic,
     peer: Peer,
-    greeting: Arc<Mutex<Greeting>>,
+    handshake: Arc<Mutex<Handshake>>,
     options: Arc<GrpcOptions>,
-    teller: Arc<Teller>,
+    peer_status: Arc<PeerStatus>,
     newest: watch::Receiver<u64>,
     /// The last connection could not change to bare frames.
     frames_failed: AtomicBool,
@@ -178,18 +178,18 @@ struct Run {
 
 impl Run {
     async fn forever(self) {
-        let mut again = pauses(&self.options);
+        let mut delays = backoff(&self.options);
         loop {
             let end = self.sessions().await;
             if self.lane.outbox.is_open() {
-                again = pauses(&self.options);
+                delays = backoff(&self.options);
                 if self.traffic == Traffic::Light {
-                    self.teller.broke.notify_waiters();
+                    self.peer_status.broke.notify_waiters();
                 }
             }
             self.lane.outbox.reset();
-            self.teller.down(end);
-            let pause = again.next().unwrap_or(self.options.backoff_max);
+            self.peer_status.down(end);
+            let pause = delays.next().unwrap_or(self.options.backoff_max);
             tokio::select! {
                 () = sleep(pause) => {}
                 () = self.lane.retry.notified() => {}
@@ -203,13 +203,13 @@ impl Run {
         loop {
             tokio::select! {
                 biased;
-                () = self.started_again() => {}
+                () = self.peer_restarted() => {}
                 end = self.session() => match end {
                     Some(end) => return end,
                     // No outage: only what was on its way is lost.
                     None => {
                         self.lane.outbox.reset();
-                        self.teller.lost_one();
+                        self.peer_status.report_drop();
                     }
                 },
             }
@@ -221,7 +221,7 @@ impl Run {
     }
 
     /// Waits for a newer start of the peer than the one that this lane has to do with.
-    async fn started_again(&self) {
+    async fn peer_restarted(&self) {
         let (mut newest, start) = (self.newest.clone(), &self.lane.start);
         start.store(*newest.borrow_and_update(), Ordering::Relaxed);
         // An error means that the link ends, and this task with it.
@@ -250,7 +250,7 @@ impl Run {
     }
 
     async fn exchange(&self, Dialled { channel, at, state }: Dialled) -> End {
-        let (began, broke) = (Instant::now(), self.teller.broke.notified());
+        let (began, broke) = (Instant::now(), self.peer_status.broke.notified());
         let session = self.begin();
         let mut oversized = session.oversized();
         let mut client = dial::client(channel, &self.options);
@@ -282,11 +282,11 @@ impl Run {
                 drop((client, answers));
                 let session = self.begin().without_hello();
                 oversized = session.oversized();
-                carry(frames, session).boxed()
+                send_frames(frames, session).boxed()
             }
-            None => hear_out(answers).boxed(),
+            None => wait_for_end(answers).boxed(),
         };
-        self.teller.up();
+        self.peer_status.up();
         self.lane.outbox.open();
         let mut broke = pin!(broke);
         loop {
@@ -297,7 +297,7 @@ impl Run {
                     Err(status) => End::of(&status),
                 },
                 // A message that can never be sent: raft must know that it is lost.
-                () = oversized.notified() => self.teller.lost_one(),
+                () = oversized.notified() => self.peer_status.report_drop(),
                 // It waits long for a sign of life, and the other lane has found out.
                 () = &mut broke, if self.traffic == Traffic::Bulk => {
                     return End::Lost("the peer fell silent".to_owned());
@@ -315,7 +315,7 @@ impl Run {
     }
 
     fn hello(&self) -> pb::Hello {
-        lock(&self.greeting).hello.clone()
+        lock(&self.handshake).hello.clone()
     }
 
     fn begin(&self) -> Session {
@@ -359,16 +359,16 @@ impl Run {
             return Err(Refusal::Malformed("a welcome without a hello".to_owned()));
         };
         // One lock for both, so that the version cannot rise between the check and the record.
-        let mut greeting = lock(&self.greeting);
-        check_welcome(&greeting.hello, &hello)?;
-        greeting.spoken[usize::from(self.traffic == Traffic::Light)] = Some(newest(&hello));
+        let mut handshake = lock(&self.handshake);
+        check_welcome(&handshake.hello, &hello)?;
+        handshake.spoken[usize::from(self.traffic == Traffic::Light)] = Some(newest(&hello));
         self.lane.start.fetch_max(hello.from_boot, Ordering::Relaxed);
         Ok(())
     }
 }
 
 /// Sends the batches of a session in bare frames, until the connection ends.
-async fn carry(mut frames: Frames, mut session: Session) -> Result<(), Status> {
+async fn send_frames(mut frames: Frames, mut session: Session) -> Result<(), Status> {
     loop {
         tokio::select! {
             biased;
@@ -383,14 +383,14 @@ async fn carry(mut frames: Frames, mut session: Session) -> Result<(), Status> {
 }
 
 /// Waits for the end of a gRPC stream, whose connection pulls the batches itself.
-async fn hear_out(mut answers: Streaming<pb::Welcome>) -> Result<(), Status> {
+async fn wait_for_end(mut answers: Streaming<pb::Welcome>) -> Result<(), Status> {
     while answers.message().await?.is_some() {}
     Ok(())
 }
 
 /// How long to wait before each attempt. Random: those who lost the same peer at the same moment must
 /// not all come back to it at the same moment.
-fn pauses(options: &GrpcOptions) -> ExponentialBackoff {
+fn backoff(options: &GrpcOptions) -> ExponentialBackoff {
     ExponentialBuilder::default()
         .with_min_delay(options.backoff_min)
         .with_max_delay(options.backoff_max)
@@ -420,7 +420,7 @@ mod tests {
 
     #[test]
     fn no_two_nodes_try_again_in_step() {
-        let drawn = || pauses(&GrpcOptions::default()).take(10).collect::<Vec<_>>();
+        let drawn = || backoff(&GrpcOptions::default()).take(10).collect::<Vec<_>>();
         assert_ne!(drawn(), drawn());
     }
 }

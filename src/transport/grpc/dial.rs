@@ -21,18 +21,18 @@ use crate::tasks;
 use crate::types::NodeId;
 
 /// How often a name is looked up again while nobody answers where it led.
-const LOOK_AGAIN: Duration = Duration::from_millis(300);
+const RESOLVE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Delay before the next address of a host is tried in parallel, as in RFC 8305.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 
 /// What a connection that times out means.
-const UNANSWERED: &str =
+const TIMEOUT_HINT: &str =
     "connecting timed out; is the node down, or does a firewall drop the packets?";
 
 /// How much longer than [`GrpcOptions::keepalive_timeout`] an end that sends much waits for a sign of
 /// life. On a slow link that sign comes behind what was sent before.
-const PATIENCE: u32 = 5;
+const BULK_TIMEOUT_FACTOR: u32 = 5;
 
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,8 +46,11 @@ pub(super) enum Traffic {
 impl Traffic {
     /// How long the far end may be silent before a ping, and after it.
     pub(super) fn keepalive(self, o: &GrpcOptions) -> (Duration, Duration) {
-        let after =
-            o.keepalive_timeout.saturating_mul(if self == Self::Bulk { PATIENCE } else { 1 });
+        let after = o.keepalive_timeout.saturating_mul(if self == Self::Bulk {
+            BULK_TIMEOUT_FACTOR
+        } else {
+            1
+        });
         (o.keepalive_interval.min(LONGEST_TIMEOUT), after.min(LONGEST_TIMEOUT))
     }
 }
@@ -85,7 +88,7 @@ impl Progress {
             return format!("the name does not resolve (DNS has timed out after {after:.1?})");
         }
         let failure = lock(&self.failure).clone();
-        failure.unwrap_or_else(|| format!("no connection within {after:.1?}: {UNANSWERED}"))
+        failure.unwrap_or_else(|| format!("no connection within {after:.1?}: {TIMEOUT_HINT}"))
     }
 }
 
@@ -110,7 +113,7 @@ pub(super) async fn connect_with(
             tokio::select! {
                 made = first_of(&targets, to, options, progress) => return made,
                 // A node that starts again at another IP leaves nobody at the old one who could refuse.
-                () = leads_elsewhere(to.addr, &targets) => {}
+                () = address_changed(to.addr, &targets) => {}
             }
         }
     };
@@ -121,10 +124,10 @@ pub(super) async fn connect_with(
 }
 
 /// Waits until a name does not lead to any of these machines any more.
-async fn leads_elsewhere(addr: &str, targets: &[SocketAddr]) {
+async fn address_changed(addr: &str, targets: &[SocketAddr]) {
     loop {
-        sleep(LOOK_AGAIN).await;
-        if !leads_to(addr, targets).await {
+        sleep(RESOLVE_INTERVAL).await;
+        if !resolves_to(addr, targets).await {
             return;
         }
     }
@@ -132,7 +135,7 @@ async fn leads_elsewhere(addr: &str, targets: &[SocketAddr]) {
 
 /// Whether a name leads to one of these machines, or to none: a DNS server that fails says nothing about a
 /// node.
-pub(super) async fn leads_to(addr: &str, targets: &[SocketAddr]) -> bool {
+pub(super) async fn resolves_to(addr: &str, targets: &[SocketAddr]) -> bool {
     let now = names::resolve(addr).await.unwrap_or_default();
     now.is_empty() || now.iter().any(|at| targets.contains(at))
 }
@@ -228,7 +231,8 @@ mod tests {
     async fn a_name_that_leads_elsewhere_is_noticed_while_nobody_answers() {
         for (at, elsewhere) in [("127.0.0.1:1", false), ("127.0.0.9:1", true)] {
             let targets = [at.parse().unwrap()];
-            let noticed = timeout(LOOK_AGAIN * 9, leads_elsewhere("localhost:1", &targets)).await;
+            let noticed =
+                timeout(RESOLVE_INTERVAL * 9, address_changed("localhost:1", &targets)).await;
             assert_eq!(noticed.is_ok(), elsewhere);
         }
     }

@@ -38,11 +38,11 @@ const REFUSAL: u8 = 3;
 const FAILURE: u8 = 4;
 
 /// The most bytes of a frame, except from a peer that was admitted.
-const SMALL: usize = 64 << 10;
+const MAX_HANDSHAKE_FRAME: usize = 64 << 10;
 /// A larger buffer is freed after its frame was sent, in bytes.
 const MAX_KEPT_BUFFER: usize = 2 << 20;
 /// How long the last frame may wait for room in the socket.
-const FAREWELL: Duration = Duration::from_millis(100);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A socket, with or without TLS.
 pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -70,7 +70,7 @@ impl Frames {
     pub(super) fn accepted(io: Box<dyn Duplex>, (before, after): (Duration, Duration)) -> Self {
         let keepalive = (before.min(LONGEST_TIMEOUT), after.min(LONGEST_TIMEOUT));
         let (timer, now) = (Box::pin(sleep(keepalive.0)), Instant::now());
-        let (input, output) = (Input::new(SMALL), Vec::new());
+        let (input, output) = (Input::new(MAX_HANDSHAKE_FRAME), Vec::new());
         Self {
             io,
             input,
@@ -144,7 +144,7 @@ impl Frames {
         self.begin(kind, body.len());
         self.output.extend_from_slice(body);
         // If this is lost, the far end is refused again when it connects the next time.
-        let _ = timeout(FAREWELL, poll_fn(|cx| self.poll_flush(cx))).await;
+        let _ = timeout(CLOSE_TIMEOUT, poll_fn(|cx| self.poll_flush(cx))).await;
     }
 
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Status>> {
@@ -161,7 +161,7 @@ impl Frames {
 
     /// Reads more. Meanwhile it sends what is queued, and keeps the time.
     fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
-        let incomplete = self.input.has_a_part();
+        let incomplete = self.input.is_mid_frame();
         loop {
             // The far end may have said why a write fails, so its error counts after the read.
             let flushed = self.poll_flush(cx);
@@ -174,7 +174,7 @@ impl Frames {
             }
             let _ = flushed.map_err(broken)?;
             ready!(self.timer.as_mut().poll(cx));
-            self.time_is_up()?;
+            self.on_timer()?;
         }
         self.heard = Instant::now();
         if std::mem::take(&mut self.pinged) {
@@ -186,7 +186,7 @@ impl Frames {
         Poll::Ready(Ok(()))
     }
 
-    fn time_is_up(&mut self) -> Result<(), Status> {
+    fn on_timer(&mut self) -> Result<(), Status> {
         if self.pinged {
             return Err(Status::unavailable("the peer fell silent"));
         }
@@ -228,10 +228,10 @@ impl Frames {
 /// What a frame says that ends the connection.
 fn ending(kind: u8, body: Bytes) -> Status {
     match kind {
-        REFUSAL if body.len() <= SMALL => {
+        REFUSAL if body.len() <= MAX_HANDSHAKE_FRAME => {
             Status::with_details(Code::PermissionDenied, "the peer refuses", body)
         }
-        FAILURE if body.len() <= SMALL => {
+        FAILURE if body.len() <= MAX_HANDSHAKE_FRAME => {
             Status::unavailable(String::from_utf8_lossy(&body).replace(char::is_control, " "))
         }
         _ => refuse(Refusal::Malformed(format!("a frame of kind {kind}"))),

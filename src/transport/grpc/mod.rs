@@ -24,14 +24,14 @@ mod frames;
 mod names;
 mod options;
 mod outbox;
-mod resume;
+mod peer_status;
 mod server;
 pub(crate) mod snapshot;
+mod snapshot_resume;
 mod socket;
 mod srv;
 mod state;
 pub(crate) mod status;
-mod teller;
 #[cfg(feature = "tls")]
 mod tls;
 #[cfg(not(feature = "tls"))]
@@ -177,15 +177,15 @@ impl GrpcTransport {
         let options = Arc::new(options);
         let (closer, closing) = closing();
         let links = Arc::<Mutex<Links>>::default();
-        let heard = Arc::downgrade(&links);
-        let heard: server::Heard = Arc::new(move |hello| {
-            if let Some(links) = heard.upgrade()
+        let on_admitted = Arc::downgrade(&links);
+        let on_admitted: server::OnAdmitted = Arc::new(move |hello| {
+            if let Some(links) = on_admitted.upgrade()
                 && let Some(link) = lock(&links).by_raft.get(&hello.from)
             {
-                link.heard(hello.from_boot);
+                link.on_admitted(hello.from_boot);
             }
         });
-        let service = RaftService::new(options.clone(), closing.clone(), heard);
+        let service = RaftService::new(options.clone(), closing.clone(), on_admitted);
         let (listener, local_addr) = listener.unzip();
         Self {
             options,
@@ -217,14 +217,15 @@ impl GrpcTransport {
         let o = &self.options;
         let (before_ping, after_ping) = o.accepted_keepalive();
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        let (for_grpc, mut sorted) = mpsc::unbounded_channel();
+        let (for_grpc, mut grpc_connections) = mpsc::unbounded_channel();
         let service = self.service.clone();
-        let sort = move |connection| {
-            drop(tasks::spawn(service.clone().sort(connection, for_grpc.clone())))
+        let dispatch = move |connection| {
+            drop(tasks::spawn(service.clone().dispatch(connection, for_grpc.clone())))
         };
-        let accepting = accept::accept_all(listener, o.clone(), self.closing.clone(), sort);
-        let connections = stream::poll_fn(move |cx| sorted.poll_recv(cx)).map(std::io::Result::Ok);
-        let judge = self.service.clone();
+        let accepting = accept::accept_all(listener, o.clone(), self.closing.clone(), dispatch);
+        let connections =
+            stream::poll_fn(move |cx| grpc_connections.poll_recv(cx)).map(std::io::Result::Ok);
+        let service_for_checks = self.service.clone();
         let server = Server::builder()
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
@@ -234,7 +235,9 @@ impl GrpcTransport {
             .http2_keepalive_interval(Some(before_ping))
             .http2_keepalive_timeout(Some(after_ping))
             .serve_with_incoming_shutdown(
-                InterceptedService::new(self.service(), move |asked| judge.intercept(asked)),
+                InterceptedService::new(self.service(), move |asked| {
+                    service_for_checks.intercept(asked)
+                }),
                 connections,
                 self.closing.clone().closed(),
             );
@@ -271,19 +274,19 @@ impl Links {
     fn adjust(&mut self, options: &Arc<GrpcOptions>) -> Vec<RaftId> {
         let (Some(peers), Some(handler)) = (&self.peers, &self.handler) else { return Vec::new() };
         let mut old = std::mem::take(&mut self.by_raft);
-        let mut anew = Vec::new();
+        let mut replaced = Vec::new();
         for peer in &peers.others {
             let hello = handler.hello(peers, peer);
             let link = match old.remove(&peer.raft_id) {
                 Some(link) if link.peer == *peer && link.adopt(&hello) => link,
                 before => {
-                    anew.extend(before.map(|_| peer.raft_id));
+                    replaced.extend(before.map(|_| peer.raft_id));
                     Link::new(peer.clone(), hello, options, handler.clone())
                 }
             };
             self.by_raft.insert(peer.raft_id, link);
         }
-        anew
+        replaced
     }
 }
 
@@ -296,9 +299,9 @@ impl Transport for GrpcTransport {
         links.adjust(&self.options);
         drop(links);
         if !self.options.security.is_off() {
-            let (keep, closed) = (self.options.security.clone().keep(), self.closing.clone());
+            let (watch, closed) = (self.options.security.clone().watch(), self.closing.clone());
             tasks::spawn(async move {
-                tokio::select! { () = keep => {}, () = closed.closed() => {} }
+                tokio::select! { () = watch => {}, () = closed.closed() => {} }
             });
         }
         let listener = lock(&self.listener).take();
@@ -313,13 +316,13 @@ impl Transport for GrpcTransport {
         self.options.security.set_member(peers.identity.node_id, &peers.addr);
         let mut links = self.links();
         links.peers = Some(peers);
-        let anew = links.adjust(&self.options);
+        let replaced = links.adjust(&self.options);
         let handler = links.handler.clone();
         drop(links);
         if let Some(handler) = handler {
-            anew.into_iter().for_each(|peer| handler.unreachable(peer));
+            replaced.into_iter().for_each(|peer| handler.unreachable(peer));
         }
-        self.service.judge_again();
+        self.service.recheck_streams();
     }
 
     fn send(&self, messages: Vec<Message>) {
@@ -355,13 +358,13 @@ impl Transport for GrpcTransport {
     async fn snapshot_held(&self, to: RaftId, file: u64) -> Result<Held, TransportError> {
         let (peer, hello) = self.member(to)?;
         tokio::select! {
-            result = resume::ask(&peer, hello, file, &self.options) => result,
+            result = snapshot_resume::ask(&peer, hello, file, &self.options) => result,
             () = self.closing.clone().closed() => Err(closed(&peer.addr)),
         }
     }
 
     fn check_addr(&self, addr: &str) -> Result<String, String> {
-        names::spelled(addr)
+        names::normalize(addr)
     }
 
     async fn places(&self, addr: &str) -> Vec<String> {

@@ -21,7 +21,7 @@ const SLOW_NAME: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// It could not be dialled: why.
-pub(super) fn spelled(addr: &str) -> Result<String, String> {
+pub(super) fn normalize(addr: &str) -> Result<String, String> {
     let port =
         addr.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
     let Some((host, port)) = port.filter(|(_, port)| *port != 0) else {
@@ -58,10 +58,10 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
     }
     // Such an entry is only dialled if `places` has found no other machine behind it.
     if let Some(name) = srv_name(addr) {
-        let reason = srv::look_up(name).await.err().unwrap_or("it lists no other node yet".into());
+        let reason = srv::lookup(name).await.err().unwrap_or("it lists no other node yet".into());
         return Err(format!("the name does not resolve ({reason})"));
     }
-    spelled(addr)?;
+    normalize(addr)?;
     match tokio::net::lookup_host(addr).await {
         Ok(found) => Ok(found.collect()),
         // Without a free file descriptor, the system's resolver reports an unknown name.
@@ -77,7 +77,7 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
 pub(super) async fn places(addr: &str, listen: Option<SocketAddr>) -> Vec<String> {
     let alone = || vec![addr.to_owned()];
     if let Some(name) = srv_name(addr) {
-        let others = others_among(srv::look_up(name).await.unwrap_or_default(), listen).await;
+        let others = others_among(srv::lookup(name).await.unwrap_or_default(), listen).await;
         return if others.is_empty() { alone() } else { others };
     }
     let Ok(mut all) = resolve(addr).await else { return alone() };
@@ -120,16 +120,16 @@ mod tests {
 
     #[test]
     fn equal_addresses_are_spelled_alike() {
-        for (given, spelled_as) in [
+        for (given, normalized) in [
             ("KV-2:5000", "kv-2:5000"),
             ("[0:0:0:0:0:0:0:1]:05000", "[::1]:5000"),
             ("10.0.0.1:5000", "10.0.0.1:5000"),
             ("kv@10.0.0.1:5000", "kv@10.0.0.1:5000"),
         ] {
-            assert_eq!(spelled(given).unwrap(), spelled_as);
+            assert_eq!(normalize(given).unwrap(), normalized);
         }
         for bad in ["kv-1", "kv-1:0", "kv-1:99999", "kv-1:http", "a:1,b:2"] {
-            assert!(spelled(bad).unwrap_err().contains(bad), "{bad}");
+            assert!(normalize(bad).unwrap_err().contains(bad), "{bad}");
         }
     }
 

@@ -19,7 +19,7 @@ pub(super) type Accepted = TcpStream;
 
 /// What the other end has shown of itself: nothing.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Shown;
+pub(super) struct PeerCertificate;
 
 /// What an error of TLS means; there is none.
 pub(super) fn ended(_: &(dyn std::error::Error + 'static)) -> Option<String> {
@@ -55,8 +55,8 @@ impl Security {
         true
     }
 
-    pub(super) fn accept(self: &Arc<Self>, io: TcpStream) -> (Accepted, Shown) {
-        (io, Shown)
+    pub(super) fn accept(self: &Arc<Self>, io: TcpStream) -> (Accepted, PeerCertificate) {
+        (io, PeerCertificate)
     }
 
     /// # Errors
@@ -70,7 +70,11 @@ impl Security {
         socket::connect(target).await
     }
 
-    pub(super) fn admit(&self, _: &Shown, _: Option<(NodeId, &str)>) -> Result<(), Refusal> {
+    pub(super) fn admit(
+        &self,
+        _: &PeerCertificate,
+        _: Option<(NodeId, &str)>,
+    ) -> Result<(), Refusal> {
         Ok(())
     }
 
@@ -84,7 +88,7 @@ impl Security {
         false
     }
 
-    pub(super) async fn keep(self: Arc<Self>) {
+    pub(super) async fn watch(self: Arc<Self>) {
         std::future::pending().await
     }
 }

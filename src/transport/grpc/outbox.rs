@@ -26,7 +26,7 @@ const BATCH_TARGET: usize = 1 << 20;
 /// Most messages of one batch, far below what the receiver's codec admits.
 const BATCH_MESSAGES: usize = 16 << 10;
 /// An empty queue keeps room for so many messages.
-const KEPT_PLACES: usize = 64;
+const KEPT_CAPACITY: usize = 64;
 /// Tags and lengths around a message of a batch.
 const FRAMING: usize = 16;
 
@@ -122,7 +122,7 @@ impl Outbox {
 
     /// Swaps what waits with the emptied queue of a session.
     fn take(&self, wake: &Arc<Notify>, emptied: &mut VecDeque<Message>) -> Taken {
-        emptied.shrink_to(KEPT_PLACES);
+        emptied.shrink_to(KEPT_CAPACITY);
         let mut q = self.lock();
         if !Arc::ptr_eq(&q.wake, wake) {
             return Taken::Ended;
@@ -205,7 +205,7 @@ impl Session {
         if self.next.is_none() && self.pending.is_empty() {
             return None;
         }
-        let mut messages = Vec::with_capacity(self.pending.len().min(KEPT_PLACES));
+        let mut messages = Vec::with_capacity(self.pending.len().min(KEPT_CAPACITY));
         let (mut size, mut released) = (0, 0);
         while messages.len() < BATCH_MESSAGES {
             let next = self.next.take().or_else(|| {

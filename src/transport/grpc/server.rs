@@ -30,7 +30,7 @@ use super::accept::{Activity, Busy, Connection, HangUp};
 use super::closing::Closing;
 use super::frames::{self, Frames};
 use super::status::refuse;
-use super::{GrpcOptions, resume, snapshot};
+use super::{GrpcOptions, snapshot, snapshot_resume};
 use crate::lock::lock;
 use crate::pb;
 use crate::transport::{Handler, Refusal, convert};
@@ -42,7 +42,7 @@ const MAX_CALLS: usize = 1024;
 const MAX_SNAPSHOTS: usize = 4;
 
 /// Told of the hellos of peers that have been admitted.
-pub(super) type Heard = Arc<dyn Fn(&pb::Hello) + Send + Sync>;
+pub(super) type OnAdmitted = Arc<dyn Fn(&pb::Hello) + Send + Sync>;
 
 /// The gRPC service of a node, for a tonic `Router`.
 #[derive(Clone)]
@@ -54,13 +54,13 @@ struct Shared {
     handler: RwLock<Option<Arc<dyn Handler>>>,
     options: Arc<GrpcOptions>,
     closing: Closing,
-    heard: Heard,
+    on_admitted: OnAdmitted,
     calls: Semaphore,
     snapshots: Semaphore,
     /// The newest stream of each peer and lane, and how to end it.
     newest: Mutex<LiteMap<(RaftId, u32), Arc<Notify>>>,
     /// Changes whenever open streams are to be judged again.
-    judged: watch::Sender<()>,
+    peers_changed: watch::Sender<()>,
 }
 
 impl Shared {
@@ -76,17 +76,21 @@ impl fmt::Debug for RaftService {
 }
 
 impl RaftService {
-    pub(super) fn new(options: Arc<GrpcOptions>, closing: Closing, heard: Heard) -> Self {
+    pub(super) fn new(
+        options: Arc<GrpcOptions>,
+        closing: Closing,
+        on_admitted: OnAdmitted,
+    ) -> Self {
         Self {
             shared: Arc::new(Shared {
                 handler: RwLock::default(),
                 options,
                 closing,
-                heard,
+                on_admitted,
                 calls: Semaphore::new(MAX_CALLS),
                 snapshots: Semaphore::new(MAX_SNAPSHOTS),
                 newest: Mutex::default(),
-                judged: watch::Sender::default(),
+                peers_changed: watch::Sender::default(),
             }),
         }
     }
@@ -97,8 +101,8 @@ impl RaftService {
     }
 
     /// Lets the handler judge again who may keep a stream.
-    pub(super) fn judge_again(&self) {
-        self.shared.judged.send_replace(());
+    pub(super) fn recheck_streams(&self) {
+        self.shared.peers_changed.send_replace(());
     }
 
     fn handler(&self) -> Result<Arc<dyn Handler>, Status> {
@@ -148,7 +152,7 @@ impl RaftService {
         self.allow(activity, Some((hello.from_node, &hello.from_addr)))?;
         let handler = self.handler()?;
         let ours = handler.admit(hello).map_err(refuse)?;
-        (self.shared.heard)(hello);
+        (self.shared.on_admitted)(hello);
         Ok((handler, ours))
     }
 
@@ -159,7 +163,7 @@ impl RaftService {
         activity: Option<Activity>,
     ) -> Result<(Lane, pb::Welcome), Status> {
         // NB: before it is judged, so that no change of the peers is missed.
-        let judged = self.shared.judged.subscribe();
+        let peers_changed = self.shared.peers_changed.subscribe();
         let (handler, ours) = self.admit(first.hello.as_ref(), activity.as_ref())?;
         let hello = first.hello.unwrap_or_default();
         let replaced = Arc::new(Notify::new());
@@ -169,7 +173,7 @@ impl RaftService {
         }
         let lane = Lane {
             hello,
-            judged,
+            peers_changed,
             number: first.lane,
             handler,
             shared: self.shared.clone(),
@@ -182,7 +186,7 @@ impl RaftService {
     }
 
     /// Serves a connection of bare frames, and passes any other one on. `max_connections` bounds that channel.
-    pub(super) async fn sort(
+    pub(super) async fn dispatch(
         self,
         mut connection: Connection,
         for_grpc: UnboundedSender<Connection>,
@@ -249,7 +253,7 @@ impl pb::raft_server::Raft for RaftService {
         request: Request<Streaming<pb::Chunk>>,
     ) -> Result<Response<pb::SnapshotReceived>, Status> {
         let activity = request.extensions().get::<Activity>().cloned();
-        let resume = resume::read(request.metadata()).map_err(refuse)?;
+        let resume = snapshot_resume::read(request.metadata()).map_err(refuse)?;
         let mut chunks = request.into_inner();
         let Some(Part::Start(start)) = self.first(chunks.message()).await?.part else {
             return Err(malformed("a snapshot without a start"));
@@ -260,7 +264,7 @@ impl pb::raft_server::Raft for RaftService {
         let hello = start.hello.unwrap_or_default();
         if start.message.is_none() && resume.file != 0 {
             let held = handler.snapshot_held(hello.from, resume.file);
-            return held.map(resume::answer).map_err(refuse);
+            return held.map(snapshot_resume::answer).map_err(refuse);
         }
         let message = start.message.ok_or_else(|| malformed("a snapshot without a message"))?;
         let message = Message { resume, ..receive(message, hello.from, hello.to)? };
@@ -313,7 +317,7 @@ impl Source {
 /// An admitted stream.
 struct Lane {
     hello: pb::Hello,
-    judged: watch::Receiver<()>,
+    peers_changed: watch::Receiver<()>,
     number: u32,
     handler: Arc<dyn Handler>,
     shared: Arc<Shared>,
@@ -332,7 +336,7 @@ impl Lane {
             () = self.replaced.notified() => {
                 (Status::aborted("a newer stream took over"), self.activity.clone().map(HangUp))
             }
-            Err(refusal) = self.judge_each() => (refuse(refusal), None),
+            Err(refusal) = self.recheck_on_change() => (refuse(refusal), None),
             Err(status) = self.deliver_all(&mut source) => (status, None),
         };
         if let Source::Frames(frames) = &mut source {
@@ -341,8 +345,8 @@ impl Lane {
         end
     }
 
-    async fn judge_each(&self) -> Result<(), Refusal> {
-        let mut changes = self.judged.clone();
+    async fn recheck_on_change(&self) -> Result<(), Refusal> {
+        let mut changes = self.peers_changed.clone();
         while changes.changed().await.is_ok() {
             self.handler.admit(&self.hello)?;
         }

@@ -16,7 +16,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 use super::dial::{self, Target, Traffic};
-use super::{GrpcOptions, resume, status};
+use super::{GrpcOptions, snapshot_resume, status};
 use crate::pb;
 use crate::transport::{Peer, SnapshotStream, TransportError, convert};
 use crate::types::Message;
@@ -54,7 +54,7 @@ pub(super) async fn send(
         done: Some(done.clone()),
     };
     let first = stream::iter([pb::Chunk { part: Some(Part::Start(start)) }]);
-    let transfer = client.snapshot(resume::request(first.chain(chunks(outgoing)), resume));
+    let transfer = client.snapshot(snapshot_resume::request(first.chain(chunks(outgoing)), resume));
     tokio::select! {
         answer = transfer => match answer {
             Ok(_) => Ok(()),

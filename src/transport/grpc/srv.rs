@@ -33,7 +33,7 @@ const MAX_TARGETS: usize = 256;
 ///
 /// # Errors
 /// In words: the name has no such records, or no server answers.
-pub(super) async fn look_up(name: &str) -> Result<Vec<String>, String> {
+pub(super) async fn lookup(name: &str) -> Result<Vec<String>, String> {
     let text = crate::tasks::blocking(system_settings).await??;
     // The system's resolver skips unknown lines, too.
     let (settings, _) = resolv_conf::Config::parse_with_errors(&text);

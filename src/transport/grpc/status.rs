@@ -42,7 +42,7 @@ pub(super) fn failure(addr: &str, status: &Status) -> TransportError {
         return TransportError::Refused(refusal);
     }
     let reason = describe(status);
-    if surely_undone(status) {
+    if is_unprocessed(status) {
         return TransportError::Unreachable { addr: addr.to_owned(), reason };
     }
     TransportError::Lost { addr: addr.to_owned(), reason }
@@ -52,7 +52,7 @@ pub(super) fn failure(addr: &str, status: &Status) -> TransportError {
 /// waited for its turn; or the peer said, by HTTP/2, that it has not processed it (RFC 9113, section
 /// 8.7): it refused the stream, or named an earlier one as the last when it went away. The streams up
 /// to that one may have been processed, and get another error when they break.
-fn surely_undone(status: &Status) -> bool {
+fn is_unprocessed(status: &Status) -> bool {
     has_cause(status, |error| {
         error.is::<tonic::ConnectError>()
             || error.downcast_ref().is_some_and(hyper::Error::is_canceled)

@@ -44,22 +44,22 @@ pub(super) struct Hub {
     cuts: BTreeSet<(String, String)>,
     /// How often each link was cut: what was sent before the last time is lost.
     cut_times: LiteMap<(String, String), u64>,
-    pub(super) served: LiteMap<String, Served>,
+    pub(super) listeners: LiteMap<String, Listener>,
     pub(super) runs: u64,
 }
 
 #[derive(Clone)]
-pub(super) struct Served {
+pub(super) struct Listener {
     pub(super) handler: Arc<dyn Handler>,
     /// Told apart from an earlier handler at the same address.
     pub(super) run: u64,
     /// How often the way to it was cut.
     pub(super) cuts: u64,
     /// How often it has changed its peers.
-    pub(super) judged: u64,
+    pub(super) peer_changes: u64,
 }
 
-impl Served {
+impl Listener {
     /// Whether the way is still the one that it was: nothing was cut or restarted since.
     pub(super) fn same(&self, other: &Self) -> bool {
         (self.run, self.cuts) == (other.run, other.cuts)
@@ -70,7 +70,7 @@ impl fmt::Debug for MemoryNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hub = self.hub();
         f.debug_struct("MemoryNetwork")
-            .field("served", &hub.served.keys().collect::<Vec<_>>())
+            .field("listeners", &hub.listeners.keys().collect::<Vec<_>>())
             .field("cuts", &hub.cuts)
             .field("faults", &hub.faults)
             .finish()
@@ -85,7 +85,7 @@ impl MemoryNetwork {
             faults: Faults::default(),
             cuts: BTreeSet::new(),
             cut_times: LiteMap::new(),
-            served: LiteMap::new(),
+            listeners: LiteMap::new(),
             runs: 0,
         };
         Self { hub: Arc::new(Mutex::new(hub)) }
@@ -128,7 +128,7 @@ impl MemoryNetwork {
         lock(&self.hub)
     }
 
-    pub(super) fn route(&self, from: &str, to: &str) -> Option<Served> {
+    pub(super) fn route(&self, from: &str, to: &str) -> Option<Listener> {
         self.hub().route(from, to)
     }
 
@@ -138,14 +138,14 @@ impl MemoryNetwork {
 }
 
 impl Hub {
-    fn route(&self, from: &str, to: &str) -> Option<Served> {
+    fn route(&self, from: &str, to: &str) -> Option<Listener> {
         let link = (from.to_owned(), to.to_owned());
         if self.cuts.contains(&link) {
             return None;
         }
-        let mut served = self.served.get(to)?.clone();
-        served.cuts = self.cut_times.get(&link).copied().unwrap_or(0);
-        Some(served)
+        let mut listener = self.listeners.get(to)?.clone();
+        listener.cuts = self.cut_times.get(&link).copied().unwrap_or(0);
+        Some(listener)
     }
 
     fn delay(&mut self) -> Duration {
@@ -154,20 +154,20 @@ impl Hub {
     }
 
     /// When each copy of a message leaves the network, and whether it may be overtaken.
-    pub(super) fn fate(&mut self) -> Vec<(Duration, bool)> {
+    pub(super) fn draw_delays(&mut self) -> Vec<(Duration, bool)> {
         let faults = self.faults;
         if happens(&mut self.random, faults.drop_percent) {
             return Vec::new();
         }
         let copies = 1 + usize::from(happens(&mut self.random, faults.duplicate_percent));
-        let mut fate = Vec::with_capacity(copies);
+        let mut delays = Vec::with_capacity(copies);
         for _ in 0..copies {
             let delay = self.delay();
             let reorder = happens(&mut self.random, faults.reorder_percent);
             let more = if reorder { up_to(&mut self.random, REORDER) } else { Duration::ZERO };
-            fate.push((delay + more, reorder));
+            delays.push((delay + more, reorder));
         }
-        fate
+        delays
     }
 }
 

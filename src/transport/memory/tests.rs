@@ -4,16 +4,16 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::transport::recorder::{
-    Recorder, Told, append, arrived, heartbeat, peers, recorder, snapshot,
+    Event, Recorder, append, arrived, heartbeat, peers, recorder, snapshot,
 };
 
 struct Node {
     transport: MemoryTransport,
-    events: UnboundedReceiver<Told>,
+    events: UnboundedReceiver<Event>,
 }
 
 impl Node {
-    fn told(&mut self) -> Vec<Told> {
+    fn told(&mut self) -> Vec<Event> {
         std::iter::from_fn(|| self.events.try_recv().ok()).collect()
     }
 
@@ -21,7 +21,7 @@ impl Node {
         self.told()
             .into_iter()
             .filter_map(|told| match told {
-                Told::Messages(_, messages) => Some(messages),
+                Event::Messages(_, messages) => Some(messages),
                 _ => None,
             })
             .flatten()
@@ -56,7 +56,7 @@ fn appends(range: std::ops::RangeInclusive<u64>) -> Vec<Message> {
 fn without_faults_a_message_is_there_when_send_returns() {
     let (_network, one, mut two) = pair(1);
     one.transport.send(appends(1..=3));
-    assert_eq!(two.events.try_recv(), Ok(Told::Admitted(1)));
+    assert_eq!(two.events.try_recv(), Ok(Event::Admitted(1)));
     assert_eq!(two.indexes(), [1, 2, 3]);
     one.transport.send(appends(4..=4));
     assert_eq!(two.told().len(), 1, "one hello is enough");
@@ -68,15 +68,15 @@ fn a_cut_is_told_once_and_healing_says_hello_again() {
     network.cut("n1", "n2");
     one.transport.send(appends(1..=2));
     one.transport.send(appends(3..=4));
-    assert_eq!(one.told(), [Told::Unreachable(2)]);
+    assert_eq!(one.told(), [Event::Unreachable(2)]);
     assert!(two.told().is_empty());
     network.heal();
     one.transport.send(appends(5..=5));
-    assert_eq!(two.events.try_recv(), Ok(Told::Admitted(1)));
+    assert_eq!(two.events.try_recv(), Ok(Event::Admitted(1)));
     assert_eq!(two.indexes(), [5]);
     network.cut("n2", "n1");
     one.transport.send(appends(6..=6));
-    assert_eq!(one.told(), [Told::Unreachable(2)]);
+    assert_eq!(one.told(), [Event::Unreachable(2)]);
     network.mend("n1", "n2");
     one.transport.send(appends(7..=7));
     assert_eq!(two.indexes(), [7]);
@@ -93,7 +93,7 @@ fn one_that_was_removed_since_it_was_admitted_is_told_so() {
     handler.unwrap().remove(1);
     two.transport.set_peers(peers(2, &[]));
     one.transport.send(appends(2..=2));
-    assert_eq!(one.told()[0], Told::Refused(2, Refusal::Removed(10)));
+    assert_eq!(one.told()[0], Event::Refused(2, Refusal::Removed(10)));
     assert!(two.indexes().is_empty());
 }
 
@@ -109,8 +109,8 @@ fn a_one_way_cut_lets_the_other_way_through() {
     two.transport.send(vec![heartbeat(2, 1, 7)]);
     assert!(two.told().is_empty());
     let told = one.told();
-    assert!(told.contains(&Told::Unreachable(2)), "{told:?}");
-    assert!(told.iter().any(|t| matches!(t, Told::Messages(2, _))), "{told:?}");
+    assert!(told.contains(&Event::Unreachable(2)), "{told:?}");
+    assert!(told.iter().any(|t| matches!(t, Event::Messages(2, _))), "{told:?}");
 }
 
 #[test]
@@ -122,9 +122,9 @@ fn refusals_are_told_once_each_and_nothing_is_delivered() {
     one.transport.send(vec![append(1, 2, 1, 1), append(1, 3, 1, 1)]);
     one.transport.send(vec![append(1, 2, 2, 1)]);
     let told = one.told();
-    assert_eq!(told[0], Told::Refused(2, Refusal::Removed(10)));
-    assert_eq!(told[1], Told::Unreachable(2));
-    assert!(matches!(told[2], Told::Refused(3, Refusal::Receiver(_))), "{told:?}");
+    assert_eq!(told[0], Event::Refused(2, Refusal::Removed(10)));
+    assert_eq!(told[1], Event::Unreachable(2));
+    assert!(matches!(told[2], Event::Refused(3, Refusal::Receiver(_))), "{told:?}");
     assert_eq!(told.len(), 4, "{told:?}");
     assert!(two.told().is_empty() && three.told().is_empty());
 }
@@ -146,7 +146,7 @@ async fn a_restarted_peer_is_greeted_again() {
     two.transport.close().await;
     let mut again = node(&network, 2, |_| {});
     one.transport.send(appends(2..=2));
-    assert_eq!(again.events.try_recv(), Ok(Told::Admitted(1)));
+    assert_eq!(again.events.try_recv(), Ok(Event::Admitted(1)));
     assert_eq!(again.indexes(), [2]);
     assert!(two.told().is_empty());
 }
@@ -258,10 +258,10 @@ async fn snapshots_go_through_and_break_with_their_link() {
     };
     send(1000, vec![chunk(), chunk()]).await.unwrap();
     let told = two.told();
-    assert_eq!(told[1], Told::Snapshot { from: 1, index: 9, body: Ok(vec![5; 1000]) });
+    assert_eq!(told[1], Event::Snapshot { from: 1, index: 9, body: Ok(vec![5; 1000]) });
     for (size, kind) in [(600, io::ErrorKind::InvalidData), (2000, io::ErrorKind::UnexpectedEof)] {
         assert!(send(size, vec![chunk(), chunk()]).await.is_err());
-        assert_eq!(two.told(), [Told::Snapshot { from: 1, index: 9, body: Err(kind) }]);
+        assert_eq!(two.told(), [Event::Snapshot { from: 1, index: 9, body: Err(kind) }]);
     }
     let cutting = network.clone();
     let body = stream::iter([chunk()]).chain(stream::once(async move {
@@ -271,7 +271,7 @@ async fn snapshots_go_through_and_break_with_their_link() {
     let result = one.transport.send_snapshot(snapshot(1, 2, 1000), body.boxed()).await;
     assert!(result.is_err());
     let kind = io::ErrorKind::ConnectionReset;
-    assert_eq!(two.told(), [Told::Snapshot { from: 1, index: 9, body: Err(kind) }]);
+    assert_eq!(two.told(), [Event::Snapshot { from: 1, index: 9, body: Err(kind) }]);
     let error = send(1000, vec![chunk(), chunk()]).await.unwrap_err();
     assert!(matches!(error, TransportError::Unreachable { .. }), "{error}");
 }

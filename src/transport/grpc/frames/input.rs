@@ -39,7 +39,7 @@ impl Input {
         Self { limit, shared: BytesMut::new(), begun: None, large: BytesMut::new() }
     }
 
-    pub(super) fn has_a_part(&self) -> bool {
+    pub(super) fn is_mid_frame(&self) -> bool {
         self.begun.is_some()
     }
 

@@ -125,7 +125,7 @@ async fn if_a_try_ends_the_stream_the_next_connection_makes_none() {
         one.transport.send(vec![append(1, 2, 7, 1)]);
         tokio::select! {
             _ = arrived(&mut two.events, 1) => return,
-            () = until(&mut one.events, |t| matches!(t, Told::Unreachable(_)).then_some(())) => {}
+            () = until(&mut one.events, |t| matches!(t, Event::Unreachable(_)).then_some(())) => {}
         }
     }
     panic!("every connection breaks");

@@ -66,7 +66,7 @@ async fn serves(two: &mut Node) {
     loop {
         one.transport.send(vec![append(1, 2, 77, 10)]);
         // On a slow machine a short timeout of a test can hit this connection too.
-        let lost = until(&mut one.events, |t| matches!(t, Told::Unreachable(_)).then_some(()));
+        let lost = until(&mut one.events, |t| matches!(t, Event::Unreachable(_)).then_some(()));
         tokio::select! {
             seen = arrived(&mut two.events, 1) => {
                 assert_eq!(seen, [77]);
@@ -205,7 +205,7 @@ async fn liars_are_cut_off_and_nothing_of_theirs_is_delivered() {
         assert!(matches!(refusal(&status), Some(Refusal::Malformed(_))), "{name}: {status:?}");
     }
     while let Ok(told) = two.events.try_recv() {
-        assert!(matches!(told, Told::Admitted(1)), "{told:?}");
+        assert!(matches!(told, Event::Admitted(1)), "{told:?}");
     }
     serves(&mut two).await;
 }
@@ -329,12 +329,12 @@ async fn a_used_connection_outlives_the_handshake_timeout() {
     }
     one.transport.send(vec![append(1, 2, 2, 1)]);
     let told = two.events.recv().await;
-    assert!(!matches!(told, Some(Told::Admitted(_))), "{told:?}");
+    assert!(!matches!(told, Some(Event::Admitted(_))), "{told:?}");
     let mut strays = Vec::new();
     while let Ok(told) = two.events.try_recv() {
         strays.push(told);
     }
-    assert!(!strays.iter().any(|t| matches!(t, Told::Admitted(_))), "{strays:?}");
+    assert!(!strays.iter().any(|t| matches!(t, Event::Admitted(_))), "{strays:?}");
 }
 
 /// The start of a connection: preface, empty settings.

@@ -14,14 +14,14 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::{GrpcOptions, GrpcTransport};
 use crate::transport::Transport;
-use crate::transport::recorder::{Recorder, Told, peers, recorder};
+use crate::transport::recorder::{Event, Recorder, peers, recorder};
 use crate::types::RaftId;
 
 /// A node of a test.
 struct Node {
     transport: GrpcTransport,
     addr: String,
-    events: UnboundedReceiver<Told>,
+    events: UnboundedReceiver<Event>,
 }
 
 fn node(raft_id: RaftId) -> Node {

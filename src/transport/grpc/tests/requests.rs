@@ -34,7 +34,7 @@ async fn any_node_is_asked_by_address() {
         let answer = one.transport.call(&two.addr, info(), LONG).await.unwrap();
         assert_eq!(done(&answer), Some(2));
     }
-    assert_eq!(two.events.recv().await, Some(Told::Called(info())));
+    assert_eq!(two.events.recv().await, Some(Event::Called(info())));
 }
 
 #[tokio::test]
@@ -65,7 +65,7 @@ async fn many_requests_at_once_open_one_connection() {
     let arrive = async {
         while arrived < REQUESTS {
             let told = two.events.recv().await;
-            arrived += usize::from(told == Some(Told::Called(info())));
+            arrived += usize::from(told == Some(Event::Called(info())));
         }
     };
     tokio::select! {
@@ -81,7 +81,7 @@ async fn an_unanswered_request_is_lost_at_its_deadline() {
     let mut two = node_with(2, GrpcOptions::default(), |r| r.hung = true);
     let error = one.transport.call(&two.addr, info(), SHORT).await.unwrap_err();
     assert!(matches!(error, TransportError::Lost { .. }), "{error}");
-    assert_eq!(two.events.recv().await, Some(Told::Called(info())), "it did arrive");
+    assert_eq!(two.events.recv().await, Some(Event::Called(info())), "it did arrive");
 }
 
 #[tokio::test]
@@ -135,12 +135,12 @@ async fn closing_a_mounted_node_ends_its_streams_and_requests() {
     one.transport.send(vec![append(1, 2, 1, 1)]);
     arrived(&mut events, 1).await;
     let close = async {
-        until(&mut events, |told| matches!(told, Told::Called(_)).then_some(())).await;
+        until(&mut events, |told| matches!(told, Event::Called(_)).then_some(())).await;
         mounted.close().await;
     };
     let (answer, ()) = tokio::join!(one.transport.call(&addr, info(), LONG), close);
     assert!(matches!(answer, Err(TransportError::Lost { .. })), "{answer:?}");
-    until(&mut one.events, |told| matches!(told, Told::Unreachable(2)).then_some(())).await;
+    until(&mut one.events, |told| matches!(told, Event::Unreachable(2)).then_some(())).await;
 }
 
 #[tokio::test]
@@ -201,9 +201,9 @@ fn body_of(size: usize) -> (Vec<u8>, SnapshotStream) {
     (bytes, stream::iter(chunks).boxed())
 }
 
-fn received(told: Told) -> Option<Result<Vec<u8>, io::ErrorKind>> {
+fn received(told: Event) -> Option<Result<Vec<u8>, io::ErrorKind>> {
     match told {
-        Told::Snapshot { from: 1, index: 9, body } => Some(body),
+        Event::Snapshot { from: 1, index: 9, body } => Some(body),
         _ => None,
     }
 }

@@ -15,12 +15,12 @@ async fn send_rest(transport: &dyn Transport, resume: Resume) -> Result<(), Tran
     transport.send_snapshot(Message { resume, ..snapshot(1, 2, 10) }, body).await
 }
 
-async fn resumes(transport: &dyn Transport, events: &mut UnboundedReceiver<Told>) {
+async fn resumes(transport: &dyn Transport, events: &mut UnboundedReceiver<Event>) {
     let resume = Resume { file: u64::MAX, offset: 6 };
     let held = transport.snapshot_held(2, resume.file).await;
     assert_eq!(held, Ok(Held { bytes: u64::MAX, crc32: 1 }));
     send_rest(transport, resume).await.unwrap();
-    until(events, |told| (told == Told::Resumed(resume)).then_some(())).await;
+    until(events, |told| (told == Event::Resumed(resume)).then_some(())).await;
     for offset in [5, 7, 11, u64::MAX] {
         send_rest(transport, Resume { offset, ..resume }).await.unwrap_err();
     }

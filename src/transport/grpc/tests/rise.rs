@@ -80,7 +80,7 @@ async fn risen(newest_of_the_second: u32) -> (Node, Node) {
 async fn a_link_stays_if_the_peer_speaks_the_new_version() {
     let (mut one, mut two) = risen(2).await;
     let next = two.events.recv().await.unwrap();
-    assert!(matches!(next, Told::Messages(..)), "no new hello: {next:?}");
+    assert!(matches!(next, Event::Messages(..)), "no new hello: {next:?}");
     assert!(one.events.try_recv().is_err(), "nothing was lost");
     assert_eq!(one.transport.member(2).unwrap().1.protocol, 2, "the next hello names it");
 }
@@ -88,7 +88,7 @@ async fn a_link_stays_if_the_peer_speaks_the_new_version() {
 #[tokio::test]
 async fn a_peer_that_does_not_speak_the_new_version_gets_nothing_more() {
     let (mut one, mut two) = risen(1).await;
-    let refusal = Told::Refused(2, Refusal::Protocol { theirs: 2 });
+    let refusal = Event::Refused(2, Refusal::Protocol { theirs: 2 });
     until(&mut one.events, |told| (told == refusal).then_some(())).await;
     assert!(two.events.try_recv().is_err());
 }

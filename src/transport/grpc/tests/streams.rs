@@ -16,16 +16,16 @@ use crate::transport::recorder::{append, arrived, heartbeat, until};
 use crate::transport::{Handler, Refusal};
 use crate::types::{ClusterId, Incarnation};
 
-fn unreachable(told: Told) -> Option<RaftId> {
+fn unreachable(told: Event) -> Option<RaftId> {
     match told {
-        Told::Unreachable(peer) => Some(peer),
+        Event::Unreachable(peer) => Some(peer),
         _ => None,
     }
 }
 
-fn refused(told: Told) -> Option<(RaftId, Refusal)> {
+fn refused(told: Event) -> Option<(RaftId, Refusal)> {
     match told {
-        Told::Refused(peer, refusal) => Some((peer, refusal)),
+        Event::Refused(peer, refusal) => Some((peer, refusal)),
         _ => None,
     }
 }
@@ -37,9 +37,9 @@ async fn both_lanes(node: &mut Node) {
     }
 }
 
-fn admitted(told: Told) -> Option<RaftId> {
+fn admitted(told: Event) -> Option<RaftId> {
     match told {
-        Told::Admitted(peer) => Some(peer),
+        Event::Admitted(peer) => Some(peer),
         _ => None,
     }
 }
@@ -60,7 +60,7 @@ async fn a_message_arrives_as_it_was_sent() {
     let sent = append(1, 2, 5, 1000);
     one.transport.send(vec![sent.clone()]);
     let got = until(&mut two.events, |told| match told {
-        Told::Messages(1, messages) => Some(messages),
+        Event::Messages(1, messages) => Some(messages),
         _ => None,
     });
     assert_eq!(got.await, [sent]);
@@ -156,7 +156,7 @@ async fn a_lane_to_the_newest_start_of_a_peer_stays() {
     arrived(&mut one.events, 2).await;
     one.transport.send(vec![append(1, 2, 3, 1), heartbeat(1, 2, 4)]);
     for _lane in 0..2 {
-        assert!(matches!(two.events.recv().await, Some(Told::Messages(..))), "no new hello");
+        assert!(matches!(two.events.recv().await, Some(Event::Messages(..))), "no new hello");
     }
 }
 
@@ -282,7 +282,7 @@ async fn nothing_is_sent_to_an_impostor() {
     one.transport.close().await;
     two.close().await;
     while let Ok(told) = events.try_recv() {
-        assert!(!matches!(told, Told::Messages(..)), "{told:?}");
+        assert!(!matches!(told, Event::Messages(..)), "{told:?}");
     }
 }
 
@@ -295,7 +295,7 @@ async fn unchanged_peers_keep_their_connections() {
     one.knows(1, &[&two, &three]);
     one.transport.send(vec![append(1, 2, 1, 1), append(1, 3, 2, 1)]);
     assert_eq!(arrived(&mut three.events, 1).await, [2]);
-    assert!(matches!(two.events.recv().await, Some(Told::Messages(..))), "no new hello");
+    assert!(matches!(two.events.recv().await, Some(Event::Messages(..))), "no new hello");
     // Gone from the peers: the streams end, and nothing goes there any more.
     one.transport.set_peers(peers(1, &[(3, &three.addr)]));
     one.transport.send(vec![append(1, 2, 3, 1), append(1, 3, 4, 1)]);

@@ -16,10 +16,10 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig};
 
 use super::chain::{Certificate, Role, Time, Trust, provider};
+use super::messages::ALGORITHMS;
 use super::names::{self, Names};
 use super::own::{self, Validity};
 use super::pem::Pem;
-use super::words::ALGORITHMS;
 use crate::config::Tls;
 use crate::types::NodeId;
 use crate::vfs::is_out_of_files;
@@ -166,7 +166,7 @@ pub(super) struct Renewal {
     /// None: nothing changes.
     pub(super) loaded: Option<Loaded>,
     /// Why some of the files are not in use.
-    pub(super) trouble: Option<String>,
+    pub(super) reload_error: Option<String>,
 }
 
 impl Requirements<'_> {
@@ -190,7 +190,7 @@ impl Requirements<'_> {
         let required = Requirements { member, ..*self };
         let working = |loaded: Loaded| required.fault(&loaded).map_or(Ok(loaded), Err);
         let reason = match self.load(files).and_then(working) {
-            Ok(loaded) => return Renewal { loaded: Some(loaded), trouble: None },
+            Ok(loaded) => return Renewal { loaded: Some(loaded), reload_error: None },
             Err(reason) => reason,
         };
         let mixed = |identity, trust| self.combine(identity, trust).and_then(working).ok();
@@ -207,8 +207,8 @@ impl Requirements<'_> {
             "the old CAs stay trusted"
         };
         let loaded = with_ca.or_else(|| mixed(identity?, current.trust.clone()));
-        let trouble = format!("the new files of Config::tls cannot be used, {kept}: {reason}");
-        Renewal { loaded, trouble: Some(trouble) }
+        let reload_error = format!("the new files of Config::tls cannot be used, {kept}: {reason}");
+        Renewal { loaded, reload_error: Some(reload_error) }
     }
 
     /// Why peers with the same CAs refuse this node now. None: they accept it.
@@ -219,7 +219,7 @@ impl Requirements<'_> {
         };
         validity.fault(self.tls, self.now).or_else(|| {
             let (node, addr) = self.member?;
-            let reason = names::may_be(self.tls, &loaded.identity.names, node, addr).err()?;
+            let reason = names::check_member(self.tls, &loaded.identity.names, node, addr).err()?;
             Some(format!(
                 "other nodes refuse the certificate {}: {reason}",
                 self.tls.cert.display()

@@ -16,7 +16,7 @@ use tokio_rustls::{TlsAcceptor, TlsStream};
 use super::chain::{self, Role, Time};
 use super::files::Loaded;
 use super::open::Grant;
-use super::{Security, Shown, words};
+use super::{PeerCertificate, Security, messages};
 
 /// The first byte of every TLS connection: a handshake record (RFC 8446, section 5.1).
 const HANDSHAKE: u8 = 0x16;
@@ -61,7 +61,7 @@ impl AsyncRead for Io {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        either!(self, cx, io => Pin::new(io).poll_read(cx, buf)).map_err(words::reworded)
+        either!(self, cx, io => Pin::new(io).poll_read(cx, buf)).map_err(messages::reworded)
     }
 }
 
@@ -113,13 +113,13 @@ enum Stage {
 pub(in crate::transport::grpc) struct Accepted {
     stage: Stage,
     security: Arc<Security>,
-    shown: Shown,
+    shown: PeerCertificate,
     /// Where it comes from.
     from: Option<SocketAddr>,
 }
 
 impl Accepted {
-    pub(super) fn new(io: TcpStream, security: Arc<Security>, shown: Shown) -> Self {
+    pub(super) fn new(io: TcpStream, security: Arc<Security>, shown: PeerCertificate) -> Self {
         let from = io.peer_addr().ok();
         // Without TLS there is nothing to find out.
         let stage = if security.is_off() { Stage::Open(Io::Plain(io)) } else { Stage::Silent(io) };

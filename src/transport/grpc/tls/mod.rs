@@ -12,11 +12,11 @@
 mod chain;
 mod files;
 mod io;
+mod messages;
 mod names;
 mod open;
 mod own;
 mod pem;
-mod words;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -43,18 +43,18 @@ use chain::{Role, Time};
 use files::{Files, Loaded, Renewal, Requirements};
 use io::Encrypted;
 pub(super) use io::{Accepted, Io, time_left};
-use names::{AnyOf, Names, may_be};
+pub(super) use messages::ended;
+use names::{AnyOf, Names, check_member};
 use open::{Grant, Grants};
-pub(super) use words::ended;
 
 /// How often the files are read again, and how often open connections are checked.
 const RECHECK: Duration = Duration::from_secs(1);
 
 /// What the other end of an accepted connection has shown of itself: nothing, or its certificate.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Shown(Arc<OnceLock<Names>>);
+pub(super) struct PeerCertificate(Arc<OnceLock<Names>>);
 
-impl Shown {
+impl PeerCertificate {
     fn certificate(&self, chain: &[CertificateDer<'_>]) {
         let names = chain.first().map_or_else(Names::default, Names::of);
         // NB: a connection has one handshake.
@@ -73,7 +73,7 @@ pub(super) struct Security {
     /// What the files hold, or why they cannot be used.
     loaded: Mutex<Result<Arc<Loaded>, String>>,
     /// Why the files cannot be used as they are now.
-    trouble: Mutex<Option<String>>,
+    reload_error: Mutex<Option<String>>,
     /// Limits the log lines about failed handshakes.
     failures: Mutex<Throttle>,
     /// The members that spoke TLS when this node connected to them last.
@@ -110,7 +110,7 @@ impl Security {
             member: Mutex::default(),
             grants: Grants::default(),
             loaded: Mutex::new(loaded),
-            trouble: Mutex::default(),
+            reload_error: Mutex::default(),
             failures: Mutex::default(),
             with_tls: Mutex::default(),
             log,
@@ -144,8 +144,8 @@ impl Security {
     }
 
     /// A connection that was accepted, and what its other end will show of itself.
-    pub(super) fn accept(self: &Arc<Self>, io: TcpStream) -> (Accepted, Shown) {
-        let shown = Shown::default();
+    pub(super) fn accept(self: &Arc<Self>, io: TcpStream) -> (Accepted, PeerCertificate) {
+        let shown = PeerCertificate::default();
         (Accepted::new(io, self.clone(), shown.clone()), shown)
     }
 
@@ -193,11 +193,13 @@ impl Security {
                 let grant = self.grants.add(&loaded, Role::Client, peer, began);
                 Ok(Io::Tls(Box::new(Encrypted { stream: TlsStream::Client(stream), grant })))
             }
-            Err(error) if tls.allow_plain && words::speaks_no_tls(&error) => {
+            Err(error) if tls.allow_plain && messages::speaks_no_tls(&error) => {
                 lock(&self.with_tls).retain(|other| Some(*other) != node);
                 Ok(Io::Plain(socket::connect(target).await?))
             }
-            Err(error) => Err(words::dialled(&error, &names.join(" or "), verifier.refused.get())),
+            Err(error) => {
+                Err(messages::dialled(&error, &names.join(" or "), verifier.refused.get()))
+            }
         }
     }
 
@@ -218,7 +220,7 @@ impl Security {
     /// `Sender` that says what to do.
     pub(super) fn admit(
         &self,
-        shown: &Shown,
+        shown: &PeerCertificate,
         member: Option<(NodeId, &str)>,
     ) -> Result<(), Refusal> {
         let Some(tls) = &self.tls else { return Ok(()) };
@@ -232,7 +234,7 @@ impl Security {
             );
         };
         let Some((node, addr)) = member else { return Ok(()) };
-        may_be(tls, has, node, addr).or_else(refuse)
+        check_member(tls, has, node, addr).or_else(refuse)
     }
 
     /// A connection that was accepted broke while TLS began: logged, at a bounded rate.
@@ -243,7 +245,7 @@ impl Security {
         }
         let Some(suppressed) = lock(&self.failures).admit() else { return };
         warn!(self.log, "a connection was refused: TLS failed";
-            "from" => from.map(|from| from.to_string()), "reason" => words::accepted(error),
+            "from" => from.map(|from| from.to_string()), "reason" => messages::accepted(error),
             "left_out_before" => suppressed);
     }
 
@@ -267,8 +269,8 @@ impl Security {
                 "the revocation list in {ca} has no effect: to revoke a certificate, replace the CA"
             )
         });
-        let trouble = lock(&self.trouble).clone();
-        [trouble, in_use, ignored]
+        let reload_error = lock(&self.reload_error).clone();
+        [reload_error, in_use, ignored]
             .into_iter()
             .flatten()
             .reduce(|all, next| format!("{all}; {next}"))
@@ -282,7 +284,7 @@ impl Security {
     }
 
     /// Follows the files, and ends the connections that no longer verify. Never ends.
-    pub(super) async fn keep(self: Arc<Self>) {
+    pub(super) async fn watch(self: Arc<Self>) {
         // Two loops, so that a file system that hangs does not keep expired connections open.
         tokio::join!(self.follow_files(), self.follow_connections());
     }
@@ -313,15 +315,15 @@ impl Security {
         let (Some(tls), member) = (&self.tls, lock(&self.member).clone()) else { return };
         let member = member.as_ref().map(|(node, addr)| (*node, addr.as_str()));
         let required = Requirements { tls, roles: self.roles, member, now };
-        let Renewal { loaded, trouble } = match self.loaded() {
+        let Renewal { loaded, reload_error } = match self.loaded() {
             Ok(current) => required.renew(files, &current),
-            Err(_) => Renewal { loaded: required.load(files).ok(), trouble: None },
+            Err(_) => Renewal { loaded: required.load(files).ok(), reload_error: None },
         };
         if let Some(loaded) = loaded {
             *lock(&self.loaded) = Ok(Arc::new(loaded));
             info!(self.log, "the certificates were read again; new connections use them");
         }
-        *lock(&self.trouble) = trouble;
+        *lock(&self.reload_error) = reload_error;
     }
 
     async fn follow_connections(self: &Arc<Self>) {

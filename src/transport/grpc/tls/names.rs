@@ -98,7 +98,7 @@ fn ip(bytes: &[u8]) -> Option<IpAddr> {
 ///
 /// # Errors
 /// Why not, and what to do.
-pub(super) fn may_be(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> Result<(), String> {
+pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> Result<(), String> {
     if has.is_operator(tls) {
         return Err(format!(
             "the certificate for {} is an operator's and may not be that of a member \

@@ -16,7 +16,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::chain::{Certificate, Role, Time, Trust};
 use super::files::Loaded;
-use super::words;
+use super::messages;
 use crate::lock::lock;
 
 /// The certificates on which one connection depends.
@@ -70,7 +70,7 @@ impl Grant {
         let own = || self.own.iter().try_for_each(|own| trust.verify(own, self.role, now));
         let (whose, error): (_, Error) =
             peer.and_then(|()| own().map_err(|e| ("this node", e))).err()?;
-        let reason = self.ended.get_or_init(|| words::withdrawn(whose, &error));
+        let reason = self.ended.get_or_init(|| messages::withdrawn(whose, &error));
         self.waker.wake();
         Some(reason)
     }

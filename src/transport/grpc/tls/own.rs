@@ -4,8 +4,8 @@ use tokio_rustls::rustls::{CertificateError, Error};
 use x509_parser::time::ASN1Time;
 
 use super::chain::{Certificate, Role, Time, Trust};
+use super::messages;
 use super::names::Names;
-use super::words;
 use crate::config::Tls;
 
 const HOUR: Time = 3600;
@@ -84,7 +84,7 @@ fn explain(tls: &Tls, chain: &[Certificate], error: &Error) -> String {
         E::NotValidYet | E::NotValidYetContext { .. } => {
             "is not valid yet: check the clock of this machine".to_owned()
         }
-        other => words::unusable(other),
+        other => messages::unusable(other),
     }
 }
 

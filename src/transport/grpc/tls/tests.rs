@@ -102,7 +102,7 @@ fn refusal(tls: &Tls) -> String {
 }
 
 /// Connects as a node connects to node 1 at this host, and exchanges a byte each way.
-async fn meet(from: &Security, to: &Arc<Security>, host: &str) -> Result<Shown, String> {
+async fn meet(from: &Security, to: &Arc<Security>, host: &str) -> Result<PeerCertificate, String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = listener.local_addr().unwrap();
     let answering = async {
@@ -312,9 +312,9 @@ async fn bare_frames_need_the_certificate_of_the_member() {
 
 #[tokio::test]
 async fn a_peer_that_hangs_up_during_the_handshake_is_no_failure() {
-    let security = with(Some(Ca::new().node()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     for (bytes, is_logged) in [(&[0x16, 3, 1][..], false), (&[0x16; 100], true)] {
+        let security = with(Some(Ca::new().node()));
         TcpStream::connect(listener.local_addr().unwrap())
             .await
             .unwrap()
@@ -322,6 +322,6 @@ async fn a_peer_that_hangs_up_during_the_handshake_is_no_failure() {
             .await
             .unwrap();
         security.accept(listener.accept().await.unwrap().0).0.read_u8().await.unwrap_err();
-        assert_eq!(lock(&security.failures).0.is_some(), is_logged);
+        assert_eq!(lock(&security.failures).admit().is_none(), is_logged);
     }
 }

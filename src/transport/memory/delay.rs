@@ -8,40 +8,40 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
-use super::hub::{MemoryNetwork, Served};
+use super::hub::{Listener, MemoryNetwork};
 use super::{deliver, lock};
 use crate::tasks::Task;
 use crate::types::{Message, RaftId};
 
 /// Messages on their way to one peer, delivered by a task that ends with it.
-pub(super) struct Flight {
-    air: Arc<Air>,
+pub(super) struct DelayQueue {
+    shared: Arc<Shared>,
     task: AbortHandle,
 }
 
 /// What the flight shares with its task.
 #[derive(Default)]
-struct Air {
+struct Shared {
     queue: Mutex<Queue>,
     wake: Notify,
 }
 
 #[derive(Default)]
 struct Queue {
-    waiting: BTreeMap<(Instant, u64), (Served, Message)>,
+    waiting: BTreeMap<(Instant, u64), (Listener, Message)>,
     /// Later messages do not leave before this.
     last: Option<Instant>,
     count: u64,
 }
 
-impl Drop for Flight {
+impl Drop for DelayQueue {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
 /// A way from one address to another, for messages `from` -> `to`.
-pub(super) struct Way {
+pub(super) struct Route {
     pub(super) network: MemoryNetwork,
     pub(super) here: String,
     pub(super) there: String,
@@ -49,33 +49,35 @@ pub(super) struct Way {
     pub(super) to: RaftId,
 }
 
-impl Flight {
+impl DelayQueue {
     /// Messages on this way are delivered as they are due, until the flight is dropped.
-    pub(super) fn take_off(way: Way) -> Self {
-        let air = Arc::<Air>::default();
-        let there = air.clone();
+    pub(super) fn start(route: Route) -> Self {
+        let shared = Arc::<Shared>::default();
+        let there = shared.clone();
         let deliveries: Task = Box::pin(async move {
             loop {
-                let landed = there.landed().await;
-                let Some(served) = way.network.route(&way.here, &way.there) else { continue };
+                let due = there.due().await;
+                let Some(listener) = route.network.route(&route.here, &route.there) else {
+                    continue;
+                };
                 // What was on its way when the link was cut, or the peer restarted, is lost.
                 let messages =
-                    landed.into_iter().filter(|(then, _)| then.same(&served)).map(|(_, m)| m);
-                deliver(&served, way.from, way.to, messages.collect());
+                    due.into_iter().filter(|(then, _)| then.same(&listener)).map(|(_, m)| m);
+                deliver(&listener, route.from, route.to, messages.collect());
             }
         });
-        Self { air, task: tokio::spawn(deliveries).abort_handle() }
+        Self { shared, task: tokio::spawn(deliveries).abort_handle() }
     }
 
     /// Whether nothing is on its way.
     pub(super) fn is_empty(&self) -> bool {
-        lock(&self.air.queue).waiting.is_empty()
+        lock(&self.shared.queue).waiting.is_empty()
     }
 
     /// Takes messages, each with its delay and whether it may be overtaken.
-    pub(super) fn board(&self, served: &Served, messages: Vec<((Duration, bool), Message)>) {
+    pub(super) fn push(&self, listener: &Listener, messages: Vec<((Duration, bool), Message)>) {
         let now = Instant::now();
-        let mut queue = lock(&self.air.queue);
+        let mut queue = lock(&self.shared.queue);
         for ((delay, overtaken), message) in messages {
             let mut at = now + delay;
             if !overtaken {
@@ -84,16 +86,16 @@ impl Flight {
             }
             queue.count += 1;
             let number = queue.count;
-            queue.waiting.insert((at, number), (served.clone(), message));
+            queue.waiting.insert((at, number), (listener.clone(), message));
         }
         drop(queue);
-        self.air.wake.notify_one();
+        self.shared.wake.notify_one();
     }
 }
 
-impl Air {
+impl Shared {
     /// The next messages that are due.
-    async fn landed(&self) -> Vec<(Served, Message)> {
+    async fn due(&self) -> Vec<(Listener, Message)> {
         loop {
             let first = lock(&self.queue).waiting.first_key_value().map(|((at, _), _)| *at);
             match first {

@@ -19,7 +19,7 @@ use crate::transport::{Handler, Peer, Refusal};
 use crate::types::RaftId;
 
 /// An outage is logged once it has lasted so long.
-const LASTING: Duration = Duration::from_secs(1);
+const MIN_LOGGED_OUTAGE: Duration = Duration::from_secs(1);
 
 /// How a connection ended.
 pub(super) enum End {
@@ -30,7 +30,7 @@ pub(super) enum End {
 }
 
 /// Tells about one peer, without repeating itself.
-pub(super) struct Teller {
+pub(super) struct PeerStatus {
     peer: RaftId,
     log: Logger,
     handler: Arc<dyn Handler>,
@@ -51,13 +51,13 @@ struct Outage {
     logged: bool,
 }
 
-impl std::fmt::Debug for Teller {
+impl std::fmt::Debug for PeerStatus {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Teller").field("down", &self.down).finish_non_exhaustive()
     }
 }
 
-impl Teller {
+impl PeerStatus {
     pub(super) fn new(peer: &Peer, logger: &Logger, handler: Arc<dyn Handler>) -> Self {
         Self {
             peer: peer.raft_id,
@@ -94,12 +94,12 @@ impl Teller {
             End::Refused(refusal) => {
                 // It can be reached.
                 self.handler.connected(self.peer, None);
-                let mut told = lock(&self.refusal);
-                let news = told.as_ref() != Some(&refusal);
-                *told = Some(refusal.clone());
-                drop(told);
+                let mut last = lock(&self.refusal);
+                let is_new = last.as_ref() != Some(&refusal);
+                *last = Some(refusal.clone());
+                drop(last);
                 // That it was removed is news once; anything else goes on as long as it is told.
-                if news || !matches!(refusal, Refusal::Removed(_)) {
+                if is_new || !matches!(refusal, Refusal::Removed(_)) {
                     self.handler.refused(self.peer, refusal);
                 }
             }
@@ -110,14 +110,14 @@ impl Teller {
     }
 
     /// A message to it was lost, and nothing else is wrong.
-    pub(super) fn lost_one(&self) {
+    pub(super) fn report_drop(&self) {
         self.handler.unreachable(self.peer);
     }
 
     fn log_outage(&self, reason: &str) {
         let now = Instant::now();
         let mut outage = self.outage();
-        let lasts = now - *outage.since.get_or_insert(now) >= LASTING;
+        let lasts = now - *outage.since.get_or_insert(now) >= MIN_LOGGED_OUTAGE;
         if outage.logged || !lasts || outage.throttle.admit().is_none() {
             return;
         }
@@ -154,40 +154,40 @@ mod tests {
         }
     }
 
-    fn teller() -> (Teller, Lines) {
+    fn peer_status() -> (PeerStatus, Lines) {
         let lines = Lines::default();
         let peer = peers(1, &[(2, "h:1")]).others.remove(0);
-        (Teller::new(&peer, &Logger::root(lines.clone(), o!()), recorder(1).0.arc()), lines)
+        (PeerStatus::new(&peer, &Logger::root(lines.clone(), o!()), recorder(1).0.arc()), lines)
     }
 
     /// Fails ten times a second.
-    async fn fail_for(teller: &Teller, time: Duration) {
+    async fn fail_for(peer_status: &PeerStatus, time: Duration) {
         let until = Instant::now() + time;
         while Instant::now() < until {
-            teller.down(End::Lost("refused".to_owned()));
+            peer_status.down(End::Lost("refused".to_owned()));
             advance(Duration::from_millis(100)).await;
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_outage_that_lasts_is_logged_once_and_so_is_its_end() {
-        let (teller, lines) = teller();
-        fail_for(&teller, LASTING / 2).await;
-        teller.up();
+        let (peer_status, lines) = peer_status();
+        fail_for(&peer_status, MIN_LOGGED_OUTAGE / 2).await;
+        peer_status.up();
         assert!(lines.0.lock().unwrap().is_empty(), "it was only started again");
-        fail_for(&teller, Duration::from_secs(3600)).await;
+        fail_for(&peer_status, Duration::from_secs(3600)).await;
         assert_eq!(*lines.0.lock().unwrap(), [Level::Warning]);
-        teller.up();
-        teller.up();
+        peer_status.up();
+        peer_status.up();
         assert_eq!(*lines.0.lock().unwrap(), [Level::Warning, Level::Info]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_peer_that_comes_and_goes_does_not_fill_the_log() {
-        let (teller, lines) = teller();
+        let (peer_status, lines) = peer_status();
         for _ in 0..100 {
-            fail_for(&teller, LASTING * 2).await;
-            teller.up();
+            fail_for(&peer_status, MIN_LOGGED_OUTAGE * 2).await;
+            peer_status.up();
         }
         let all = lines.0.lock().unwrap().len();
         assert!((20..=42).contains(&all), "{all} lines in 200 s");
