@@ -1,7 +1,7 @@
-//! The user's logger: kept from harming the node, and as the engine wants it.
+//! Wraps the user's logger, so that it can neither panic nor be flooded.
 //!
-//! raft-rs logs at info for every vote and at trace for every message; its records pass through
-//! one level lower, so that a healthy cluster logs role, membership and snapshots only.
+//! raft-rs logs every vote at info level and every message at trace level. Only its warnings and
+//! errors are passed on, so a healthy cluster logs only roles, membership and snapshots.
 
 mod rate;
 pub(crate) mod to_tracing;
@@ -17,12 +17,12 @@ pub(crate) use rate::Throttle;
 /// Lines per period that one call site may log. Further ones are counted and dropped.
 const LINES_PER_SITE: u64 = 30;
 
-/// The tag of a line that no limit leaves out.
+/// The tag of a line that is never throttled.
 pub(crate) const ALWAYS: &str = "always";
 
-/// The same logger, whose failures cost lines and nothing else. `Drain::fuse`, as slog's own
-/// documentation has it, turns a full disk into a panic of whoever logs: that would be the event
-/// loop. It also limits the rate of lines. Wrap a logger once, where it comes in.
+/// Wraps a logger so that it is throttled, and its panics only lose lines. With `Drain::fuse`,
+/// which slog recommends, a full disk would otherwise panic in the event loop. Wrap a logger once,
+/// where it enters the crate.
 pub(crate) fn harmless(logger: Logger) -> Logger {
     Logger::root(Harmless(logger, Mutex::default()), o!())
 }
@@ -44,7 +44,7 @@ impl Drain for Harmless {
             Some(0) => Drain::log(&self.0, record, values),
             Some(count) => Drain::log(&self.0.new(o!("left_out_before" => count)), record, values),
         };
-        // NB: the line is lost. There is nobody left to tell: this was the log.
+        // The line is lost: a failure of the log cannot be logged.
         let _ = catch_unwind(AssertUnwindSafe(write));
         Ok(())
     }
@@ -54,7 +54,7 @@ impl Drain for Harmless {
     }
 }
 
-/// The logger that the engine gets: warnings and errors pass, the rest becomes debug or less.
+/// The logger for raft-rs. It passes on only warnings and errors.
 pub(crate) fn for_engine(logger: &Logger) -> Logger {
     Logger::root(Quieter(logger.clone()), o!())
 }
@@ -68,7 +68,7 @@ impl Drain for Quieter {
 
     fn log(&self, record: &Record<'_>, _: &OwnedKVList) -> Result<(), Never> {
         if record.level().is_at_least(Level::Warning) {
-            // The engine's own value, its raft id, is left out: a reader would take it for a node id.
+            // Omits the raft id that raft-rs attaches: a reader would mistake it for a node id.
             Logger::log(&self.0, record);
         }
         Ok(())

@@ -1,6 +1,7 @@
-//! A logger whose lines become events of `tracing`.
+//! A logger that turns its lines into `tracing` events.
 //!
-//! `tracing` wants the names of fields at compile time. So those of the library are listed here, and the rest share one.
+//! `tracing` needs field names at compile time. So the library's fields are listed here, and all
+//! others share one field.
 
 use std::cell::Cell;
 use std::fmt;
@@ -9,8 +10,9 @@ use slog::{Drain, KV, Key, Level, Logger, Never, OwnedKVList, Record, Serializer
 
 /// A logger that passes every line on to `tracing`, with the target `raftline`.
 ///
-/// The fields of the library keep their names. Any others, such as your own, stand in the field `more` as
-/// `name=value`. If your program uses the crate `log`, turn on the feature `log` of `tracing`.
+/// The fields of the library keep their names. Any others, such as your own, stand in the field
+/// `more` as `name=value`. If your program uses the crate `log`, turn on the feature `log` of
+/// `tracing`.
 pub fn tracing_logger() -> Logger {
     Logger::root(ToTracing, o!())
 }
@@ -39,7 +41,7 @@ impl Drain for ToTracing {
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
         let mut fields = Fields::default();
-        // If a value cannot be written, the line is still worth having.
+        // If a value cannot be formatted, the line is still logged.
         let _ =
             record.kv().serialize(record, &mut fields).and(values.serialize(record, &mut fields));
         match record.level() {
@@ -52,7 +54,8 @@ impl Drain for ToTracing {
     }
 }
 
-/// The names and values of a line. They are lent, because code to drop fifty values is slow to compile.
+/// The names and values of a line. The event borrows them, because code that drops fifty owned
+/// values is slow to compile.
 #[derive(Default)]
 struct Fields(Vec<Field>);
 
@@ -64,7 +67,7 @@ struct Field {
 }
 
 impl Fields {
-    /// A number stays a number.
+    /// Returns a field and marks it as used. Numbers keep their type.
     #[inline(never)]
     fn take(&self, name: &str) -> Option<&dyn tracing::Value> {
         let field = self.0.iter().find(|field| field.name == name)?;

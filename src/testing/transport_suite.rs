@@ -125,7 +125,8 @@ impl Suite<'_> {
         connect("messages reach a peer", &one, &mut two).await;
         one.drain();
         within("`close` returns", two.transport.close()).await;
-        let reported = until(&mut one.events, |told| (told == Event::Unreachable(2)).then_some(()));
+        let reported =
+            until(&mut one.events, |event| (event == Event::Unreachable(2)).then_some(()));
         let rule = "`Handler::unreachable` reports a peer that has closed";
         within(rule, resending(&*one.transport, 1, 2, reported)).await;
         let mut moved = self.node(2, |_| {});
@@ -250,7 +251,7 @@ impl Node {
     /// Waits until node 2 reports that this node was removed.
     async fn is_refused(&mut self, rule: &str) {
         let expected = Event::Refused(2, Refusal::Removed(10));
-        let refused = until(&mut self.events, |told| (told == expected).then_some(()));
+        let refused = until(&mut self.events, |event| (event == expected).then_some(()));
         within(rule, resending(&*self.transport, self.id, 2, refused)).await;
     }
 }
@@ -259,7 +260,7 @@ impl Node {
 async fn connect(rule: &str, from: &Node, to: &mut Node) {
     let both = async {
         for bulk in [true, false] {
-            let on_lane = |told| messages(told)?.1.into_iter().find(|m| m.is_bulk() == bulk);
+            let on_lane = |event| messages(event)?.1.into_iter().find(|m| m.is_bulk() == bulk);
             until(&mut to.events, on_lane).await;
         }
     };
@@ -277,8 +278,8 @@ async fn resending(transport: &dyn Transport, from: RaftId, to: RaftId, done: im
     }
 }
 
-fn messages(told: Event) -> Option<(RaftId, Vec<Message>)> {
-    match told {
+fn messages(event: Event) -> Option<(RaftId, Vec<Message>)> {
+    match event {
         Event::Messages(from, messages) => Some((from, messages)),
         _ => None,
     }

@@ -1,12 +1,11 @@
-//! Between our wire messages and the engine's.
+//! Converts between our wire messages and those of raft-rs.
 //!
-//! The engine's own protobuf code never sees bytes of a peer: prost decodes them, and this file
-//! copies field by field. Invariants:
-//! - every field that raft uses survives both ways;
-//! - any decoded wire message gives a message or a [`Refusal::Malformed`], never a panic;
-//! - payloads are shared, not copied;
-//! - the body of a snapshot is never in a message: its header is, and the engine's view of the
-//!   snapshot is rebuilt from that.
+//! The protobuf code of raft-rs never sees a peer's bytes: prost decodes them, and this module
+//! copies them field by field. Invariants:
+//! - Every field that Raft uses survives both directions.
+//! - Any decoded wire message converts to a message or to [`Refusal::Malformed`], without a panic.
+//! - Payloads are shared, not copied.
+//! - A message holds only the header of a snapshot. The metadata for raft-rs is rebuilt from it.
 
 use bytes::Bytes;
 
@@ -19,17 +18,17 @@ use eraftpb::{EntryType, MessageType};
 
 /// Size in memory of an entry of the engine, without its payload.
 pub(super) const ENTRY_SIZE: usize = size_of::<eraftpb::Entry>();
-/// In memory, a last entry of this type holds [`Message::vitals`] on their way to or from the codec.
-/// The generated gRPC service passes only a `pb::Batch`, which is public and can get no new field.
-/// On the wire they have a field of their own: see [`BatchExtension`].
+/// In memory, a last entry of this type holds [`Message::vitals`] on their way to or from the
+/// codec. The generated gRPC service passes only a `pb::Batch`, which is public and can get no new
+/// field. On the wire they have a field of their own: see [`BatchExtension`].
 const VITALS: u32 = 100;
 /// Larger vitals are malformed.
 pub(super) const MAX_VITALS: usize = 16 << 10;
 /// Maximum length of the text of a refusal, in bytes. gRPC sends it in a header of limited size.
 const MAX_TEXT: usize = 512;
 
-/// The fields of `Batch` that `pb::Batch` lacks. Its bytes follow those of the batch, which protobuf
-/// reads as one message. Older releases ignore them.
+/// The fields of `Batch` that `pb::Batch` lacks. Its bytes follow those of the batch, which
+/// protobuf reads as one message. Older releases ignore them.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct BatchExtension {
     #[prost(message, repeated, tag = "4")]
@@ -97,10 +96,10 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
     }
 }
 
-/// The message in a wire form.
+/// Converts from the wire form.
 ///
 /// # Errors
-/// `Malformed` when a type is unknown, or a snapshot and its header do not go together.
+/// `Malformed` if a type is unknown, or a snapshot header is missing or unexpected.
 pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     let msg_type = message_type(wire.msg_type)?;
     let vitals = take_vitals(&mut wire);
@@ -143,7 +142,7 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     Ok(Message { snapshot, sessions, aside, vitals, ..Message::new(inner) })
 }
 
-/// What the engine wants to know about a snapshot; the data stays in its file.
+/// The snapshot metadata for raft-rs. The data stays in its file.
 fn engine_snapshot(meta: &SnapshotMeta) -> eraftpb::Snapshot {
     let mut snapshot = eraftpb::Snapshot::default();
     let metadata = snapshot.mut_metadata();

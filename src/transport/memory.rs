@@ -1,12 +1,13 @@
-//! A network in memory for tests: cut, delay, drop, duplicate, reorder, by seed.
+//! An in-memory network for tests. It can cut links, and delay, drop, duplicate or reorder
+//! messages.
 //!
-//! It keeps the contract of a [`Transport`], the hello included, and breaks it only where a fault
-//! was asked for. Invariants:
-//! - without faults a message is delivered before `send` returns, in order;
-//! - with a delay it is delivered in order too, unless it was picked to be reordered;
-//! - what is on its way when a link is cut does not arrive;
-//! - the same seed and the same order of calls give the same faults; time is tokio's, so that a
-//!   paused clock works.
+//! It follows the contract of [`Transport`], including the handshake, except for the faults that a
+//! test injects. Invariants:
+//! - Without faults, messages are delivered in order, before `send` returns.
+//! - Delayed messages are also delivered in order, unless they were chosen for reordering.
+//! - Cutting a link loses the messages in transit.
+//! - The same seed and order of calls give the same faults. Delays use tokio's clock, so it can be
+//!   paused.
 
 mod delay;
 mod hub;
@@ -31,8 +32,8 @@ use hub::Listener;
 pub use hub::{Faults, MemoryNetwork};
 
 impl MemoryNetwork {
-    /// A transport at this address. An address serves one started transport at a time; after it
-    /// was closed, another can start there.
+    /// Creates a transport at this address. Only one started transport can use an address at a
+    /// time. After it is closed, another one can start there.
     pub fn endpoint(&self, addr: impl Into<String>) -> MemoryTransport {
         let local = Local { handler: None, peers: None, links: LiteMap::new() };
         MemoryTransport {
@@ -56,10 +57,10 @@ struct Local {
     links: LiteMap<RaftId, Link>,
 }
 
-/// What a node remembers of its way to one peer.
+/// The state of the connection to one peer.
 #[derive(Default)]
 struct Link {
-    /// The peer's run that has admitted us, and how often it had changed its peers then.
+    /// The `run` and `peer_changes` of the peer's listener when it admitted this node.
     admitted: Option<(u64, u64)>,
     down: bool,
     refusal: Option<Refusal>,
@@ -72,14 +73,14 @@ impl fmt::Debug for MemoryTransport {
     }
 }
 
-/// What `send` found out about a peer, told without holding a lock.
+/// Why a connection failed. It is reported after the lock is released.
 enum Failure {
     Down,
     Refused(Refusal),
 }
 
 impl MemoryTransport {
-    /// The address of this end.
+    /// The address of this endpoint.
     pub fn addr(&self) -> &str {
         &self.addr
     }
@@ -98,14 +99,14 @@ impl MemoryTransport {
         }
     }
 
-    /// The peer's handler, once it has admitted us.
+    /// Performs the handshake if needed, and returns the peer's listener.
     fn connect(&self, to: RaftId) -> Result<(Peer, Listener, RaftId), Failure> {
         let (peer, hello) = self.peer(to).ok_or(Failure::Down)?;
         let listener = self.network.route(&self.addr, &peer.addr).ok_or(Failure::Down)?;
         let known = lock(&self.local).links.entry(to).or_default().admitted;
         let now = Some((listener.run, listener.peer_changes));
         if known != now {
-            // The answer of a hello must find its way back.
+            // The response to a hello needs the reverse direction.
             self.network.route(&peer.addr, &self.addr).ok_or(Failure::Down)?;
             let welcome = listener.handler.admit(&hello).map_err(Failure::Refused)?;
             check_welcome(&hello, &welcome).map_err(Failure::Refused)?;
@@ -130,7 +131,7 @@ impl MemoryTransport {
         link.admitted = None;
         let was_down = std::mem::replace(&mut link.down, true);
         let report = match failure {
-            // That it was removed is news once; anything else goes on as long as it is told.
+            // A removal is reported once, any other refusal each time.
             Failure::Refused(refusal)
                 if link.refusal.as_ref() != Some(&refusal)
                     || !matches!(refusal, Refusal::Removed(_)) =>
@@ -149,7 +150,7 @@ impl MemoryTransport {
         }
     }
 
-    /// Lets the messages go, now or later.
+    /// Delivers the messages, at once or after their delay.
     fn transmit(&self, peer: &Peer, listener: &Listener, from: RaftId, messages: Vec<Message>) {
         let mut copies = Vec::with_capacity(messages.len());
         let mut hub = self.network.hub();
@@ -178,14 +179,14 @@ impl MemoryTransport {
     }
 
     fn unreachable(&self, addr: &str) -> TransportError {
-        let reason = format!("no way from {} to it", self.addr);
+        let reason = format!("no route from {}", self.addr);
         TransportError::Unreachable { addr: addr.to_owned(), reason }
     }
 }
 
-/// Hands messages over, as the receiving end of a stream `from` -> `to` would.
+/// Passes messages to the handler, as the receiver of a stream from `from` to `to` would.
 fn deliver(listener: &Listener, from: RaftId, to: RaftId, mut messages: Vec<Message>) {
-    // NB: a snapshot travels with its body, by `send_snapshot`.
+    // A snapshot needs its body, so it must go through `send_snapshot`.
     messages.retain(|m| (m.from(), m.to()) == (from, to) && m.snapshot.is_none());
     if !messages.is_empty() {
         listener.handler.messages(from, messages);
@@ -224,7 +225,7 @@ impl Transport for MemoryTransport {
         *old = Some(peers);
         let run = local.handler.as_ref().map(|listener| listener.run);
         drop(local);
-        // Who was admitted says hello again with the next message.
+        // Admitted peers repeat the handshake with their next message.
         if let Some(listener) = self.network.hub().listeners.get_mut(&self.addr)
             && Some(listener.run) == run
         {
@@ -255,7 +256,7 @@ impl Transport for MemoryTransport {
         let result = listener.handler.snapshot(from, message, checked_body(body, size, link)).await;
         result?;
         if self.network.route(&peer.addr, &self.addr).is_none() {
-            let reason = "the answer did not come back".to_owned();
+            let reason = "the response was lost".to_owned();
             return Err(TransportError::Lost { addr: peer.addr, reason });
         }
         Ok(())
@@ -309,7 +310,8 @@ impl Transport for MemoryTransport {
     }
 }
 
-/// The body of a snapshot: exactly `size` bytes, or an error, also when the link is cut.
+/// Wraps the body of a snapshot. It fails unless it has exactly `size` bytes, or if the link is
+/// cut.
 fn checked_body(
     body: SnapshotStream,
     size: u64,

@@ -1,10 +1,13 @@
-//! Between nodes: what a transport does, and what a node offers to its peers.
+//! The interface between a node and the network.
 //!
-//! A [`Transport`] moves messages; it never looks into them and never decides. A [`Handler`] is
-//! the node's side. Contracts:
-//! - messages of one sender, receiver and lane arrive in the order they were sent, or not at all;
-//! - a send never blocks: at its bound a queue drops, and tells the handler once;
-//! - the receiver has verified the sender's hello before it hands over its first message.
+//! A [`Transport`] moves messages without interpreting them. It delivers incoming traffic to the
+//! node's [`Handler`]. The contract:
+//! - Messages of one sender, receiver and lane arrive in the order they were sent, or not at all.
+//! - Sending never blocks. A full queue drops messages and reports that to the handler.
+//! - The receiver verifies the sender's hello before it delivers the first message.
+//!
+//! [`grpc`] is the default, and [`memory`] is for tests. To write your own, see [`wire`] and
+//! `docs/transport.md`, and check it with `testing::transport_suite`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -26,24 +29,24 @@ pub mod wire;
 #[cfg(test)]
 pub(crate) use crate::testing::transport_suite::recorder;
 
-/// The newest protocol version that this release speaks. Two nodes understand each other if both speak the
-/// version that their cluster uses.
+/// The newest protocol version that this release supports. Two nodes are compatible if both support
+/// the version that their cluster uses.
 pub const PROTOCOL: u32 = protocol::NEWEST;
 
-/// Another member, as the transport needs to know it.
+/// The identity and address of another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// Raft id of its data directory.
     pub raft_id: RaftId,
     /// Its node id.
     pub node_id: NodeId,
-    /// The random name of its data directory.
+    /// The random id of its data directory.
     pub incarnation: Incarnation,
     /// `host:port`.
     pub addr: String,
 }
 
-/// Who this node is, and whom it talks to.
+/// The identity of this node, and its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peers {
     /// The cluster.
@@ -59,7 +62,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// The hello that this node says to a peer.
+    /// The handshake message from this node to a peer.
     pub fn hello(&self, to: &Peer) -> pb::Hello {
         pb::Hello {
             protocol: protocol::OLDEST,
@@ -95,23 +98,25 @@ pub fn check_welcome(ours: &pb::Hello, theirs: &pb::Hello) -> Result<(), Refusal
     }
     if theirs.from != ours.to || theirs.from_incarnation != ours.to_incarnation {
         return Err(Refusal::Receiver(format!(
-            "node {} with another data directory than the expected one",
+            "node {} with an unexpected data directory",
             theirs.from_node
         )));
     }
     Ok(())
 }
 
-/// The newest protocol version that the sender of a hello speaks.
+/// The newest protocol version that the sender of a hello supports.
 pub(crate) fn newest(hello: &pb::Hello) -> u32 {
     protocol::or_oldest(hello.newest.max(hello.protocol))
 }
 
-/// The bytes of a snapshot on their way.
+/// The body of a snapshot in transit.
 pub type SnapshotStream = BoxStream<'static, std::io::Result<Bytes>>;
 
-/// The beginning of a snapshot that a receiver has kept after a transfer broke off. The default: nothing.
+/// The prefix of a snapshot that a receiver has kept from an interrupted transfer. Empty by
+/// default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(alias = "resume")]
 pub struct Held {
     /// How many bytes of the body it holds.
     pub bytes: u64,
@@ -119,19 +124,19 @@ pub struct Held {
     pub crc32: u32,
 }
 
-/// Why a node turned a peer away.
+/// The reason why a node refused a peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// One of the two nodes needs this version, and the other one does not speak it.
+    /// One of the two nodes requires a protocol version that the other does not support.
     #[error(
-        "one of the two nodes does not speak protocol version {theirs}: run the newer release on both"
+        "one of the two nodes does not support protocol version {theirs}: run the newer release on both"
     )]
     Protocol {
-        /// The version.
+        /// The required version.
         theirs: u32,
     },
-    /// It belongs to another cluster.
+    /// The peer belongs to another cluster.
     #[error("this is cluster {ours}, not {theirs}; correct the address or the data directory")]
     Cluster {
         /// The cluster of the node that refuses.
@@ -139,127 +144,137 @@ pub enum Refusal {
         /// The cluster that the peer named.
         theirs: String,
     },
-    /// It wanted to speak to another node or incarnation.
+    /// The peer addressed another node or incarnation.
     #[error(
         "another node is at this address: {0}; correct the address, or, if it has lost its disk, \
          let it join again"
     )]
     Receiver(String),
-    /// The sender was a member once and is none now.
+    /// The sender was removed from the cluster.
     #[error("node {0} was removed from the cluster")]
     Removed(NodeId),
-    /// The sender is not who the membership says, or its data directory is an older copy.
+    /// The sender does not match the membership, or its data directory is an older copy.
     #[error("sender refused: {0}")]
     Sender(String),
-    /// The node is not ready, or already does as much as it may.
-    #[error("not now: {0}")]
+    /// The node is not ready or is overloaded. Retry later.
+    #[error("temporarily unavailable: {0}")]
     Busy(String),
-    /// The bytes make no sense.
+    /// The bytes are invalid.
     #[error("malformed: {0}")]
     Malformed(String),
 }
 
-/// Why a transport could not do something.
+/// The error of a transport operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransportError {
-    /// Nothing was sent, or the peer surely did nothing with it.
+    /// Nothing was sent, or the peer is known not to have processed it. A retry is safe.
     #[error("cannot reach {addr}: {reason}")]
     Unreachable {
-        /// The address.
+        /// The address of the peer.
         addr: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// Something was sent; whether it arrived is not known.
+    /// Something was sent, and the peer may have processed it.
     #[error("connection to {addr} lost: {reason}")]
     Lost {
-        /// The address.
+        /// The address of the peer.
         addr: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The peer turned it down.
+    /// The peer refused it.
     #[error(transparent)]
     Refused(#[from] Refusal),
 }
 
-/// Moves messages between nodes. All calls come from the node's runtime. If `Config::own_thread` is false, that
-/// runtime outlives the node, so `close` must end the tasks that the transport has spawned.
+/// Moves messages between nodes. All calls come from the node's runtime. If `Config::own_thread` is
+/// false, that runtime outlives the node, so `close` must end the tasks that the transport has
+/// spawned.
 #[async_trait]
 pub trait Transport: fmt::Debug + Send + Sync + 'static {
-    /// Starts to serve peers; called once, inside the node's runtime, before anything else.
+    /// Starts serving peers. Called once, inside the node's runtime, before messages or requests
+    /// are sent.
     ///
     /// # Errors
-    /// When the listener cannot serve.
+    /// The listener cannot be used.
     fn start(&self, handler: Arc<dyn Handler>) -> std::io::Result<()>;
 
-    /// Replaces the peers. Connections to those that are gone, or have another address or raft id
-    /// now, are closed. Whoever was admitted before is judged again by [`Handler::admit`], at the
-    /// latest when it sends the next message: a member that was removed learns it from the refusal,
-    /// and from nothing else if the last it heard was older than its removal.
+    /// Replaces the set of peers. Closes the connections to peers that were removed, or whose
+    /// address or raft id has changed.
+    ///
+    /// Each admitted incoming connection must pass [`Handler::admit`] again, at the latest when it
+    /// delivers its next message. That refusal may be the only way for a removed member to learn of
+    /// its removal.
     fn set_peers(&self, peers: Peers);
 
-    /// Queues messages, each for the peer of its `to`. Never blocks; what does not fit or has no
-    /// peer is dropped, and the handler is told `unreachable` once.
+    /// Queues each message for the peer in its `to`. Never blocks. If a queue is full or the peer
+    /// is unknown, drops the message and calls [`Handler::unreachable`], at least once per burst.
     fn send(&self, messages: Vec<Message>);
 
     /// Sends one snapshot: the message first, then the body. Returns when the peer has it on disk.
     ///
     /// # Errors
-    /// When the peer does not have it.
+    /// The peer has not confirmed that it stored the snapshot.
     async fn send_snapshot(
         &self,
         message: Message,
         body: SnapshotStream,
     ) -> Result<(), TransportError>;
 
-    /// Asks [`Handler::snapshot_held`] of a peer, once the peer has admitted this node. The body of the
-    /// next [`Transport::send_snapshot`] then leaves out what the peer holds. The default answers that the
-    /// peer holds nothing, so every transfer begins at the first byte.
+    /// Calls [`Handler::snapshot_held`] on a peer, after the peer has admitted this node. The body
+    /// of the next [`Transport::send_snapshot`] then omits the bytes that the peer holds. The
+    /// default returns an empty [`Held`], so every transfer starts at the first byte.
     ///
     /// # Errors
-    /// When the peer does not answer, or refuses. The node asks again later.
+    /// The peer does not respond, or refuses. The node retries later.
     async fn snapshot_held(&self, _to: RaftId, _file: u64) -> Result<Held, TransportError> {
         Ok(Held::default())
     }
 
-    /// Connects to the node at this address before a request is sent there. If the caller's deadline
-    /// passes meanwhile, the caller learns that its command was not applied. The default does nothing: a
-    /// transport without connections needs no more.
+    /// Connects to the node at this address before a request is sent there. If the caller's
+    /// deadline passes during this step, the command is known not to be applied. The default does
+    /// nothing, which is enough for a transport without connections.
     ///
     /// # Errors
     /// `Unreachable`.
+    #[doc(alias = "connect")]
     async fn reach(&self, _addr: &str, _timeout: Duration) -> Result<(), TransportError> {
         Ok(())
     }
 
-    /// The address in the spelling that all nodes use, so that equal addresses are equal texts. Called before
-    /// an address is compared or replicated, on any thread. Every address has the form `host:port` already,
-    /// and no character that could forge a line of a log. The default takes them as they are.
+    /// Validates an address and returns its canonical form, so that equal addresses are equal
+    /// strings. Called on any thread, before an address is compared or replicated. The address
+    /// already has the form `host:port` and no control characters. The default returns it
+    /// unchanged.
     ///
     /// # Errors
-    /// This transport could never reach it: why, and what would be right.
+    /// This transport could never reach the address. The text gives the reason and the expected
+    /// form.
+    #[doc(alias = "normalize")]
     fn check_addr(&self, addr: &str) -> Result<String, String> {
         Ok(addr.to_owned())
     }
 
-    /// The machines behind an address, where one name leads to several: an address for each. The default
-    /// knows no such names.
+    /// Resolves a name that stands for several machines to one address per machine. The default
+    /// returns the address itself.
+    #[doc(alias = "resolve")]
     async fn places(&self, addr: &str) -> Vec<String> {
         vec![addr.to_owned()]
     }
 
-    /// Whether [`Transport::places`] knows names that lead to several machines. If not, the default, a single seed is
-    /// refused where `Config::bootstrap_expect` needs more.
+    /// Whether [`Transport::places`] can resolve a name to several machines. The default is false:
+    /// a single seed is then refused if `Config::bootstrap_expect` requires more nodes.
     fn has_common_names(&self) -> bool {
         false
     }
 
-    /// Asks any node by address.
+    /// Sends a request to the node at any address, and waits for the response.
     ///
     /// # Errors
-    /// `Unreachable` only when the node surely did nothing: the same request may be sent again.
+    /// `Unreachable` only if the node is known not to have processed the request, because the
+    /// caller may send it again. `Lost` if that is unknown.
     async fn call(
         &self,
         addr: &str,
@@ -267,13 +282,14 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         timeout: Duration,
     ) -> Result<pb::Response, TransportError>;
 
-    /// What is wrong with the certificate of this node, or will be soon. None, the default: nothing.
+    /// Describes a current or upcoming problem with this node's certificate. The default is `None`.
+    #[doc(alias = "certificate_warning")]
     fn notice(&self) -> Option<String> {
         None
     }
 
-    /// Whether this node still accepts connections without TLS, although every other member speaks it. The
-    /// default: no.
+    /// Whether this node still accepts connections without TLS, although every other member uses
+    /// TLS. The default is false.
     fn plain_is_unneeded(&self) -> bool {
         false
     }
@@ -282,38 +298,41 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     async fn close(&self);
 }
 
-/// What a node offers to its peers. Calls come from transport tasks, concurrently.
+/// The node's side of a transport. The tasks of the transport call it concurrently.
 #[async_trait]
 pub trait Handler: Send + Sync + 'static {
-    /// Judges a peer's hello before anything else of it is read; gives our own hello back.
+    /// Checks a peer's hello, and returns this node's hello. Call it before reading any message of
+    /// that peer.
     ///
     /// # Errors
-    /// Why the peer is turned away.
+    /// The reason for refusing the peer.
+    #[doc(alias = "handshake")]
     fn admit(&self, hello: &pb::Hello) -> Result<pb::Hello, Refusal>;
 
-    /// The hello that this node says to a peer. The default is that of [`Peers::hello`], which names the
-    /// oldest protocol version.
+    /// The hello that this node sends to a peer. The default is that of [`Peers::hello`], which
+    /// names the oldest protocol version.
     fn hello(&self, peers: &Peers, to: &Peer) -> pb::Hello {
         peers.hello(to)
     }
 
-    /// Takes messages of an admitted peer, in order. Drops them when the node is behind.
+    /// Delivers messages of an admitted peer, in order. They are dropped if the node is overloaded.
     fn messages(&self, from: RaftId, messages: Vec<Message>);
 
-    /// A peer cannot be reached, or messages to it were dropped.
+    /// Reports that a peer is unreachable, or that messages to it were dropped.
     fn unreachable(&self, peer: RaftId);
 
-    /// The transport is connected to a peer, or failed to connect for this reason: told each time, for
-    /// whoever asks why a peer is not heard. The default ignores it.
+    /// Reports the result of each attempt to connect to a peer: `None`, or the reason for the
+    /// failure. The status shows that reason. The default ignores it.
     fn connected(&self, _peer: RaftId, _failure: Option<String>) {}
 
-    /// A peer turned our stream away: told each time, but once for [`Refusal::Removed`].
+    /// Reports each time that a peer refuses a connection. For [`Refusal::Removed`], once is
+    /// enough.
     fn refused(&self, peer: RaftId, refusal: Refusal);
 
-    /// Takes a snapshot of an admitted peer; returns once it is durable here.
+    /// Receives a snapshot from an admitted peer, and returns once it is durable.
     ///
     /// # Errors
-    /// Why it was not taken.
+    /// The reason why it was not stored.
     async fn snapshot(
         &self,
         from: RaftId,
@@ -321,8 +340,8 @@ pub trait Handler: Send + Sync + 'static {
         body: SnapshotStream,
     ) -> Result<(), Refusal>;
 
-    /// What this node has kept of the snapshot file to which an admitted peer has given this number.
-    /// The default: nothing.
+    /// Returns how much this node has kept of the snapshot file with this number, which an admitted
+    /// peer has chosen. The default returns an empty [`Held`].
     ///
     /// # Errors
     /// `Busy` while a transfer from this peer is still open.
@@ -330,6 +349,6 @@ pub trait Handler: Send + Sync + 'static {
         Ok(Held::default())
     }
 
-    /// Answers a request.
+    /// Handles a request.
     async fn call(&self, request: pb::Request) -> pb::Response;
 }

@@ -12,18 +12,17 @@ use super::wire::encoded;
 use super::{Refusal, convert};
 use crate::pb;
 
-/// What every message may cost in memory, whatever its size on the wire.
+/// The memory that any message may take, regardless of its encoded size.
 const BASE_COST: usize = 64 << 20;
-/// What it may cost on top, for each of its bytes: the smallest entries that a log really holds
-/// cost twelve.
+/// The additional memory allowed per encoded byte. The smallest real log entries need twelve.
 const COST_PER_BYTE: usize = 16;
-/// A `Bytes` or `String` in memory.
+/// The size of a `Bytes` or `String` in memory.
 const FIELD_COST: usize = 32;
 
-/// The message in these bytes, within its bound.
+/// Decodes a message within the memory limit.
 ///
 /// # Errors
-/// `Malformed`, with what is wrong.
+/// `Malformed`, with the reason.
 pub(crate) fn decode<U: Shaped>(wire: Bytes) -> Result<U, Refusal> {
     check(&wire, U::SHAPE).map_err(Refusal::Malformed)?;
     let mut message: U = parse(wire.clone())?;
@@ -35,18 +34,18 @@ fn parse<U: prost::Message + Default>(wire: Bytes) -> Result<U, Refusal> {
     U::decode(wire).map_err(|e| Refusal::Malformed(e.to_string()))
 }
 
-/// What a message looks like inside, as far as memory goes.
+/// The memory layout of a message type.
 #[derive(Debug)]
 pub(crate) struct Shape {
-    /// Bytes in memory of one of it, in all forms that it takes on its way.
+    /// Bytes in memory per instance, summed over all types that it is converted to.
     size: usize,
-    /// The fields that are messages themselves.
+    /// The nested messages, by field number.
     parts: &'static [(u64, &'static Shape)],
 }
 
-/// A message that comes from peers.
+/// A protobuf message that is exchanged with peers.
 pub(crate) trait Shaped: prost::Message + Default {
-    /// Its shape.
+    /// Its memory layout.
     const SHAPE: &'static Shape;
 
     /// Removes what has no field in this type, and returns the bytes to append to its encoding.
@@ -133,7 +132,7 @@ shaped! {
     encoded::Frame = FRAME,
 }
 
-/// Whether these bytes stay within their bound once decoded; the reason when not.
+/// Checks that the decoded message would stay within the memory limit.
 fn check(wire: &[u8], shape: &'static Shape) -> Result<(), String> {
     let bound = BASE_COST + COST_PER_BYTE * wire.len();
     let mut left = bound;
@@ -141,15 +140,15 @@ fn check(wire: &[u8], shape: &'static Shape) -> Result<(), String> {
         .ok_or_else(|| format!("truncated, not protobuf, or more than {bound} bytes in memory"))
 }
 
-/// Subtracts what the message costs; None when it is torn or `left` does not suffice. The depth
-/// of the recursion is that of the shapes, which hold no cycle.
+/// Subtracts the memory cost of the message from `left`. Returns `None` if the message is truncated
+/// or costs more. The shapes have no cycle, so they bound the recursion.
 fn walk(mut wire: &[u8], shape: &'static Shape, left: &mut usize) -> Option<()> {
     while !wire.is_empty() {
         let tag = varint(&mut wire)?;
         match tag & 7 {
             0 => {
                 varint(&mut wire)?;
-                // Repeated numbers.
+                // The field may be a repeated number.
                 *left = left.checked_sub(size_of::<u64>())?;
             }
             1 => wire = wire.get(8..)?,

@@ -17,7 +17,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Starts a node at an address; it leads when nobody else does.
+    /// Starts a node at an address. It bootstraps a cluster if it finds no leader.
     pub(crate) async fn start(id: u64, addr: &str, root: &Path, peers: Vec<String>) -> Self {
         let dir = root.join(format!("n{id}"));
         let config = Config { data_dir: Some(dir.clone()), ..config() };
@@ -91,7 +91,7 @@ async fn health_says_why_a_member_cannot_be_reached() {
     }
 }
 
-/// It is told to found alone, and the others still take it for a member.
+/// The node is asked to bootstrap alone, while the others still count it as a member.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_lost_its_directory_founds_no_second_cluster() {
     let root = tempfile::tempdir().unwrap();

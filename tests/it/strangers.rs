@@ -1,4 +1,4 @@
-//! Clients that take places at the listener of a node, and are no nodes.
+//! Clients that are not nodes, and occupy connection slots of a node's listener.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::certificates::certificates;
 use crate::support::Put;
 use crate::tls::{Node, until_voters};
 
-/// So many of each kind.
+/// The number of clients of each kind.
 const STRANGERS: usize = 100;
 /// Far longer than a node waits for the hello of a peer.
 const LONG: Duration = Duration::from_secs(60);
@@ -30,7 +30,8 @@ fn without_certificate(tls: &Tls) -> Arc<ClientConfig> {
     Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
 }
 
-/// While hundreds of them are there, the cluster takes writes and a new member; then they are hung up on.
+/// With hundreds of them connected, the cluster accepts writes and a new member. Then they are
+/// disconnected.
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_take_only_places_and_not_for_long() {
     let root = tempfile::tempdir().unwrap();
@@ -53,7 +54,7 @@ async fn strangers_take_only_places_and_not_for_long() {
         halfway.write_all(&hello).await.unwrap();
         held.extend([silent, halfway]);
     }
-    // An end or a reset: either way the node has hung up.
+    // Closed or reset: either way the node has ended the connection.
     let held = held.into_iter().map(async |mut io| drop(io.read_to_end(&mut Vec::new()).await));
     let refused = (0..STRANGERS).map(async |_| {
         let io = TcpStream::connect(&one.addr).await.unwrap();

@@ -69,7 +69,7 @@ async fn nodes_with_certificates_are_a_cluster_and_others_stay_out() {
     assert_eq!(one.mailbox.members().await.unwrap().len(), 2);
 }
 
-/// Node by node, first to both, then to TLS alone; the cluster serves in between.
+/// A rolling change: first to TLS with `allow_plain`, then to TLS only. The cluster keeps serving.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_cluster_changes_to_tls() {
     let root = tempfile::tempdir().unwrap();

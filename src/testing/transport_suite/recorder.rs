@@ -1,4 +1,4 @@
-//! A handler for tests: judges hellos as a node would, and writes down what it is told.
+//! A handler for tests. It checks hellos as a node would, and records every call.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,7 +20,7 @@ use crate::types::{
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_u128(0xc1);
 
-/// What a handler was told.
+/// A call of the handler.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Event {
     Admitted(RaftId),
@@ -40,9 +40,9 @@ pub(crate) struct Recorder {
     removed: Arc<Mutex<BTreeSet<RaftId>>>,
     /// Requests are never answered.
     pub(crate) hung: bool,
-    /// Snapshots are turned away.
+    /// Snapshots are refused.
     pub(crate) busy: bool,
-    told: UnboundedSender<Event>,
+    event: UnboundedSender<Event>,
 }
 
 impl fmt::Debug for Recorder {
@@ -55,9 +55,9 @@ pub(crate) fn incarnation(raft_id: RaftId) -> Incarnation {
     Incarnation::from_u128(0x100 + u128::from(raft_id))
 }
 
-/// A handler for the node with this raft id, and what it is told.
+/// Creates a handler for the node with this raft id, and the receiver of its events.
 pub(crate) fn recorder(raft_id: RaftId) -> (Recorder, UnboundedReceiver<Event>) {
-    let (told, events) = unbounded_channel();
+    let (event, events) = unbounded_channel();
     let recorder = Recorder {
         raft_id,
         cluster: CLUSTER,
@@ -65,7 +65,7 @@ pub(crate) fn recorder(raft_id: RaftId) -> (Recorder, UnboundedReceiver<Event>) 
         removed: Arc::default(),
         hung: false,
         busy: false,
-        told,
+        event,
     };
     (recorder, events)
 }
@@ -132,14 +132,14 @@ pub(crate) fn snapshot(from: RaftId, to: RaftId, size: u64) -> Message {
     message(pb::Message { msg_type: 7, from, to, snapshot, ..pb::Message::default() })
 }
 
-/// The next news of the kind that `pick` takes; others are dropped.
+/// Waits for the next event that `pick` accepts, and drops the others.
 pub(crate) async fn until<T>(
     events: &mut UnboundedReceiver<Event>,
     mut pick: impl FnMut(Event) -> Option<T>,
 ) -> T {
     loop {
-        let told = events.recv().await.expect("the handler is alive");
-        if let Some(found) = pick(told) {
+        let event = events.recv().await.expect("the handler is alive");
+        if let Some(found) = pick(event) {
             return found;
         }
     }
@@ -150,7 +150,7 @@ pub(crate) async fn until<T>(
 pub(crate) async fn arrived(events: &mut UnboundedReceiver<Event>, count: usize) -> Vec<u64> {
     let mut seen = Vec::new();
     while seen.len() < count {
-        let more = until(events, |told| match told {
+        let more = until(events, |event| match event {
             Event::Messages(_, messages) => Some(messages),
             _ => None,
         });
@@ -160,11 +160,11 @@ pub(crate) async fn arrived(events: &mut UnboundedReceiver<Event>, count: usize)
 }
 
 impl Recorder {
-    fn record(&self, told: Event) {
-        let _ = self.told.send(told);
+    fn record(&self, event: Event) {
+        let _ = self.event.send(event);
     }
 
-    /// From now on this one is no member any more.
+    /// Refuses this member as removed from now on.
     pub(crate) fn remove(&self, raft_id: RaftId) {
         lock(&self.removed).insert(raft_id);
     }
@@ -259,7 +259,7 @@ impl Handler for Recorder {
         Ok(())
     }
 
-    /// It holds as many bytes as the number of the file says.
+    /// Claims to hold as many bytes as the file's number.
     fn snapshot_held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
         if self.busy {
             return Err(Refusal::Busy("no room".to_owned()));

@@ -1,14 +1,13 @@
-//! The listener, the accept loop, and what a connection may cost.
+//! The listener, the accept loop, and the limits on accepted connections.
 //!
 //! Invariants:
-//! - at most `max_connections` are open; more wait in the backlog of the socket;
-//! - a connection on which no peer was admitted and no request made within the handshake timeout
-//!   is closed, whatever else it says or does not say: strangers cannot hold connections;
-//! - a connection that was used and is idle is closed later, also one whose far end reads nothing;
-//! - a connection whose stream was taken over by a newer one is closed at once, unless something
-//!   else goes on there: a peer whose links break again and again without our being told holds one
-//!   connection per lane, not all that it ever opened;
-//! - the loop outlives every error of `accept`.
+//! - At most `max_connections` are open. Further ones wait in the socket's backlog.
+//! - A connection without an admitted peer or a request is closed after the handshake timeout,
+//!   whatever it sends. So unknown clients cannot occupy connection slots.
+//! - A connection that was used is closed after the idle timeout, even if the client never reads.
+//! - A connection is closed as soon as a newer stream replaces its own and it is otherwise unused.
+//!   So a peer whose connections break silently holds only one per lane.
+//! - The loop survives every error of `accept`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -39,13 +38,13 @@ use crate::logger::Throttle;
 
 /// Connections that the kernel keeps waiting for `accept`.
 const BACKLOG: i32 = 1024;
-/// The pause after an error of `accept`: file descriptors may be used up.
+/// The delay after an error of `accept`, such as a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Binds and listens, without a runtime.
+/// Binds and listens. Needs no runtime.
 ///
 /// # Errors
-/// [`Error::Listen`] with what to do.
+/// [`Error::Listen`] with a remedy.
 pub(super) fn bind(
     addr: SocketAddr,
     options: &GrpcOptions,
@@ -86,7 +85,7 @@ fn hint(error: &io::Error) -> &'static str {
     }
 }
 
-/// Hands on the connections of a listener, within the limits. Ends when the transport closes.
+/// Accepts connections within the limits and passes them to `take`, until the transport closes.
 pub(super) async fn accept_all(
     listener: TcpListener,
     options: Arc<GrpcOptions>,
@@ -130,11 +129,11 @@ async fn accept(listener: &TcpListener, logger: &Logger, throttle: &mut Throttle
     }
 }
 
-/// What a connection is used for: streams and requests in progress.
+/// Tracks the streams and requests in progress on a connection.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Activity {
     usage: Arc<Usage>,
-    /// The certificate of the far end.
+    /// The client's certificate.
     pub(super) shown: PeerCertificate,
 }
 
@@ -142,32 +141,32 @@ pub(super) struct Activity {
 struct Usage {
     begun: AtomicUsize,
     ended: AtomicUsize,
-    /// Nobody needs the connection any more.
+    /// The connection is no longer needed.
     over: AtomicBool,
-    /// Wakes the connection to see that.
+    /// Wakes the connection when `over` is set.
     waker: AtomicWaker,
 }
 
 impl Usage {
-    /// Whether something goes on.
+    /// Whether a stream or request is in progress.
     fn busy(&self) -> bool {
         self.ended.load(Ordering::Relaxed) != self.begun.load(Ordering::Relaxed)
     }
 }
 
-/// A use of a connection; ends on drop.
+/// Marks a connection as in use until it is dropped.
 #[derive(Debug)]
 pub(super) struct Busy(Activity);
 
 impl Activity {
-    /// A peer was admitted, or a request made.
+    /// Records an admitted stream or a request.
     pub(super) fn begin(self) -> Busy {
         self.usage.begun.fetch_add(1, Ordering::Relaxed);
         Busy(self)
     }
 }
 
-/// Closes a connection that nobody needs any more, on drop; not while something goes on there.
+/// When dropped, closes the connection as soon as no stream or request is in progress.
 #[derive(Debug)]
 pub(super) struct HangUp(pub(super) Activity);
 
@@ -188,19 +187,19 @@ impl Drop for Busy {
 /// A connection that closes itself when it is not used.
 pub(super) struct Connection {
     io: Accepted,
-    /// The first byte, while it waits to be read again.
+    /// The byte that `peek` has read, until it is read again.
     first: Option<u8>,
     activity: Activity,
-    /// Uses that had begun when the timer was set.
+    /// The value of `Usage::begun` when the timer was set.
     seen: usize,
     timer: Pin<Box<Sleep>>,
     idle: Duration,
-    /// The far end takes nothing at the moment.
+    /// The last write blocked, because the client is not reading.
     blocked: bool,
-    /// It did, and has taken something since the timer was set.
+    /// A blocked write has made progress since the timer was set.
     resumed: bool,
     closed: BoxFuture<'static, ()>,
-    /// Nobody needs it any more, which was seen before.
+    /// `Usage::over` was seen in an earlier poll.
     leaving: bool,
     permit: OwnedSemaphorePermit,
 }
@@ -228,18 +227,18 @@ impl Connection {
         }
     }
 
-    /// The first byte after the handshake of TLS. The next read returns it again.
+    /// Returns the first byte after the TLS handshake. The next read returns it again.
     pub(super) async fn peek(&mut self) -> io::Result<u8> {
         let first = self.read_u8().await?;
         Ok(*self.first.insert(first))
     }
 
-    /// The socket after its first byte, for an owner that keeps the time itself.
+    /// Returns the socket without its first byte, for a caller that applies its own timeouts.
     pub(super) fn into_parts(self) -> (Accepted, Activity, OwnedSemaphorePermit) {
         (self.io, self.activity, self.permit)
     }
 
-    /// Whether it is time to hang up.
+    /// Ready when the connection must be closed.
     fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         if self.closed.poll_unpin(cx).is_ready() {
             return Poll::Ready(io::Error::new(io::ErrorKind::ConnectionAborted, "closing"));
@@ -248,17 +247,20 @@ impl Connection {
         usage.waker.register(cx.waker());
         if usage.over.load(Ordering::Acquire) && !usage.busy() {
             if self.leaving {
-                let error = io::Error::new(io::ErrorKind::ConnectionAborted, "taken over");
+                let error = io::Error::new(
+                    io::ErrorKind::ConnectionAborted,
+                    "replaced by a newer connection",
+                );
                 return Poll::Ready(error);
             }
-            // Not in this turn: the far end, if it is there, is being told why.
+            // Close in the next poll, so that the final status is written first.
             self.leaving = true;
             cx.waker().wake_by_ref();
         }
         while self.timer.as_mut().poll(cx).is_ready() {
             let usage = &self.activity.usage;
             let begun = usage.begun.load(Ordering::Relaxed);
-            // An answer that is long, on a slow link, is still being taken.
+            // The client is still reading a long response over a slow link.
             let taking = std::mem::take(&mut self.resumed) && begun > 0;
             if begun == self.seen && !usage.busy() && !taking {
                 let error = io::Error::new(io::ErrorKind::TimedOut, "an idle connection");
@@ -272,7 +274,7 @@ impl Connection {
 }
 
 impl Connection {
-    /// Where the far end takes nothing, nothing is read either: its time is up here, too.
+    /// Checks the timeouts when a write blocks, because the HTTP stack does not read meanwhile.
     fn written<T>(
         &mut self,
         cx: &mut Context<'_>,
@@ -306,7 +308,7 @@ impl AsyncRead for Connection {
             return Poll::Ready(Ok(()));
         }
         let read = Pin::new(&mut self.io).poll_read(cx, buf);
-        // A stranger that always has bytes for us is met here too, once it pauses.
+        // A client that keeps sending is also checked here, as soon as it pauses.
         if read.is_pending()
             && let Poll::Ready(error) = self.poll_expired(cx)
         {
@@ -368,7 +370,8 @@ mod tests {
         assert!(bind(addr, &options).unwrap_err().to_string().contains("Another process"));
     }
 
-    /// While what was written waits, the HTTP stack reads nothing, and would never notice the time.
+    /// While a write blocks, the HTTP stack does not read, so the read path cannot apply the
+    /// timeout.
     #[tokio::test]
     async fn a_far_end_that_never_reads_is_hung_up_on() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,4 @@
-//! Keeps connections for requests, and replaces those that have failed.
+//! Caches connections for requests, and replaces those that have failed.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -14,37 +14,37 @@ use super::dial::{Dialled, Progress, Target, Traffic, connect_with, resolves_to}
 use crate::lock::lock;
 use crate::tasks;
 
-/// Channels for requests that are kept at most; the least recently used goes first.
+/// Size of the LRU cache of request channels.
 const MAX_CHANNELS: usize = 64;
-/// A channel that was idle for so long is closed: below the server's idle timeout, so that a
-/// request does not run into a connection that is just being closed.
+/// An idle channel is closed after this time. It is below the server's idle timeout, so that a
+/// request does not race with the server closing the connection.
 const MAX_IDLE: Duration = Duration::from_secs(20);
-/// How long requests may still go to the machine to which a name led when the channel was made.
+/// How often the host name of a channel in use is resolved again.
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(3);
 /// A channel gets no new requests once the answer to a keepalive ping is overdue by this much.
 const OVERDUE: Duration = Duration::from_secs(1);
 
-/// One channel for each address, shared by all requests to it. Invariants:
-/// - at most one connection to an address is being made at a time, and all who want it wait for that
-///   one: a leader that comes back is not met by a connection per request;
-/// - a failure outlives nobody: it is forgotten as it happens, and who had come to an attempt that
-///   was under way takes part in a new one, because the old one may have begun before the address
-///   could be reached;
-/// - a channel that failed takes only itself along, not the one that was made after it;
-/// - a channel that is closed, silent or about to expire gets no new requests;
-/// - a channel follows its name, however much it is used: another node may have the old IP by now.
+/// One channel per address, shared by all requests to it. Invariants:
+/// - At most one attempt to connect to an address is in progress, and all callers wait for it. So a
+///   restarted leader does not get a connection per request.
+/// - Failures are not cached. A caller that joined a running attempt retries once if it fails,
+///   because that attempt may have begun before the address was reachable.
+/// - Evicting a failed channel never evicts its replacement.
+/// - A channel that is closed, silent or about to expire gets no new requests.
+/// - Even a busy channel is evicted when its name resolves elsewhere, because another node may have
+///   the old IP address by now.
 #[derive(Debug, Default)]
 pub(super) struct Channels {
     cache: Arc<Mutex<Cache>>,
 }
 
-/// A connection that is being made, or was.
+/// An attempt to connect, running or finished.
 type Attempt = Shared<BoxFuture<'static, Result<Dialled, String>>>;
 
 #[derive(Debug, Default)]
 struct Cache {
     by_addr: LiteMap<String, Entry>,
-    /// The number of the last one.
+    /// The number of the newest channel.
     last: u64,
 }
 
@@ -57,13 +57,13 @@ struct Entry {
 }
 
 impl Channels {
-    /// A channel to `addr`, kept or new, and its number.
+    /// Returns a cached or new channel to `addr`, and its number.
     ///
     /// # Errors
-    /// Those of [`connect_with`], or how far it has come at the time `until`.
+    /// Those of [`connect_with`], or a timeout at `until`.
     ///
     /// # Cancel safety
-    /// The connection is made nevertheless, for the next one.
+    /// The attempt continues, and the next caller can use it.
     pub(super) async fn get(
         &self,
         addr: &str,
@@ -86,17 +86,17 @@ impl Channels {
         }
     }
 
-    /// Forgets a channel to `addr`: it failed, and the name may resolve to another host now.
+    /// Evicts a channel that has failed. The name may resolve to another host now.
     pub(super) fn forget(&self, addr: &str, number: u64) {
         self.lock().forget(addr, number);
     }
 
-    /// Closes all.
+    /// Closes all channels.
     pub(super) fn clear(&self) {
         self.lock().by_addr.clear();
     }
 
-    /// The attempt to connect to `addr`, and whether it was begun just now.
+    /// Returns the attempt to connect to `addr`, and whether this call started it.
     fn attempt(&self, addr: &str, options: &Arc<GrpcOptions>) -> (Entry, bool) {
         let mut cache = self.lock();
         let max_silence = options.keepalive_interval.saturating_add(OVERDUE);
@@ -128,7 +128,7 @@ impl Channels {
 }
 
 impl Cache {
-    /// When this channel was used last; None: it was forgotten.
+    /// When this channel was last used, or `None` if it was evicted.
     fn used(&self, addr: &str, number: u64) -> Option<Instant> {
         self.by_addr.get(addr).filter(|entry| entry.number == number).map(|entry| entry.used)
     }
@@ -140,8 +140,7 @@ impl Cache {
     }
 }
 
-/// Begins to connect, on a task of its own: who asked may give up while others wait. The task
-/// then sees to it that the channel is closed when nobody uses it any more.
+/// Connects in a separate task, because the first caller may give up while others still wait.
 fn begin(addr: &str, options: &Arc<GrpcOptions>, cache: Arc<Mutex<Cache>>, number: u64) -> Entry {
     let (addr, options) = (addr.to_owned(), options.clone());
     let progress = Arc::<Progress>::default();
@@ -167,9 +166,8 @@ fn begin(addr: &str, options: &Arc<GrpcOptions>, cache: Arc<Mutex<Cache>>, numbe
     Entry { attempt, progress, number, used: Instant::now() }
 }
 
-/// Forgets a channel once it was not used for [`MAX_IDLE`], or once the name that it was made for leads
-/// elsewhere than to `at`: another node may be there by now. That closes it when the requests on it are done.
-/// Ends when somebody else has forgotten it.
+/// Evicts a channel after [`MAX_IDLE`] without use, or when its name no longer resolves to `at`. It
+/// closes once its requests are done. Returns early if the channel is evicted elsewhere.
 async fn evict_when_stale(addr: String, cache: Weak<Mutex<Cache>>, number: u64, at: SocketAddr) {
     let interval = if addr.parse::<SocketAddr>().is_ok() { MAX_IDLE } else { RESOLVE_INTERVAL };
     let mut resolved_at = Instant::now();
@@ -178,7 +176,7 @@ async fn evict_when_stale(addr: String, cache: Weak<Mutex<Cache>>, number: u64, 
             return;
         };
         let now = Instant::now();
-        // Nobody is led astray by a channel that nobody uses.
+        // An unused channel needs no DNS lookup.
         let has_moved =
             interval == RESOLVE_INTERVAL && used > resolved_at && !resolves_to(&addr, &[at]).await;
         if has_moved || used + MAX_IDLE <= now {
@@ -202,7 +200,7 @@ mod tests {
         Instant::now() + Duration::from_secs(3600)
     }
 
-    /// The far end answers no ping, as behind a firewall that has dropped the connection.
+    /// The server never answers a ping, as behind a firewall that has dropped the connection.
     #[tokio::test]
     async fn a_channel_that_was_cut_in_silence_is_replaced() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -229,7 +227,7 @@ mod tests {
         assert!(reason.contains("refused"), "{reason}");
     }
 
-    /// Whoever founds a cluster asks its peers once more: what failed before must not answer.
+    /// Bootstrap asks its peers one last time, and must not get an earlier failure as the answer.
     #[tokio::test]
     async fn a_failure_that_nobody_waited_for_is_not_kept_for_the_next() {
         let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -263,7 +261,7 @@ mod tests {
         assert_eq!(channels.get(&addr, &options, later()).await.unwrap().1, new);
     }
 
-    /// On the wire: the other end sees it go, and the one that was used meanwhile stays.
+    /// The server sees the connection close. Each use postpones that.
     #[tokio::test]
     async fn a_channel_that_nobody_uses_is_closed() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,17 +1,17 @@
-//! The sending side: a connection per peer and lane, and snapshots.
+//! The sending side: one connection per peer and lane.
 //!
-//! A lane is one task. It connects, says hello, waits for the welcome and checks it, and only
-//! then lets the outbox go: nothing is sent to a node that has not said who it is, and nothing is
-//! lost in a stream that is about to be refused. The price is one round trip per connection, not
-//! per message. If the welcome offers bare frames, the lane first does the same on such a connection. Invariants:
-//! - messages leave through one stream at a time, in the order they were queued;
-//! - per outage of a peer `unreachable` is told once, over both lanes;
-//! - a broken connection is made anew with growing, random pauses; a peer that connects to us
-//!   cuts the pause short, for it is there again;
-//! - a lane that dials or speaks to an earlier start of the peer than the newest one that has connected
-//!   to us begins anew: the peer may have another IP now, and nobody answers at the old one;
-//! - a rise of the protocol version keeps the connections to a peer that speaks the new version;
-//! - a lane connects again shortly before a certificate of its connection expires.
+//! Each lane is a task. It connects, sends a hello and verifies the welcome before it opens the
+//! outbox. So nothing is sent to an unidentified node, or lost in a stream that is about to be
+//! refused. This costs one round trip per connection. If the welcome offers bare frames, the lane
+//! first repeats the handshake on such a connection. Invariants:
+//! - Messages leave through one stream at a time, in the order they were queued.
+//! - `unreachable` is reported once per outage of a peer, across both lanes.
+//! - A lane reconnects with exponential backoff and jitter, or at once when the peer connects to
+//!   this node.
+//! - A lane reconnects when a hello shows that the peer has restarted. The peer may have a new IP
+//!   address, and the old connection would only time out.
+//! - A protocol upgrade keeps the connections to a peer that supports the new version.
+//! - A lane reconnects shortly before a certificate of its connection expires.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -40,19 +40,20 @@ use crate::tasks;
 use crate::transport::{Handler, Peer, Refusal, check_welcome, newest};
 use crate::types::Message;
 
-/// Everything towards one peer. Dropping it closes the connections.
+/// The two lanes to one peer. Dropping it closes their connections.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) peer: Peer,
     handshake: Arc<Mutex<Handshake>>,
-    /// Appends and what answers them; votes, heartbeats and reads.
+    /// The bulk lane for appends and their responses, and the fast lane for votes, heartbeats and
+    /// reads.
     lanes: [Arc<Lane>; 2],
     tasks: [AbortHandle; 2],
-    /// The newest start of the peer that has connected to this node, by its boot counter; 0: none has.
+    /// The highest boot counter with which the peer has connected to this node, or 0.
     newest: watch::Sender<u64>,
 }
 
-/// What the two ends of a link have said about themselves.
+/// What the two ends of a link have exchanged in their handshakes.
 #[derive(Debug)]
 struct Handshake {
     hello: pb::Hello,
@@ -63,7 +64,8 @@ struct Handshake {
 struct Lane {
     outbox: Arc<Outbox>,
     retry: Notify,
-    /// The start of the peer that this lane speaks to. While it dials: the newest one when it began.
+    /// The boot counter of the connected peer. While connecting: the highest one known at the
+    /// start.
     start: AtomicU64,
 }
 
@@ -80,7 +82,7 @@ impl End {
 }
 
 impl Link {
-    /// Starts to connect.
+    /// Starts connecting.
     pub(super) fn new(
         peer: Peer,
         hello: pb::Hello,
@@ -114,13 +116,13 @@ impl Link {
         Self { peer, handshake, lanes, tasks, newest }
     }
 
-    /// The hello that this node says to the peer.
+    /// The hello that this node sends to the peer.
     pub(super) fn hello(&self) -> pb::Hello {
         lock(&self.handshake).hello.clone()
     }
 
-    /// Uses this hello from now on, if the open connections stay valid with it: at most the protocol version
-    /// differs, and the peer speaks it. False: the link has to be made anew.
+    /// Switches to this hello if the open connections stay valid: only the protocol version may
+    /// differ, and the peer must support it. Returns false if the link has to be replaced.
     pub(super) fn adopt(&self, hello: &pb::Hello) -> bool {
         let mut handshake = lock(&self.handshake);
         let is_same = pb::Hello { protocol: hello.protocol, ..handshake.hello.clone() } == *hello;
@@ -131,15 +133,15 @@ impl Link {
         is_same && is_spoken
     }
 
-    /// Queues a message on its lane; false when the first of a burst was dropped.
+    /// Queues a message on its lane. Returns false for the first dropped message of a burst.
     pub(super) fn send(&self, message: Message) -> bool {
         let [bulk, fast] = &self.lanes;
         let lane = if message.is_bulk() { bulk } else { fast };
         lane.outbox.push(message) != Push::Dropped { first: true }
     }
 
-    /// This start of the peer has connected to this node: a lane that waits tries again now, and one that
-    /// has to do with an earlier start begins anew.
+    /// Called when the peer has connected to this node. A lane in backoff retries at once, and a
+    /// lane to an earlier boot of the peer reconnects.
     pub(super) fn on_admitted(&self, boot: u64) {
         let newer = self.newest.send_if_modified(|newest| {
             let newer = boot > *newest;
@@ -172,7 +174,7 @@ struct Run {
     options: Arc<GrpcOptions>,
     peer_status: Arc<PeerStatus>,
     newest: watch::Receiver<u64>,
-    /// The last connection could not change to bare frames.
+    /// The last connection failed to switch to bare frames.
     frames_failed: AtomicBool,
 }
 
@@ -197,8 +199,8 @@ impl Run {
         }
     }
 
-    /// One connection, from hello to its end. It begins anew when the peer has started again, and before a
-    /// certificate expires.
+    /// Runs connections until one fails. It reconnects without a failure if the peer restarts
+    /// during the handshake, or a certificate is about to expire.
     async fn sessions(&self) -> End {
         loop {
             tokio::select! {
@@ -206,25 +208,25 @@ impl Run {
                 () = self.peer_restarted() => {}
                 end = self.session() => match end {
                     Some(end) => return end,
-                    // No outage: only what was on its way is lost.
+                    // This is not an outage, but the messages in transit are lost.
                     None => {
                         self.lane.outbox.reset();
                         self.peer_status.report_drop();
                     }
                 },
             }
-            // Before the welcome nothing was sent: what waits goes to the newer start.
+            // Nothing is sent before the welcome, so queued messages can go to the restarted peer.
             if self.lane.outbox.is_open() {
-                return End::Lost("it has been started again".to_owned());
+                return End::Lost("the peer has restarted".to_owned());
             }
         }
     }
 
-    /// Waits for a newer start of the peer than the one that this lane has to do with.
+    /// Waits until the peer connects with a higher boot counter than this lane knows.
     async fn peer_restarted(&self) {
         let (mut newest, start) = (self.newest.clone(), &self.lane.start);
         start.store(*newest.borrow_and_update(), Ordering::Relaxed);
-        // An error means that the link ends, and this task with it.
+        // An error means that the link was dropped, which also aborts this task.
         if newest.wait_for(|newest| *newest > start.load(Ordering::Relaxed)).await.is_err() {
             pending().await
         }
@@ -235,7 +237,8 @@ impl Run {
         Target { addr, node: Some(*node_id), traffic: self.traffic }
     }
 
-    /// None: the connection was given up because its certificate is about to expire.
+    /// Runs one connection. Returns `None` if it was closed because a certificate is about to
+    /// expire.
     async fn session(&self) -> Option<End> {
         let dialled = match dial::connect(self.target(), &self.options).await {
             Ok(dialled) => dialled,
@@ -271,7 +274,7 @@ impl Run {
                         (end, _) => end,
                     };
                 }
-                Err(_) => return End::Lost("no welcome in time".to_owned()),
+                Err(_) => return End::Lost("the handshake timed out".to_owned()),
             };
         if let Err(refusal) = self.check(welcome) {
             return End::Refused(refusal);
@@ -296,11 +299,12 @@ impl Run {
                     Ok(()) => End::Lost("the peer closed the stream".to_owned()),
                     Err(status) => End::of(&status),
                 },
-                // A message that can never be sent: raft must know that it is lost.
+                // An oversized message was dropped, and Raft must know.
                 () = oversized.notified() => self.peer_status.report_drop(),
-                // It waits long for a sign of life, and the other lane has found out.
+                // The fast lane has a shorter keep-alive timeout, and has detected the failure
+                // first.
                 () = &mut broke, if self.traffic == Traffic::Bulk => {
-                    return End::Lost("the peer fell silent".to_owned());
+                    return End::Lost("the peer stopped responding".to_owned());
                 }
             }
         }
@@ -322,10 +326,12 @@ impl Run {
         self.lane.outbox.begin(self.hello(), self.number(), self.options.batch_limits())
     }
 
-    /// Connects again to the same machine, for bare frames. `took`: how long the welcome over gRPC has taken.
-    /// None: the lane stays with gRPC, as it must behind a proxy that passes nothing else.
+    /// Opens a second connection to the same machine, for bare frames. `took` is the duration of
+    /// the gRPC handshake. Returns `None` if the lane stays with gRPC, for example behind a gRPC
+    /// proxy.
     async fn dial_frames(&self, at: SocketAddr, took: Duration) -> Option<Frames> {
-        // A try that fails here may still end the stream at the peer. So the next connection makes no try.
+        // A failed attempt may still end the gRPC stream at the peer, so the next connection skips
+        // it.
         if !self.options.bare_lanes || self.frames_failed.swap(false, Ordering::Relaxed) {
             return None;
         }
@@ -345,20 +351,20 @@ impl Run {
         let reason: String = match timeout(3 * took + self.options.frames_within, dial).await {
             Ok(Ok(frames)) => return Some(frames),
             Ok(Err(reason)) => reason,
-            Err(_) => "no welcome in time".to_owned(),
+            Err(_) => "the handshake timed out".to_owned(),
         };
-        info!(self.options.logger, "bare frames do not reach this peer, so gRPC carries the messages";
+        info!(self.options.logger, "cannot use bare frames with this peer; falling back to gRPC";
             "peer" => self.peer.node_id, "reason" => reason);
         self.frames_failed.store(true, Ordering::Relaxed);
         None
     }
 
-    /// Whether the one who welcomes us is the peer that we meant.
+    /// Checks that the welcome comes from the intended peer.
     fn check(&self, welcome: Option<pb::Welcome>) -> Result<(), Refusal> {
         let Some(hello) = welcome.and_then(|w| w.hello) else {
             return Err(Refusal::Malformed("a welcome without a hello".to_owned()));
         };
-        // One lock for both, so that the version cannot rise between the check and the record.
+        // One lock for both, so that the version cannot change between the check and the update.
         let mut handshake = lock(&self.handshake);
         check_welcome(&handshake.hello, &hello)?;
         handshake.spoken[usize::from(self.traffic == Traffic::Light)] = Some(newest(&hello));
@@ -388,8 +394,8 @@ async fn wait_for_end(mut answers: Streaming<pb::Welcome>) -> Result<(), Status>
     Ok(())
 }
 
-/// How long to wait before each attempt. Random: those who lost the same peer at the same moment must
-/// not all come back to it at the same moment.
+/// The delays between attempts. The jitter keeps nodes that lost the same peer from reconnecting at
+/// the same moment.
 fn backoff(options: &GrpcOptions) -> ExponentialBackoff {
     ExponentialBuilder::default()
         .with_min_delay(options.backoff_min)
@@ -407,7 +413,7 @@ fn batches(session: Session) -> impl Stream<Item = pb::Batch> + Send + 'static {
     })
 }
 
-/// How long a request may take at most, to be set as a deadline of gRPC.
+/// Creates a request with a gRPC deadline.
 pub(super) fn deadline<T>(message: T, timeout: Duration) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request.set_timeout(timeout);

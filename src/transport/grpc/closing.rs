@@ -1,12 +1,12 @@
-//! The signal that ends every stream and connection of a transport.
+//! The shutdown signal for all streams and connections of a transport.
 
 use tokio::sync::watch;
 
-/// The end that gives the signal; dropping it gives it too.
+/// Sends the signal, at the latest when it is dropped.
 #[derive(Debug)]
 pub(super) struct Closer(watch::Sender<bool>);
 
-/// The end that waits for it.
+/// Receives the signal.
 #[derive(Clone, Debug)]
 pub(super) struct Closing(watch::Receiver<bool>);
 

@@ -1,4 +1,4 @@
-//! The codec between tonic and prost. It decodes within the memory limit of [`shape`](crate::transport::shape).
+//! The codec between tonic and prost. It decodes within the memory limit of `transport::shape`.
 
 use std::marker::PhantomData;
 
@@ -65,7 +65,8 @@ impl<T, U: Shaped> Decoder for Codec<T, U> {
     type Error = Status;
 
     fn decode(&mut self, buf: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // This shares the buffer. Each type of buffer would make the compiler build all decoders again.
+        // This shares the buffer. Each type of buffer would make the compiler build all decoders
+        // again.
         decode(buf.copy_to_bytes(buf.remaining())).map(Some).map_err(refuse)
     }
 

@@ -1,4 +1,4 @@
-//! Connections to other nodes: resolve and connect.
+//! Resolves addresses and connects to other nodes.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,31 +20,31 @@ use crate::pb::raft_client::RaftClient;
 use crate::tasks;
 use crate::types::NodeId;
 
-/// How often a name is looked up again while nobody answers where it led.
+/// How often a name is resolved again while an attempt to connect is pending.
 const RESOLVE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Delay before the next address of a host is tried in parallel, as in RFC 8305.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 
-/// What a connection that times out means.
+/// The likely causes of a connect timeout.
 const TIMEOUT_HINT: &str =
     "connecting timed out; is the node down, or does a firewall drop the packets?";
 
-/// How much longer than [`GrpcOptions::keepalive_timeout`] an end that sends much waits for a sign of
-/// life. On a slow link that sign comes behind what was sent before.
+/// Multiplies [`GrpcOptions::keepalive_timeout`] for bulk connections. On a slow link, a ping waits
+/// behind the data that was sent before it.
 const BULK_TIMEOUT_FACTOR: u32 = 5;
 
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Traffic {
-    /// Little at a time, and an end that falls silent is to be noticed soon.
+    /// Small messages. A dead peer must be detected quickly.
     Light,
-    /// Whole logs and snapshots.
+    /// Log entries and snapshots.
     Bulk,
 }
 
 impl Traffic {
-    /// How long the far end may be silent before a ping, and after it.
+    /// The keep-alive interval and timeout.
     pub(super) fn keepalive(self, o: &GrpcOptions) -> (Duration, Duration) {
         let after = o.keepalive_timeout.saturating_mul(if self == Self::Bulk {
             BULK_TIMEOUT_FACTOR
@@ -55,20 +55,20 @@ impl Traffic {
     }
 }
 
-/// To whom a connection is made, and what for.
+/// The destination and purpose of a connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Target<'a> {
     pub(super) addr: &'a str,
-    /// Who is expected there; None: whoever it is.
+    /// The expected node, or `None` if any node is acceptable.
     pub(super) node: Option<NodeId>,
     pub(super) traffic: Traffic,
 }
 
-/// A connection that was made.
+/// An established connection.
 #[derive(Clone, Debug)]
 pub(super) struct Dialled {
     pub(super) channel: Channel,
-    /// Which of the machines behind the address it leads to.
+    /// The resolved address.
     pub(super) at: SocketAddr,
     pub(super) state: Arc<State>,
 }
@@ -82,7 +82,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Why there is no connection after this time.
+    /// The error message for a timeout after this time.
     pub(super) fn timed_out(&self, after: Duration) -> String {
         if !self.resolved.load(Ordering::Relaxed) {
             return format!("the name does not resolve (DNS has timed out after {after:.1?})");
@@ -92,15 +92,15 @@ impl Progress {
     }
 }
 
-/// Connects. Nothing has been sent when this fails.
+/// Connects. If this fails, nothing has been sent.
 ///
 /// # Errors
-/// In words: does not resolve, refused, timed out.
+/// A description: the name does not resolve, or the connection was refused or timed out.
 pub(super) async fn connect(to: Target<'_>, options: &GrpcOptions) -> Result<Dialled, String> {
     connect_with(to, options, &Progress::default()).await
 }
 
-/// The same, for callers that may give up earlier and need the reason then.
+/// Like [`connect`], but records its progress for callers that time out earlier.
 pub(super) async fn connect_with(
     to: Target<'_>,
     options: &GrpcOptions,
@@ -112,7 +112,7 @@ pub(super) async fn connect_with(
             progress.resolved.store(true, Ordering::Relaxed);
             tokio::select! {
                 made = first_of(&targets, to, options, progress) => return made,
-                // A node that starts again at another IP leaves nobody at the old one who could refuse.
+                // If the node has restarted at another IP address, the old one may never respond.
                 () = address_changed(to.addr, &targets) => {}
             }
         }
@@ -123,7 +123,7 @@ pub(super) async fn connect_with(
     }
 }
 
-/// Waits until a name does not lead to any of these machines any more.
+/// Waits until the name no longer resolves to any of these addresses.
 async fn address_changed(addr: &str, targets: &[SocketAddr]) {
     loop {
         sleep(RESOLVE_INTERVAL).await;
@@ -133,8 +133,8 @@ async fn address_changed(addr: &str, targets: &[SocketAddr]) {
     }
 }
 
-/// Whether a name leads to one of these machines, or to none: a DNS server that fails says nothing about a
-/// node.
+/// Whether the name resolves to one of these addresses. A DNS failure counts as yes, because it
+/// does not show that the node has moved.
 pub(super) async fn resolves_to(addr: &str, targets: &[SocketAddr]) -> bool {
     let now = names::resolve(addr).await.unwrap_or_default();
     now.is_empty() || now.iter().any(|at| targets.contains(at))
@@ -156,7 +156,7 @@ async fn first_of(
             Ok(Some(Err(reason))) => *lock(&progress.failure) = Some(reason),
             Ok(None) => {
                 let failure = lock(&progress.failure).take();
-                return Err(failure.unwrap_or_else(|| "it resolves to no address".to_owned()));
+                return Err(failure.unwrap_or_else(|| "the name resolves to no address".to_owned()));
             }
             Err(_) => {}
         }
@@ -172,7 +172,7 @@ async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<D
     Ok(Dialled { channel: made.map_err(reason)?, at, state })
 }
 
-/// A client on a channel, with our limits.
+/// Creates a client with the configured message limits.
 pub(super) fn client(channel: Channel, options: &GrpcOptions) -> RaftClient<Channel> {
     RaftClient::new(channel)
         .max_decoding_message_size(options.message_size)
@@ -194,7 +194,7 @@ fn endpoint(target: SocketAddr, o: &GrpcOptions, traffic: Traffic) -> Result<End
         .keep_alive_while_idle(true))
 }
 
-/// Runs the tasks of a connection in the group of the task that makes it.
+/// Runs the tasks of a connection in the task group of its creator.
 struct Nearby;
 
 impl hyper::rt::Executor<tasks::Task> for Nearby {

@@ -1,10 +1,11 @@
 //! A connection that carries one lane in bare frames, which cost less than a gRPC stream.
 //!
 //! `proto/raft.proto` describes the bytes. Invariants:
-//! - Memory is bounded: one frame that arrives, one that leaves, and a few signs of life.
-//! - An end that hears nothing sends a ping. If it still hears nothing, it gives the connection up.
-//! - A ping waits behind a frame, which can take long on a slow link. So the receiver of an incomplete frame sends
-//!   signs of life unasked.
+//! - Memory is bounded by one incoming frame, one outgoing frame and a few keep-alives.
+//! - An end that receives nothing sends a ping. If it still receives nothing, it closes the
+//!   connection.
+//! - On a slow link, a ping can wait a long time behind a frame. So the receiver of an incomplete
+//!   frame sends keep-alives without being pinged.
 
 mod input;
 
@@ -27,7 +28,7 @@ use input::Input;
 
 /// The first byte of such a connection. Neither HTTP nor TLS begins with it.
 pub(super) const OPENING: u8 = 0xF1;
-/// If the answer to `Exchange` has this key in its metadata, the listener takes such connections.
+/// The metadata key with which the response to `Exchange` offers such connections.
 pub(super) const OFFER: &str = "raftline-frames";
 
 // The kinds of frames.
@@ -37,11 +38,11 @@ const ALIVE: u8 = 2;
 const REFUSAL: u8 = 3;
 const FAILURE: u8 = 4;
 
-/// The most bytes of a frame, except from a peer that was admitted.
+/// Maximum frame size before the handshake, in bytes.
 const MAX_HANDSHAKE_FRAME: usize = 64 << 10;
-/// A larger buffer is freed after its frame was sent, in bytes.
+/// The output buffer shrinks to this many bytes after a frame was sent.
 const MAX_KEPT_BUFFER: usize = 2 << 20;
-/// How long the last frame may wait for room in the socket.
+/// How long `close` may take to write the last frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A socket, with or without TLS.
@@ -49,24 +50,24 @@ pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
-/// See the module documentation.
+/// One end of a connection of bare frames.
 pub(super) struct Frames {
     io: Box<dyn Duplex>,
     input: Input,
     /// Empty once all of it is written and flushed.
     output: Vec<u8>,
     written: usize,
-    /// How long the far end may be silent before a ping, and after it.
+    /// The keep-alive interval and timeout.
     keepalive: (Duration, Duration),
     timer: Pin<Box<Sleep>>,
     heard: Instant,
-    /// When this end last sent a sign of life.
+    /// When this end last sent a keep-alive.
     answered: Instant,
     pinged: bool,
 }
 
 impl Frames {
-    /// The end that has accepted the connection, and has read [`OPENING`].
+    /// Creates the accepting end, which has already read [`OPENING`].
     pub(super) fn accepted(io: Box<dyn Duplex>, (before, after): (Duration, Duration)) -> Self {
         let keepalive = (before.min(LONGEST_TIMEOUT), after.min(LONGEST_TIMEOUT));
         let (timer, now) = (Box::pin(sleep(keepalive.0)), Instant::now());
@@ -84,17 +85,17 @@ impl Frames {
         }
     }
 
-    /// The end that has made the connection.
+    /// Creates the connecting end.
     pub(super) fn dialled(io: Box<dyn Duplex>, keepalive: (Duration, Duration)) -> Self {
         Self { output: vec![OPENING], ..Self::accepted(io, keepalive) }
     }
 
-    /// Takes frames of up to so many bytes from now on.
+    /// Sets the maximum size of incoming frames.
     pub(super) fn allow(&mut self, bytes: usize) {
         self.input.limit = bytes;
     }
 
-    /// Queues a message. It leaves during [`Frames::flush`] or [`Frames::receive`].
+    /// Queues a message. It is sent during [`Frames::flush`] or [`Frames::receive`].
     pub(super) fn push(&mut self, mut message: impl Shaped) {
         let extension = message.take_extension();
         self.begin(MESSAGE, message.encoded_len() + extension.len());
@@ -105,36 +106,36 @@ impl Frames {
     fn begin(&mut self, kind: u8, length: usize) {
         self.output.reserve(input::HEADER + length);
         self.output.push(kind);
-        // A receiver refuses the highest length.
+        // The receiver refuses a length of `u32::MAX`.
         self.output.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
     }
 
-    /// Sends what is queued. For the end that expects no more messages.
+    /// Sends the queued frames, and discards incoming messages.
     ///
     /// # Errors
-    /// Why the connection has ended.
+    /// The reason why the connection has ended.
     pub(super) async fn flush(&mut self) -> Result<(), Status> {
         poll_fn(|cx| {
             if let Poll::Ready(Ok(())) = self.poll_flush(cx) {
                 return Poll::Ready(Ok(()));
             }
-            // The far end may have said why it takes nothing.
+            // The peer may have sent the reason why it stopped reading.
             while self.poll_message(cx)?.is_ready() {}
             if self.output.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
         })
         .await
     }
 
-    /// The next message. Cancel safe.
+    /// Receives the next message. Cancel safe.
     ///
     /// # Errors
-    /// Why the connection has ended.
+    /// The reason why the connection has ended.
     pub(super) async fn receive<T: Shaped>(&mut self) -> Result<T, Status> {
         let body = poll_fn(|cx| self.poll_message(cx)).await?;
         shape::decode(body).map_err(refuse)
     }
 
-    /// Tells the far end why the connection ends.
+    /// Sends the reason for closing the connection.
     pub(super) async fn close(&mut self, why: &Status) {
         let text = describe(why);
         let (kind, body) = match why.details() {
@@ -143,7 +144,7 @@ impl Frames {
         };
         self.begin(kind, body.len());
         self.output.extend_from_slice(body);
-        // If this is lost, the far end is refused again when it connects the next time.
+        // If this is lost, the peer gets the same refusal when it reconnects.
         let _ = timeout(CLOSE_TIMEOUT, poll_fn(|cx| self.poll_flush(cx))).await;
     }
 
@@ -159,11 +160,11 @@ impl Frames {
         }
     }
 
-    /// Reads more. Meanwhile it sends what is queued, and keeps the time.
+    /// Reads more bytes. While it waits, it sends queued frames and runs the keep-alive timer.
     fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
         let incomplete = self.input.is_mid_frame();
         loop {
-            // The far end may have said why a write fails, so its error counts after the read.
+            // A write error is returned after the read, because the peer may have sent the reason.
             let flushed = self.poll_flush(cx);
             match self.input.poll_read(&mut *self.io, cx).map_err(broken)? {
                 Poll::Ready(0) => {
@@ -188,7 +189,7 @@ impl Frames {
 
     fn on_timer(&mut self) -> Result<(), Status> {
         if self.pinged {
-            return Err(Status::unavailable("the peer fell silent"));
+            return Err(Status::unavailable("the peer stopped responding"));
         }
         let (now, mut next) = (Instant::now(), self.heard + self.keepalive.0);
         if next <= now {
@@ -199,7 +200,8 @@ impl Frames {
         Ok(())
     }
 
-    /// Queues a sign of life. Any bytes are one, so a far end that only pings cannot fill the memory.
+    /// Queues a keep-alive, unless output is pending: any bytes count as one. So a peer that only
+    /// pings cannot fill the memory.
     fn answer(&mut self) {
         self.answered = self.heard;
         if self.output.is_empty() {
@@ -225,16 +227,16 @@ impl Frames {
     }
 }
 
-/// What a frame says that ends the connection.
+/// Converts a frame that ends the connection into a status.
 fn ending(kind: u8, body: Bytes) -> Status {
     match kind {
         REFUSAL if body.len() <= MAX_HANDSHAKE_FRAME => {
-            Status::with_details(Code::PermissionDenied, "the peer refuses", body)
+            Status::with_details(Code::PermissionDenied, "the peer refused the connection", body)
         }
         FAILURE if body.len() <= MAX_HANDSHAKE_FRAME => {
             Status::unavailable(String::from_utf8_lossy(&body).replace(char::is_control, " "))
         }
-        _ => refuse(Refusal::Malformed(format!("a frame of kind {kind}"))),
+        _ => refuse(Refusal::Malformed(format!("an invalid frame of kind {kind}"))),
     }
 }
 

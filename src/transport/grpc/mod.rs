@@ -1,18 +1,17 @@
-//! The transport over gRPC: HTTP/2 streams on TCP, by tonic.
+//! The default transport: gRPC over HTTP/2, with tonic.
 //!
 //! ```text
 //! send -> Link (peer) -> Lane (bulk, fast) -> Outbox -> Exchange ==> RaftService -> Handler
 //! ```
 //!
-//! If both ends can, a lane changes from `Exchange` to bare frames on the same port.
+//! If both ends support it, a lane switches from `Exchange` to bare frames on the same port.
 //!
-//! It moves messages and never looks into them. Invariants:
-//! - per peer and lane one ordered stream, on a connection of its own: a large append never
-//!   delays a heartbeat, neither in a queue of ours nor in the window of a connection;
-//! - a message that finds its lane idle goes out in the same turn of the runtime: nothing waits
-//!   for a timer;
-//! - every queue, stream, connection, message and wait has a bound ([`GrpcOptions`]);
-//! - nothing is sent before the peer's welcome, nothing is accepted before its hello.
+//! Invariants:
+//! - Each peer and lane has one ordered stream on its own connection. So a large append never
+//!   delays a heartbeat, neither in a queue nor through flow control.
+//! - A message on an idle lane is sent in the same turn of the runtime, without a batching timer.
+//! - Every queue, stream, connection, message and wait has a limit ([`GrpcOptions`]).
+//! - No message is sent before the peer's welcome, or accepted before its hello.
 
 mod accept;
 mod channels;
@@ -76,35 +75,36 @@ use crate::types::{Message, RaftId, srv_name};
 
 const STREAM_WINDOW: u32 = 8 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
-/// What else a connection has to say, such as a sign of life, waits for the end of a frame.
+/// Maximum size of an HTTP/2 frame. A ping has to wait for the end of the current frame.
 const MAX_FRAME: u32 = 64 << 10;
-/// Bytes of the headers of one request.
+/// Maximum size of the headers of one request, in bytes.
 const MAX_HEADERS: u32 = 16 << 10;
-/// How often a request is sent at most, while it is certain that the peer did nothing with it.
+/// Maximum attempts for a request. It is retried only if the peer is known not to have processed
+/// it.
 const MAX_ATTEMPTS: u32 = 3;
-/// Room in a batch for what is not messages.
+/// Bytes of a batch that are reserved for fields other than messages.
 const BATCH_SLACK: usize = 4 << 10;
-/// How much longer the end that accepted a connection waits before it asks for a sign of life:
-/// nothing but a place among the connections depends on it. Snapshots have a timer of their own.
+/// Multiplies the keep-alive interval of accepted connections. A dead one only occupies a
+/// connection slot, and snapshots have their own timeout.
 const ACCEPTED_KEEPALIVE: u32 = 3;
-/// How long `close` waits for connections to end by themselves.
+/// How long `close` waits for a graceful shutdown of the connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl GrpcOptions {
-    /// The same with a logger that cannot fail, and the files of `tls` read.
+    /// Wraps the logger so that it cannot panic, and loads the TLS files.
     fn secured(self, listens: bool) -> Self {
         let logger = logger::harmless(self.logger.clone());
         let security = Arc::new(Security::new(self.tls.clone(), listens, logger.clone()));
         Self { logger, security, ..self }
     }
 
-    /// How long the far end of an accepted connection may be silent before a ping, and after it.
+    /// The keep-alive interval and timeout of an accepted connection.
     fn accepted_keepalive(&self) -> (Duration, Duration) {
         let before = self.keepalive_interval.saturating_mul(ACCEPTED_KEEPALIVE);
         (before.min(LONGEST_TIMEOUT), self.keepalive_timeout.min(LONGEST_TIMEOUT))
     }
 
-    /// How many bytes of messages go into a batch: several together, and one alone.
+    /// The size limits of a batch in bytes: with several messages, and with a single one.
     fn batch_limits(&self) -> (usize, usize) {
         let most = self.message_size.saturating_sub(BATCH_SLACK);
         (self.batch_size.saturating_sub(BATCH_SLACK).min(most), most)
@@ -141,11 +141,11 @@ impl fmt::Debug for GrpcTransport {
 }
 
 impl GrpcTransport {
-    /// A transport that listens on `addr` from now on, and serves from [`Transport::start`] on;
-    /// in between, connections wait. Needs no runtime.
+    /// Binds `addr` at once. Connections wait in the backlog until [`Transport::start`]. Needs no
+    /// runtime.
     ///
     /// # Errors
-    /// [`Error::Listen`], with what to do about it; `Config` when the files of `tls` cannot be used.
+    /// [`Error::Listen`] with a remedy, or `Config` if the TLS files cannot be used.
     pub fn bind(addr: SocketAddr, options: GrpcOptions) -> Result<Self, Error> {
         let options = options.secured(true);
         options.security.check()?;
@@ -158,9 +158,8 @@ impl GrpcTransport {
         Ok(Self::new(options, Some((listener, local))))
     }
 
-    /// A transport without a listener: the user's own tonic server carries its
-    /// [`GrpcTransport::service`]. The limits on connections, streams and keepalive are then
-    /// those of that server; set them.
+    /// Creates a transport without a listener. Add its [`GrpcTransport::service`] to your own tonic
+    /// server, and set the limits on connections, streams and keep-alive there.
     pub fn mounted(options: GrpcOptions) -> Self {
         Self::new(options.secured(false), None)
     }
@@ -200,13 +199,13 @@ impl GrpcTransport {
         }
     }
 
-    /// Where it listens; None when mounted.
+    /// The address of the listener, or `None` if the transport is mounted.
     pub fn local_addr(&self) -> Option<SocketAddr> {
         self.local_addr
     }
 
-    /// The service to add to a tonic `Router`. It answers `not now` until the node has started
-    /// and after it has stopped.
+    /// The service to add to a tonic `Router`. Before the node starts and after it stops, the
+    /// service responds with `Refusal::Busy`.
     pub fn service(&self) -> RaftServer<RaftService> {
         RaftServer::new(self.service.clone())
             .max_decoding_message_size(self.options.message_size)
@@ -241,25 +240,25 @@ impl GrpcTransport {
                 connections,
                 self.closing.clone().closed(),
             );
-        // The loop ends when the transport closes; it has no other end, and no error.
+        // Both loops end only when the transport closes, and return no error.
         let (serving, ended) =
             tasks::with_result(async move { drop(tokio::join!(accepting, server)) });
         *lock(&self.serving) = Some((tasks::spawn(serving), ended));
         Ok(())
     }
 
-    /// A connection for requests, and its number. Nothing has been sent when there is none.
+    /// Returns a connection for requests, and its number. On an error, nothing has been sent.
     async fn channel(&self, addr: &str, until: Instant) -> Result<(Dialled, u64), TransportError> {
         let kept = self.channels.get(addr, &self.options, until).await;
         kept.map_err(|reason| TransportError::Unreachable { addr: addr.to_owned(), reason })
     }
 
-    /// A member, and the hello that this node says to it.
+    /// Returns a member, and the hello for it.
     fn member(&self, id: RaftId) -> Result<(Peer, pb::Hello), TransportError> {
         let found = self.links().by_raft.get(&id).map(|l| (l.peer.clone(), l.hello()));
         found.ok_or_else(|| TransportError::Unreachable {
             addr: "a former member".to_owned(),
-            reason: "it is no member".to_owned(),
+            reason: "it is not a member".to_owned(),
         })
     }
 
@@ -269,8 +268,8 @@ impl GrpcTransport {
 }
 
 impl Links {
-    /// Makes the links those of the peers. Returns the peers whose links were made anew, because
-    /// what was on its way to them is lost.
+    /// Creates and drops links to match the peers. Returns the peers whose links were replaced,
+    /// because their messages in transit are lost.
     fn adjust(&mut self, options: &Arc<GrpcOptions>) -> Vec<RaftId> {
         let (Some(peers), Some(handler)) = (&self.peers, &self.handler) else { return Vec::new() };
         let mut old = std::mem::take(&mut self.by_raft);
@@ -308,7 +307,7 @@ impl Transport for GrpcTransport {
         match listener {
             Some(listener) => self.serve(listener),
             None if self.local_addr.is_none() => Ok(()),
-            None => Err(std::io::Error::other("this transport has been started before")),
+            None => Err(std::io::Error::other("this transport was already started")),
         }
     }
 
@@ -330,7 +329,7 @@ impl Transport for GrpcTransport {
         let links = self.links();
         for message in messages {
             let to = message.to();
-            // NB: a snapshot without its body would be lost on the way; see `send_snapshot`.
+            // A snapshot needs its body, so it must go through `send_snapshot`.
             let link = links.by_raft.get(&to).filter(|_| message.snapshot.is_none());
             if !link.is_some_and(|link| link.send(message)) && !lost.contains(&to) {
                 lost.push(to);
@@ -372,7 +371,7 @@ impl Transport for GrpcTransport {
         let limit = srv_name(addr).map_or(self.options.connect_timeout, |_| LONGEST_TIMEOUT);
         match timeout(limit, names::places(addr, self.local_addr)).await {
             Ok(places) => places,
-            // Whoever connects finds out why.
+            // The attempt to connect will report the error.
             Err(_) => vec![addr.to_owned()],
         }
     }
@@ -410,8 +409,8 @@ impl Transport for GrpcTransport {
                 () = self.closing.clone().closed() => return Err(closed(addr)),
             };
             let error = state.explain(status::failure(addr, &status));
-            // NB: where the peer refused one stream of many, the connection lives, and now knows how
-            // many it may have; a new one would begin with too many again.
+            // If the peer refused only this stream, keep the connection: it now knows the peer's
+            // stream limit, and a new one would exceed that limit again.
             if !matches!(error, TransportError::Refused(_)) && !status::is_refused_stream(&status) {
                 self.channels.forget(addr, number);
             }

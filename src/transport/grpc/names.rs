@@ -1,8 +1,8 @@
-//! Addresses of gRPC: how they are spelled, and which machines are behind them.
+//! Normalizes and resolves the addresses of the gRPC transport.
 //!
-//! A name may lead to several machines, as that of a headless service does. Each of them is then called
-//! `name@ip:port`: it is dialled by its IP, and its certificate is checked against the name. An entry
-//! `srv:name` of a list stands for the machines that the SRV records of the name list.
+//! A name may resolve to several machines, as that of a headless Kubernetes service does. Each is
+//! then addressed as `name@ip:port`: it is dialled by its IP address, and its certificate is
+//! checked against the name. An entry `srv:name` stands for the targets of the name's SRV records.
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -14,13 +14,14 @@ use super::{socket, srv};
 use crate::types::srv_name;
 use crate::vfs::is_out_of_files;
 
-/// A target of an SRV record that takes longer to resolve counts as another machine, and holds up no others.
+/// An SRV target that takes longer to resolve is assumed not to be this node, so that it does not
+/// delay the others.
 const SLOW_NAME: Duration = Duration::from_millis(500);
 
-/// The address in lower case, with an IP and a port in their shortest forms.
+/// Returns the address in lower case, with the IP address and the port in their shortest forms.
 ///
 /// # Errors
-/// It could not be dialled: why.
+/// The reason why it can never be dialled.
 pub(super) fn normalize(addr: &str) -> Result<String, String> {
     let port =
         addr.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
@@ -38,7 +39,7 @@ pub(super) fn normalize(addr: &str) -> Result<String, String> {
     Ok(format!("{}:{port}", host.to_ascii_lowercase()))
 }
 
-/// The host of an address, as a certificate has it: without the brackets of IPv6.
+/// The host of an address as it appears in a certificate: without the brackets of IPv6.
 pub(super) fn host(addr: &str) -> &str {
     let host = match addr.split_once('@') {
         Some((name, _)) => name,
@@ -47,10 +48,10 @@ pub(super) fn host(addr: &str) -> &str {
     host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host)
 }
 
-/// Where an address leads.
+/// Resolves an address.
 ///
 /// # Errors
-/// In words: it does not resolve.
+/// The reason why it does not resolve.
 pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
     let at = addr.split_once('@').map_or(addr, |(_, at)| at);
     if let Ok(literal) = at.parse() {
@@ -58,7 +59,10 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
     }
     // Such an entry is only dialled if `places` has found no other machine behind it.
     if let Some(name) = srv_name(addr) {
-        let reason = srv::lookup(name).await.err().unwrap_or("it lists no other node yet".into());
+        let reason = srv::lookup(name)
+            .await
+            .err()
+            .unwrap_or("its SRV records list no other node yet".into());
         return Err(format!("the name does not resolve ({reason})"));
     }
     normalize(addr)?;
@@ -72,8 +76,8 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
     }
 }
 
-/// An address for each other machine behind this one, if there are several. A machine may have an IPv4 and an
-/// IPv6 address. `listen`: where this node listens.
+/// If the name resolves to several machines, returns an address for each except this node, which
+/// listens on `listen`. One IPv4 and one IPv6 address count as one machine.
 pub(super) async fn places(addr: &str, listen: Option<SocketAddr>) -> Vec<String> {
     let alone = || vec![addr.to_owned()];
     if let Some(name) = srv_name(addr) {
@@ -94,7 +98,7 @@ pub(super) async fn places(addr: &str, listen: Option<SocketAddr>) -> Vec<String
     if others.is_empty() { alone() } else { others }
 }
 
-/// The addresses that do not lead to this node.
+/// Removes the addresses that resolve to this node.
 async fn others_among(addrs: Vec<String>, listen: Option<SocketAddr>) -> Vec<String> {
     let other = |addr: String| async move {
         let found = timeout(SLOW_NAME, resolve(&addr)).await.ok().and_then(Result::ok);

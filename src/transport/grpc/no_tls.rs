@@ -1,4 +1,4 @@
-//! What takes the place of `tls` in a build without that feature: plain connections only.
+//! Replaces the module `tls` in a build without that feature. All connections are plain.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,11 +17,11 @@ pub(super) type Io = TcpStream;
 /// A connection that this node accepted.
 pub(super) type Accepted = TcpStream;
 
-/// What the other end has shown of itself: nothing.
+/// Empty: without TLS, a client has no certificate.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeerCertificate;
 
-/// What an error of TLS means; there is none.
+/// Always `None`: there are no TLS errors.
 pub(super) fn ended(_: &(dyn std::error::Error + 'static)) -> Option<String> {
     None
 }
@@ -59,8 +59,6 @@ impl Security {
         (io, PeerCertificate)
     }
 
-    /// # Errors
-    /// In words.
     pub(super) async fn dial(
         &self,
         target: SocketAddr,

@@ -6,26 +6,27 @@ use std::time::Duration;
 use super::tls::Security;
 use crate::config::{Config, Tls};
 
-/// A queue towards one peer never takes more than this, whatever the configuration asks for.
+/// Upper limit of `outbox_bytes` when it is derived from a `Config`.
 const MAX_OUTBOX: u64 = 256 << 20;
 
-/// Limits and timers of a [`GrpcTransport`](super::GrpcTransport); the defaults are those of `Config::default()`.
+/// Limits and timers of a [`GrpcTransport`](super::GrpcTransport); the defaults are those of
+/// `Config::default()`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct GrpcOptions {
     /// The largest gRPC message in bytes, both ways. A raft message that is larger is dropped.
     pub message_size: usize,
-    /// Several raft messages go into one gRPC message of up to so many bytes; a raft message that is larger
-    /// goes alone. From a `Config`: what every member accepts that has the same limits.
+    /// Raft messages are batched into gRPC messages of up to this many bytes. A larger one is sent
+    /// alone. From a `Config`: the size that every member with the same limits accepts.
     pub batch_size: usize,
-    /// Bytes that may wait for one peer on one lane; above it messages are dropped and the peer
-    /// is reported unreachable. From a `Config`: `max_inflight_msgs` times `max_size_per_msg`,
-    /// between 16 and 256 MiB. When that product is more than 256 MiB, a peer that takes nothing
-    /// for a while makes the leader probe once it drains, instead of filling memory.
+    /// Maximum queued bytes per peer and lane. Above it, messages are dropped and the peer is
+    /// reported unreachable. From a `Config`: `max_inflight_msgs` times `max_size_per_msg`, between
+    /// 16 and 256 MiB. If that product is larger, a stalled peer makes the leader probe again after
+    /// the queue drains, instead of filling the memory.
     pub outbox_bytes: usize,
-    /// Connections served at a time; more wait to be accepted.
+    /// Maximum concurrent connections. Further ones wait to be accepted.
     pub max_connections: usize,
-    /// Requests and streams on one connection at a time.
+    /// Maximum concurrent requests and streams per connection.
     pub max_streams: u32,
     /// Sets `SO_REUSEADDR`. Ignored on Windows, which needs no option to rebind a port.
     pub reuseaddr: bool,
@@ -36,31 +37,31 @@ pub struct GrpcOptions {
     /// How long either side of a stream waits for the other's hello, and how long a connection
     /// may stay open without one. Default 5 s.
     pub handshake_timeout: Duration,
-    /// After this time a connection that is not used any more is closed. Default 60 s.
+    /// An unused connection is closed after this time. Default 60 s.
     pub idle_timeout: Duration,
-    /// A snapshot that makes no progress for this long is given up. Default 10 s.
+    /// A snapshot transfer fails if it makes no progress for this long. Default 10 s.
     pub stall_timeout: Duration,
     /// How long the receiver of a snapshot may take after the last byte. Default 60 s.
     pub finish_timeout: Duration,
-    /// A connection on which nothing was received for this long is asked for a sign of life by
-    /// the end that made it, and by the other after three times as long. Default 3 s.
+    /// The connecting end sends a ping after it has received nothing for this long. The accepting
+    /// end waits three times as long. Default 3 s.
     pub keepalive_interval: Duration,
-    /// Without that sign for this long it is closed. Default 4 s.
+    /// A connection is closed if a ping gets no response for this long. Default 4 s.
     pub keepalive_timeout: Duration,
-    /// The shortest pause before a connection is tried again. Default 50 ms.
+    /// The shortest delay before reconnecting. Default 50 ms.
     pub backoff_min: Duration,
-    /// The longest; up to as much again is added at random. Default 500 ms.
+    /// The longest delay, before a random jitter of up to the same amount. Default 500 ms.
     pub backoff_max: Duration,
-    /// Whether Raft messages go in bare frames in place of a gRPC stream, if the other end can do that, too.
+    /// Whether Raft messages use bare frames instead of a gRPC stream, if the peer supports them.
     /// Default true.
     pub bare_lanes: bool,
-    /// Where outages, refusals and their ends are logged. Default: nowhere.
+    /// The logger for outages, refusals and recoveries. The default discards all lines.
     pub logger: slog::Logger,
     /// TLS on every connection. Default: none.
     pub tls: Option<Tls>,
     /// How long a lane waits for the welcome in bare frames, beyond three round trips.
     pub(super) frames_within: Duration,
-    /// What the files of `tls` hold; the transport reads them.
+    /// The certificates that the transport has loaded from the files of `tls`.
     pub(super) security: Arc<Security>,
 }
 

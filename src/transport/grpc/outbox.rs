@@ -1,12 +1,12 @@
-//! What waits to be sent to one peer on one lane: a swap queue, bounded in bytes.
+//! The send queue of one lane to one peer, bounded in bytes.
 //!
 //! Invariants:
-//! - a push never blocks; above the bound it drops, and says so once per burst;
-//! - a message counts towards the bound until it is handed to the connection;
-//! - messages leave in the order they came; what waited when a connection broke is dropped, so
-//!   that a peer never sees old messages behind a gap;
-//! - only the newest session takes messages: the stream of a broken connection, which the HTTP
-//!   stack may keep a little longer, gets nothing.
+//! - A push never blocks. Above the limit it drops the message, and reports that once per burst.
+//! - A message counts towards the limit until it is passed to the connection.
+//! - Messages leave in order. When a connection breaks, the queue is cleared, so that the peer
+//!   never receives old messages after a gap.
+//! - Only the newest session takes messages. The HTTP stack may keep the stream of a broken
+//!   connection a little longer, and that stream gets nothing.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -20,22 +20,22 @@ use crate::pb;
 use crate::transport::convert;
 use crate::types::Message;
 
-/// Bytes of one batch, unless a single message is larger: small enough that the receiver works on
-/// one while the next is on its way.
+/// Maximum bytes per batch, unless a single message is larger. It is small enough that the receiver
+/// processes one batch while the next is in transit.
 const BATCH_TARGET: usize = 1 << 20;
-/// Most messages of one batch, far below what the receiver's codec admits.
+/// Maximum messages per batch, far below what the receiver's memory limit allows.
 const BATCH_MESSAGES: usize = 16 << 10;
-/// An empty queue keeps room for so many messages.
+/// An empty queue keeps capacity for this many messages.
 const KEPT_CAPACITY: usize = 64;
-/// Tags and lengths around a message of a batch.
+/// Bytes of tags and lengths around each message of a batch.
 const FRAMING: usize = 16;
 
-/// What became of a pushed message.
+/// The result of a push.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Push {
-    /// It waits.
+    /// The message was queued.
     Queued,
-    /// The queue is full: dropped; `first` of this burst.
+    /// The queue is full. `first` is set for the first dropped message of a burst.
     Dropped { first: bool },
 }
 
@@ -52,7 +52,7 @@ struct Queue {
     overflowing: bool,
     /// The peer has welcomed the newest session.
     open: bool,
-    /// Wakes the newest session; another session has another one.
+    /// Wakes the newest session, and identifies it.
     wake: Arc<Notify>,
 }
 
@@ -61,7 +61,7 @@ impl Outbox {
         Self { queue: Mutex::default(), bound }
     }
 
-    /// Queues a message. One that is alone always fits.
+    /// Queues a message. An empty queue accepts a message of any size.
     pub(super) fn push(&self, message: Message) -> Push {
         let size = message.size();
         let mut q = self.lock();
@@ -77,7 +77,7 @@ impl Outbox {
         Push::Queued
     }
 
-    /// Ends the last session and begins another: what waits stays for it.
+    /// Ends the current session and begins a new one, which gets the queued messages.
     pub(super) fn begin(
         self: &Arc<Self>,
         hello: pb::Hello,
@@ -100,7 +100,7 @@ impl Outbox {
         }
     }
 
-    /// The newest session may send.
+    /// Allows the newest session to send.
     pub(super) fn open(&self) {
         let mut q = self.lock();
         q.open = true;
@@ -112,7 +112,7 @@ impl Outbox {
         self.lock().open
     }
 
-    /// Ends the session and drops what waits.
+    /// Ends the session and drops the queued messages.
     pub(super) fn reset(&self) {
         let mut q = self.lock();
         let dropped = mem::take(&mut *q);
@@ -120,7 +120,7 @@ impl Outbox {
         dropped.wake.notify_one();
     }
 
-    /// Swaps what waits with the emptied queue of a session.
+    /// Swaps the queued messages with the empty queue of a session.
     fn take(&self, wake: &Arc<Notify>, emptied: &mut VecDeque<Message>) -> Taken {
         emptied.shrink_to(KEPT_CAPACITY);
         let mut q = self.lock();
@@ -153,29 +153,29 @@ enum Taken {
     Ended,
 }
 
-/// One connection's share: its hello, then batches of what was queued.
+/// Produces the batches of one connection: first its hello, then the queued messages.
 #[derive(Debug)]
 pub(super) struct Session {
     first: Option<pb::Batch>,
     outbox: Arc<Outbox>,
     wake: Arc<Notify>,
     pending: VecDeque<Message>,
-    /// Did not fit into the last batch; its cost in the queue and its wire form.
+    /// A message that did not fit into the last batch: its size in the queue, and its wire form.
     next: Option<(usize, pb::Message)>,
-    /// Bytes of several messages in one batch, at most.
+    /// Maximum bytes of a batch with several messages.
     together: usize,
-    /// Bytes of a message that goes alone, at most.
+    /// Maximum bytes of a single message.
     limit: usize,
     oversized: Arc<Notify>,
 }
 
 impl Session {
-    /// For a connection that has said its hello already.
+    /// Omits the hello, for a connection that has already sent it.
     pub(super) fn without_hello(self) -> Self {
         Self { first: None, ..self }
     }
 
-    /// Told when a message was dropped because no batch can hold it.
+    /// Notified when a message is dropped because it exceeds `limit`.
     pub(super) fn oversized(&self) -> Arc<Notify> {
         self.oversized.clone()
     }
@@ -200,7 +200,7 @@ impl Session {
         }
     }
 
-    /// As many pending messages as go into one batch; None when there are none.
+    /// Takes as many pending messages as fit into one batch. Returns `None` if there are none.
     fn fill(&mut self) -> Option<Vec<pb::Message>> {
         if self.next.is_none() && self.pending.is_empty() {
             return None;

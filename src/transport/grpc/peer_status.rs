@@ -1,9 +1,9 @@
-//! What is told about one peer: to the node, and to whoever reads the log.
+//! Reports the reachability of one peer to the node and to the log.
 //!
 //! Invariants:
-//! - per outage the node is told `unreachable` once, over both lanes;
-//! - the log has a line for an outage that lasts, and one for its end: none for a peer that is started
-//!   again at once, and no more than one outage in ten seconds for one that comes and goes.
+//! - `unreachable` is reported once per outage, across both lanes.
+//! - A lasting outage and its end are each logged once. A quick restart of the peer is not logged,
+//!   and at most one outage of a flapping peer is logged in ten seconds.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -18,18 +18,18 @@ use crate::logger::Throttle;
 use crate::transport::{Handler, Peer, Refusal};
 use crate::types::RaftId;
 
-/// An outage is logged once it has lasted so long.
+/// An outage is logged once it has lasted this long.
 const MIN_LOGGED_OUTAGE: Duration = Duration::from_secs(1);
 
 /// How a connection ended.
 pub(super) enum End {
-    /// The peer turned us away.
+    /// The peer refused this node.
     Refused(Refusal),
-    /// There was none, or it broke.
+    /// The connection could not be made, or it broke.
     Lost(String),
 }
 
-/// Tells about one peer, without repeating itself.
+/// The connection state of one peer, shared by both lanes.
 pub(super) struct PeerStatus {
     peer: RaftId,
     log: Logger,
@@ -37,17 +37,17 @@ pub(super) struct PeerStatus {
     down: AtomicBool,
     refusal: Mutex<Option<Refusal>>,
     outage: Mutex<Outage>,
-    /// Told when a connection broke on which the peer is noticed to be gone soon: one that waits
-    /// longer does not have to find out by itself.
+    /// Notified when the fast lane breaks, so that the bulk lane need not wait for its longer
+    /// timeout.
     pub(super) broke: Notify,
 }
 
-/// As the log has it.
+/// The logging state of the current outage.
 #[derive(Debug, Default)]
 struct Outage {
     since: Option<Instant>,
     throttle: Throttle,
-    /// The present one was.
+    /// Whether the current outage was logged.
     logged: bool,
 }
 
@@ -83,7 +83,7 @@ impl PeerStatus {
         }
     }
 
-    /// Told after every attempt that failed.
+    /// Called after every failed attempt.
     pub(super) fn down(&self, end: End) {
         let first = !self.down.swap(true, Ordering::Relaxed);
         match end {
@@ -92,13 +92,13 @@ impl PeerStatus {
                 self.handler.connected(self.peer, Some(reason));
             }
             End::Refused(refusal) => {
-                // It can be reached.
+                // A peer that refuses is reachable.
                 self.handler.connected(self.peer, None);
                 let mut last = lock(&self.refusal);
                 let is_new = last.as_ref() != Some(&refusal);
                 *last = Some(refusal.clone());
                 drop(last);
-                // That it was removed is news once; anything else goes on as long as it is told.
+                // A removal is reported once, any other refusal each time.
                 if is_new || !matches!(refusal, Refusal::Removed(_)) {
                     self.handler.refused(self.peer, refusal);
                 }
@@ -109,7 +109,7 @@ impl PeerStatus {
         }
     }
 
-    /// A message to it was lost, and nothing else is wrong.
+    /// Reports a lost message without starting an outage.
     pub(super) fn report_drop(&self) {
         self.handler.unreachable(self.peer);
     }
@@ -123,8 +123,8 @@ impl PeerStatus {
         }
         outage.logged = true;
         drop(outage);
-        warn!(self.log, "peer is unreachable, and is tried again until it answers; see that it runs, and \
-            that this machine reaches its address"; "reason" => reason);
+        warn!(self.log, "peer is unreachable; retrying. Check that it is running, and that its \
+            address is reachable from this machine"; "reason" => reason);
     }
 
     fn outage(&self) -> MutexGuard<'_, Outage> {

@@ -1,16 +1,16 @@
-//! The receiving side: judges each hello, then hands messages on.
+//! The receiving side: checks each hello, then passes messages to the handler.
 //!
 //! Invariants:
-//! - nothing of a peer reaches the handler before its hello was admitted;
-//! - a message whose `from` or `to` is not that of the stream's hello ends the stream;
-//! - when the peers change, the hello of every open stream is judged again: one that was removed
-//!   meanwhile hears so at once, also if it has nothing to say;
-//! - a stream costs no task of its own: its answers are pulled by the connection, and pulling
-//!   reads the messages;
-//! - the first message of a stream is waited for no longer than the handshake timeout;
-//! - a newer stream of the same peer and lane ends the older one, so that what was left in an
-//!   abandoned connection never arrives behind newer messages; and with the stream its connection,
-//!   where the listener is ours: a far end that vanished would never close it.
+//! - No message of a peer reaches the handler before its hello was admitted.
+//! - A message whose `from` or `to` differs from the stream's hello ends the stream.
+//! - When the peers change, the hello of every open stream is checked again. So a removed member
+//!   learns of its removal at once, even if it sends nothing.
+//! - A stream needs no task of its own: the connection polls the response, which reads the
+//!   messages.
+//! - The first message of a stream must arrive within the handshake timeout.
+//! - A newer stream of the same peer and lane ends the older one, so messages from an abandoned
+//!   connection never arrive after newer ones. On our own listener this also closes the connection,
+//!   which a vanished client would never do.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::{fmt, mem};
@@ -36,12 +36,12 @@ use crate::pb;
 use crate::transport::{Handler, Refusal, convert};
 use crate::types::{Message, NodeId, RaftId};
 
-/// Requests answered at a time, over all connections.
+/// Maximum concurrent requests, across all connections.
 const MAX_CALLS: usize = 1024;
-/// Snapshots received at a time.
+/// Maximum concurrent incoming snapshots.
 const MAX_SNAPSHOTS: usize = 4;
 
-/// Told of the hellos of peers that have been admitted.
+/// Called with the hello of each admitted peer.
 pub(super) type OnAdmitted = Arc<dyn Fn(&pb::Hello) + Send + Sync>;
 
 /// The gRPC service of a node, for a tonic `Router`.
@@ -57,9 +57,9 @@ struct Shared {
     on_admitted: OnAdmitted,
     calls: Semaphore,
     snapshots: Semaphore,
-    /// The newest stream of each peer and lane, and how to end it.
+    /// The newest stream of each peer and lane, as the signal that ends it.
     newest: Mutex<LiteMap<(RaftId, u32), Arc<Notify>>>,
-    /// Changes whenever open streams are to be judged again.
+    /// Signals open streams to check their hello again.
     peers_changed: watch::Sender<()>,
 }
 
@@ -95,12 +95,12 @@ impl RaftService {
         }
     }
 
-    /// Serves this handler from now on, or nobody.
+    /// Sets the handler. Without one, everything is refused as busy.
     pub(super) fn set_handler(&self, handler: Option<Arc<dyn Handler>>) {
         *self.shared.handler.write().unwrap_or_else(PoisonError::into_inner) = handler;
     }
 
-    /// Lets the handler judge again who may keep a stream.
+    /// Makes every open stream pass `Handler::admit` again.
     pub(super) fn recheck_streams(&self) {
         self.shared.peers_changed.send_replace(());
     }
@@ -121,8 +121,8 @@ impl RaftService {
             .ok_or_else(|| malformed("a stream without a hello"))
     }
 
-    /// Whether the far end may ask at all, by what it has shown: judged before anything is read of the
-    /// request. Every connection of our own listener has its activity.
+    /// Checks the client certificate before the body of a request is read. Every connection of our
+    /// own listener has an `Activity`.
     pub(super) fn intercept(&self, request: Request<()>) -> Result<Request<()>, Status> {
         let Some(activity) = request.extensions().get::<Activity>() else {
             return Err(Status::internal("invariant: a request has a connection"));
@@ -131,8 +131,8 @@ impl RaftService {
         Ok(request)
     }
 
-    /// Whether the certificate that the far end has shown allows it to ask, or to be this member. In a
-    /// server of the user's own that is for the server to judge.
+    /// Checks that the client certificate permits a request, or the identity `member`. A mounted
+    /// server does its own checks.
     fn allow(
         &self,
         activity: Option<&Activity>,
@@ -142,7 +142,7 @@ impl RaftService {
         self.shared.options.security.admit(&activity.shown, member).map_err(refuse)
     }
 
-    /// Lets the handler judge; our own hello, and the link of the two.
+    /// Checks the certificate and the hello. Returns the handler and this node's hello.
     fn admit(
         &self,
         hello: Option<&pb::Hello>,
@@ -162,7 +162,7 @@ impl RaftService {
         first: pb::Batch,
         activity: Option<Activity>,
     ) -> Result<(Lane, pb::Welcome), Status> {
-        // NB: before it is judged, so that no change of the peers is missed.
+        // Subscribe before the check, so that no change of the peers is missed.
         let peers_changed = self.shared.peers_changed.subscribe();
         let (handler, ours) = self.admit(first.hello.as_ref(), activity.as_ref())?;
         let hello = first.hello.unwrap_or_default();
@@ -185,7 +185,8 @@ impl RaftService {
         Ok((lane, pb::Welcome { hello: Some(ours) }))
     }
 
-    /// Serves a connection of bare frames, and passes any other one on. `max_connections` bounds that channel.
+    /// Serves a connection of bare frames, or passes it on to the gRPC server. `max_connections`
+    /// bounds that channel.
     pub(super) async fn dispatch(
         self,
         mut connection: Connection,
@@ -233,7 +234,7 @@ impl pb::raft_server::Raft for RaftService {
         let offers = activity.is_some() && self.shared.options.bare_lanes;
         let (lane, welcome) = self.open_lane(first, activity)?;
         let welcome = stream::iter([Ok(welcome)]);
-        // NB: kept until the answers are dropped, when the far end's status is on its way.
+        // Kept until the response stream is dropped, so that the final status is sent first.
         let mut kept = None;
         let rest = stream::once(lane.run(Source::Stream(Box::new(batches)))).map(
             move |(status, hang_up)| {
@@ -256,7 +257,7 @@ impl pb::raft_server::Raft for RaftService {
         let resume = snapshot_resume::read(request.metadata()).map_err(refuse)?;
         let mut chunks = request.into_inner();
         let Some(Part::Start(start)) = self.first(chunks.message()).await?.part else {
-            return Err(malformed("a snapshot without a start"));
+            return Err(malformed("a snapshot stream that does not begin with a header"));
         };
         let (handler, _) = self.admit(start.hello.as_ref(), activity.as_ref())?;
         let _busy = activity.map(Activity::begin);
@@ -292,7 +293,7 @@ impl pb::raft_server::Raft for RaftService {
         let handler = self.handler()?;
         tokio::select! {
             biased;
-            // An answer that is there gets out, although the node ends.
+            // A finished response is sent even during shutdown.
             answer = handler.call(request.into_inner()) => Ok(Response::new(answer)),
             () = self.shared.closing.clone().closed() => Err(closed()),
         }
@@ -322,13 +323,14 @@ struct Lane {
     handler: Arc<dyn Handler>,
     shared: Arc<Shared>,
     replaced: Arc<Notify>,
-    /// Of the connection, where it is ours.
+    /// `None` in a mounted server.
     activity: Option<Activity>,
     _busy: Option<Busy>,
 }
 
 impl Lane {
-    /// Hands messages on until the stream ends; why it did, and what ends its connection too.
+    /// Delivers messages until the stream ends. Returns the reason, and a guard if the connection
+    /// must be closed too.
     async fn run(self, mut source: Source) -> (Status, Option<HangUp>) {
         let end = tokio::select! {
             biased;
@@ -396,7 +398,7 @@ impl Drop for Lane {
     }
 }
 
-/// The node that a request would make a member; None: it makes none.
+/// The node that a request would add to the cluster, if any.
 fn member(request: &pb::Request) -> Option<(NodeId, &str)> {
     match request.kind.as_ref()? {
         Kind::Join(join) => Some((join.node_id, &join.addr)),

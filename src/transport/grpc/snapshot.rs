@@ -1,7 +1,7 @@
-//! Snapshots over gRPC: a start, then chunks, each side watching that the other makes progress.
+//! Transfers snapshots over gRPC: a header, then chunks. Both ends detect a stalled transfer.
 //!
-//! The receiver takes a body for whole when it has exactly the length that the header names, less
-//! the offset at which it begins; whether its bytes are right is for the handler to check.
+//! The receiver accepts a body only if its length is the size in the header minus the resume
+//! offset. The handler verifies the checksum.
 
 use std::io;
 use std::pin::pin;
@@ -23,8 +23,8 @@ use crate::types::Message;
 use pb::chunk::Part;
 use pb::raft_client::RaftClient;
 
-/// Bytes of one chunk: small, because a sign of life waits for the end of the one that is being sent,
-/// and because each that is taken counts as progress.
+/// Size of a chunk in bytes. It is small because a ping waits for the current chunk, and because
+/// progress is measured in chunks.
 const CHUNK: usize = 64 << 10;
 
 /// Sends a snapshot to a peer on a connection of its own; returns when the peer has it on disk.
@@ -60,14 +60,14 @@ pub(super) async fn send(
             Ok(_) => Ok(()),
             Err(s) => Err(status::failure(addr, &s)),
         },
-        // Dropping the request resets the stream. NB: the HTTP stack of the peer may show that as
-        // an orderly end; it is the length in the header that tells a cut body from a whole one.
+        // Dropping the request resets the stream. The peer's HTTP stack may report that as a normal
+        // end, so the receiver detects a truncated body by its length.
         Ok(error) = failure => Err(lost(format!("reading the snapshot failed: {error}"))),
         () = stalled(progress, done, options) => Err(lost("the transfer stalled".to_owned())),
     }
 }
 
-/// Makes a connection for one call about a snapshot.
+/// Opens a connection for one snapshot call.
 ///
 /// # Errors
 /// `Unreachable`.
@@ -83,7 +83,7 @@ pub(super) async fn connect(
     Ok(dial::client(dialled.channel, options))
 }
 
-/// Ends when no chunk was taken for too long, or no answer came after the last.
+/// Returns when the transfer has stalled, or the response to the last chunk is overdue.
 async fn stalled(progress: Arc<Notify>, done: Arc<Notify>, options: &GrpcOptions) {
     let mut done = pin!(done.notified());
     loop {
@@ -116,7 +116,7 @@ fn chunks(outgoing: Outgoing) -> impl Stream<Item = pb::Chunk> + Send + 'static 
                     if let Some(broken) = out.broken.take() {
                         let _ = broken.send(error);
                     }
-                    // No orderly end: the sender resets the stream.
+                    // Do not end the stream normally: `send` resets it.
                     std::future::pending::<()>().await;
                 }
                 None => {
@@ -133,7 +133,7 @@ fn chunks(outgoing: Outgoing) -> impl Stream<Item = pb::Chunk> + Send + 'static 
     })
 }
 
-/// The body in the chunks that follow a start: exactly `size` bytes, or an error.
+/// Turns the chunks after the header into a body, which fails unless it has exactly `size` bytes.
 pub(crate) fn body(
     chunks: impl Stream<Item = Result<pb::Chunk, Status>> + Send + Unpin + 'static,
     size: u64,
@@ -178,10 +178,10 @@ async fn next(
         }
         Some(Some(Part::Data(data))) if data.is_empty() => invalid("an empty chunk".to_owned()),
         Some(Some(Part::Data(data))) if data.len() as u64 > left => {
-            invalid("the snapshot is longer than its header says".to_owned())
+            invalid("the snapshot is longer than the size in its header".to_owned())
         }
         Some(Some(Part::Data(data))) => Ok(Some(data)),
-        Some(Some(Part::Start(_))) => invalid("a second start".to_owned()),
+        Some(Some(Part::Start(_))) => invalid("a second snapshot header".to_owned()),
         Some(None) => invalid("a chunk without content".to_owned()),
     }
 }

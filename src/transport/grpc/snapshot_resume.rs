@@ -1,10 +1,11 @@
-//! What two nodes say to each other to resume a snapshot (R24).
+//! The exchange with which two nodes resume a snapshot transfer (R24).
 //!
-//! All of it travels in the metadata of the call `Snapshot`, as decimal numbers. The generated service and its
-//! messages are public, so a new call or field would break the programs that implement or construct them.
+//! The values travel as decimal numbers in the metadata of the `Snapshot` call. The generated
+//! service and its messages are public, so a new call or field would break programs that implement
+//! or construct them.
 //!
-//! A start without a message is the question how much the receiver holds. A release that cannot resume
-//! refuses it as malformed, before its handler sees a snapshot.
+//! A `SnapshotStart` without a message asks how much the receiver holds. A release that cannot
+//! resume refuses it as malformed, before its handler sees a snapshot.
 
 use std::str::FromStr;
 
@@ -43,8 +44,8 @@ pub(super) async fn ask(
     };
     match answer.map_err(|s| status::failure(&peer.addr, &s)) {
         Ok(answer) => {
-            let said = answer.metadata();
-            Ok(Held { bytes: number(said, OFFSET)?, crc32: number(said, CRC32)? })
+            let metadata = answer.metadata();
+            Ok(Held { bytes: number(metadata, OFFSET)?, crc32: number(metadata, CRC32)? })
         }
         Err(TransportError::Refused(Refusal::Malformed(_))) => Ok(Held::default()),
         Err(error) => Err(error),
@@ -59,7 +60,7 @@ pub(super) fn answer(held: Held) -> Response<pb::SnapshotReceived> {
     response
 }
 
-/// A request that says of which file its chunks are, and where they begin.
+/// Creates a request whose metadata has the file number and the offset.
 pub(super) fn request<T>(chunks: T, resume: Resume) -> Request<T> {
     let mut request = Request::new(chunks);
     request.metadata_mut().insert(FILE, resume.file.into());
@@ -67,19 +68,19 @@ pub(super) fn request<T>(chunks: T, resume: Resume) -> Request<T> {
     request
 }
 
-/// What a [`request`] says.
+/// Parses the metadata of a [`request`].
 ///
 /// # Errors
-/// `Malformed` if a value is no number.
-pub(super) fn read(said: &MetadataMap) -> Result<Resume, Refusal> {
-    Ok(Resume { file: number(said, FILE)?, offset: number(said, OFFSET)? })
+/// `Malformed` if a value is not a number.
+pub(super) fn read(metadata: &MetadataMap) -> Result<Resume, Refusal> {
+    Ok(Resume { file: number(metadata, FILE)?, offset: number(metadata, OFFSET)? })
 }
 
 /// 0 if the key is missing.
-fn number<T: FromStr + Default>(said: &MetadataMap, key: &str) -> Result<T, Refusal> {
-    let Some(value) = said.get(key) else { return Ok(T::default()) };
+fn number<T: FromStr + Default>(metadata: &MetadataMap, key: &str) -> Result<T, Refusal> {
+    let Some(value) = metadata.get(key) else { return Ok(T::default()) };
     let number = value.to_str().ok().and_then(|text| text.parse().ok());
-    number.ok_or_else(|| Refusal::Malformed(format!("{key} is no number")))
+    number.ok_or_else(|| Refusal::Malformed(format!("{key} is not a number")))
 }
 
 #[cfg(test)]
@@ -96,9 +97,9 @@ mod tests {
     #[test]
     fn an_offset_that_is_no_number_is_refused() {
         for text in ["", "-1", "seven", "18446744073709551616"] {
-            let mut said = MetadataMap::new();
-            said.insert(OFFSET, MetadataValue::from_static(text));
-            assert!(matches!(read(&said), Err(Refusal::Malformed(_))), "{text}");
+            let mut metadata = MetadataMap::new();
+            metadata.insert(OFFSET, MetadataValue::from_static(text));
+            assert!(matches!(read(&metadata), Err(Refusal::Malformed(_))), "{text}");
         }
     }
 }

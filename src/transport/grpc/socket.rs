@@ -1,7 +1,8 @@
-//! The socket of a connection that this node makes.
+//! The sockets of outgoing connections.
 //!
-//! It is connected before the HTTP stack sees it, and handed over once. Left to itself the stack would
-//! connect anew in the middle of a request, and nobody could tell whether that request was sent.
+//! A socket is connected first, and then passed to the HTTP stack exactly once. Otherwise the stack
+//! would reconnect in the middle of a request, and it would be unknown whether the request was
+//! sent.
 
 use std::future::{Ready, ready};
 use std::io;
@@ -26,7 +27,7 @@ const MAX_UNSENT: u32 = 128 << 10;
 /// Connects.
 ///
 /// # Errors
-/// The address, and what the system says.
+/// The address and the error of the operating system.
 pub(super) async fn connect(target: SocketAddr) -> Result<TcpStream, String> {
     open(target).await.map_err(|e| format!("{target}: {}", explain(&e)))
 }
@@ -45,7 +46,7 @@ pub(super) fn is_closed_by_peer(error: &io::Error) -> bool {
     )
 }
 
-/// An error in words. A lack of file descriptors must not read as a fault of the other end.
+/// Describes an error. A lack of file descriptors must not look like a fault of the peer.
 pub(super) fn explain(error: &io::Error) -> String {
     if is_out_of_files(error) {
         let remedy = if cfg!(unix) { "raise `ulimit -n`" } else { "close files or sockets" };
@@ -58,12 +59,12 @@ async fn open(target: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpStream::connect(target).await?;
     socket.set_nodelay(true)?;
     #[cfg(any(target_os = "linux", target_os = "android"))]
-    // Where the kernel does not know it, slow links have to do without.
+    // An old kernel lacks this option, which only helps on slow links.
     let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(MAX_UNSENT);
     Ok(socket)
 }
 
-/// Gives its connection away once.
+/// A connector that returns its connection once, and fails afterwards.
 pub(super) struct Once(Option<Observed>);
 
 impl Once {
@@ -74,7 +75,7 @@ impl Once {
 
 impl Service<Uri> for Once {
     type Response = TokioIo<Observed>;
-    /// This type tells the caller that its request was not sent.
+    /// The caller concludes from this type that its request was not sent.
     type Error = ConnectError;
     type Future = Ready<Result<Self::Response, ConnectError>>;
 
@@ -83,7 +84,7 @@ impl Service<Uri> for Once {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let lost = || ConnectError("the connection was lost before".into());
+        let lost = || ConnectError("the connection was lost before the request was sent".into());
         ready(self.0.take().map(TokioIo::new).ok_or_else(lost))
     }
 }

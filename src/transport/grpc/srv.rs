@@ -1,7 +1,7 @@
 //! Looks up SRV records, which the resolver of the standard library cannot do.
 //!
-//! It uses the DNS servers, search domains and timeouts of `/etc/resolv.conf`, or on Windows those of
-//! the network adapters. It caches nothing, and ignores priorities and weights, because a node
+//! It uses the DNS servers, search domains and timeouts of `/etc/resolv.conf`, or on Windows those
+//! of the network adapters. It caches nothing, and ignores priorities and weights, because a node
 //! contacts every target.
 
 use std::io;
@@ -20,19 +20,19 @@ use tokio::time::timeout;
 use super::socket::explain;
 
 const PORT: u16 = 53;
-/// If a server has not answered within this time, the next one is asked, too. The first answer counts.
+/// Delay before the next server is queried in parallel. The first response is used.
 const STAGGER: Duration = Duration::from_millis(700);
-/// The highest `options timeout` that counts, in seconds, as in resolv.conf(5).
+/// Upper limit of `options timeout`, in seconds, as in resolv.conf(5).
 const MAX_TIMEOUT: u32 = 30;
-/// The highest `options attempts` that counts.
+/// Upper limit of `options attempts`.
 const MAX_ATTEMPTS: u32 = 5;
-/// The most machines that one name gives. The rest is left out.
+/// Maximum targets per name. Further ones are ignored.
 const MAX_TARGETS: usize = 256;
 
-/// The machines that the SRV records of a name list, as `host:port`; at least one.
+/// Returns the targets of the name's SRV records as `host:port`, at least one.
 ///
 /// # Errors
-/// In words: the name has no such records, or no server answers.
+/// The name has no SRV records, or no server responds.
 pub(super) async fn lookup(name: &str) -> Result<Vec<String>, String> {
     let text = crate::tasks::blocking(system_settings).await??;
     // The system's resolver skips unknown lines, too.
@@ -98,11 +98,11 @@ fn full_names(name: &str, settings: &resolv_conf::Config) -> Vec<String> {
 }
 
 struct Resolver {
-    /// The one that has answered last comes first.
+    /// The server that responded last comes first.
     servers: Vec<SocketAddr>,
-    /// For each exchange over UDP, and for each over TCP.
+    /// The timeout of each UDP or TCP exchange.
     timeout: Duration,
-    /// How often each server is asked for one name, at most.
+    /// Maximum queries per server and name.
     attempts: u32,
 }
 
@@ -114,7 +114,7 @@ impl Resolver {
                 servers.push(SocketAddr::new(server.into(), PORT));
                 continue;
             };
-            // The system turns the name of the interface into its number, without DNS.
+            // The system converts the interface name to its index, without DNS.
             match tokio::net::lookup_host((format!("{ip}%{interface}"), PORT)).await {
                 Ok(found) => servers.extend(found.take(1)),
                 Err(e) => {
@@ -129,7 +129,8 @@ impl Resolver {
         Ok(Self { servers, timeout, attempts: settings.attempts.clamp(1, MAX_ATTEMPTS) })
     }
 
-    /// The machines behind the first of these names that has any. `given`: the name without a search domain.
+    /// Returns the targets of the first name that has any. `given` is the name without a search
+    /// domain.
     async fn search(mut self, given: &str, names: &[String]) -> Result<Vec<String>, String> {
         let (mut failure, mut only_given) = (None, false);
         for name in names {
@@ -140,7 +141,8 @@ impl Resolver {
                 Ok(targets) if targets.is_empty() => {}
                 Ok(targets) => return Ok(targets),
                 Err(reason) => {
-                    // This search domain may have records, and the next one could lead to another cluster.
+                    // This search domain may have records, and the next one could belong to another
+                    // cluster.
                     only_given |= name != given;
                     failure.get_or_insert(reason);
                 }
@@ -149,7 +151,8 @@ impl Resolver {
         Err(failure.unwrap_or_else(|| "it has no SRV records".to_owned()))
     }
 
-    /// The first answer of any server. Empty: the name has no records, or all servers refuse it.
+    /// Returns the first response of any server. It is empty if the name has no records, or all
+    /// servers refuse the query.
     async fn ask_all(&mut self, name: &str) -> Result<Vec<String>, String> {
         let (servers, limit) = (self.servers.clone(), self.timeout);
         let mut next = (0..self.attempts).flat_map(move |_| servers.clone());
@@ -173,7 +176,7 @@ impl Resolver {
     }
 }
 
-/// None if the server refuses to look this name up.
+/// Returns `None` if the server refuses the query.
 async fn ask(server: SocketAddr, name: &str, limit: Duration) -> io::Result<Option<Vec<String>>> {
     let mut id = [0; 2];
     getrandom::fill(&mut id).map_err(|e| io::Error::other(e.to_string()))?;
@@ -188,10 +191,12 @@ async fn ask(server: SocketAddr, name: &str, limit: Duration) -> io::Result<Opti
     }
     let answer = Packet::parse(&answer).map_err(io::Error::other)?;
     match answer.rcode() {
-        _ if answer.id() != query.id() => Err(io::Error::other("it answers another question")),
+        _ if answer.id() != query.id() => {
+            Err(io::Error::other("the response does not match the query"))
+        }
         RCODE::NoError | RCODE::NameError => Ok(Some(targets(&answer))),
         RCODE::Refused => Ok(None),
-        code => Err(io::Error::other(format!("it answers {code:?}"))),
+        code => Err(io::Error::other(format!("it returned {code:?}"))),
     }
 }
 

@@ -1,6 +1,7 @@
-//! What is known about a connection that this node has made, after the HTTP stack has taken its socket.
+//! Observes an outgoing connection after the HTTP stack has taken its socket.
 //!
-//! The stack does not report that an unused connection has ended, and often reports a failure without its cause.
+//! The stack does not report that an unused connection has ended, and often reports a failure
+//! without its cause.
 
 use std::future::pending;
 use std::io;
@@ -20,16 +21,17 @@ use crate::transport::TransportError;
 
 /// A connection is replaced at least this long before a certificate of it expires.
 const RETIRE_MIN: Duration = Duration::from_secs(1);
-/// Up to so many milliseconds are added at random, so that the connections of a node are not replaced all at once.
+/// Maximum random extra time in milliseconds, so that a node does not replace all its connections
+/// at once.
 const RETIRE_JITTER_MS: u32 = 3000;
 
 /// The peer refused this node's certificate, so it has read nothing from the connection.
 #[derive(Debug, thiserror::Error)]
-#[error("the other node refuses the certificate of this one: {0}")]
+#[error("the other node refuses this node's certificate: {0}")]
 #[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only TLS constructs it"))]
 pub(super) struct CertificateRefused(pub(super) &'static str);
 
-/// See the module.
+/// The observed state of one outgoing connection.
 #[derive(Debug)]
 pub(super) struct State {
     /// When bytes were last received.
@@ -41,12 +43,12 @@ pub(super) struct State {
 }
 
 impl State {
-    /// `time_left`: until a certificate of the connection expires.
+    /// `time_left` is the time until a certificate of the connection expires.
     pub(super) fn new(time_left: Option<Duration>) -> Self {
         let now = Instant::now();
         let jitter =
             Duration::from_millis(getrandom::u32().map_or(0, |n| n % RETIRE_JITTER_MS).into());
-        // A connection that is made this late replaces another one: the certificate was not renewed.
+        // A connection made this late is already the replacement: the certificate was not renewed.
         let latest = RETIRE_MIN * 2 + Duration::from_millis(RETIRE_JITTER_MS.into());
         let left = time_left.filter(|left| *left > latest);
         Self {
@@ -57,15 +59,16 @@ impl State {
         }
     }
 
-    /// Whether a new request may use the connection: it is open, not about to expire, and has not been silent
-    /// for longer than this.
+    /// Whether a new request may use the connection: it is open, not about to expire, and has not
+    /// been silent for longer than this.
     pub(super) fn is_usable(&self, max_silence: Duration) -> bool {
         !self.closed.load(Ordering::Relaxed)
             && lock(&self.heard).elapsed() <= max_silence
             && self.retires.is_none_or(|retires| Instant::now() < retires)
     }
 
-    /// Waits until the connection is to be replaced, because a certificate of it is about to expire.
+    /// Waits until the connection is to be replaced, because a certificate of it is about to
+    /// expire.
     pub(super) async fn retired(&self) {
         match self.retires {
             Some(retires) => sleep_until(retires).await,
@@ -78,7 +81,8 @@ impl State {
         self.failure.get().map(|(reason, _)| reason.as_str())
     }
 
-    /// The error of a request, with the error of the socket as its reason if there is one.
+    /// Replaces the reason of a request's error by the socket's error, if there is one. If the peer
+    /// refused the certificate, the request was not processed, and the error becomes `Unreachable`.
     pub(super) fn explain(&self, error: TransportError) -> TransportError {
         let Some((reason, is_refusal)) = self.failure.get().cloned() else { return error };
         match error {
@@ -93,7 +97,7 @@ impl State {
     }
 
     fn fail(&self, error: io::Error) -> io::Error {
-        // An end without a TLS alert is how a process that stops closes its connections.
+        // A process that stops closes its connections without a TLS alert, so that is not a cause.
         if error.kind() != io::ErrorKind::UnexpectedEof {
             let is_refusal = error.get_ref().is_some_and(|e| e.is::<CertificateRefused>());
             self.failure.get_or_init(|| (error.to_string(), is_refusal));
@@ -115,8 +119,9 @@ impl Observed {
         (Self { io, state: state.clone() }, state)
     }
 
-    /// With TLS 1.3, a server refuses a certificate after the client's handshake. A write can then fail
-    /// before the alert with the reason was read. The socket is broken, so this reads a bounded rest.
+    /// With TLS 1.3, a server refuses a certificate after the client's handshake. A write can then
+    /// fail before the alert with the reason was read. The socket is broken, so this reads a
+    /// bounded rest.
     fn written<T>(&mut self, cx: &mut Context<'_>, wrote: io::Result<T>) -> Poll<io::Result<T>> {
         let Err(error) = wrote else { return Poll::Ready(wrote) };
         if !is_closed_by_peer(&error) {

@@ -1,7 +1,7 @@
-//! Refusals and failures as gRPC statuses, and back.
+//! Converts refusals and failures to and from gRPC statuses.
 //!
-//! A [`Refusal`] travels in the details of a status, so that the peer gets the same value; a
-//! status without such details says only that the connection or the peer failed.
+//! A [`Refusal`] travels in the details of a status, so the peer gets the same value. A status
+//! without such details means only that the connection or the peer failed.
 
 use std::error::Error;
 
@@ -13,7 +13,7 @@ use crate::pb;
 use crate::transport::convert::{self, clip};
 use crate::transport::{Refusal, TransportError};
 
-/// The status that tells this refusal.
+/// Converts a refusal into a status.
 pub(crate) fn refuse(refusal: Refusal) -> Status {
     let code = match &refusal {
         Refusal::Protocol { .. } | Refusal::Receiver(_) => Code::FailedPrecondition,
@@ -36,7 +36,7 @@ pub(crate) fn refusal(status: &Status) -> Option<Refusal> {
     convert::refusal_from_wire(pb::Refusal::decode(status.details()).ok()?)
 }
 
-/// What a failed request to `addr` means.
+/// Classifies a failed request to `addr`.
 pub(super) fn failure(addr: &str, status: &Status) -> TransportError {
     if let Some(refusal) = refusal(status) {
         return TransportError::Refused(refusal);
@@ -48,10 +48,10 @@ pub(super) fn failure(addr: &str, status: &Status) -> TransportError {
     TransportError::Lost { addr: addr.to_owned(), reason }
 }
 
-/// Whether the peer surely did nothing: the connection could not be made; it ended while the request
-/// waited for its turn; or the peer said, by HTTP/2, that it has not processed it (RFC 9113, section
-/// 8.7): it refused the stream, or named an earlier one as the last when it went away. The streams up
-/// to that one may have been processed, and get another error when they break.
+/// Whether the peer is known not to have processed the request:
+/// - the connection could not be made, or it ended while the request was still queued; or
+/// - the peer refused the stream, or its GOAWAY named an earlier stream as the last (RFC 9113,
+///   section 8.7). Streams up to that one may have been processed, and fail with another error.
 fn is_unprocessed(status: &Status) -> bool {
     has_cause(status, |error| {
         error.is::<tonic::ConnectError>()
@@ -61,7 +61,8 @@ fn is_unprocessed(status: &Status) -> bool {
     })
 }
 
-/// Whether the peer refused this stream alone, because there were too many: the connection lives.
+/// Whether the peer refused only this stream because of its stream limit. The connection stays
+/// usable.
 pub(super) fn is_refused_stream(status: &Status) -> bool {
     has_cause(status, is_refusal_of_a_stream)
 }
@@ -83,14 +84,14 @@ fn has_cause(status: &Status, is_it: impl Fn(&(dyn Error + 'static)) -> bool) ->
     false
 }
 
-/// A status in words.
+/// Describes a status for an error message.
 pub(super) fn describe(status: &Status) -> String {
     if let Some(reason) = status.source().and_then(tls::ended) {
         return reason;
     }
     if status.code() == Code::OutOfRange {
         return format!(
-            "{}: the other node takes no message of that size; raise max_entry_size there, or run the \
+            "{}: the message is too large for the other node; raise max_entry_size there, or run the \
              same release on both",
             status.message()
         );
@@ -108,7 +109,7 @@ pub(super) fn describe(status: &Status) -> String {
     append_causes(text, status.source())
 }
 
-/// An error and its causes in one line, without repeating what a cause already says.
+/// Joins an error and its causes into one line, without repetitions.
 pub(super) fn chain(error: &dyn Error) -> String {
     append_causes(error.to_string(), error.source())
 }

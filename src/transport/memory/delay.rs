@@ -1,4 +1,4 @@
-//! Messages that take their time.
+//! Holds delayed messages until they are due.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,13 +13,13 @@ use super::{deliver, lock};
 use crate::tasks::Task;
 use crate::types::{Message, RaftId};
 
-/// Messages on their way to one peer, delivered by a task that ends with it.
+/// The messages in transit to one peer. Dropping it ends the task that delivers them.
 pub(super) struct DelayQueue {
     shared: Arc<Shared>,
     task: AbortHandle,
 }
 
-/// What the flight shares with its task.
+/// The state that the queue shares with its task.
 #[derive(Default)]
 struct Shared {
     queue: Mutex<Queue>,
@@ -29,7 +29,7 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     waiting: BTreeMap<(Instant, u64), (Listener, Message)>,
-    /// Later messages do not leave before this.
+    /// Later messages are not delivered before this time.
     last: Option<Instant>,
     count: u64,
 }
@@ -40,7 +40,7 @@ impl Drop for DelayQueue {
     }
 }
 
-/// A way from one address to another, for messages `from` -> `to`.
+/// The addresses and raft ids of a sender and a receiver.
 pub(super) struct Route {
     pub(super) network: MemoryNetwork,
     pub(super) here: String,
@@ -50,7 +50,7 @@ pub(super) struct Route {
 }
 
 impl DelayQueue {
-    /// Messages on this way are delivered as they are due, until the flight is dropped.
+    /// Starts the task that delivers messages when they are due.
     pub(super) fn start(route: Route) -> Self {
         let shared = Arc::<Shared>::default();
         let there = shared.clone();
@@ -60,7 +60,7 @@ impl DelayQueue {
                 let Some(listener) = route.network.route(&route.here, &route.there) else {
                     continue;
                 };
-                // What was on its way when the link was cut, or the peer restarted, is lost.
+                // Messages that were in transit during a cut or a restart of the peer are lost.
                 let messages =
                     due.into_iter().filter(|(then, _)| then.same(&listener)).map(|(_, m)| m);
                 deliver(&listener, route.from, route.to, messages.collect());
@@ -69,12 +69,12 @@ impl DelayQueue {
         Self { shared, task: tokio::spawn(deliveries).abort_handle() }
     }
 
-    /// Whether nothing is on its way.
+    /// Whether no message is in transit.
     pub(super) fn is_empty(&self) -> bool {
         lock(&self.shared.queue).waiting.is_empty()
     }
 
-    /// Takes messages, each with its delay and whether it may be overtaken.
+    /// Queues messages, each with its delay and whether it may be overtaken.
     pub(super) fn push(&self, listener: &Listener, messages: Vec<((Duration, bool), Message)>) {
         let now = Instant::now();
         let mut queue = lock(&self.shared.queue);
@@ -94,7 +94,7 @@ impl DelayQueue {
 }
 
 impl Shared {
-    /// The next messages that are due.
+    /// Waits for the next messages that are due.
     async fn due(&self) -> Vec<(Listener, Message)> {
         loop {
             let first = lock(&self.queue).waiting.first_key_value().map(|((at, _), _)| *at);

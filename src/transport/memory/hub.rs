@@ -1,5 +1,4 @@
-//! What connects the ends of a memory network: who serves where, which links are cut, and what
-//! befalls a message.
+//! The shared state of a memory network: the listeners, the cut links and the injected faults.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,22 +11,22 @@ use super::lock;
 use crate::rng::Rng;
 use crate::transport::Handler;
 
-/// A message that is reordered is held back by up to this much more.
+/// The maximum extra delay of a reordered message.
 const REORDER: Duration = Duration::from_millis(10);
 
-/// What happens to messages on every link. Streams of snapshots and requests are delayed and cut,
-/// but not dropped, duplicated or reordered, as on a real connection.
+/// The faults of every link. Snapshots and requests are delayed, but not dropped, duplicated or
+/// reordered, as on a real connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
     /// The shortest delay.
     pub min_delay: Duration,
-    /// The longest.
+    /// The longest delay.
     pub max_delay: Duration,
-    /// Of a hundred messages, so many are lost.
+    /// The percentage of messages that are lost.
     pub drop_percent: u8,
-    /// Of a hundred messages, so many arrive twice.
+    /// The percentage of messages that arrive twice.
     pub duplicate_percent: u8,
-    /// Of a hundred messages, so many may be overtaken by later ones.
+    /// The percentage of messages that later ones may overtake.
     pub reorder_percent: u8,
 }
 
@@ -40,9 +39,9 @@ pub struct MemoryNetwork {
 pub(super) struct Hub {
     random: Rng,
     faults: Faults,
-    /// Directed: from, to.
+    /// The cut links, as (from, to).
     cuts: BTreeSet<(String, String)>,
-    /// How often each link was cut: what was sent before the last time is lost.
+    /// How often each link was cut. Messages sent before the latest cut are lost.
     cut_times: LiteMap<(String, String), u64>,
     pub(super) listeners: LiteMap<String, Listener>,
     pub(super) runs: u64,
@@ -51,16 +50,16 @@ pub(super) struct Hub {
 #[derive(Clone)]
 pub(super) struct Listener {
     pub(super) handler: Arc<dyn Handler>,
-    /// Told apart from an earlier handler at the same address.
+    /// Distinguishes this listener from earlier ones at the same address.
     pub(super) run: u64,
-    /// How often the way to it was cut.
+    /// How often the link to it was cut.
     pub(super) cuts: u64,
-    /// How often it has changed its peers.
+    /// How often it has called `set_peers`.
     pub(super) peer_changes: u64,
 }
 
 impl Listener {
-    /// Whether the way is still the one that it was: nothing was cut or restarted since.
+    /// Whether there was no cut and no restart between the two.
     pub(super) fn same(&self, other: &Self) -> bool {
         (self.run, self.cuts) == (other.run, other.cuts)
     }
@@ -78,7 +77,7 @@ impl fmt::Debug for MemoryNetwork {
 }
 
 impl MemoryNetwork {
-    /// A network without faults; those to come are drawn from this seed.
+    /// Creates a network without faults. The seed determines the faults that are injected later.
     pub fn new(seed: u64) -> Self {
         let hub = Hub {
             random: Rng::new(seed),
@@ -97,7 +96,7 @@ impl MemoryNetwork {
         self.cut_one_way(b, a);
     }
 
-    /// Nothing of `from` reaches `to` any more; the other way stays open.
+    /// Cuts the link from `from` to `to`. The other direction stays open.
     pub fn cut_one_way(&self, from: &str, to: &str) {
         let link = (from.to_owned(), to.to_owned());
         let mut hub = self.hub();
@@ -105,14 +104,15 @@ impl MemoryNetwork {
         hub.cuts.insert(link);
     }
 
-    /// Mends the link between two addresses, both ways.
+    /// Restores the link between two addresses, in both directions.
+    #[doc(alias = "repair", alias = "reconnect")]
     pub fn mend(&self, a: &str, b: &str) {
         let mut hub = self.hub();
         hub.cuts.remove(&(a.to_owned(), b.to_owned()));
         hub.cuts.remove(&(b.to_owned(), a.to_owned()));
     }
 
-    /// Mends every link and ends all other faults.
+    /// Restores every link and removes all other faults.
     pub fn heal(&self) {
         let mut hub = self.hub();
         hub.cuts.clear();
@@ -153,7 +153,7 @@ impl Hub {
         self.faults.min_delay + up_to(&mut self.random, spread)
     }
 
-    /// When each copy of a message leaves the network, and whether it may be overtaken.
+    /// For each copy of a message, draws its delay and whether it may be overtaken.
     pub(super) fn draw_delays(&mut self) -> Vec<(Duration, bool)> {
         let faults = self.faults;
         if happens(&mut self.random, faults.drop_percent) {

@@ -165,7 +165,7 @@ async fn delays_keep_the_order_and_a_cut_loses_what_is_on_its_way() {
     one.transport.send(appends(51..=51));
     network.cut("n1", "n2");
     network.mend("n1", "n2");
-    // It would have arrived by now: there is no other sign of what does not. The clock is paused.
+    // The clock is paused, so anything that was not lost has arrived after this.
     sleep(max_delay * 2).await;
     network.set_faults(Faults::default());
     one.transport.send(appends(52..=52));

@@ -1,8 +1,9 @@
-//! Cuts what a socket delivers into frames. The entries of the log stay in the memory that they were read into.
+//! Splits the bytes of a socket into frames. Log entries stay in the buffer that they were read
+//! into.
 //!
 //! Invariants:
-//! - No memory is taken for a frame above the limit.
-//! - At most [`READ_AHEAD`] bytes of a frame are copied, if it does not fit where it began.
+//! - No memory is allocated for a frame above the limit.
+//! - At most [`READ_AHEAD`] bytes of a frame are copied, if it does not fit into its first buffer.
 
 use std::io;
 use std::pin::pin;
@@ -16,19 +17,19 @@ use super::Duplex;
 
 /// The bytes before the body of a frame: its kind and its length.
 pub(super) const HEADER: usize = 5;
-/// How many bytes are read beyond the frame that has begun.
+/// How many bytes are read beyond the current frame.
 const READ_AHEAD: usize = 16 << 10;
-/// Small frames share buffers of so many bytes.
+/// Size of the buffers that small frames share, in bytes.
 const SHARED: usize = 128 << 10;
-/// A frame of more bytes gets a buffer of its own, so that little of a shared one is wasted.
+/// A frame above this size gets its own buffer, so that little of a shared one is wasted.
 const LARGE: usize = 32 << 10;
 
-/// See the module documentation.
+/// The receive buffers of a connection.
 pub(super) struct Input {
-    /// The most bytes of a body.
+    /// Maximum size of a body, in bytes.
     pub(super) limit: usize,
     shared: BytesMut,
-    /// Kind and length of the frame whose header was taken.
+    /// Kind and length of the current frame, once its header is parsed.
     begun: Option<(u8, usize)>,
     /// Its body so far, if it is large.
     large: BytesMut,
@@ -43,10 +44,10 @@ impl Input {
         self.begun.is_some()
     }
 
-    /// Kind and body of the next frame. None: more must be read.
+    /// Returns the kind and body of the next frame, or `None` if more bytes are needed.
     ///
     /// # Errors
-    /// `OutOfRange` if it is above the limit.
+    /// `OutOfRange` if the frame is above the limit.
     pub(super) fn next(&mut self) -> Result<Option<(u8, Bytes)>, Status> {
         if self.begun.is_none() && self.shared.len() >= HEADER {
             let (kind, length) = (self.shared.get_u8(), self.shared.get_u32_le() as usize);

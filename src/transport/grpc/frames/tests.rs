@@ -75,7 +75,7 @@ async fn a_silent_end_is_given_up_and_an_idle_one_is_not() {
     timeout(100 * SECOND, both).await.unwrap_err();
     near.push(chunk(1000));
     let ended = timeout(KEEPALIVE.0 + KEEPALIVE.1, near.flush()).await.unwrap();
-    assert_eq!(ended.unwrap_err().message(), "the peer fell silent");
+    assert_eq!(ended.unwrap_err().message(), "the peer stopped responding");
 }
 
 #[tokio::test(start_paused = true)]

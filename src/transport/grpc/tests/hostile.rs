@@ -1,4 +1,4 @@
-//! Strangers, garbage and liars: the node serves on.
+//! The node keeps serving despite unknown clients, invalid bytes and forged senders.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::pb;
 use crate::transport::recorder::{append, arrived, snapshot, until};
 use crate::transport::{Refusal, convert};
 
-/// Longer than anything takes that works.
+/// Longer than any successful operation takes.
 const LONG: Duration = Duration::from_secs(60);
 
 /// Sends bytes as they are.
@@ -132,7 +132,7 @@ async fn garbage_in_place_of_a_message_is_malformed() {
             Err(status) => status,
         };
         let Some(Refusal::Malformed(reason)) = refusal(&status) else { panic!("{status:?}") };
-        // Refused by the codec, before anything was made of it.
+        // The codec refuses it before decoding.
         assert!(reason.contains("bytes in memory"), "{reason}");
     }
     serves(&mut two).await;
@@ -233,7 +233,7 @@ async fn a_newer_stream_of_a_lane_ends_the_older_one() {
     let options = GrpcOptions::default();
     let mut streams = Vec::new();
     for lane in [1, 2, 1] {
-        // A connection each: one of them was abandoned, with messages still on their way.
+        // Two connections: one was abandoned with messages still in transit.
         let channel = dial::connect(light(&two.addr), &options).await.unwrap().channel;
         let mut client = dial::client(channel, &options);
         let (batches, request) = tokio::sync::mpsc::unbounded_channel();
@@ -247,7 +247,7 @@ async fn a_newer_stream_of_a_lane_ends_the_older_one() {
         messages: vec![convert::to_wire(append(1, 2, index, 1))],
         ..pb::Batch::default()
     };
-    // Whether it arrives or not, nobody is told of it any more.
+    // Even if it arrives, it does not reach the handler.
     let _ = streams[0].0.send(late(1));
     assert_eq!(streams[0].1.message().await.unwrap_err().code(), Code::Aborted);
     streams[1].0.send(late(2)).unwrap();
@@ -256,8 +256,8 @@ async fn a_newer_stream_of_a_lane_ends_the_older_one() {
     assert_eq!(arrived(&mut two.events, 1).await, [3]);
 }
 
-/// Rule: a peer holds one connection per lane, not all that it ever opened. The far end of the older
-/// one lives and answers every sign of life here, so that nothing but the newer one ends it.
+/// A peer holds one connection per lane. The client of the older one answers every ping, so only
+/// the newer stream can end it.
 #[tokio::test]
 async fn a_newer_stream_closes_the_connection_of_the_older_one() {
     const AGES: Duration = Duration::from_secs(10_000);
@@ -305,7 +305,7 @@ async fn a_flood_of_half_open_connections_is_bounded_and_ends() {
     serves(&mut two).await;
     for mut io in strangers {
         let mut rest = Vec::new();
-        // Hung up on: an end or a reset, not silence.
+        // The server closes or resets the connection.
         let _ = io.read_to_end(&mut rest).await;
     }
 }
@@ -322,7 +322,7 @@ async fn a_used_connection_outlives_the_handshake_timeout() {
     one.knows(1, &[&two]);
     one.transport.send(vec![append(1, 2, 1, 1)]);
     arrived(&mut two.events, 1).await;
-    // Strangers come and are hung up on one after the other: several timeouts pass.
+    // Unknown clients connect and are disconnected one after the other, so several timeouts pass.
     for _ in 0..4 {
         let mut io = TcpStream::connect(&two.addr).await.unwrap();
         let _ = io.read_to_end(&mut Vec::new()).await;

@@ -51,8 +51,8 @@ async fn a_kept_connection_that_broke_is_made_anew() {
     assert_eq!(done(&answer), Some(2));
 }
 
-/// Rule: requests to one node share a connection, also when none is open yet. The other node serves
-/// one only, and answers nothing: a second one would wait for ever.
+/// Requests to one node share a connection, even if none is open yet. The server allows only one
+/// connection and never responds, so a second one would wait forever.
 #[tokio::test]
 async fn many_requests_at_once_open_one_connection() {
     const REQUESTS: usize = 40;
@@ -104,7 +104,7 @@ async fn an_address_that_does_not_resolve_says_so() {
     }
 }
 
-/// Carries a mounted transport in a server of the user's, and gives its address.
+/// Serves a mounted transport in a user's server, and returns its address.
 async fn carry(mounted: &GrpcTransport) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();

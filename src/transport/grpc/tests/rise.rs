@@ -1,4 +1,4 @@
-//! What a rise of the protocol version does to open links.
+//! The effect of a protocol upgrade on open links.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 

@@ -113,11 +113,11 @@ async fn a_peer_that_connects_to_us_is_tried_at_once() {
 
     let mut two = node_at(&addr, 2, GrpcOptions::default(), |_| {});
     two.transport.set_peers(peers(2, &[(1, &one.addr)]));
-    // Only the visit of node 2 makes node 1 try again before tomorrow.
+    // With a backoff of a day, only a connection from node 2 makes node 1 retry.
     assert_eq!(until(&mut two.events, admitted).await, 1);
 }
 
-/// A process that starts again at another IP leaves nobody at the old one who could end a connection.
+/// If a process restarts at another IP address, nothing at the old one closes the connection.
 #[tokio::test]
 async fn a_lane_begins_anew_when_a_newer_start_of_the_peer_connects() {
     let day = Duration::from_secs(86_400);
@@ -149,7 +149,7 @@ async fn a_lane_to_the_newest_start_of_a_peer_stays() {
     let (mut one, mut two) = pair();
     one.transport.send(vec![append(1, 2, 1, 1), heartbeat(1, 2, 2)]);
     arrived(&mut two.events, 2).await;
-    // The same start, though not through the transport that would tell of its own new peers.
+    // The same boot, without the transport, which would report its own new peers.
     let speaks = node(2);
     speaks.transport.set_peers(peers(2, &[(1, &one.addr)]));
     speaks.transport.send(vec![append(2, 1, 1, 1), heartbeat(2, 1, 2)]);
@@ -223,7 +223,7 @@ async fn refusals_arrive_typed() {
     }
 }
 
-/// The last that it heard may be older than its removal, and its streams have stood since before.
+/// Its streams were opened before its removal, and its log may not contain the removal.
 #[tokio::test]
 async fn one_that_is_removed_while_it_is_connected_is_told_so_and_need_not_speak() {
     let mut handler = None;
@@ -240,7 +240,7 @@ async fn one_that_is_removed_while_it_is_connected_is_told_so_and_need_not_speak
     assert_eq!(until(&mut one.events, refused).await, (2, Refusal::Removed(10)));
 }
 
-/// Admits everybody, as somebody else.
+/// Admits every peer, but responds with the identity of another node.
 struct Impostor(Recorder);
 
 #[async_trait]
@@ -409,7 +409,7 @@ async fn freezer(to: String) -> (String, tokio::sync::watch::Sender<bool>) {
     (addr, freeze)
 }
 
-/// A sign of life that is asked for never: a deadline that no clock holds.
+/// A keep-alive interval that would overflow the clock.
 #[tokio::test]
 async fn a_keepalive_without_end_stops_nobody() {
     let (keepalive_interval, keepalive_timeout) = (Duration::MAX, Duration::MAX);

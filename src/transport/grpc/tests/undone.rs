@@ -1,4 +1,4 @@
-//! Requests with which the other end surely did nothing: they are sent again, or told as not done.
+//! Requests that the peer did not process are retried, or reported as not applied.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -30,7 +30,7 @@ fn frame(kind: u8, stream: u32, payload: &[u32]) -> Vec<u8> {
     frame
 }
 
-/// The far end of a connection, frame by frame.
+/// The server end of a connection, frame by frame.
 struct Far(TcpStream);
 
 impl Far {
@@ -61,8 +61,8 @@ impl Far {
     }
 }
 
-/// Before it has said anything, nobody knows how many streams the other end takes. This one is
-/// connected to, and serves only once it has been asked.
+/// A client does not know the stream limit before the server's settings arrive. This server accepts
+/// the connection, but starts serving only after the requests were sent.
 #[tokio::test]
 async fn more_requests_than_a_fresh_connection_takes_are_all_answered() {
     let one = node(1);
@@ -101,14 +101,15 @@ async fn a_stream_that_is_refused_again_and_again_is_known_to_be_undone() {
     }
 }
 
-/// It says which stream was the last that it has looked at.
+/// Sends a GOAWAY with the last stream that it has processed.
 #[tokio::test]
 async fn a_request_that_an_end_goes_away_from_is_sent_again_or_unknown() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let asked = AtomicUsize::new(0);
     let far = async {
-        // Nothing of the first connection was looked at. On the next one the request was, perhaps.
+        // Nothing on the first connection was processed. On the second one, the request may have
+        // been.
         for looked_at in [false, true] {
             let mut far = Far::accept(&listener).await;
             let stream = far.request().await;
@@ -135,7 +136,7 @@ async fn a_request_on_a_kept_connection_that_has_ended_gets_a_new_one() {
     let (kept, mut far) = tokio::join!(one.transport.channel(&addr, until), Far::accept(&listener));
     drop(kept.unwrap());
     far.0.shutdown().await.unwrap();
-    // The caller closes its end when it has seen that. A reset says the same.
+    // The client closes its end after reading that. A reset means the same.
     let _ = far.0.read_to_end(&mut Vec::new()).await;
     tokio::select! {
         answer = one.transport.call(&addr, info(), LONG) => panic!("{answer:?}"),

@@ -1,6 +1,7 @@
 //! Verifies certificate chains against the trusted CAs, and finds out when they expire.
 //!
-//! The time is always an argument. As in the handshake, the dates of a trusted CA do not affect the result.
+//! The time is always an argument. As in the handshake, the dates of a trusted CA do not affect the
+//! result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -112,8 +113,8 @@ impl Trust {
         }
     }
 
-    /// The certificates that a chain needs to verify at this time, and the one whose expiry ends it. A file may
-    /// hold others, such as the predecessor of an intermediate certificate.
+    /// The certificates that a chain needs to verify at this time, and the one whose expiry ends
+    /// it. A file may hold others, such as the predecessor of an intermediate certificate.
     pub(super) fn needed(&self, chain: &[Certificate], at: Time) -> Vec<Certificate> {
         let fails = |chain: &[Certificate], at| self.verify(chain, Role::Client, at).is_err();
         let ends = chain.iter().map(|certificate| certificate.not_after);

@@ -1,8 +1,11 @@
-//! Reads the three files of `Config::tls`, and decides which of their contents a running node takes.
+//! Reads the three files of `Config::tls`, and decides which of their contents a running node
+//! takes.
 //!
 //! Invariants:
-//! - a renewal never replaces a working certificate or CA file by one with which peers would refuse this node;
-//! - a bad certificate does not hold back a good CA file, and a bad CA file does not hold back a good certificate;
+//! - a renewal never replaces a working certificate or CA file by one with which peers would refuse
+//!   this node;
+//! - a bad certificate does not hold back a good CA file, and a bad CA file does not hold back a
+//!   good certificate;
 //! - no error quotes a file, or a path that is itself a key.
 
 use std::fs::File;
@@ -37,7 +40,7 @@ pub(super) struct Files {
     cert: Result<Vec<u8>, String>,
     key: Result<Vec<u8>, String>,
     ca: Result<Vec<u8>, String>,
-    /// A read failed for lack of file descriptors, which says nothing about the files.
+    /// A read failed for lack of file descriptors, so the files themselves may be fine.
     pub(super) out_of_files: bool,
 }
 
@@ -145,7 +148,8 @@ pub(super) struct Loaded {
     pub(super) trust: Arc<Trust>,
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
-    /// Why the identity is not that of a node. A program that only sends requests can use it anyway.
+    /// An error if the identity is not valid for a node. A program that only sends requests can
+    /// still use it.
     pub(super) validity: Result<Validity, String>,
     /// The file `ca` has a revocation list, which has no effect.
     pub(super) has_revocation_list: bool,
@@ -180,12 +184,13 @@ impl Requirements<'_> {
         Ok(Loaded { source: Some(files.clone()), has_revocation_list, ..loaded })
     }
 
-    /// Takes as much of the files as works.
+    /// Applies as much of the new files as is valid.
     pub(super) fn renew(&self, files: &Files, current: &Loaded) -> Renewal {
         if current.source.as_ref() == Some(files) {
             return Renewal::default();
         }
-        // A name that the certificate in use lacks is no reason to keep that one.
+        // If the current certificate lacks the node's name too, that is no reason to reject the new
+        // one.
         let member = self.member.filter(|_| self.fault(current).is_none());
         let required = Requirements { member, ..*self };
         let working = |loaded: Loaded| required.fault(&loaded).map_or(Ok(loaded), Err);
@@ -249,7 +254,7 @@ fn configs(identity: &Identity, trust: &Trust) -> Result<(ServerConfig, ClientCo
         .with_client_cert_verifier(trust.clients.clone())
         .with_cert_resolver(key.clone());
     server.alpn_protocols = vec![ALPN.to_vec()];
-    // A resumed session would not show its certificate again, which may have expired.
+    // A resumed session would not present its certificate again, which may have expired.
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
     let mut client = ClientConfig::builder_with_provider(provider())

@@ -1,4 +1,4 @@
-//! A connection with or without TLS; one that was accepted finds out which at its first byte.
+//! A connection with or without TLS. An accepted connection detects TLS by its first byte.
 
 use std::future::Future;
 use std::io;
@@ -21,7 +21,7 @@ use super::{PeerCertificate, Security, messages};
 /// The first byte of every TLS connection: a handshake record (RFC 8446, section 5.1).
 const HANDSHAKE: u8 = 0x16;
 
-/// The bytes of a connection, once it is known whether they are encrypted.
+/// An established connection, plain or encrypted.
 pub(in crate::transport::grpc) enum Io {
     Plain(TcpStream),
     Tls(Box<Encrypted>),
@@ -33,7 +33,7 @@ pub(in crate::transport::grpc) struct Encrypted {
     pub(super) grant: Arc<Grant>,
 }
 
-/// How long a new connection lasts until one of its certificates expires. None: it has none.
+/// The time until a certificate of a new connection expires, or `None` without TLS.
 pub(in crate::transport::grpc) fn time_left(io: &Io) -> Option<Duration> {
     match io {
         Io::Plain(_) => None,
@@ -98,30 +98,30 @@ impl AsyncWrite for Io {
     }
 }
 
-/// How far an accepted connection has come.
+/// The state of an accepted connection.
 enum Stage {
     /// Nothing was received yet.
     Silent(TcpStream),
     /// TLS has begun, with these files and at this time.
     Handshake(Box<Accept<TcpStream>>, Arc<Loaded>, Time),
     Open(Io),
-    /// It broke, or the stage is being changed.
+    /// The connection has failed. Also a placeholder while the stage changes.
     Over,
 }
 
-/// A connection that was accepted. Whoever reads or writes first drives the handshake on.
+/// An accepted connection. The first read or write drives the handshake.
 pub(in crate::transport::grpc) struct Accepted {
     stage: Stage,
     security: Arc<Security>,
     shown: PeerCertificate,
-    /// Where it comes from.
+    /// The client's address.
     from: Option<SocketAddr>,
 }
 
 impl Accepted {
     pub(super) fn new(io: TcpStream, security: Arc<Security>, shown: PeerCertificate) -> Self {
         let from = io.peer_addr().ok();
-        // Without TLS there is nothing to find out.
+        // Without TLS, there is nothing to detect.
         let stage = if security.is_off() { Stage::Open(Io::Plain(io)) } else { Stage::Silent(io) };
         Self { stage, security, shown, from }
     }
@@ -162,7 +162,7 @@ impl Accepted {
         }
     }
 
-    /// The first byte has come.
+    /// Starts the handshake, or continues without TLS, depending on the first byte.
     fn begin(&mut self, tls: bool) {
         let Stage::Silent(io) = std::mem::replace(&mut self.stage, Stage::Over) else { return };
         self.stage = match self.security.loaded().ok().filter(|_| tls) {
@@ -170,7 +170,7 @@ impl Accepted {
                 let accept = TlsAcceptor::from(loaded.server.clone()).accept(io);
                 Stage::Handshake(Box::new(accept), loaded, chain::now())
             }
-            // Who speaks without TLS where it is required is told so by the service.
+            // If TLS is required, the service refuses a plain connection with a clear message.
             None => Stage::Open(Io::Plain(io)),
         };
     }
@@ -215,7 +215,7 @@ impl AsyncWrite for Accepted {
     }
 
     fn is_write_vectored(&self) -> bool {
-        // Before it is known, either way works.
+        // Until the handshake is done, either value works.
         match &self.stage {
             Stage::Open(io) => io.is_write_vectored(),
             Stage::Silent(_) | Stage::Handshake(..) | Stage::Over => false,

@@ -1,4 +1,4 @@
-//! What went wrong with TLS, in words: which end has to change what.
+//! Explains TLS errors: what went wrong, and which end has to change what.
 
 use std::error::Error as StdError;
 use std::io;
@@ -27,7 +27,7 @@ pub(super) fn reworded(error: io::Error) -> io::Error {
     }
 }
 
-/// Whether the other end answers TLS with something else.
+/// Whether the peer responded to the TLS handshake with something other than TLS.
 pub(super) fn speaks_no_tls(error: &io::Error) -> bool {
     match find(error) {
         Some(error) => matches!(error, Error::InvalidMessage(_)),
@@ -35,8 +35,8 @@ pub(super) fn speaks_no_tls(error: &io::Error) -> bool {
     }
 }
 
-/// What a failed handshake means for the end that made the connection, which expected one of `names`.
-/// `shown`: the names of the certificate, if it was refused.
+/// Explains a failed handshake to the connecting end, which expected one of `names`. `shown` has
+/// the names in the peer's certificate, if that was refused.
 pub(super) fn dialled(error: &io::Error, names: &str, shown: Option<&Names>) -> String {
     let names = &shown
         .map_or_else(|| names.to_owned(), |shown| format!("{names}, but for {}", shown.describe()));
@@ -49,12 +49,12 @@ pub(super) fn dialled(error: &io::Error, names: &str, shown: Option<&Names>) -> 
         Some(Error::InvalidCertificate(reason)) => theirs(reason, names),
         Some(Error::AlertReceived(alert)) => ours(*alert),
         Some(other) => format!("TLS failed: {other}"),
-        None => format!("the connection broke while TLS began: {error}"),
+        None => format!("the connection broke during the TLS handshake: {error}"),
     }
 }
 
-/// What the end of a connection means that was made with TLS: with TLS 1.3 a certificate is refused
-/// after the handshake. None: it has nothing to do with TLS.
+/// Explains why an established connection ended. With TLS 1.3, a client certificate is refused only
+/// after the handshake. Returns `None` if TLS is not the cause.
 pub(in crate::transport::grpc) fn ended(error: &(dyn StdError + 'static)) -> Option<String> {
     match find(error)? {
         Error::AlertReceived(alert) => Some(ours(*alert)),
@@ -62,20 +62,20 @@ pub(in crate::transport::grpc) fn ended(error: &(dyn StdError + 'static)) -> Opt
     }
 }
 
-/// What it means for who accepted the connection.
+/// Explains a failed handshake to the accepting end.
 pub(super) fn accepted(error: &(dyn StdError + 'static)) -> String {
     match find(error) {
         Some(Error::NoCertificatesPresented) => {
-            "it shows no certificate: nodes need one of the CA in Config::tls".to_owned()
+            "it presents no certificate: a node needs one from the CA in Config::tls".to_owned()
         }
         Some(Error::InvalidCertificate(reason)) => theirs(reason, "a node"),
         Some(Error::AlertReceived(alert)) => ours(*alert),
         Some(other) => format!("TLS failed: {other}"),
-        None => format!("the connection broke while TLS began: {error}"),
+        None => format!("the connection broke during the TLS handshake: {error}"),
     }
 }
 
-/// The other end's certificate is refused here.
+/// Explains why this node refuses the peer's certificate.
 fn theirs(reason: &CertificateError, names: &str) -> String {
     use CertificateError as E;
     match reason {
@@ -91,14 +91,14 @@ fn theirs(reason: &CertificateError, names: &str) -> String {
                 .to_owned()
         }
         E::NotValidForName | E::NotValidForNameContext { .. } => format!(
-            "its certificate is not made for {names}: make one with that name, or name the one that it \
-             has in Config::tls, names"
+            "its certificate is not made for {names}: issue one with that name, or add its actual \
+             name to `names` in Config::tls"
         ),
         other => format!("its certificate {}", unusable(other)),
     }
 }
 
-/// What is wrong with a certificate in itself, as the end of a sentence about it.
+/// Describes a defect of a certificate, as the end of a sentence about it.
 pub(super) fn unusable(reason: &CertificateError) -> String {
     use CertificateError as E;
     match reason {
@@ -134,7 +134,7 @@ pub(super) fn withdrawn(whose: &str, error: &Error) -> String {
     format!("the certificate with which {whose} has connected {what}")
 }
 
-/// The other end refuses our certificate, and says why.
+/// Explains an alert from the peer.
 fn ours(alert: AlertDescription) -> String {
     refusal(alert).map_or_else(|| format!("the other node ended TLS: {alert:?}"), |r| r.to_string())
 }
@@ -151,25 +151,25 @@ fn refusal(alert: AlertDescription) -> Option<CertificateRefused> {
             "it is not signed by the CA that the other node trusts: give all nodes certificates of one \
              CA"
         }
-        A::CertificateRequired => "it was not shown: set Config::tls on this node",
+        A::CertificateRequired => "none was presented: set Config::tls on this node",
         A::UnsupportedCertificate => {
             "its extended key usage needs clientAuth, and serverAuth on a node"
         }
         A::CertificateUnknown => "it breaks a rule of X.509, which the log of the other node names",
-        A::AccessDenied => "its name may not do that",
+        A::AccessDenied => "its name is not authorized",
         _ => return None,
     };
     Some(CertificateRefused(why))
 }
 
-/// The error of TLS behind an error.
+/// Finds the rustls error among the causes of an error.
 fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
     let mut cause = Some(error);
     while let Some(error) = cause {
         if let Some(found) = error.downcast_ref::<Error>() {
             return Some(found);
         }
-        // The source of an `io::Error` is that of what it wraps.
+        // `io::Error::source` skips the wrapped error itself.
         let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         if let Some(found) = wrapped.and_then(|inner| inner.downcast_ref::<Error>()) {
             return Some(found);

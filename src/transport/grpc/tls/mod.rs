@@ -1,13 +1,12 @@
-//! TLS between nodes: both ends show a certificate of one CA.
+//! Mutual TLS between nodes: both ends present a certificate of a trusted CA.
 //!
 //! Invariants:
-//! - a node whose `Config::tls` requires TLS sends nothing, and accepts no message and no request, on a
-//!   connection without it;
-//! - the files are read again while the node runs; files that cannot be used change nothing, and are
-//!   reported;
-//! - a connection ends when the certificate of either end no longer verifies;
-//! - where TLS is required, a node never falls back to a plain connection; where it is not, it does so
-//!   only when the other node speaks no TLS, and not because a certificate was refused.
+//! - If `Config::tls` requires TLS, the node sends nothing and accepts no message or request
+//!   without it.
+//! - The files are reloaded while the node runs. Unusable files are reported and change nothing.
+//! - A connection is closed when the certificate of either end no longer verifies.
+//! - With `allow_plain`, a node falls back to a plain connection only if the peer does not support
+//!   TLS, never because a certificate was refused. Without it, a node never falls back.
 
 mod chain;
 mod files;
@@ -50,19 +49,19 @@ use open::{Grant, Grants};
 /// How often the files are read again, and how often open connections are checked.
 const RECHECK: Duration = Duration::from_secs(1);
 
-/// What the other end of an accepted connection has shown of itself: nothing, or its certificate.
+/// The names in the client certificate of an accepted connection. Unset if it has none.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeerCertificate(Arc<OnceLock<Names>>);
 
 impl PeerCertificate {
     fn certificate(&self, chain: &[CertificateDer<'_>]) {
         let names = chain.first().map_or_else(Names::default, Names::of);
-        // NB: a connection has one handshake.
+        // A connection has only one handshake, so this cannot fail.
         let _ = self.0.set(names);
     }
 }
 
-/// See the module.
+/// The TLS configuration and state of a transport.
 pub(super) struct Security {
     tls: Option<Tls>,
     /// In which roles this node presents its certificate.
@@ -72,11 +71,11 @@ pub(super) struct Security {
     grants: Grants,
     /// What the files hold, or why they cannot be used.
     loaded: Mutex<Result<Arc<Loaded>, String>>,
-    /// Why the files cannot be used as they are now.
+    /// Why the last reload of the files failed.
     reload_error: Mutex<Option<String>>,
     /// Limits the log lines about failed handshakes.
     failures: Mutex<Throttle>,
-    /// The members that spoke TLS when this node connected to them last.
+    /// The members that used TLS when this node last connected to them.
     with_tls: Mutex<BTreeSet<NodeId>>,
     log: Logger,
 }
@@ -94,7 +93,8 @@ impl Default for Security {
 }
 
 impl Security {
-    /// Reads the files, if TLS is configured at all. `listens`: whether this node accepts connections itself.
+    /// Reads the files, if TLS is configured at all. `listens`: whether this node accepts
+    /// connections itself.
     pub(super) fn new(tls: Option<Tls>, listens: bool, log: Logger) -> Self {
         let roles: &[Role] = if listens { &[Role::Client, Role::Server] } else { &[Role::Client] };
         let loaded = match &tls {
@@ -117,11 +117,11 @@ impl Security {
         }
     }
 
-    /// Whether the files can be those of a node. A certificate that is only expired or not valid yet passes:
-    /// the node starts, reports it, and works once the files or the clock are right.
+    /// Checks that the files are valid for a node. A certificate that is expired or not yet valid
+    /// passes: the node starts, reports it, and works once the files or the clock are fixed.
     ///
     /// # Errors
-    /// `Config` with the file that cannot.
+    /// `Config`, naming the invalid file.
     pub(super) fn check(&self) -> Result<()> {
         let Some(tls) = &self.tls else { return Ok(()) };
         let wrong = |reason| Err(Error::Config { field: "tls", reason });
@@ -143,7 +143,7 @@ impl Security {
         self.tls.is_none()
     }
 
-    /// A connection that was accepted, and what its other end will show of itself.
+    /// Wraps an accepted connection. The certificate is filled in after the handshake.
     pub(super) fn accept(self: &Arc<Self>, io: TcpStream) -> (Accepted, PeerCertificate) {
         let shown = PeerCertificate::default();
         (Accepted::new(io, self.clone(), shown.clone()), shown)
@@ -158,11 +158,10 @@ impl Security {
         *lock(&self.member) = Some((node, addr.to_owned()));
     }
 
-    /// Connects to `target`, which is the host of `addr`. `node`: who is expected there, if that is
-    /// known.
+    /// Connects to `target`, a resolved address of `addr`. `node` is the expected peer, if known.
     ///
     /// # Errors
-    /// In words: which end has to change what.
+    /// A description of which end has to change what.
     pub(super) async fn dial(
         &self,
         target: SocketAddr,
@@ -174,7 +173,9 @@ impl Security {
         let servers: Result<Vec<_>, _> =
             names.iter().map(|name| ServerName::try_from(name.clone())).collect();
         let servers = servers.map_err(|e| format!("no certificate can be for {names:?}: {e}"))?;
-        let Some(first) = servers.first().cloned() else { return Err("it has no name".to_owned()) };
+        let Some(first) = servers.first().cloned() else {
+            return Err("the address has no host name".to_owned());
+        };
         let loaded = self.loaded()?;
         let mut client = (*loaded.client).clone();
         let verifier = loaded.trust.servers.clone();
@@ -185,7 +186,7 @@ impl Security {
         match TlsConnector::from(Arc::new(client)).connect(first, io).await {
             Ok(stream) => {
                 let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
-                // An operator must not be sent the log because it has made a member's address its own.
+                // An operator that has taken over a member's address must not receive the log.
                 if node.is_some() && peer.first().is_some_and(|c| Names::of(c).is_operator(tls)) {
                     return Err("the certificate there is an operator's (Config::tls)".to_owned());
                 }
@@ -208,16 +209,16 @@ impl Security {
         let host = host(addr).to_owned();
         match node {
             Some(node) => vec![tls.names.get(&node).cloned().unwrap_or(host)],
-            // Who is there is not known yet.
+            // The node at this address is not known yet.
             None => std::iter::once(host).chain(tls.names.values().cloned()).collect(),
         }
     }
 
-    /// Whether who has shown this may speak to this node; as a member, where `member` says which, and at
-    /// which address it is reached.
+    /// Checks that a client with this certificate may send requests or, if `member` is given, act
+    /// as the member with that id and address.
     ///
     /// # Errors
-    /// `Sender` that says what to do.
+    /// `Sender`, with a remedy.
     pub(super) fn admit(
         &self,
         shown: &PeerCertificate,
@@ -237,9 +238,9 @@ impl Security {
         check_member(tls, has, node, addr).or_else(refuse)
     }
 
-    /// A connection that was accepted broke while TLS began: logged, at a bounded rate.
+    /// Logs the failed handshake of an accepted connection, at a limited rate.
     fn failed(&self, from: Option<SocketAddr>, error: &std::io::Error) {
-        // A peer hangs up in the middle whenever its members change.
+        // A peer may close a connection mid-handshake whenever its membership changes.
         if socket::is_closed_by_peer(error) {
             return;
         }
@@ -249,7 +250,7 @@ impl Security {
             "left_out_before" => suppressed);
     }
 
-    /// What is wrong with the certificate of this node, or will be soon; None: nothing.
+    /// Describes a current or upcoming problem with this node's certificate.
     pub(super) fn notice(&self) -> Option<String> {
         self.notice_at(chain::now())
     }
@@ -276,14 +277,14 @@ impl Security {
             .reduce(|all, next| format!("{all}; {next}"))
     }
 
-    /// Whether this node still accepts connections without TLS, although all these members speak it.
+    /// Whether this node still accepts connections without TLS, although all these members use TLS.
     pub(super) fn plain_is_unneeded(&self, members: impl IntoIterator<Item = NodeId>) -> bool {
         let with_tls = lock(&self.with_tls);
         self.tls.as_ref().is_some_and(|tls| tls.allow_plain)
             && members.into_iter().all(|node| with_tls.contains(&node))
     }
 
-    /// Follows the files, and ends the connections that no longer verify. Never ends.
+    /// Reloads the files, and closes the connections that no longer verify. Never returns.
     pub(super) async fn watch(self: Arc<Self>) {
         // Two loops, so that a file system that hangs does not keep expired connections open.
         tokio::join!(self.follow_files(), self.follow_connections());
@@ -297,13 +298,13 @@ impl Security {
             let (this, tls) = (self.clone(), tls.clone());
             let read =
                 tasks::blocking(move || this.reread(Files::read(&tls), previous, chain::now()));
-            // An error means that the runtime ends.
+            // An error means that the runtime is shutting down.
             previous = read.await.ok();
         }
     }
 
-    /// Takes the files if the `previous` read has found the same. A CA file that is half written may lack a CA,
-    /// and would end connections. Returns the files, for the next call.
+    /// Applies the files only if they equal the `previous` read: a half-written CA file may lack a
+    /// CA, which would close connections. Returns the files for the next call.
     fn reread(&self, files: Files, previous: Option<Files>, now: Time) -> Files {
         if !files.out_of_files && previous.as_ref() == Some(&files) {
             self.take(&files, now);
@@ -321,7 +322,7 @@ impl Security {
         };
         if let Some(loaded) = loaded {
             *lock(&self.loaded) = Ok(Arc::new(loaded));
-            info!(self.log, "the certificates were read again; new connections use them");
+            info!(self.log, "certificates reloaded; new connections use them");
         }
         *lock(&self.reload_error) = reload_error;
     }
@@ -330,13 +331,14 @@ impl Security {
         loop {
             sleep(RECHECK).await;
             if let Some(verify) = self.review(chain::now()) {
-                // An error means that the runtime ends.
+                // An error means that the runtime is shutting down.
                 let _ = tasks::blocking(verify).await;
             }
         }
     }
 
-    /// The work of verifying the connections that are due, which is too much for the event loop's thread.
+    /// Returns a closure that verifies the connections that are due. It is too slow for the event
+    /// loop's thread.
     fn review(&self, now: Time) -> Option<impl FnOnce() + use<>> {
         let (trust, log) = (self.loaded().ok()?.trust.clone(), self.log.clone());
         let due: Vec<Arc<Grant>> = self.grants.due(&trust, now);

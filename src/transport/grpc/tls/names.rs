@@ -1,4 +1,4 @@
-//! Which names a certificate must have: that of the address, or one that the configuration gives.
+//! Checks the names in a certificate against a node's address or its configured name.
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
@@ -15,7 +15,7 @@ use crate::config::Tls;
 use crate::transport::grpc::names::host;
 use crate::types::NodeId;
 
-/// Whom a certificate was made for.
+/// The names that a certificate was issued for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Names {
     /// The DNS names among its alternative names.
@@ -38,7 +38,7 @@ impl Names {
             match name {
                 GeneralName::DNSName(name) => names.dns.push((*name).to_owned()),
                 GeneralName::IPAddress(bytes) => names.ips.extend(ip(bytes)),
-                // Mail addresses, URIs and the like name no node.
+                // Mail addresses, URIs and the like do not identify a node.
                 _ => {}
             }
         }
@@ -59,7 +59,7 @@ impl Names {
         ))
     }
 
-    /// The hosts for a message, each with the reason if it can never match.
+    /// Lists the hosts for an error message, each with the reason if it can never match.
     pub(super) fn describe(&self) -> String {
         let dns = self.dns.iter().map(|name| match flaw(name) {
             Some(flaw) => format!("{} (invalid: {flaw})", name.escape_debug()),
@@ -80,7 +80,7 @@ impl Names {
         }
     }
 
-    /// Whether the certificate is that of a person or a program that may ask, and be no member.
+    /// Whether the certificate belongs to an operator, which may send requests but not be a member.
     pub(super) fn is_operator(&self, tls: &Tls) -> bool {
         let ips = self.ips.iter().map(IpAddr::to_string);
         let mut all = self.dns.iter().chain(&self.common).cloned().chain(ips);
@@ -94,39 +94,39 @@ fn ip(bytes: &[u8]) -> Option<IpAddr> {
     four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
-/// Whether a certificate for these names may be that of a member which is reached at this address.
+/// Checks that a certificate with these names is valid for the member with this id and address.
 ///
 /// # Errors
-/// Why not, and what to do.
+/// The reason and a remedy.
 pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> Result<(), String> {
     if has.is_operator(tls) {
         return Err(format!(
-            "the certificate for {} is an operator's and may not be that of a member \
+            "the certificate for {} is an operator's and cannot be used by a member \
              (Config::tls, operators)",
             has.describe()
         ));
     }
     let named = tls.names.get(&node);
-    // One of an earlier release does not say where it is reached.
+    // A node of an earlier release sends no address, so the name may be empty.
     let name = named.map_or_else(|| host(addr), String::as_str);
     if !name.is_empty() && !has.covers(name) {
         return Err(format!(
-            "node {node} must show a certificate for {name}, and shows one for {}: make one with \
-             that name, or name the one that it has in Config::tls, names",
+            "node {node} must show a certificate for {name}, and shows one for {}: issue one with \
+             that name, or add its actual name to `names` in Config::tls",
             has.describe()
         ));
     }
     let mut others = tls.names.iter().filter(|(id, _)| **id != node);
     if named.is_none() && others.any(|(_, name)| has.covers(name)) {
         return Err(format!(
-            "the certificate for {} is that of another node than {node} (Config::tls, names)",
+            "the certificate for {} belongs to another node, not to {node} (Config::tls, names)",
             has.describe()
         ));
     }
     Ok(())
 }
 
-/// Checks a certificate as always, and takes any of several names.
+/// Verifies a certificate as usual, but accepts any of several names.
 #[derive(Debug)]
 pub(super) struct AnyOf {
     pub(super) verifier: Arc<WebPkiServerVerifier>,
@@ -179,7 +179,7 @@ impl ServerCertVerifier for AnyOf {
     }
 }
 
-/// Whether a DNS name in a certificate stands for this host; `*.` stands for one label.
+/// Whether a DNS name in a certificate matches this host. `*.` matches one label.
 fn fits(in_certificate: &str, host: &str) -> bool {
     let host = undotted(host);
     let rest = host.split_once('.').map(|(_, rest)| rest);

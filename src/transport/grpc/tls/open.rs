@@ -1,8 +1,10 @@
 //! Ends open connections whose certificates no longer verify.
 //!
 //! TLS verifies a certificate only in the handshake. Invariants:
-//! - a connection is verified again when one of its certificates has expired, and when the trusted CAs change;
-//! - the certificates of both ends count, because the other end may run a release that does not check;
+//! - a connection is verified again when one of its certificates has expired, and when the trusted
+//!   CAs change;
+//! - the certificates of both ends count, because the other end may run a release that does not
+//!   check;
 //! - a renewal alone ends no connection.
 
 use std::io;
@@ -34,10 +36,10 @@ pub(super) struct Grant {
 }
 
 impl Grant {
-    /// Wakes the task when the connection has to end.
+    /// Registers the task to be woken when the connection must close.
     ///
     /// # Errors
-    /// It has to end, and why.
+    /// The reason why it must close.
     pub(super) fn check(&self, cx: &Context<'_>) -> io::Result<()> {
         self.waker.register(cx.waker());
         let ended = |reason: &String| io::Error::new(io::ErrorKind::InvalidData, reason.clone());

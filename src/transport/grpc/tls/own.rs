@@ -98,7 +98,7 @@ impl Validity {
             }
             (now < certificate.not_before).then(|| {
                 let date = date(certificate.not_before);
-                format!("{name} is not valid yet, but from {date}: wait, or check the clock")
+                format!("{name} is not valid yet (valid from {date}): wait, or check the clock")
             })
         })
     }

@@ -142,7 +142,8 @@ impl Block {
 
 /// The text without comment lines, white space and escaped line breaks.
 fn compact(bytes: &[u8]) -> String {
-    // PEM is ASCII. So this removes byte order marks and decodes UTF-16, also in concatenated files.
+    // PEM is ASCII. So this removes byte order marks and decodes UTF-16, also in concatenated
+    // files.
     let ascii = bytes.iter().filter(|byte| matches!(byte, 1..=0x7f));
     let mut text: String = ascii.map(|byte| char::from(*byte)).collect();
     for (escaped, plain) in [("\\n", "\n"), ("\\r", "\n"), ("\\t", " "), ("\\", "")] {

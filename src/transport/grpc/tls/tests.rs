@@ -106,7 +106,7 @@ async fn meet(from: &Security, to: &Arc<Security>, host: &str) -> Result<PeerCer
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = listener.local_addr().unwrap();
     let answering = async {
-        // One that is not asked for TLS is dialled again.
+        // A peer without TLS is dialled again, without it.
         loop {
             let (mut io, shown) = to.accept(listener.accept().await.unwrap().0);
             let mut byte = [0];
@@ -157,7 +157,7 @@ async fn each_end_says_what_is_wrong_and_who_has_to_change_it() {
         (&fine, &other.node(), "is not signed by the CA in Config::tls of this node"),
         (&fine, &expired, "its certificate has expired"),
         (&fine, &elsewhere, "its certificate is not made for localhost, but for kv-9"),
-        (&expired, &fine, "refuses the certificate of this one: it has expired"),
+        (&expired, &fine, "refuses this node's certificate: it has expired"),
     ];
     for (from, to, words) in cases {
         let (from, to) = (with(Some(from.clone())), with(Some(to.clone())));
@@ -200,7 +200,7 @@ async fn names_are_bound_to_members_and_operators_are_none() {
         ("kv-1", Some((1, "elsewhere:1")), ""),
         ("KV-1", Some((1, "kv-1:1")), ""),
         ("kv-2", Some((1, "kv-2:1")), "node 1 must show a certificate for kv-1"),
-        ("kv-2", Some((3, "kv-2:1")), "is that of another node than 3"),
+        ("kv-2", Some((3, "kv-2:1")), "belongs to another node, not to 3"),
         ("kv-3", Some((3, "kv-3:1")), ""),
         ("kv-3", Some((3, "")), ""),
         ("kv-3", Some((4, "kv-4:1")), "node 4 must show a certificate for kv-4"),
@@ -260,7 +260,7 @@ async fn a_call_with_a_refused_certificate_says_so_every_time() {
         let request = pb::Request { order: vec![0; size].into(), ..Default::default() };
         let error = one.call(&addr, request, Duration::from_secs(60)).await.unwrap_err();
         assert!(matches!(error, TransportError::Unreachable { .. }), "{error}");
-        assert!(error.to_string().contains("refuses the certificate of this one"), "{error}");
+        assert!(error.to_string().contains("refuses this node's certificate"), "{error}");
     }
 }
 

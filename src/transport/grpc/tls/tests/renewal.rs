@@ -1,4 +1,5 @@
-//! Files that change while a node runs, certificates that expire, and what both do to open connections.
+//! Files that change while a node runs, certificates that expire, and what both do to open
+//! connections.
 
 use futures::FutureExt;
 use rcgen::ExtendedKeyUsagePurpose::ServerAuth;
