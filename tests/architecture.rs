@@ -47,7 +47,7 @@ const NEVER_KNOWS: &[(&str, &[&str])] = &[
 /// Where the engine may be named: an upgrade of it touches these places.
 const ENGINE: &[&str] = &["node", "log", "logger", "types"];
 /// Where its messages may be named beside those.
-const ENGINE_MESSAGES: &[&str] = &["transport::convert", "transport::grpc::codec"];
+const ENGINE_MESSAGES: &[&str] = &["transport::convert"];
 
 /// What `node` must not name: clocks, tasks, files, sockets, and orders that differ between runs.
 const IMPURE: &[&str] = &[

@@ -46,6 +46,7 @@ use super::metrics::Metrics;
 use super::resources::StoreDisk;
 use crate::config::Config;
 use crate::error::{Error, Result};
+use crate::logger::Throttle;
 use crate::node::effect::{Committed, Job};
 use crate::node::event::{Applied, Event, Read};
 use crate::replica::batch::{Batch, Panic, answer, examine, panicked};
@@ -58,7 +59,7 @@ use capture::Desk;
 use notes::{Note, Notes};
 use queue::StoreQueue;
 use reentry::Access;
-use slow_calls::{Limiter, Patience};
+use slow_calls::Patience;
 
 /// Proposals and queries after which the task lets others of its runtime run.
 const WORK_PER_TURN: usize = 4096;
@@ -149,7 +150,7 @@ impl Applier {
             skip,
             suspects: Suspects::new(&found, last),
             notes,
-            unnoted: Limiter::default(),
+            unnoted: Throttle::default(),
             little_space: config.disk_reserve.max(recording::LITTLE_SPACE),
             check_snapshot,
             request_timeout: config.request_timeout,
@@ -157,7 +158,7 @@ impl Applier {
             writes: JoinSet::new(),
             desk: applier.desk.clone(),
             patience: applier.patience.clone(),
-            cancelled: Limiter::default(),
+            cancelled: Throttle::default(),
             work: 0,
             queue: applier.queue.clone(),
             parts,
@@ -260,7 +261,7 @@ struct Task<S> {
     suspects: Suspects,
     notes: Notes,
     /// Limits the warnings about notes that cannot be written.
-    unnoted: Limiter,
+    unnoted: Throttle,
     /// With less free space, a failure of the Store counts as one of the disk.
     little_space: u64,
     check_snapshot: SnapshotCheck,
@@ -271,7 +272,7 @@ struct Task<S> {
     writes: JoinSet<()>,
     desk: Arc<Desk>,
     patience: Patience,
-    cancelled: Limiter,
+    cancelled: Throttle,
     /// Proposals and queries since the task last let others run.
     work: usize,
     queue: Arc<StoreQueue>,

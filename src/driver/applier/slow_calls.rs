@@ -4,6 +4,7 @@
 //! under way: a Store that blocks its thread, or the whole runtime of the user, cannot say so itself.
 
 use crate::lock::lock;
+use crate::logger::Throttle;
 use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -11,30 +12,8 @@ use std::time::Duration;
 use slog::{Logger, warn};
 use tokio::time::Instant;
 
-/// Between two warnings of one kind.
-const WARN_INTERVAL: Duration = Duration::from_secs(10);
 /// The shortest patience; a shorter one would be all warnings.
 const MIN_PATIENCE: Duration = Duration::from_millis(1);
-
-/// Lets one warning pass per interval and counts the others.
-#[derive(Debug, Default)]
-pub(crate) struct Limiter {
-    last: Option<Instant>,
-    unsaid: u64,
-}
-
-impl Limiter {
-    /// Some, with the number of warnings that were held back before, when this one may be said.
-    pub(crate) fn admit(&mut self) -> Option<u64> {
-        let now = Instant::now();
-        if self.last.is_some_and(|last| now.duration_since(last) < WARN_INTERVAL) {
-            self.unsaid += 1;
-            return None;
-        }
-        self.last = Some(now);
-        Some(std::mem::take(&mut self.unsaid))
-    }
-}
 
 /// A call of the Store.
 #[derive(Clone, Copy, Debug)]
@@ -60,9 +39,9 @@ pub(crate) struct Patience {
 struct State {
     call: Option<Call>,
     /// Of each kind its own: a call that was slow must not hide the next one, which hangs.
-    slow: Limiter,
-    busy: Limiter,
-    blocked: Limiter,
+    slow: Throttle,
+    busy: Throttle,
+    blocked: Throttle,
 }
 
 impl Patience {
