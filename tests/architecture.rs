@@ -235,9 +235,10 @@ fn no_test_waits_by_the_clock_or_is_skipped() {
     let mut faults = Vec::new();
     for source in sources(&root.join("tests")).into_iter().chain(library()) {
         for word in ["thread::sleep", "#[ignore"] {
-            // The terms of restored clusters count seconds, so a restore itself lets the clock move on.
+            // A restore waits for the clock that numbers terms, and Windows for a virus scanner.
+            let waits = ["offline/numbering.rs", "vfs/real/busy.rs"];
             let is_exempt =
-                word == "thread::sleep" && source.name.ends_with("offline/numbering.rs");
+                word == "thread::sleep" && waits.iter().any(|w| source.name.ends_with(w));
             if source.all_code().contains(word) && !is_exempt {
                 faults.push(format!("{}: {word}", source.name));
             }

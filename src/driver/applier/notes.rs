@@ -12,7 +12,7 @@ use crate::error::StorageError;
 pub(crate) use crate::replica::suspects::Note;
 use crate::snapshot::io_error;
 use crate::types::Index;
-use crate::vfs::{OpenMode, Vfs};
+use crate::vfs::{self, OpenMode, Vfs};
 
 impl Note {
     fn name(self) -> String {
@@ -66,9 +66,8 @@ impl Notes {
     /// # Errors
     /// `Io`.
     pub(crate) fn clear(&self) -> Result<(), StorageError> {
-        let notes = self.read()?;
-        notes.iter().try_for_each(|note| self.remove(*note))?;
-        if notes.is_empty() { Ok(()) } else { self.sync() }
+        vfs::remove_all(&*self.vfs, &self.dir, |name| Note::parse(name).is_some())
+            .map_err(|e| io_error("remove notes in", &self.dir, e))
     }
 
     /// Adds a note. It survives the end of the process, and after [`Notes::sync`] a loss of power.
