@@ -26,7 +26,7 @@
 mod addresses;
 mod backup;
 mod inspect;
-mod nameless;
+mod lost_identity;
 pub(crate) mod numbering;
 mod recover;
 mod report;
@@ -119,7 +119,7 @@ pub fn plan_recovery_as(
     options: &RecoverOptions,
 ) -> Result<Plan> {
     let (vfs, dir) = (real(), dir.as_ref());
-    match nameless::name(&vfs, dir, node_id)? {
+    match lost_identity::reconstruct(&vfs, dir, node_id)? {
         Some(named) => recover::plan(&(Arc::new(named) as Arc<dyn Vfs>), dir, options),
         None => recover::plan(&vfs, dir, options),
     }
@@ -145,10 +145,10 @@ fn recover_named(
     node_id: NodeId,
     options: &RecoverOptions,
 ) -> Result<Recovered> {
-    if let Some(named) = nameless::name(vfs, dir, node_id)? {
+    if let Some(named) = lost_identity::reconstruct(vfs, dir, node_id)? {
         // Nothing is written before it is certain that the recovery can be completed.
         recover::plan(&(Arc::new(named.clone()) as Arc<dyn Vfs>), dir, options)?;
-        named.keep()?;
+        named.persist()?;
     }
     recover::recover(vfs, dir, options)
 }

@@ -60,12 +60,12 @@ pub(crate) enum Close {
 /// A write that took longer than this is not for the event loop.
 const SLOW: Duration = Duration::from_millis(10);
 /// So long after a slow write the log thread does them all; longer each time, up to the second.
-const SLOW_FOR: Duration = Duration::from_secs(1);
-const SLOW_AT_MOST: Duration = Duration::from_secs(60);
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// A write that is quicker than this waits for no disk.
 const INSTANT: Duration = Duration::from_micros(20);
 /// Bytes of entries that are not for the event loop: there is load, and it has more to do.
-const MUCH: usize = 64 << 10;
+const MAX_INLINE_BYTES: usize = 64 << 10;
 /// The pause before a write that found no free file descriptor is retried.
 const RETRY: Duration = Duration::from_millis(200);
 
@@ -80,13 +80,13 @@ struct State {
     /// The last write found no free file descriptor, and the log thread has to retry it.
     retries: bool,
     /// Since when the event loop does.
-    here_since: Option<Instant>,
+    inline_since: Option<Instant>,
     /// What the jobs cost.
     bytes: usize,
     /// How long the last write took.
     took: Duration,
     slow_until: Option<Instant>,
-    slow_for: Duration,
+    backoff: Duration,
     /// Emptied, for the next jobs.
     spare: Vec<Job>,
     gauge: Gauge,
@@ -101,9 +101,10 @@ impl State {
     }
 
     /// Whether the event loop may write what is queued: `idle` when nothing waits for it.
-    fn suits_the_loop(&self, idle: bool) -> bool {
+    fn can_write_inline(&self, idle: bool) -> bool {
         let is_busy = self.writing || self.retries;
-        if self.jobs.is_empty() || is_busy || self.close.is_some() || self.bytes >= MUCH {
+        if self.jobs.is_empty() || is_busy || self.close.is_some() || self.bytes >= MAX_INLINE_BYTES
+        {
             return false;
         }
         let slow = || self.slow_until.is_some_and(|until| until > Instant::now());
@@ -111,14 +112,14 @@ impl State {
     }
 
     fn written(&mut self, took: Option<Duration>, emptied: Vec<Job>) {
-        (self.writing, self.here_since, self.spare) = (false, None, emptied);
+        (self.writing, self.inline_since, self.spare) = (false, None, emptied);
         let Some(took) = took else { return };
         self.took = took;
         if took > SLOW {
             let now = Instant::now();
-            let again = self.slow_until.is_some_and(|until| now < until + 10 * self.slow_for);
-            self.slow_for = if again { SLOW_AT_MOST.min(2 * self.slow_for) } else { SLOW_FOR };
-            self.slow_until = Some(now + self.slow_for);
+            let again = self.slow_until.is_some_and(|until| now < until + 10 * self.backoff);
+            self.backoff = if again { MAX_BACKOFF.min(2 * self.backoff) } else { MIN_BACKOFF };
+            self.slow_until = Some(now + self.backoff);
         }
     }
 }
@@ -145,11 +146,11 @@ impl LogQueue {
             asleep: false,
             writing: false,
             retries: false,
-            here_since: None,
+            inline_since: None,
             bytes: 0,
             took: SLOW,
             slow_until: None,
-            slow_for: SLOW_FOR,
+            backoff: MIN_BACKOFF,
             spare: Vec::new(),
             gauge: Gauge::default(),
         };
@@ -166,7 +167,7 @@ impl LogQueue {
         }
     }
 
-    /// Tells the node how much room the log has beside this reserve; 0: nothing is told.
+    /// Tells the node how much room the log has beside this reserve; 0: nothing is reported.
     pub(crate) fn with_reserve(self, reserve: u64) -> Self {
         self.lock().gauge = Gauge::new(reserve);
         self
@@ -197,23 +198,23 @@ impl LogQueue {
         let bytes = cost(&batch);
         let room = self.lock().gauge.queued(volume(&batch, bytes));
         self.push(Job::Append { number, batch }, bytes);
-        self.tell(room);
+        self.report(room);
     }
 
     /// What is queued from now on may need this protocol version.
     pub(crate) fn use_protocol(&self, version: u32) {
         // It begins a new file, which the event loop must not wait for.
-        self.push(Job::UseProtocol(version), MUCH);
+        self.push(Job::UseProtocol(version), MAX_INLINE_BYTES);
     }
 
     /// Queues a compaction, which waits for [`LogQueue::wake`], too.
     pub(crate) fn compact(&self, through: Position) {
-        self.push(Job::Compact(through), MUCH);
+        self.push(Job::Compact(through), MAX_INLINE_BYTES);
     }
 
     /// Queues a read of entries; `LogRead` follows.
     pub(crate) fn read(&self, from: Index) {
-        self.push(Job::Read(from), MUCH);
+        self.push(Job::Read(from), MAX_INLINE_BYTES);
     }
 
     /// Whether something was queued that the log thread has not been woken for.
@@ -236,10 +237,10 @@ impl LogQueue {
     pub(crate) fn write_here(&self, idle: bool) -> Result<bool, Error> {
         let jobs = {
             let mut state = self.lock();
-            if !self.local || !state.suits_the_loop(idle) {
+            if !self.local || !state.can_write_inline(idle) {
                 return Ok(false);
             }
-            state.here_since = Some(Instant::now());
+            state.inline_since = Some(Instant::now());
             state.take()
         };
         self.write(jobs)?;
@@ -249,7 +250,7 @@ impl LogQueue {
     /// Whether the event loop has been waiting for a write of its own for longer than this. It
     /// cannot say so itself.
     pub(crate) fn holds_up(&self, limit: Duration) -> bool {
-        self.lock().here_since.is_some_and(|since| since.elapsed() > limit)
+        self.lock().inline_since.is_some_and(|since| since.elapsed() > limit)
     }
 
     fn write(&self, mut jobs: Vec<Job>) -> Result<(), Error> {
@@ -271,12 +272,12 @@ impl LogQueue {
                 let mut state = self.lock();
                 state.written(took, jobs);
                 state.retries = false;
-                let room = found.and_then(|found| state.gauge.looked(found));
+                let room = found.and_then(|found| state.gauge.record_poll(found));
                 drop(state);
                 if is_due || retried {
                     self.measure();
                 }
-                self.tell(room);
+                self.report(room);
             }
             Err(Error::Storage(error)) if error.is_out_of_files() => {
                 let mut state = self.lock();
@@ -295,7 +296,7 @@ impl LogQueue {
     }
 
     /// Asks an idle log how much room it has.
-    fn look(&self) -> Result<(), Error> {
+    fn poll_space(&self) -> Result<(), Error> {
         {
             let mut state = self.lock();
             if state.writing || !state.jobs.is_empty() {
@@ -310,10 +311,10 @@ impl LogQueue {
             contained(|| self.writer().as_mut().map_or(Ok(None), |writer| writer.log.room()));
         let mut state = self.lock();
         state.writing = false;
-        let room = state.gauge.looked(found?);
+        let room = state.gauge.record_poll(found?);
         drop(state);
         self.measure();
-        self.tell(room);
+        self.report(room);
         Ok(())
     }
 
@@ -330,7 +331,7 @@ impl LogQueue {
         monitor.report(lack.map(|error| error.to_string()));
     }
 
-    fn tell(&self, room: Option<Room>) {
+    fn report(&self, room: Option<Room>) {
         let Some(room) = room else { return };
         self.inbox.complete(Event::Room(room));
         if room.is_short() {
@@ -369,7 +370,7 @@ impl LogQueue {
             state = woken;
             if waited.timed_out() {
                 drop(state);
-                self.look()?;
+                self.poll_space()?;
                 state = self.lock();
             }
         }
@@ -392,7 +393,7 @@ impl LogQueue {
 /// What a batch counts for; a reset removes files.
 fn cost(batch: &LogBatch) -> usize {
     let entries: usize = batch.entries.iter().map(|e| e.data.len()).sum();
-    entries + if batch.reset.is_some() { MUCH } else { 0 }
+    entries + if batch.reset.is_some() { MAX_INLINE_BYTES } else { 0 }
 }
 
 /// Bytes of a batch on the disk, about: entries and records beside their data.

@@ -11,7 +11,7 @@ use super::{addresses, refuse};
 use crate::error::{Result, StorageError};
 use crate::log::Recovered;
 use crate::log::wal::examine::{self, Examined, Salvaged};
-use crate::snapshot::dir::{SnapshotDir, reach};
+use crate::snapshot::dir::{SnapshotDir, recovery_point};
 use crate::types::{Entry, EntryKind, Index, Membership, Position};
 use crate::vfs::Vfs;
 
@@ -33,14 +33,14 @@ pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<Report> {
     }
     let _lock = examine::lock(&**vfs, dir)?;
     let mut report = Report::of(dir);
-    let log = look_at_log(&**vfs, &mut report);
+    let log = inspect_log(&**vfs, &mut report);
     match addresses::read(&**vfs, dir) {
         Ok(moved) => report.moved = moved,
         Err(e) => report.damage.push(e),
     }
     let log = log.filter(|_| report.damage.is_empty());
     report.has_log = log.is_some();
-    look_at_snapshots(vfs, &mut report, log.as_ref());
+    inspect_snapshots(vfs, &mut report, log.as_ref());
     let empty = report.log.segments.is_empty() && report.snapshots.is_empty();
     if report.identity.is_none() && empty {
         let why = report.damage.first().map_or_else(String::new, |e| format!(" ({e})"));
@@ -50,7 +50,7 @@ pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<Report> {
 }
 
 /// Adds the log to the report, and returns it if it is intact.
-fn look_at_log(vfs: &dyn Vfs, report: &mut Report) -> Option<Recovered> {
+fn inspect_log(vfs: &dyn Vfs, report: &mut Report) -> Option<Recovered> {
     let dir = report.dir.clone();
     let salvaged = examine::files(vfs, &dir).unwrap_or_else(|e| {
         report.damage.push(e);
@@ -168,20 +168,23 @@ fn restores(entries: &[Entry], commit: Index) -> Vec<Index> {
 }
 
 /// Checks every snapshot, and whether the log continues from one of them.
-fn look_at_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recovered>) {
+fn inspect_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recovered>) {
     let snapshots = SnapshotDir::peek(vfs.clone(), report.dir.join(SnapshotDir::NAME));
     // The Store cannot be asked here, so it is taken to hold what it has promised.
     let in_store = report.log.snapshot.filter(|record| snapshots.is_in_store(*record));
     report.in_store = in_store.map(|record| record.position.index);
-    let reached = log.map(|log| reach::reach(&snapshots, log, report.in_store.unwrap_or(0)));
+    let reached =
+        log.map(|log| recovery_point::find(&snapshots, log, report.in_store.unwrap_or(0)));
     report.starts = matches!(reached, Some(Ok(_)));
     let remedy = match report.starts {
         true => SPARE_REMEDY,
-        false => {
-            reach::remedy(report.membership.as_ref(), report.place().map_or(0, |(_, id)| id)).into()
-        }
+        false => recovery_point::remedy(
+            report.membership.as_ref(),
+            report.place().map_or(0, |(_, id)| id),
+        )
+        .into(),
     };
-    let mut damaged = |e| report.damage.push(reach::advise(e, remedy));
+    let mut damaged = |e| report.damage.push(recovery_point::with_remedy(e, remedy));
     let positions = match snapshots.positions() {
         Ok(positions) => positions,
         Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),

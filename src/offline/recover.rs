@@ -25,7 +25,7 @@ use super::report::Report;
 use super::survey::{Survey, nodes};
 use super::{inspect, numbering, refuse};
 use crate::error::{Error, Result};
-use crate::log::wal::{Wal, WalOptions, succession};
+use crate::log::wal::{Wal, WalOptions, rejoin};
 use crate::log::{LogBatch, LogStorage, Recovered as Log};
 use crate::types::sessions;
 use crate::types::{
@@ -139,7 +139,7 @@ pub(super) fn plan(vfs: &Arc<dyn Vfs>, dir: &Path, options: &RecoverOptions) -> 
         reports.push(inspect::inspect(vfs, other)?);
     }
     let survey = Survey::of(reports);
-    judge(&survey, dir, options.force)?;
+    check_losses(&survey, dir, options.force)?;
     plan.losses = survey.losses(0);
     Ok(plan)
 }
@@ -180,7 +180,7 @@ fn usable(report: &Report) -> Result<(&Identity, &Membership)> {
 }
 
 /// Refuses a recovery that would lose more than necessary.
-fn judge(survey: &Survey, dir: &Path, force: bool) -> Result<()> {
+fn check_losses(survey: &Survey, dir: &Path, force: bool) -> Result<()> {
     if let Some(conflict) = survey.conflicts.first() {
         return Err(refuse(dir, conflict.clone()));
     }
@@ -249,10 +249,12 @@ pub(super) fn recover(
     };
     let found = unfinished(&identity, Some(&membership)).map_err(|reason| refuse(dir, reason))?;
     // Otherwise the next start would delete the log, which is now the last copy (R25).
-    succession::cancel(&**vfs, dir)?;
+    rejoin::cancel(&**vfs, dir)?;
     let (cluster, raft_id) = match found {
         Some(place) => place,
-        None => found_anew(&mut wal, dir, &log, &identity, &membership, options.addr.clone())?,
+        None => {
+            write_new_cluster(&mut wal, dir, &log, &identity, &membership, options.addr.clone())?
+        }
     };
     wal.identify(&Identity { cluster: Some((cluster, raft_id)), ..identity })?;
     wal.close()?;
@@ -260,7 +262,7 @@ pub(super) fn recover(
 }
 
 /// Writes the batch that makes this node the only voter of a new cluster.
-fn found_anew(
+fn write_new_cluster(
     wal: &mut Wal,
     dir: &Path,
     log: &Log,

@@ -103,8 +103,9 @@ impl Survey {
         let mut quorum = Quorum::default();
         for id in voters {
             let node = m.by_raft(*id).map_or(*id, |member| member.node_id);
-            let at_hand = (0..self.reports.len()).any(|i| self.is_usable(i, m) && self.is(i, *id));
-            if at_hand { &mut quorum.present } else { &mut quorum.missing }.push(node);
+            let is_present =
+                (0..self.reports.len()).any(|i| self.is_usable(i, m) && self.is(i, *id));
+            if is_present { &mut quorum.present } else { &mut quorum.missing }.push(node);
         }
         quorum
     }

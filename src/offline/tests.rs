@@ -5,8 +5,8 @@
 
 mod addresses;
 mod crash;
-mod look;
 mod refusals;
+mod reports;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -138,7 +138,7 @@ fn cluster() -> FaultyVfs {
     disk
 }
 
-fn look(disk: &FaultyVfs, id: NodeId) -> Report {
+fn report_of(disk: &FaultyVfs, id: NodeId) -> Report {
     inspect::inspect(&shared(disk), &dir(id)).unwrap()
 }
 

@@ -15,7 +15,7 @@ use crate::error::StorageError;
 use crate::log::wal::{Wal, WalOptions, examine};
 use crate::log::{LogBatch, LogStorage, ReadBack, Recovered};
 use crate::protocol;
-use crate::snapshot::dir::{SnapshotDir, reach};
+use crate::snapshot::dir::{SnapshotDir, recovery_point};
 use crate::types::{Identity, Index, Membership, NodeId, Position};
 use crate::vfs::{Vfs, VfsLock};
 
@@ -85,7 +85,7 @@ impl LogStorage for LateLog {
                 // if that cannot be made, the log says why.
                 let _ = self.vfs.create_dir_all(&self.dir);
                 let wal = Wal::open(self.vfs.clone(), &self.dir, self.options)?;
-                wal.require_room()?;
+                wal.require_space()?;
                 self.empty = Some(wal);
                 return Ok(Recovered::default());
             }
@@ -155,19 +155,21 @@ fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) 
     let salvaged = examine::files(&**vfs, dir).ok().and_then(|found| found.membership);
     let snapshots = || SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     let membership = salvaged.and_then(|record| Membership::decode(record).ok());
-    let membership = membership.or_else(|| reach::last_membership(&snapshots()));
+    let membership = membership.or_else(|| recovery_point::last_membership(&snapshots()));
     let id = identity.map_or(node_id, |identity| identity.node_id);
     let member = membership.as_ref().and_then(|m| m.by_node(id));
-    let remedy = reach::remedy(
+    let remedy = recovery_point::remedy(
         membership.as_ref().filter(|_| member.is_some()),
         member.map_or(0, |member| member.raft_id),
     );
     match error {
         damage @ StorageError::Corrupt { .. } if identity.is_some() => {
-            reach::advise(damage, remedy)
+            recovery_point::with_remedy(damage, remedy)
         }
         StorageError::Corrupt { .. } | StorageError::Foreign { .. }
-            if identity.is_none() && member.is_some() && !reach::is_replaceable(remedy) =>
+            if identity.is_none()
+                && member.is_some()
+                && !recovery_point::is_replaceable(remedy) =>
         {
             nameless(dir, node_id)
         }

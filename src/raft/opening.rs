@@ -20,7 +20,7 @@ use crate::driver::shared::{Lifetime, Shared};
 use crate::error::{Error, Result};
 use crate::log::LogStorage;
 use crate::log::memory::MemoryLog;
-use crate::log::wal::{WalOptions, succession};
+use crate::log::wal::{WalOptions, rejoin};
 use crate::offline;
 use crate::snapshot::dir::SnapshotDir;
 use crate::transport::Transport;
@@ -124,7 +124,7 @@ pub(super) fn open(
         (Some(log), _) => log,
         (None, Durability::Volatile) => Box::new(MemoryLog::new()),
         (None, Durability::Fsync) => {
-            succession::finish(&RealVfs, &dir, &dir.join(SNAPSHOTS), id)?;
+            rejoin::finish(&RealVfs, &dir, &dir.join(SNAPSHOTS), id)?;
             durable(vfs.clone(), &dir, config, id)
         }
     };
@@ -132,7 +132,7 @@ pub(super) fn open(
     let snapshots = snapshots.with_reserve(config.disk_reserve);
     let mut opened = Opened::read(Storage { log, snapshots, dir: dir.clone() }, id)?;
     opened.lifetime = lifetime.cloned();
-    opened.first = succession::first(&*vfs, &dir)?;
+    opened.first = rejoin::first(&*vfs, &dir)?;
     if let Some(lost) = opened.check(given.store_applied)? {
         warn!(shared.logger, "a snapshot is damaged or missing: the node starts from what is intact, \
             loses nothing, and takes a new snapshot now. If this comes again, check the disk";

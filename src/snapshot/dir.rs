@@ -12,24 +12,24 @@
 //! - A damaged file is reported. It is never silently skipped or repaired.
 
 mod backups;
+mod file_numbers;
 mod in_store;
-pub(crate) mod reach;
 mod read_back;
+pub(crate) mod recovery_point;
 mod removal;
-mod resume;
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{SnapshotReader, encode_head, head_len, io_error, trail};
+use super::{SnapshotReader, encode_head, head_len, io_error, page_cache};
 use crate::error::StorageError;
 use crate::types::{Membership, Position, SnapshotMeta};
 use crate::vfs::{OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
+use file_numbers::Numbers;
 use removal::Removals;
-use resume::Numbers;
 
 const SUFFIX: &str = ".snap";
 const TEMP_SUFFIX: &str = ".snap.tmp";
@@ -336,7 +336,7 @@ impl SnapshotWriter {
     }
 
     /// Refuses to go on when the disk has become too full: the log on it must never fail for want of room.
-    fn check_room(&mut self, part: usize) -> Result<(), StorageError> {
+    fn check_space(&mut self, part: usize) -> Result<(), StorageError> {
         let Some(free) = self.shared.vfs.free_space(&self.shared.dir) else { return Ok(()) };
         if free >= self.keep + part as u64 {
             return Ok(());
@@ -367,7 +367,7 @@ impl SnapshotWriter {
             if self.unsynced + part.len() > SYNC_EVERY {
                 self.sync()?;
             }
-            self.check_room(part.len())?;
+            self.check_space(part.len())?;
             self.write_at(part, self.head_len as u64 + self.size)?;
             self.hasher.update(part);
             self.size += part.len() as u64;
@@ -438,7 +438,7 @@ impl SnapshotWriter {
     fn write_at(&mut self, bytes: &[u8], offset: u64) -> Result<(), StorageError> {
         let file = self.live()?;
         let written = file.write_all_at(bytes, offset);
-        if let Some(done) = trail::behind(offset..offset + bytes.len() as u64) {
+        if let Some(done) = page_cache::evictable(offset..offset + bytes.len() as u64) {
             file.evict(done);
         }
         self.check("write", written)

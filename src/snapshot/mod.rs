@@ -14,10 +14,10 @@ mod copy;
 pub(crate) mod dir;
 #[cfg(test)]
 pub(crate) mod fake_disk;
+mod page_cache;
 pub(crate) mod sequential;
 #[cfg(test)]
 mod tests;
-mod trail;
 
 use std::path::{Path, PathBuf};
 
@@ -198,7 +198,7 @@ impl SnapshotReader {
         }
         self.hasher.update(buf);
         self.at += n as u64;
-        if let Some(done) = trail::behind(offset..offset + n as u64) {
+        if let Some(done) = page_cache::evictable(offset..offset + n as u64) {
             self.file.evict(done);
         }
         Ok(())

@@ -21,7 +21,7 @@ use crate::node::Boot;
 use crate::offline;
 use crate::protocol;
 use crate::snapshot::dir::SnapshotDir;
-use crate::snapshot::dir::reach::{self, Instead, Reach};
+use crate::snapshot::dir::recovery_point::{self, Fallback, RecoveryPoint};
 use crate::tasks;
 use crate::types::sessions::{self, Sessions};
 use crate::types::{
@@ -50,7 +50,7 @@ pub(crate) struct Opened {
     /// The incarnation that the directory had before it first came back as a new member (R25).
     pub(crate) first: Option<Incarnation>,
     /// What [`Opened::check`] found the Store to start from.
-    reach: Option<Reach>,
+    reach: Option<RecoveryPoint>,
     /// The node has not ended while the log holds the lock of the directory. NB: dropped after `storage`.
     pub(crate) lifetime: Option<Arc<Lifetime>>,
 }
@@ -118,7 +118,7 @@ impl Opened {
                 r.snapshot.is_some_and(|record| self.storage.snapshots.is_in_store(record));
             return Err(refuse(&self.storage, &ahead(held, last, in_store)));
         }
-        let remedy = reach::remedy(membership.as_ref(), self.raft_id());
+        let remedy = recovery_point::remedy(membership.as_ref(), self.raft_id());
         let known = r.hard_state.commit.max(membership.map_or(0, |m| m.index));
         if known > last || r.entries.last().is_some_and(|e| e.term > r.hard_state.term) {
             let reason = format!(
@@ -128,9 +128,10 @@ impl Opened {
             );
             return Err(refuse(&self.storage, &reason));
         }
-        let found = reach::reach(&self.storage.snapshots, r, held);
-        let found = self.reach.insert(found.map_err(|damage| reach::advise(damage, remedy))?);
-        let instead = found.instead(held);
+        let found = recovery_point::find(&self.storage.snapshots, r, held);
+        let found =
+            self.reach.insert(found.map_err(|damage| recovery_point::with_remedy(damage, remedy))?);
+        let instead = found.fallback(held);
         Ok(found.lost.as_ref().map(|damage| Lost { damage, instead }))
     }
 
@@ -289,7 +290,7 @@ impl Opened {
         if self.reach.is_none() {
             self.check(store_applied)?;
         }
-        let Reach { snapshot, lost } = self.reach.take().unwrap_or_default();
+        let RecoveryPoint { snapshot, lost } = self.reach.take().unwrap_or_default();
         let store_applied = self.held(store_applied)?;
         let membership = self.membership()?;
         let sessions = self.sessions()?;
@@ -320,7 +321,7 @@ impl Opened {
 #[derive(Debug)]
 pub(crate) struct Lost<'a> {
     pub(crate) damage: &'a StorageError,
-    pub(crate) instead: Instead,
+    pub(crate) instead: Fallback,
 }
 
 /// Why a Store that has applied more than the log holds does not belong to it.

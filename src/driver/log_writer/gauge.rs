@@ -8,22 +8,22 @@ use std::time::{Duration, Instant};
 use crate::log::{MUCH_TO_WRITE, Room};
 
 /// A log that writes is asked so often.
-const EVERY: Duration = Duration::from_secs(1);
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// An idle one: what others write to its disk shows in the health of the node all the same.
-const IDLE: Duration = Duration::from_secs(5);
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Gauge {
     /// `Config::disk_reserve`; 0: nobody wants to know.
     reserve: u64,
-    looked: Option<Instant>,
+    polled_at: Option<Instant>,
     /// What the log said then; None: it does not know.
     found: Option<u64>,
     /// Bytes queued since that are not in it.
     since: u64,
     /// Bytes taken for the write that is under way, which the next look will have counted.
     taken: u64,
-    told: Room,
+    reported: Room,
     /// Whether a Store writes to the disk, too.
     shared: bool,
     out_of_files: bool,
@@ -53,9 +53,9 @@ impl Gauge {
     pub(super) fn queued(&mut self, bytes: u64) -> Option<Room> {
         self.since = self.since.saturating_add(bytes);
         let room = self.room()?;
-        let (was, is) = (self.told, room);
+        let (was, is) = (self.reported, room);
         let changed = (was.is_short(), was.is_spent()) != (is.is_short(), is.is_spent());
-        changed.then(|| self.tell(room))
+        changed.then(|| self.report(room))
     }
 
     /// All that was queued is being written.
@@ -67,8 +67,8 @@ impl Gauge {
     pub(super) fn is_due(&self) -> bool {
         // Others may have filled the disk meanwhile: the reserve must outlast several looks.
         let much = MUCH_TO_WRITE.min(self.reserve / 4);
-        let lately = |at: Instant| at.elapsed() < EVERY && self.since < much;
-        self.reserve > 0 && !self.looked.is_some_and(lately)
+        let lately = |at: Instant| at.elapsed() < BUSY_INTERVAL && self.since < much;
+        self.reserve > 0 && !self.polled_at.is_some_and(lately)
     }
 
     /// How long an idle log is left alone; None: for ever.
@@ -76,25 +76,28 @@ impl Gauge {
         if self.reserve == 0 {
             return None;
         }
-        let pause =
-            if self.told.is_short() || self.shared || self.out_of_files { EVERY } else { IDLE };
-        Some(self.looked.map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed())))
+        let pause = if self.reported.is_short() || self.shared || self.out_of_files {
+            BUSY_INTERVAL
+        } else {
+            IDLE_INTERVAL
+        };
+        Some(self.polled_at.map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed())))
     }
 
     /// The log is busy: it is asked behind its next write.
     pub(super) fn postpone(&mut self) {
-        self.looked = Some(Instant::now());
+        self.polled_at = Some(Instant::now());
     }
 
     /// What the log said, once it had written what was taken. What to tell, if that is new.
-    pub(super) fn looked(&mut self, found: Option<u64>) -> Option<Room> {
-        self.looked = Some(Instant::now());
+    pub(super) fn record_poll(&mut self, found: Option<u64>) -> Option<Room> {
+        self.polled_at = Some(Instant::now());
         if found.is_some() {
             self.found = found;
             self.since = self.since.saturating_sub(std::mem::take(&mut self.taken));
         }
-        let room = self.room().filter(|room| *room != self.told)?;
-        Some(self.tell(room))
+        let room = self.room().filter(|room| *room != self.reported)?;
+        Some(self.report(room))
     }
 
     fn room(&self) -> Option<Room> {
@@ -102,8 +105,8 @@ impl Gauge {
         Some(Room { free, reserve: self.reserve })
     }
 
-    fn tell(&mut self, room: Room) -> Room {
-        self.told = room;
+    fn report(&mut self, room: Room) -> Room {
+        self.reported = room;
         room
     }
 }
@@ -115,21 +118,21 @@ mod tests {
 
     /// A leader at full speed must not run through its reserve between two looks.
     #[test]
-    fn what_is_queued_counts_until_the_next_look_has_counted_it() {
+    fn what_is_queued_counts_until_the_next_poll_has_counted_it() {
         let mut gauge = Gauge::new(100);
         assert!(gauge.is_due() && gauge.pause() == Some(Duration::ZERO));
         assert_eq!(gauge.queued(5), None, "not known");
         gauge.taken();
-        assert_eq!(gauge.looked(Some(200)), Some(Room { free: 200, reserve: 100 }));
+        assert_eq!(gauge.record_poll(Some(200)), Some(Room { free: 200, reserve: 100 }));
         assert_eq!(gauge.queued(100), None);
         gauge.taken();
         assert_eq!(gauge.queued(1), Some(Room { free: 99, reserve: 100 }));
         assert_eq!(gauge.queued(1), None, "told once");
-        assert!(gauge.pause().unwrap() <= EVERY);
+        assert!(gauge.pause().unwrap() <= BUSY_INTERVAL);
         // The disk has the 100, and not yet the 2.
-        assert_eq!(gauge.looked(Some(100)), Some(Room { free: 98, reserve: 100 }));
-        assert_eq!(gauge.looked(None), None, "what was known stays");
-        assert_eq!(gauge.looked(Some(400)), Some(Room { free: 398, reserve: 100 }));
+        assert_eq!(gauge.record_poll(Some(100)), Some(Room { free: 98, reserve: 100 }));
+        assert_eq!(gauge.record_poll(None), None, "what was known stays");
+        assert_eq!(gauge.record_poll(Some(400)), Some(Room { free: 398, reserve: 100 }));
     }
 
     #[test]

@@ -178,13 +178,13 @@ fn the_loop_waits_for_no_slow_disk_and_overtakes_nobody() {
     for _ in 0..9 {
         queue.lock().written(Some(SLOW * 2), Vec::new());
     }
-    assert_eq!(queue.lock().slow_for, SLOW_AT_MOST);
+    assert_eq!(queue.lock().backoff, MAX_BACKOFF);
     queue.lock().slow_until = Instant::now().checked_sub(Duration::from_millis(1));
     assert!(queue.write_here(true).unwrap());
     assert_eq!(told(&world), [1, 2]);
 
     let mut much = entry(3);
-    much.entries[0].data = vec![0; MUCH].into();
+    much.entries[0].data = vec![0; MAX_INLINE_BYTES].into();
     queue.append(3, much);
     assert!(!queue.write_here(true).unwrap(), "there is load");
     queue.close(Close::Abandon);

@@ -70,13 +70,13 @@ pub(crate) struct Salvaged {
 
 /// Reads the segments of a directory.
 ///
-/// `pressed` means that the disk has no room for another segment, `speaks` is the newest protocol version
+/// `low_space` means that the disk has no room for another segment, `speaks` is the newest protocol version
 /// that the program reads.
 pub(super) fn read(
     vfs: &dyn Vfs,
     dir: &Path,
     stored: &Stored,
-    pressed: bool,
+    low_space: bool,
     speaks: u32,
 ) -> Result<Read, StorageError> {
     let segments = identity::survey(vfs, dir, true)?;
@@ -92,7 +92,7 @@ pub(super) fn read(
     let paths: Vec<PathBuf> = segments.into_iter().map(|(_, path)| path).collect();
     let incarnation = stored.identity.incarnation;
     let salt = Salt::of(incarnation);
-    let mut found = Recovery { vfs, incarnation, salt, pressed, speaks }.run(&paths)?;
+    let mut found = Recovery { vfs, incarnation, salt, low_space, speaks }.run(&paths)?;
     let entries = std::mem::take(&mut found.entries);
     let (state, entries) = recovery::complete(&found.state, entries, &found.pending, dir)?;
     // The next write uses higher numbers, which must stay readable.
@@ -163,14 +163,14 @@ pub(crate) fn identity(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Identity>, St
 /// The errors of the file system.
 pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError> {
     let names = vfs.list(dir).map_err(|e| io_error("list", dir)(explain(e)))?;
-    let mut looked = Vec::new();
+    let mut scanned = Vec::new();
     for name in names.iter().filter(|name| slot_of(name).is_some()) {
-        looked.push(look(vfs, dir.join(name))?);
+        scanned.push(scan_file(vfs, dir.join(name))?);
     }
-    looked.sort_by(|(a, _), (b, _)| (a.generation, &a.path).cmp(&(b.generation, &b.path)));
+    scanned.sort_by(|(a, _), (b, _)| (a.generation, &a.path).cmp(&(b.generation, &b.path)));
     let mut salvaged = Salvaged::default();
     let mut state = State::default();
-    for (file, scan) in looked {
+    for (file, scan) in scanned {
         for frame in scan.into_iter().flat_map(|scan| scan.frames) {
             match frame.record {
                 Record::State(s) => {
@@ -192,7 +192,7 @@ pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError>
 }
 
 /// One file, with the valid records at its beginning.
-fn look(vfs: &dyn Vfs, path: PathBuf) -> Result<(SegmentFile, Option<Scan>), StorageError> {
+fn scan_file(vfs: &dyn Vfs, path: PathBuf) -> Result<(SegmentFile, Option<Scan>), StorageError> {
     let file = vfs.open(&path, OpenMode::Read).map_err(io_error("open segment", &path))?;
     let length = file.len().map_err(io_error("read segment", &path))?;
     let mut bytes = vec![0u8; usize::try_from(length).unwrap_or(0)];

@@ -13,7 +13,7 @@
 //! - Reading changes nothing. A directory stays as it was until the first change.
 //! - The log never decides what to append, truncate or compact.
 
-mod door;
+mod dir_lock;
 pub(crate) mod examine;
 mod frame;
 mod identity;
@@ -23,11 +23,11 @@ mod pool;
 mod read_back;
 mod record;
 mod recovery;
+pub(crate) mod rejoin;
 mod replay;
-mod resume;
+mod restart;
 mod scan;
 mod segment;
-pub(crate) mod succession;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -36,7 +36,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{io, mem};
 
-use self::door::Door;
+use self::dir_lock::DirLock;
 pub use self::examine::SegmentFile;
 use self::identity::Stored;
 use self::writer::Writer;
@@ -48,7 +48,7 @@ use crate::vfs::{self, Vfs};
 use crate::zoo::{self, Bug};
 
 /// A new node is refused if its disk has less free space than this, in bytes.
-const ROOM_TO_BEGIN: u64 = 1 << 20;
+const MIN_FREE_SPACE: u64 = 1 << 20;
 
 /// The remedy for damaged data that was acknowledged.
 const REMEDY: &str = "Nothing was changed. Restore the file if there is a good copy of its latest \
@@ -135,7 +135,7 @@ pub struct Wal {
     dir: PathBuf,
     options: WalOptions,
     stored: Option<Stored>,
-    door: Door,
+    lock: DirLock,
     /// The newest protocol version that this program reads.
     speaks: u32,
     /// The protocol version of what will be appended.
@@ -154,7 +154,7 @@ impl Wal {
     /// [`StorageError::Io`].
     pub fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: WalOptions) -> Result<Self, StorageError> {
         let options = WalOptions { segment_size: options.segment_size.max(1 << 10), ..options };
-        let door = Door::open(vfs.clone(), dir, || {
+        let lock = DirLock::open(vfs.clone(), dir, || {
             let stored = identity::read(&*vfs, dir)?;
             identity::survey(&*vfs, dir, stored.is_some()).map(drop)
         })?;
@@ -163,7 +163,7 @@ impl Wal {
         let dir = dir.to_path_buf();
         let phase = Phase::Opened;
         let (speaks, protocol) = (NEWEST, OLDEST);
-        Ok(Self { phase, vfs, dir, options, stored, door, speaks, protocol, leave: 0 })
+        Ok(Self { phase, vfs, dir, options, stored, lock, speaks, protocol, leave: 0 })
     }
 
     /// Makes this the log of a program that reads protocol versions up to `speaks`.
@@ -200,8 +200,8 @@ impl Wal {
         // overwritten, so it must not come back.
         self.vfs.sync_dir(&self.dir).map_err(io_error("sync directory", &self.dir))?;
         let incarnation = stored.identity.incarnation;
-        let writer = Writer::resume(self.vfs.clone(), &self.dir, self.options, incarnation, read)?;
-        self.door.stay();
+        let writer = Writer::restart(self.vfs.clone(), &self.dir, self.options, incarnation, read)?;
+        self.lock.keep_files();
         self.phase = Phase::Loaded(Some(Box::new(writer)));
         Ok(())
     }
@@ -211,12 +211,12 @@ impl Wal {
         let mut written = identity::write(&*self.vfs, &self.dir, stored);
         if written.as_ref().is_err_and(is_full)
             && let Phase::Loaded(Some(writer)) = &mut self.phase
-            && writer.give_room()?
+            && writer.release_space()?
         {
             written = identity::write(&*self.vfs, &self.dir, stored);
         }
         written?;
-        self.door.stay();
+        self.lock.keep_files();
         self.stored = Some(*stored);
         Ok(())
     }
@@ -225,8 +225,8 @@ impl Wal {
     ///
     /// # Errors
     /// [`StorageError::Io`] that says that the disk is full.
-    pub(crate) fn require_room(&self) -> Result<(), StorageError> {
-        let least = ROOM_TO_BEGIN.min(self.options.segment_size);
+    pub(crate) fn require_space(&self) -> Result<(), StorageError> {
+        let least = MIN_FREE_SPACE.min(self.options.segment_size);
         match self.vfs.free_space(&self.dir) {
             Some(free) if free < least => {
                 Err(io_error("begin a log in", &self.dir)(io::ErrorKind::StorageFull.into()))
@@ -285,7 +285,7 @@ impl Wal {
     }
 
     /// Records in the identity that a log exists from now on, so that a missing log is noticed.
-    fn note_log(&mut self) -> Result<(), StorageError> {
+    fn record_has_log(&mut self) -> Result<(), StorageError> {
         let Some(stored) = self.stored.filter(|stored| !stored.has_log) else { return Ok(()) };
         if self.writer()?.first.is_some() {
             // An earlier try may have exchanged the identity files without a sync.
@@ -320,8 +320,8 @@ impl LogStorage for Wal {
         let mut recovered = Recovered::default();
         self.change(|wal| {
             let free = wal.vfs.free_space(&wal.dir);
-            let pressed = free.is_some_and(|free| free < wal.options.segment_size);
-            let mut read = examine::read(&*wal.vfs, &wal.dir, &stored, pressed, wal.speaks)?;
+            let low_space = free.is_some_and(|free| free < wal.options.segment_size);
+            let mut read = examine::read(&*wal.vfs, &wal.dir, &stored, low_space, wal.speaks)?;
             recovered = mem::take(&mut read.recovered);
             wal.phase = Phase::Read(Box::new(read));
             Ok(())
@@ -340,7 +340,7 @@ impl LogStorage for Wal {
         self.change(|wal| {
             wal.begin()?;
             if known.is_none() {
-                wal.require_room()?;
+                wal.require_space()?;
             }
             wal.write_identity(&stored)?;
             if known.is_none() {
@@ -356,7 +356,7 @@ impl LogStorage for Wal {
         self.retryable_change(|wal| {
             let protocol = wal.protocol;
             wal.writer()?.raise(protocol);
-            wal.note_log()?;
+            wal.record_has_log()?;
             wal.writer()?.append(batches)
         })
     }

@@ -28,7 +28,7 @@ const MAX_AT_ONCE: usize = 2 * MAX_SPARES;
 const ZEROS: usize = 1 << 20;
 /// The length of a file that a write has to wait for although the disk has free space. A whole segment can take
 /// seconds to fill.
-const QUICK: u64 = 1 << 20;
+const QUICK_SIZE: u64 = 1 << 20;
 
 /// A file that is ready to become a segment.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ pub(super) struct Pool {
     next_slot: u64,
     /// The bytes that must stay free for the Store. 0: it does not write to the disk.
     pub(super) leave: u64,
-    /// Whether the last file was one of [`QUICK`] bytes. The thread then had little time to prepare the next.
+    /// Whether the last file was one of [`QUICK_SIZE`] bytes. The thread then had little time to prepare the next.
     hurried: bool,
     preparing: Option<JoinHandle<Result<Fresh, StorageError>>>,
     removing: Option<JoinHandle<Result<(), StorageError>>>,
@@ -109,12 +109,12 @@ impl Pool {
 
     /// Whether the disk has no room for another file. Then a file that is removed may be impossible
     /// to replace.
-    fn is_short(&self) -> bool {
+    fn is_low(&self) -> bool {
         self.vfs.free_space(&self.dir).is_some_and(|free| free < self.segment_size)
     }
 
     /// Whether the disk has less than twice the space that must stay free for the Store.
-    pub(super) fn is_crowded(&self) -> bool {
+    pub(super) fn store_needs_space(&self) -> bool {
         self.leave > 0 && self.surplus() == Some(0)
     }
 
@@ -134,19 +134,19 @@ impl Pool {
     }
 
     /// Whether a new file would be shorter than a segment. Then a spare one of any length will do.
-    fn is_rationed(&self) -> bool {
-        self.is_short() || self.affordable(0) < self.segment_size
+    fn is_size_limited(&self) -> bool {
+        self.is_low() || self.affordable(0) < self.segment_size
     }
 
     /// Removes spare files while the disk is crowded. A short one stays, because it may be impossible to replace.
     pub(super) fn release_spares(&mut self) -> Result<(), StorageError> {
         if !self.is_preparing() {
-            self.settle();
+            self.finish_preparing();
         }
         self.spares.sort_by_key(|(_, length)| *length);
         let kept = usize::from(self.spares.first().is_some_and(|s| s.1 <= self.least_unused()));
         while self.spares.len() > kept
-            && self.is_crowded()
+            && self.store_needs_space()
             && let Some((path, _)) = self.spares.pop()
         {
             remove(&*self.vfs, &path)?;
@@ -193,7 +193,7 @@ impl Pool {
         }
         let longest = (0..self.spares.len()).max_by_key(|at| self.spares[*at].1);
         let longest = longest.filter(|at| self.spares[*at].1 >= need);
-        if let Some(at) = longest.filter(|_| self.is_rationed()) {
+        if let Some(at) = longest.filter(|_| self.is_size_limited()) {
             return self.reuse(at);
         }
         let path = self.next_path();
@@ -203,7 +203,7 @@ impl Pool {
         } else {
             self.hurried = quickly;
             let wanted =
-                self.affordable(need).min(if quickly { QUICK.max(need) } else { u64::MAX });
+                self.affordable(need).min(if quickly { QUICK_SIZE.max(need) } else { u64::MAX });
             let size = Size { wanted, least: need, parts, paced: false };
             create(&*self.vfs, &self.dir, path, size)
         };
@@ -232,7 +232,7 @@ impl Pool {
         // A short file will do while the disk has no room for a whole one.
         let is_whole = |length: u64| length == self.segment_size;
         let has_one = self.spares.iter().any(|(_, length)| is_whole(*length))
-            || (!self.spares.is_empty() && self.is_rationed());
+            || (!self.spares.is_empty() && self.is_size_limited());
         if !self.ahead || self.preparing.is_some() || has_one {
             return;
         }
@@ -245,17 +245,17 @@ impl Pool {
     }
 
     /// Adds files that the log does not need, of any number and length, for the next `take`.
-    pub(super) fn lend(&mut self, files: Vec<(PathBuf, u64)>) {
+    pub(super) fn set_spares(&mut self, files: Vec<(PathBuf, u64)>) {
         self.spares = files;
     }
 
     /// Takes back a file that the log no longer needs, and keeps or removes it.
-    pub(super) fn give(&mut self, path: PathBuf, length: u64) -> Result<(), StorageError> {
-        let is_short = self.is_short();
-        if !is_short {
-            self.drop_odd()?;
+    pub(super) fn recycle(&mut self, path: PathBuf, length: u64) -> Result<(), StorageError> {
+        let is_low = self.is_low();
+        if !is_low {
+            self.remove_odd_sized()?;
         }
-        let fits = length == self.segment_size || (length > 0 && is_short);
+        let fits = length == self.segment_size || (length > 0 && is_low);
         if fits && self.spares.len() < MAX_SPARES {
             self.spares.push((path, length));
             return Ok(());
@@ -264,11 +264,14 @@ impl Pool {
     }
 
     /// The same for all files that a compaction has freed. If the disk needs their room, they are gone on return.
-    pub(super) fn give_all(&mut self, mut files: Vec<(PathBuf, u64)>) -> Result<(), StorageError> {
+    pub(super) fn recycle_all(
+        &mut self,
+        mut files: Vec<(PathBuf, u64)>,
+    ) -> Result<(), StorageError> {
         self.check_removals()?;
         let size: u64 = files.iter().map(|(_, length)| length).sum();
-        let has_room = || self.vfs.free_space(&self.dir).is_none_or(|free| free > size);
-        if self.ahead && self.removing.is_none() && files.len() > MAX_AT_ONCE && has_room() {
+        let has_space = || self.vfs.free_space(&self.dir).is_none_or(|free| free > size);
+        if self.ahead && self.removing.is_none() && files.len() > MAX_AT_ONCE && has_space() {
             let (vfs, rest) = (self.vfs.clone(), files[MAX_SPARES..].to_vec());
             let work = move || rest.iter().try_for_each(|(path, _)| remove(&*vfs, path));
             // NB: if the thread cannot be started, the files are removed here.
@@ -277,7 +280,7 @@ impl Pool {
                 files.truncate(MAX_SPARES);
             }
         }
-        files.into_iter().try_for_each(|(path, length)| self.give(path, length))
+        files.into_iter().try_for_each(|(path, length)| self.recycle(path, length))
     }
 
     /// The error of the thread that removes files, once it has ended.
@@ -287,7 +290,7 @@ impl Pool {
     }
 
     /// Removes files of unusual length, which were kept only while the disk was full.
-    fn drop_odd(&mut self) -> Result<(), StorageError> {
+    fn remove_odd_sized(&mut self) -> Result<(), StorageError> {
         let size = self.segment_size;
         let mut odd = self.spares.extract_if(.., |(_, length)| *length != size);
         odd.try_for_each(|(path, _)| remove(&*self.vfs, &path))
@@ -295,9 +298,9 @@ impl Pool {
 
     /// Creates a spare file of the size that the log has just freed, if the disk is so full that
     /// the space might be lost otherwise.
-    pub(super) fn keep(&mut self, size: u64) -> Result<(), StorageError> {
+    pub(super) fn reserve_spare(&mut self, size: u64) -> Result<(), StorageError> {
         let is_little = size < self.segment_size / 16;
-        if is_little || self.spares.len() >= MAX_SPARES || !self.is_short() {
+        if is_little || self.spares.len() >= MAX_SPARES || !self.is_low() {
             return Ok(());
         }
         let size =
@@ -315,22 +318,22 @@ impl Pool {
     /// Removes the added files that exceed the limit for spare files.
     pub(super) fn trim(&mut self) -> Result<(), StorageError> {
         let lent = std::mem::take(&mut self.spares);
-        lent.into_iter().try_for_each(|(path, length)| self.give(path, length))
+        lent.into_iter().try_for_each(|(path, length)| self.recycle(path, length))
     }
 
     /// The free space on the disk and the size of the spare files, in bytes. None if it is unknown,
     /// or while a file is being created.
-    pub(super) fn room(&mut self) -> Option<(u64, u64)> {
+    pub(super) fn free_and_spare(&mut self) -> Option<(u64, u64)> {
         if self.is_preparing() {
             return None;
         }
-        self.settle();
+        self.finish_preparing();
         let free = self.vfs.free_space(&self.dir)?;
         Some((free, self.spares.iter().map(|(_, length)| length).sum()))
     }
 
     /// Waits for the thread that prepares a file. Only the drop of the pool waits for removals.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn finish_preparing(&mut self) {
         if let Some(fresh) = self.prepared() {
             self.spares.push((fresh.path, fresh.capacity));
         }
@@ -339,7 +342,7 @@ impl Pool {
 
 impl Drop for Pool {
     fn drop(&mut self) {
-        self.settle();
+        self.finish_preparing();
         // If a file has stayed, the next start removes it.
         let _ = self.removing.take().map(JoinHandle::join);
     }
@@ -382,11 +385,11 @@ fn fill(
         match file.write_all_at(&zeros[..n], capacity) {
             Ok(()) => capacity += n as u64,
             Err(e) if vfs::is_full(&e) => {
-                let room = file.len().map_err(io_error("fill segment", &path))?;
-                if room < least.max(1) {
+                let written = file.len().map_err(io_error("fill segment", &path))?;
+                if written < least.max(1) {
                     return Err(io_error("fill segment", &path)(e));
                 }
-                capacity = least.max(room / parts);
+                capacity = least.max(written / parts);
                 file.set_len(capacity).map_err(io_error("fill segment", &path))?;
                 break;
             }
@@ -407,14 +410,14 @@ mod tests {
     use crate::vfs::RealVfs;
 
     #[test]
-    fn a_thread_removes_many_files_unless_the_disk_needs_their_room() {
+    fn a_thread_removes_many_files_unless_the_disk_needs_their_space() {
         for (count, length, in_thread) in [(30, 8, true), (5, 8, false), (30, u64::MAX / 30, false)]
         {
             let dir = tempfile::tempdir().unwrap();
             let mut pool = Pool::new(Arc::new(RealVfs), dir.path(), 8, true, 1);
             let files: Vec<_> = (0..count).map(|_| (pool.next_path(), length)).collect();
             files.iter().for_each(|(path, _)| std::fs::write(path, []).unwrap());
-            pool.give_all(files).unwrap();
+            pool.recycle_all(files).unwrap();
             assert_eq!(pool.removing.is_some(), in_thread, "{count} files of {length} bytes");
             let spares = pool.spares.len();
             drop(pool);

@@ -75,7 +75,7 @@ pub(super) struct Found {
     pub(super) cut: Option<(PathBuf, u64)>,
     pub(super) dropped_tail: Option<String>,
     /// Whether the disk has no room for another segment.
-    pub(super) pressed: bool,
+    pub(super) low_space: bool,
     /// The newest protocol version among the segments.
     pub(super) protocol: u32,
     /// Whether the last record is the seal of a clean shutdown.
@@ -102,7 +102,7 @@ pub(super) struct Recovery<'a> {
     pub(super) salt: Salt,
     /// Whether the disk has no room for another segment. Then the next segment repeats the contents
     /// of a small one and goes into a file that the log does not need.
-    pub(super) pressed: bool,
+    pub(super) low_space: bool,
     /// The newest protocol version that this program reads.
     pub(super) speaks: u32,
 }
@@ -301,7 +301,7 @@ impl Recovery<'_> {
         off_chain: Vec<Listed>,
         torn: &[Listed],
     ) -> Result<Found, StorageError> {
-        let mut found = Found { next_write: 1, pressed: self.pressed, ..Found::default() };
+        let mut found = Found { next_write: 1, low_space: self.low_space, ..Found::default() };
         let mut replay = Replay::default();
         for (file, link) in &chain {
             self.replay_closed(&mut replay, file, *link)?;
@@ -323,7 +323,7 @@ impl Recovery<'_> {
             found.sealed = matches!(end, Some(Record::Seal { clean: true }));
             let length = bytes.len() as u64;
             found.note_slack(&scan.path, scan.end as u64, length);
-            let repeated = self.pressed && is_repeated(&scan, length);
+            let repeated = self.low_space && is_repeated(&scan, length);
             replay_newest(&mut replay, scan, length, repeated, &chain, &mut found)?;
         }
         found.next_generation = above;
@@ -340,7 +340,7 @@ impl Recovery<'_> {
         }
         found.next_generation = found.next_generation.saturating_add(1);
         for file in off_chain {
-            let kept = file.held || !self.pressed;
+            let kept = file.held || !self.low_space;
             let files = if kept { &mut found.surplus } else { &mut found.free };
             files.push((file.path, file.length));
         }

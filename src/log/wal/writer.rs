@@ -35,11 +35,11 @@ pub(super) const SEALS: usize = 2 * SEAL_FRAME;
 
 /// The most space that the log gives up for a small file, in bytes. A file system may need that
 /// much for it.
-const MAX_GIVEN: u64 = 64 << 10;
+const MAX_RELEASED: u64 = 64 << 10;
 
 /// At least so many bytes of a segment are fetched before small writes replace them. A large snapshot pushes segments
 /// out of the system's cache, and then nearly every write would wait for a read.
-const AHEAD: u64 = 256 << 10;
+const PREFETCH: u64 = 256 << 10;
 /// A larger write fetches nothing, in bytes. It replaces most of its pages as a whole, and needs no read for them.
 const SMALL_WRITE: usize = 64 << 10;
 
@@ -128,12 +128,12 @@ impl Writer {
         }
         self.pool.check_removals()?;
         self.release_unused()?;
-        Ok(self.left())
+        Ok(self.writable_bytes())
     }
 
     /// If the Store is about to lack disk space, frees what the log has allocated and does not need yet.
     fn release_unused(&mut self) -> Result<(), StorageError> {
-        let Some(current) = self.current.as_mut().filter(|_| self.pool.is_crowded()) else {
+        let Some(current) = self.current.as_mut().filter(|_| self.pool.store_needs_space()) else {
             return Ok(());
         };
         let kept = current.offset + SEALS as u64 + self.pool.least_unused();
@@ -144,8 +144,8 @@ impl Writer {
         self.pool.release_spares()
     }
 
-    fn left(&mut self) -> Option<u64> {
-        let (free, spare) = self.pool.room()?;
+    fn writable_bytes(&mut self) -> Option<u64> {
+        let (free, spare) = self.pool.free_and_spare()?;
         let Some(current) = &self.current else { return Some(free) };
         // On file systems where zeros take no space, a file full of zeros reserves none.
         let is_solid = current.file.held().is_none_or(|held| held >= current.length);
@@ -155,10 +155,10 @@ impl Writer {
     }
 
     /// Cuts some unused space off the current segment. Returns whether there was any.
-    pub(super) fn give_room(&mut self) -> Result<bool, StorageError> {
+    pub(super) fn release_space(&mut self) -> Result<bool, StorageError> {
         let Some(current) = &mut self.current else { return Ok(false) };
         let unused = current.length.saturating_sub(current.offset + SEALS as u64);
-        let given = MAX_GIVEN.min(unused / 2);
+        let given = MAX_RELEASED.min(unused / 2);
         if given > 0 {
             let length = current.length - given;
             current.file.set_len(length).map_err(io_error("cut segment", &current.path))?;
@@ -243,7 +243,7 @@ impl Writer {
     /// Frees the oldest `count` segments.
     fn free(&mut self, count: usize) -> Result<(), StorageError> {
         let freed = self.closed.drain(..count.min(self.closed.len()));
-        self.pool.give_all(freed.map(|segment| (segment.path, segment.length)).collect())
+        self.pool.recycle_all(freed.map(|segment| (segment.path, segment.length)).collect())
     }
 
     /// Prepares to read the segment that holds this entry.
@@ -261,7 +261,7 @@ impl Writer {
         if self.current.is_some() && !zoo::has(Bug::CloseUnsealed) {
             self.write(&[Frame::Seal { clean: true }], 0)?;
         }
-        self.pool.settle();
+        self.pool.finish_preparing();
         Ok(())
     }
 
@@ -277,7 +277,7 @@ impl Writer {
         // Reserved at once, because a buffer that grows in steps would copy a large write several times.
         self.buf.reserve(size);
         match &self.current {
-            Some(c) if c.has_room(size + reserve) && c.protocol == self.protocol => {
+            Some(c) if c.has_space(size + reserve) && c.protocol == self.protocol => {
                 self.extend(frames)?;
             }
             Some(_) | None => self.begin(frames, size)?,
@@ -316,7 +316,7 @@ impl Writer {
         let fresh = match self.first.take() {
             Some(first) if need <= first.capacity => first,
             Some(first) => {
-                self.pool.give(first.path, first.capacity)?;
+                self.pool.recycle(first.path, first.capacity)?;
                 self.pool.take(need)?
             }
             // The current segment ends early, so no file has been prepared.
@@ -416,7 +416,7 @@ fn split(batch: &LogBatch) -> [LogBatch; 2] {
 }
 
 impl Current {
-    fn has_room(&self, size: usize) -> bool {
+    fn has_space(&self, size: usize) -> bool {
         self.offset + size as u64 <= self.length
     }
 
@@ -428,8 +428,8 @@ impl Current {
             self.file.sync_data().map_err(io_error("sync segment", path))?;
         }
         self.offset += bytes.len() as u64;
-        if bytes.len() <= SMALL_WRITE && self.fetched < self.length.min(self.offset + AHEAD) {
-            let end = self.length.min(self.offset + 2 * AHEAD);
+        if bytes.len() <= SMALL_WRITE && self.fetched < self.length.min(self.offset + PREFETCH) {
+            let end = self.length.min(self.offset + 2 * PREFETCH);
             self.file.prefetch(self.fetched.max(self.offset)..end);
             self.fetched = end;
         }

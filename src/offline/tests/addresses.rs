@@ -19,7 +19,7 @@ fn a_note_counts_while_the_membership_has_the_member_where_it_was() {
     let moved = set(&disk, &[(1, "new-1:1"), (2, "new-2:1"), (3, "old-3:1")]).unwrap();
     assert_eq!(moved[1].to_string(), "node 2 is recorded at old-2:1 and reached at new-2:1");
     assert_eq!(live(&disk, &m), [(1, "new-1:1".to_owned()), (2, "new-2:1".to_owned())]);
-    let report = look(&disk, 1);
+    let report = report_of(&disk, 1);
     assert_eq!((report.membership.as_ref(), report.moved.len()), (Some(&m), 2), "only noted");
     // The cluster has recorded a new address of member 2, so the note no longer counts.
     m.members[1].addr = "newer-2:1".to_owned();
@@ -70,7 +70,7 @@ fn a_note_that_cannot_be_read_stops_the_start_and_names_the_line() {
         disk.set_contents(&path, text.as_bytes().to_vec());
         let error = live_addresses(&disk, &dir(1), Some(&m)).unwrap_err().to_string();
         assert!(error.contains(words) && error.contains("set_addresses"), "{error}");
-        assert!(look(&disk, 1).to_string().contains(words));
+        assert!(report_of(&disk, 1).to_string().contains(words));
     }
     disk.set_contents(&path, vec![0xff, 0xfe]);
     assert!(live_addresses(&disk, &dir(1), Some(&m)).is_err());

@@ -80,7 +80,7 @@ fn check(disk: &FaultyVfs, what: &str) -> bool {
             assert!(e.to_string().contains("node 1 can elect a leader"), "{what}: {e}");
         }
     }
-    let after = look(disk, 1);
+    let after = report_of(disk, 1);
     assert!(after.is_sound() && after.unfinished().is_none(), "{what}: {after}");
     let place = after.place().unwrap();
     assert!(place.0 != OLD && (!new || place.0 == found.cluster) && place.1 == 8, "{what}");
@@ -132,14 +132,14 @@ fn a_node_that_starts_after_an_interrupted_recovery_is_in_the_new_cluster() {
         tried.fail_at(call, Fault::PowerOff);
         recover_alone(&tried, 1).unwrap_err();
         let after = tried.crash(CrashStyle::KeepAll);
-        look(&after, 1).unfinished().map(|place| (after, place))
+        report_of(&after, 1).unfinished().map(|place| (after, place))
     });
     let (disk, place) = interrupted.unwrap();
-    let text = look(&disk, 1).to_string();
+    let text = report_of(&disk, 1).to_string();
     assert!(text.contains("A recovery was interrupted: the next start"), "{text}");
     let started = start(&disk, 1);
     assert_eq!((started.cluster, started.raft_id), place);
-    assert_eq!(look(&disk, 1).identity.unwrap().cluster, Some(place));
+    assert_eq!(report_of(&disk, 1).identity.unwrap().cluster, Some(place));
 }
 
 #[test]
@@ -168,6 +168,6 @@ fn a_directory_that_was_a_lasting_learner_votes_like_any_other() {
     members.members[0].learner_only = true;
     make(&disk, 1, &members, at(15, 2));
     recover_alone(&disk, 1).unwrap();
-    let founded = look(&disk, 1).membership.unwrap();
+    let founded = report_of(&disk, 1).membership.unwrap();
     assert!(!founded.members[0].learner_only, "{founded:?}");
 }

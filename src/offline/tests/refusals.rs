@@ -80,7 +80,7 @@ fn the_most_advanced_directory_is_asked_for_unless_forced() {
 #[test]
 fn damage_is_no_ground_to_build_on() {
     let disk = cluster();
-    let path = look(&disk, 3).snapshots[0].path.clone();
+    let path = report_of(&disk, 3).snapshots[0].path.clone();
     flip(&disk, &path, 40);
     let text = refused(&disk, 3, &[]);
     has(&text, &["recover from another directory", "damaged at offset", "put back an intact copy"]);
@@ -136,5 +136,5 @@ fn a_new_address_must_be_one() {
         has(&error, &[&addr.escape_debug().to_string()]);
     }
     recover(&shared(&disk), &dir(1), &with("new:1")).unwrap();
-    assert_eq!(look(&disk, 1).membership.unwrap().members[0].addr, "new:1");
+    assert_eq!(report_of(&disk, 1).membership.unwrap().members[0].addr, "new:1");
 }

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use super::{SUFFIX, SnapshotDir, SnapshotWriter, reach};
+use super::{SUFFIX, SnapshotDir, SnapshotWriter, recovery_point};
 use crate::error::StorageError;
 use crate::snapshot::SnapshotReader;
 use crate::types::{BackupId, Index, SnapshotMeta};
@@ -38,7 +38,7 @@ impl SnapshotDir {
         let verified = SnapshotReader::of_backup(&*self.shared.vfs, &self.backup_path(backup));
         verified.map_err(|error| match &error {
             StorageError::Io { source, .. } if source.kind() != ErrorKind::NotFound => error,
-            _ => reach::advise(error, REMEDY),
+            _ => recovery_point::with_remedy(error, REMEDY),
         })
     }
 

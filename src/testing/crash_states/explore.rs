@@ -216,7 +216,7 @@ fn recover(disk: &Disk, segment: u64, allowed: &Allowed) -> Result<(Allowed, boo
 fn allowed_at(marks: &[(usize, Arc<Allowed>)], at: usize) -> (usize, &Allowed) {
     let until = marks.partition_point(|(from, _)| *from <= at);
     let here = marks[..until].iter().enumerate().rev();
-    let settled = here.take_while(|(_, (from, _))| *from == at).find(|(_, (_, a))| a.is_settled());
+    let settled = here.take_while(|(_, (from, _))| *from == at).find(|(_, (_, a))| a.is_idle());
     let (number, (_, allowed)) = settled.unwrap_or((until - 1, &marks[until - 1]));
     (number, allowed)
 }

@@ -36,7 +36,7 @@ impl Image {
         }
         // The states that were allowed during the last step, together with its result.
         let last = life.allowed.clone();
-        let in_flight = life.marks.iter().rev().find(|(_, a)| !a.is_settled());
+        let in_flight = life.marks.iter().rev().find(|(_, a)| !a.is_idle());
         let logs = in_flight.map_or_else(|| last.logs.clone(), |(_, a)| a.logs.clone());
         let mut allowed = Allowed { logs, ..last };
         // The final state comes first, because a harmless flip leaves that one.
@@ -49,7 +49,7 @@ impl Image {
         let mut image = Self::new(name, segment, steps)?;
         let vfs = FaultyVfs::on(image.disk);
         let end = image.allowed.log().clone();
-        let mut life = Life::new(&vfs, segment, image.allowed.settled(end));
+        let mut life = Life::new(&vfs, segment, image.allowed.with_log(end));
         life.open().map_err(End::describe)?;
         life.close().map_err(End::describe)?;
         image.allowed = life.allowed.clone();
@@ -70,9 +70,9 @@ impl Image {
         disk.put(path, bytes);
         let vfs = FaultyVfs::on(disk);
         let verdict = if path.starts_with(SNAPSHOT_DIR) {
-            self.judge_snapshots(&vfs, path)
+            self.check_snapshots(&vfs, path)
         } else {
-            self.judge_log(&vfs, path)
+            self.check_log(&vfs, path)
         };
         let name = verdict.map_err(|e| {
             format!("{}: bit {bit} (byte {}) of {}: {e}", self.name, bit / 8, path.display())
@@ -81,7 +81,7 @@ impl Image {
         Ok(())
     }
 
-    fn judge_log(&self, vfs: &FaultyVfs, path: &Path) -> Result<&'static str, String> {
+    fn check_log(&self, vfs: &FaultyVfs, path: &Path) -> Result<&'static str, String> {
         let end = self.allowed.log().clone();
         let opened = load(vfs, self.segment);
         let is_identity = path.ends_with("identity");
@@ -119,7 +119,7 @@ impl Image {
                 if self.sealed {
                     return Err(format!("a closed log lost something: {found:?}"));
                 }
-                self.allowed.judge(&found)?;
+                self.allowed.check(&found)?;
                 tail.map(|_| "log: last write dropped, reported")
                     .ok_or_else(|| "the last write was dropped in silence".to_owned())
             }
@@ -168,7 +168,7 @@ impl Image {
         }
     }
 
-    fn judge_snapshots(&self, vfs: &FaultyVfs, path: &Path) -> Result<&'static str, String> {
+    fn check_snapshots(&self, vfs: &FaultyVfs, path: &Path) -> Result<&'static str, String> {
         let vfs = std::sync::Arc::new(vfs.clone());
         let dir = SnapshotDir::open(vfs, SNAPSHOT_DIR).map_err(|e| e.to_string())?;
         for position in &self.allowed.kept {
@@ -197,7 +197,7 @@ fn images() -> Result<Vec<Image>, String> {
         // Half of each script is tried as well, because the end of a script may have little that
         // can go wrong.
         let half = &steps[..steps.len() / 2 + 1];
-        if half.iter().any(|step| matches!(step, Step::LeaveRoom(_))) {
+        if half.iter().any(|step| matches!(step, Step::LimitSpace(_))) {
             // The last call may have failed. Its states are then no writes that may be dropped.
             continue;
         }

@@ -54,17 +54,17 @@ impl Allowed {
     }
 
     /// Whether no call is running.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.logs.len() == 1
     }
 
     /// The same after recovery has found this log.
-    pub(super) fn settled(&self, found: Recovered) -> Self {
+    pub(super) fn with_log(&self, found: Recovered) -> Self {
         Self { logs: vec![found], kept: self.kept.clone(), written: self.written.clone(), ..*self }
     }
 
     /// Checks that recovery may find this log. Returns what is wrong otherwise.
-    pub(super) fn judge(&self, found: &Recovered) -> Result<(), String> {
+    pub(super) fn check(&self, found: &Recovered) -> Result<(), String> {
         if self.logs.contains(found) {
             return Ok(());
         }
@@ -73,7 +73,7 @@ impl Allowed {
         let newest = self.logs.iter().map(reached).max().unwrap_or(0);
         let vote = |r: &Recovered| (r.hard_state.term, r.hard_state.vote);
         let votes: Vec<_> = self.logs.iter().map(vote).collect();
-        let verdict = if found.identity != acknowledged.identity && self.is_settled() {
+        let verdict = if found.identity != acknowledged.identity && self.is_idle() {
             "the identity regressed"
         } else if found.hard_state.term < acknowledged.hard_state.term {
             "the term regressed"
@@ -83,7 +83,7 @@ impl Allowed {
             "what was compacted came back"
         } else if reached(found) > newest {
             "what was truncated came back"
-        } else if self.is_settled() && reached(found) < reached(acknowledged) {
+        } else if self.is_idle() && reached(found) < reached(acknowledged) {
             "what was acknowledged is lost"
         } else {
             "it is no prefix of what was written"
@@ -193,13 +193,13 @@ impl Life {
         let wal = self.wal.insert(open_log(&self.vfs, self.segment)?);
         let mut found = wal.load()?;
         self.tail = found.dropped_tail.take();
-        self.allowed.judge(&found).map_err(End::Wrong)?;
+        self.allowed.check(&found).map_err(End::Wrong)?;
         // Once the start has written the identity, the recovered state is durable, and others may
         // rely on it.
         if let Some(identity) = &found.identity {
             wal.identify(identity)?;
         }
-        self.allowed = self.allowed.settled(found);
+        self.allowed = self.allowed.with_log(found);
         self.mark();
         if !self.allowed.written.is_empty() {
             self.check_snapshots()?;
@@ -262,7 +262,7 @@ impl Life {
         self.allowed.logs.extend(states);
         self.mark();
         run(self.wal()?)?;
-        self.allowed = self.allowed.settled(after);
+        self.allowed = self.allowed.with_log(after);
         self.mark();
         Ok(())
     }
@@ -320,7 +320,7 @@ impl Life {
                 self.open()
             }
             Step::Reopen => self.open(),
-            Step::LeaveRoom(bytes) => {
+            Step::LimitSpace(bytes) => {
                 self.vfs.leave_room(self.injects_faults.then_some(*bytes));
                 Ok(())
             }

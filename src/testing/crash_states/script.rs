@@ -41,7 +41,7 @@ pub(super) enum Step {
     /// A killed process, then the next start. The page cache survives.
     Reopen,
     /// The disk fills up except for this many bytes, until a call has failed.
-    LeaveRoom(u64),
+    LimitSpace(u64),
     /// The next sync fails.
     FailSync,
 }
@@ -195,13 +195,13 @@ fn records() -> Vec<Step> {
 fn fill() -> Vec<Step> {
     vec![
         one(entries(1, 2, 1, 200)),
-        Step::LeaveRoom(600),
+        Step::LimitSpace(600),
         one(entries(3, 6, 1, 200)),
         one(entries(3, 4, 1, 200)),
         Step::FailSync,
         one(entries(3, 5, 2, 250)),
         one(vote(3, 2)),
-        Step::LeaveRoom(100),
+        Step::LimitSpace(100),
         Step::Snapshot(at(2, 1)),
         one(entries(3, 3, 3, 60)),
     ]
@@ -266,7 +266,7 @@ pub(super) fn random_step(rng: &mut Rng, allowed: &Allowed) -> Step {
         7 => allowed.kept.iter().map(|p| p.index).max().map(Step::Retain),
         8 => Some(Step::Close),
         9 => Some(Step::Reopen),
-        10 => Some(Step::LeaveRoom(rng.below(3000))),
+        10 => Some(Step::LimitSpace(rng.below(3000))),
         11 => Some(Step::FailSync),
         12 => Some(Step::Receive(at(last + 1 + rng.below(9), log.hard_state.term.max(1)))),
         _ => None,

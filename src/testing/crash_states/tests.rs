@@ -115,12 +115,12 @@ fn every_verdict_is_given() {
             ..Recovered::default()
         }
     };
-    let allowed = life::Allowed::nothing().settled(log(3, 2, 5));
-    assert_eq!(allowed.judge(&log(3, 2, 5)), Ok(()));
+    let allowed = life::Allowed::nothing().with_log(log(3, 2, 5));
+    assert_eq!(allowed.check(&log(3, 2, 5)), Ok(()));
     let mut compacted = log(3, 2, 5);
     compacted.compacted = Position { index: 2, term: 1 };
     compacted.entries.drain(..2);
-    let after_compaction = allowed.settled(compacted);
+    let after_compaction = allowed.with_log(compacted);
     for (allowed, found, verdict) in [
         (&allowed, log(2, 2, 5), "the term regressed"),
         (&allowed, log(3, 1, 5), "the vote is another"),
@@ -128,7 +128,7 @@ fn every_verdict_is_given() {
         (&allowed, log(3, 2, 4), "what was acknowledged is lost"),
         (&after_compaction, log(3, 2, 5), "what was compacted came back"),
     ] {
-        let error = allowed.judge(&found).unwrap_err();
+        let error = allowed.check(&found).unwrap_err();
         assert!(error.starts_with(verdict), "{error}");
     }
 }

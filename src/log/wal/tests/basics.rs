@@ -155,7 +155,7 @@ fn recovery_only_reads() {
     let paths: Vec<_> = segments(&image).iter().map(|(name, _)| dir().join(name)).collect();
     let incarnation = identity(1).incarnation;
     let salt = Salt::of(incarnation);
-    let recovery = Recovery { vfs: &image, incarnation, salt, pressed: false, speaks: 2 };
+    let recovery = Recovery { vfs: &image, incarnation, salt, low_space: false, speaks: 2 };
     let before: Vec<_> = paths.iter().map(|p| image.contents(p)).collect();
     let (first, second) = (recovery.run(&paths).unwrap(), recovery.run(&paths).unwrap());
     assert_eq!(first, second);

@@ -160,7 +160,7 @@ fn a_long_life_with_many_crashes_loses_nothing() {
                     assert!(allowed.contains(&found), "{what}: {found:?}, allowed {allowed:?}");
                     allowed = vec![found];
                 }
-                vfs = settle(vfs, fault, &mut rng);
+                vfs = restart(vfs, fault, &mut rng);
             }
             let (mut wal, found, tail) = load(&vfs).unwrap_or_else(|e| panic!("{what}: {e}"));
             tails += usize::from(tail.is_some());
@@ -169,7 +169,7 @@ fn a_long_life_with_many_crashes_loses_nothing() {
             vfs.fail_at(1 + rng.below(40), fault);
             allowed = live(&mut wal, found, &mut rng);
             drop(wal);
-            vfs = settle(vfs, fault, &mut rng);
+            vfs = restart(vfs, fault, &mut rng);
         }
     }
     assert!(tails > WALKS as usize / 2, "only {tails} dropped tails");
@@ -184,7 +184,7 @@ fn random_fault(rng: &mut Rng) -> Fault {
 }
 
 /// The disk that the next process finds. If the process was only killed, the page cache is still there.
-fn settle(vfs: FaultyVfs, fault: Fault, rng: &mut Rng) -> FaultyVfs {
+fn restart(vfs: FaultyVfs, fault: Fault, rng: &mut Rng) -> FaultyVfs {
     vfs.disarm();
     if fault == Fault::PowerOff || rng.one_in(2) {
         return vfs.crash(CrashStyle::Seeded(rng.next_u64()));
@@ -285,7 +285,7 @@ fn a_long_life_on_a_full_disk_loses_nothing() {
                 allowed = live(&mut wal, found, &mut rng);
             }
             drop(wal);
-            vfs = settle(vfs, fault, &mut rng);
+            vfs = restart(vfs, fault, &mut rng);
         }
     }
     assert!(refused > 0 && begun > refused, "{refused} refused, {begun} begun");

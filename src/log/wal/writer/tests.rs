@@ -42,7 +42,7 @@ fn hints(write: usize) -> Vec<Range<u64>> {
         chain: 0,
         max: 0,
     };
-    while current.has_room(write << 10) {
+    while current.has_space(write << 10) {
         current.write(&vec![0; write << 10]).unwrap();
     }
     hints.try_iter().map(|bytes| bytes.start >> 10..bytes.end >> 10).collect()

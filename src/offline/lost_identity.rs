@@ -23,7 +23,7 @@ const BOOT: u64 = 1 << 32;
 
 /// A file system that shows the directory with an identity file. It does not write that file to disk.
 #[derive(Clone, Debug)]
-pub(super) struct Named {
+pub(super) struct WithIdentity {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     /// Holds only the identity file, under the same path.
@@ -34,7 +34,11 @@ pub(super) struct Named {
 ///
 /// # Errors
 /// `DataDir` if the directory belongs to another node, or if its log does not name this one.
-pub(super) fn name(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId) -> Result<Option<Named>> {
+pub(super) fn reconstruct(
+    vfs: &Arc<dyn Vfs>,
+    dir: &Path,
+    node_id: NodeId,
+) -> Result<Option<WithIdentity>> {
     if let Ok(Some(known)) = examine::identity(&**vfs, dir) {
         let found = known.node_id;
         return match found == node_id {
@@ -57,7 +61,8 @@ pub(super) fn name(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId) -> Result<Op
         cluster: Some((membership.cluster_id, member.raft_id)),
         boot: BOOT,
     };
-    let named = Named { vfs: vfs.clone(), dir: dir.to_path_buf(), memory: write(dir, &identity)? };
+    let named =
+        WithIdentity { vfs: vfs.clone(), dir: dir.to_path_buf(), memory: write(dir, &identity)? };
     match examine::examine(&named, dir) {
         Err(StorageError::Foreign { .. }) => Err(refuse(
             dir,
@@ -79,12 +84,12 @@ fn write(dir: &Path, identity: &Identity) -> Result<MemVfs, StorageError> {
     Ok(memory)
 }
 
-impl Named {
+impl WithIdentity {
     /// Writes the identity file to the directory. The caller must not hold the lock of the directory.
     ///
     /// # Errors
     /// `Locked`, `Io`.
-    pub(super) fn keep(&self) -> Result<(), StorageError> {
+    pub(super) fn persist(&self) -> Result<(), StorageError> {
         let (path, temp) = (self.dir.join(FILE), self.dir.join(TEMP));
         let _lock = examine::lock(&*self.vfs, &self.dir)?;
         let io = |op, path: &Path| {
@@ -106,7 +111,7 @@ impl Named {
     }
 }
 
-impl Vfs for Named {
+impl Vfs for WithIdentity {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         self.vfs.create_dir_all(dir)
     }

@@ -6,7 +6,7 @@ use crate::testing::vfs::{CrashStyle, Fault};
 #[test]
 fn a_report_tells_who_whom_and_what() {
     let disk = cluster();
-    let report = look(&disk, 1);
+    let report = report_of(&disk, 1);
     assert!(report.is_sound() && report.log.whole && !report.log.sealed, "{report}");
     assert_eq!((report.log.compacted, report.log.last), (at(5, 1), at(15, 2)));
     assert_eq!(report.log.pending_changes, [15]);
@@ -32,7 +32,7 @@ fn a_report_tells_who_whom_and_what() {
         assert!(text.contains(words), "{words:?} is missing:\n{text}");
     }
     open(&disk, 1).close().unwrap();
-    assert!(look(&disk, 1).log.sealed);
+    assert!(report_of(&disk, 1).log.sealed);
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn what_was_agreed_to_and_never_founded_is_no_membership() {
         let batch = LogBatch { membership: Some(record.clone()), ..LogBatch::default() };
         wal.append(&[batch]).unwrap();
         drop(wal);
-        let report = look(&disk, 1);
+        let report = report_of(&disk, 1);
         assert_eq!((&report.membership, report.damage.len()), (&None, 0));
         assert_eq!(report.agreed, Some(agreed.clone()).filter(|_| !record.is_empty()));
         let said = report.to_string();
@@ -69,7 +69,7 @@ fn a_look_changes_nothing_and_a_torn_end_stays() {
     let disk = disk.crash(CrashStyle::KeepAll);
     let before = image(&disk, &dir(1));
     for _ in 0..2 {
-        let report = look(&disk, 1);
+        let report = report_of(&disk, 1);
         assert_eq!(report.log.last, at(15, 2));
         assert!(report.to_string().contains("the next start drops the unfinished end"), "{report}");
         plan(&shared(&disk), &dir(1), &options(&[], false)).unwrap();
@@ -82,13 +82,13 @@ fn a_look_changes_nothing_and_a_torn_end_stays() {
 fn a_copy_without_a_lock_file_is_looked_at_and_gets_none() {
     let disk = cluster();
     disk.remove(&dir(1).join("LOCK")).unwrap();
-    look(&disk, 1);
+    report_of(&disk, 1);
     assert!(!disk.list(&dir(1)).unwrap().contains(&"LOCK".to_owned()));
 }
 
 /// The first file of a log that has several.
 fn first_segment(disk: &FaultyVfs, id: NodeId) -> PathBuf {
-    let report = look(disk, id);
+    let report = report_of(disk, id);
     report.log.segments.iter().find(|s| s.generation.is_some()).unwrap().path.clone()
 }
 
@@ -97,7 +97,7 @@ fn damage_is_told_with_file_offset_and_remedy_and_the_rest_is_shown() {
     let disk = cluster();
     let segment = first_segment(&disk, 1);
     flip(&disk, &segment, 300);
-    let report = look(&disk, 1);
+    let report = report_of(&disk, 1);
     assert!(!report.is_sound() && !report.log.whole);
     assert_eq!(report.membership, Some(membership(&[1, 2, 3], 4)));
     assert_eq!(report.log.hard_state.term, 2);
@@ -115,7 +115,7 @@ fn damage_is_told_with_file_offset_and_remedy_and_the_rest_is_shown() {
         assert!(text.contains(words), "{words:?} is missing:\n{text}");
     }
     flip(&disk, &dir(1).join("identity"), 20);
-    let report = look(&disk, 1);
+    let report = report_of(&disk, 1);
     assert!(report.identity.is_none() && report.membership.is_some());
     assert!(report.to_string().contains("its checksum is wrong"), "{report}");
 }
@@ -123,13 +123,13 @@ fn damage_is_told_with_file_offset_and_remedy_and_the_rest_is_shown() {
 #[test]
 fn the_body_of_every_snapshot_is_verified_and_a_missing_one_is_missed() {
     let disk = cluster();
-    let path = look(&disk, 2).snapshots[0].path.clone();
+    let path = report_of(&disk, 2).snapshots[0].path.clone();
     let size = disk.contents(&path).unwrap().len();
     flip(&disk, &path, size - 1);
-    let text = look(&disk, 2).to_string();
+    let text = report_of(&disk, 2).to_string();
     assert!(text.contains("checksum of the body is"), "{text}");
     disk.remove(&path).unwrap();
-    let report = look(&disk, 2);
+    let report = report_of(&disk, 2);
     assert!(!report.is_sound());
     assert!(report.to_string().contains("relies on this snapshot, and it is missing"), "{report}");
     assert!(report.to_string().contains("Put back an intact copy"), "{report}");
@@ -170,11 +170,13 @@ fn in_the_middle_of_a_change_both_majorities_count() {
     assert_eq!(half.advice(), Advice::Recover(0), "{half}");
     assert!(half.quorums[0].is_met() && !half.quorums[1].is_met());
     assert!(half.to_string().contains("At hand are 0 of 3 voters, 2 are needed"), "{half}");
-    assert!(look(&disk, 1).to_string().contains("majorities both of node 3, node 4 and node 5"));
+    assert!(
+        report_of(&disk, 1).to_string().contains("majorities both of node 3, node 4 and node 5")
+    );
     assert_eq!(survey_of(&disk, &[1, 3, 4]).advice(), Advice::Start);
     let done = recover(&shared(&disk), &dir(1), &options(&[2], false)).unwrap();
     assert_eq!(done.plan.dismissed, [2, 3, 4, 5]);
-    let membership = look(&disk, 1).membership.unwrap();
+    let membership = report_of(&disk, 1).membership.unwrap();
     assert!(membership.conf_state.voters_outgoing.is_empty());
 }
 

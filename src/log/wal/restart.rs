@@ -5,7 +5,7 @@
 //! power loss leaves of the old copy. The header of the new segment says where the previous one
 //! ends, so anything that recovery dropped can never come back.
 //!
-//! If the disk is full, the segment goes into a file that the log does not need, or into space that
+//! If the disk is full, the segment is_surplus into a file that the log does not need, or into space that
 //! other files do not use. Invariant: a start gives back the space that it uses, so that the next
 //! start has as much.
 
@@ -26,7 +26,7 @@ use crate::vfs::{OpenMode, Vfs};
 use crate::zoo::{self, Bug};
 
 impl Writer {
-    pub(super) fn resume(
+    pub(super) fn restart(
         vfs: Arc<dyn Vfs>,
         dir: &Path,
         options: WalOptions,
@@ -49,10 +49,10 @@ impl Writer {
         if let Some((path, end)) = found.cut.as_ref().filter(|_| zoo::has(Bug::CutFirst)) {
             writer.cut(path, *end)?;
         }
-        writer.pool.lend(mem::take(&mut found.free));
+        writer.pool.set_spares(mem::take(&mut found.free));
         let pending = mem::take(&mut found.pending);
-        let pending = if found.pressed { folded(pending) } else { pending };
-        writer.find_room(&pending, &mut found)?;
+        let pending = if found.low_space { merged(pending) } else { pending };
+        writer.allocate_first(&pending, &mut found)?;
         if pending.iter().all(LogBatch::is_empty) {
             writer.write(&[], SEALS)?;
         } else {
@@ -60,7 +60,7 @@ impl Writer {
         }
         // A second write proves that the first one was synced. So a later start may overwrite the
         // files that this segment makes unnecessary.
-        if found.pressed && writer.next_write == found.next_write + 1 {
+        if found.low_space && writer.next_write == found.next_write + 1 {
             writer.write(&[Frame::Seal { clean: false }], 0)?;
         }
         if let Some((path, end)) = found.cut {
@@ -68,20 +68,24 @@ impl Writer {
         }
         writer.pool.trim()?;
         for (path, length) in found.surplus {
-            writer.pool.give(path, length)?;
+            writer.pool.recycle(path, length)?;
         }
         Ok(writer)
     }
 
     /// Takes a file for the next segment. If the disk is full, the files of the log give up their
     /// unused space, but only if that is enough. A start that is refused leaves them unchanged.
-    fn find_room(&mut self, pending: &[LogBatch], found: &mut Found) -> Result<(), StorageError> {
+    fn allocate_first(
+        &mut self,
+        pending: &[LogBatch],
+        found: &mut Found,
+    ) -> Result<(), StorageError> {
         let frames = pending.iter().filter(|b| !b.is_empty()).map(|b| Frame::Batch(b).size());
         let need = self.need(frames.sum());
         let mut taken = self.pool.take(need);
         let unused: u64 = found.slack.iter().map(|s| s.length - s.end).sum();
         if taken.as_ref().is_err_and(is_full) && unused >= need {
-            self.give_up(found, need)?;
+            self.truncate_slack(found, need)?;
             taken = self.pool.take_all(need);
         }
         let mut taken = taken?;
@@ -100,9 +104,10 @@ impl Writer {
 
     /// Cuts the unused space off the files. A file that the log will no longer need keeps half of
     /// its unused space, if the rest is enough. The next start can then use that file.
-    fn give_up(&mut self, found: &mut Found, need: u64) -> Result<(), StorageError> {
-        let goes = |slack: &Slack| found.surplus.iter().any(|(path, _)| *path == slack.path);
-        let kept = |slack: &Slack| if goes(slack) { (slack.length - slack.end) / 2 } else { 0 };
+    fn truncate_slack(&mut self, found: &mut Found, need: u64) -> Result<(), StorageError> {
+        let is_surplus = |slack: &Slack| found.surplus.iter().any(|(path, _)| *path == slack.path);
+        let kept =
+            |slack: &Slack| if is_surplus(slack) { (slack.length - slack.end) / 2 } else { 0 };
         let given: u64 = found.slack.iter().map(|s| s.length - s.end - kept(s)).sum();
         let cuts: Vec<_> = found
             .slack
@@ -127,7 +132,7 @@ impl Writer {
             shorten(&*self.vfs, path, end)?;
             let unused = segment.length - end;
             segment.length = end;
-            self.pool.keep(unused)?;
+            self.pool.reserve_spare(unused)?;
         }
         Ok(())
     }
@@ -140,7 +145,7 @@ fn shorten(vfs: &dyn Vfs, path: &Path, end: u64) -> Result<(), StorageError> {
 
 /// Merges batches into one, without what later batches replace. Each start repeats these batches,
 /// and must not make them longer.
-fn folded(batches: Vec<LogBatch>) -> Vec<LogBatch> {
+fn merged(batches: Vec<LogBatch>) -> Vec<LogBatch> {
     if batches.len() < 2 || batches.iter().any(|b| b.reset.is_some()) {
         return batches;
     }

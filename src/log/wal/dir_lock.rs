@@ -17,31 +17,31 @@ const TRIES: usize = 16;
 /// The directories that were created for a data directory, innermost first. They are removed when
 /// this is dropped.
 #[derive(Debug)]
-struct Made {
+struct NewDirs {
     vfs: Arc<dyn Vfs>,
     directories: Vec<PathBuf>,
 }
 
 /// A locked data directory. The lock is released when this is dropped.
 #[derive(Debug)]
-pub(super) struct Door {
+pub(super) struct DirLock {
     /// The lock file, if it is new. It is removed while the lock is still held.
     new_file: Option<PathBuf>,
     // Dropped before the directories: on Windows, the name of the file stays until it is closed.
     _lock: Box<dyn VfsLock>,
-    made: Made,
+    new_dirs: NewDirs,
 }
 
 // Both ignore errors: no caller is left to get them, and leftovers do no harm.
-impl Drop for Door {
+impl Drop for DirLock {
     fn drop(&mut self) {
         if let Some(path) = &self.new_file {
-            let _ = self.made.vfs.remove(path);
+            let _ = self.new_dirs.vfs.remove(path);
         }
     }
 }
 
-impl Drop for Made {
+impl Drop for NewDirs {
     fn drop(&mut self) {
         for dir in &self.directories {
             let _ = self.vfs.remove_dir(dir);
@@ -49,7 +49,7 @@ impl Drop for Made {
     }
 }
 
-impl Made {
+impl NewDirs {
     /// Creates a directory, and remembers which part of its path did not exist.
     fn new(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Self, StorageError> {
         let is_missing = |dir: &&Path| {
@@ -57,7 +57,7 @@ impl Made {
             named && vfs.list(dir).is_err_and(|e| e.kind() == ErrorKind::NotFound)
         };
         let missing = dir.ancestors().take_while(is_missing).map(Path::to_path_buf).collect();
-        let made = Self { vfs: vfs.clone(), directories: missing };
+        let new_dirs = Self { vfs: vfs.clone(), directories: missing };
         let mut created = vfs.create_dir_all(dir);
         for _ in 0..TRIES {
             // Another refused node may just have removed a directory that both need.
@@ -66,11 +66,11 @@ impl Made {
             }
         }
         created.map_err(|e| io_error("create data directory", dir)(explain(e)))?;
-        Ok(made)
+        Ok(new_dirs)
     }
 }
 
-impl Door {
+impl DirLock {
     /// Creates the directory if necessary, runs `check` on it, and locks it.
     ///
     /// # Errors
@@ -80,7 +80,7 @@ impl Door {
         dir: &Path,
         check: impl FnOnce() -> Result<(), StorageError>,
     ) -> Result<Self, StorageError> {
-        let mut made = Made::new(vfs.clone(), dir)?;
+        let mut new_dirs = NewDirs::new(vfs.clone(), dir)?;
         // Before the lock, so that no lock file is created in a directory of another program.
         check()?;
         let path = dir.join(LOCK);
@@ -89,15 +89,15 @@ impl Door {
         let lock = vfs.lock(&path).map_err(|e| io_error("lock", &path)(explain(e)))?;
         let Some(lock) = lock else {
             // Another process got the lock first, and uses the directories that were created here.
-            made.directories.clear();
+            new_dirs.directories.clear();
             return Err(StorageError::Locked(dir.to_path_buf()));
         };
-        Ok(Self { new_file: is_new.then_some(path), _lock: lock, made })
+        Ok(Self { new_file: is_new.then_some(path), _lock: lock, new_dirs })
     }
 
     /// Keeps the lock file and the new directories, because the log has written something here.
-    pub(super) fn stay(&mut self) {
+    pub(super) fn keep_files(&mut self) {
         self.new_file = None;
-        self.made.directories.clear();
+        self.new_dirs.directories.clear();
     }
 }

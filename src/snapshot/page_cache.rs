@@ -11,7 +11,7 @@ const STEP: u64 = 4 << 20;
 
 /// What to drop when the reader or writer of a file has passed these bytes. It stays a step behind, because
 /// the last bytes may not be synced yet.
-pub(super) fn behind(passed: Range<u64>) -> Option<Range<u64>> {
+pub(super) fn evictable(passed: Range<u64>) -> Option<Range<u64>> {
     let [start, end] =
         [passed.start, passed.end].map(|at| (at - at % STEP).saturating_sub(STEP).max(KEPT));
     (start < end).then_some(start..end)
@@ -26,7 +26,7 @@ mod tests {
         const MIB: u64 = 1 << 20;
         let dropped = |piece: u64| -> Vec<_> {
             let passed = (0..270 * MIB / piece).map(|n| n * piece..(n + 1) * piece);
-            passed.filter_map(behind).map(|bytes| [bytes.start / MIB, bytes.end / MIB]).collect()
+            passed.filter_map(evictable).map(|bytes| [bytes.start / MIB, bytes.end / MIB]).collect()
         };
         assert_eq!(dropped(100_003), [[256, 260], [260, 264]]);
         assert_eq!(dropped(270 * MIB), [[256, 264]]);

@@ -20,7 +20,7 @@ use crate::log::{Recovered, SnapshotRecord};
 use crate::types::{Index, Membership, Position, RaftId, SnapshotMeta, Term};
 
 /// The index of the founding entry. It holds no commands.
-const FOUNDING: Index = 1;
+const BOOTSTRAP_INDEX: Index = 1;
 
 /// What to do about damaged data. An empty directory is right if other members can replace the
 /// data, but destroys everything if this is the only member.
@@ -71,40 +71,40 @@ impl fmt::Display for Remedy {
 
 /// The state from which the Store starts, below the log.
 #[derive(Debug, Default)]
-pub(crate) struct Reach {
+pub(crate) struct RecoveryPoint {
     /// The intact snapshot that the node starts from. None: the node starts without a snapshot.
     pub(crate) snapshot: Option<(SnapshotRecord, SnapshotMeta)>,
     /// The error of the snapshot that the log names, if that cannot be used.
     pub(crate) lost: Option<StorageError>,
 }
 
-impl Reach {
+impl RecoveryPoint {
     /// What replaces the lost snapshot, for the log message.
-    pub(crate) fn instead(&self, held: Index) -> Instead {
+    pub(crate) fn fallback(&self, held: Index) -> Fallback {
         match &self.snapshot {
-            Some((_, meta)) => Instead::Snapshot(meta.position.index),
-            None if held > FOUNDING => Instead::Store(held),
-            None => Instead::Founding,
+            Some((_, meta)) => Fallback::Snapshot(meta.position.index),
+            None if held > BOOTSTRAP_INDEX => Fallback::Store(held),
+            None => Fallback::Bootstrap,
         }
     }
 }
 
 /// What replaces a lost snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Instead {
+pub(crate) enum Fallback {
     Snapshot(Index),
     Store(Index),
-    Founding,
+    Bootstrap,
 }
 
-impl fmt::Display for Instead {
+impl fmt::Display for Fallback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Snapshot(index) => write!(f, "the older snapshot at index {index}, then the log"),
             Self::Store(index) => {
                 write!(f, "what the Store holds itself, up to index {index}, then the log")
             }
-            Self::Founding => f.write_str("the whole log, from the founding on"),
+            Self::Bootstrap => f.write_str("the whole log, from the founding on"),
         }
     }
 }
@@ -113,18 +113,20 @@ impl fmt::Display for Instead {
 ///
 /// # Errors
 /// The error of the snapshot that the log names, if no other state fits the log.
-pub(crate) fn reach(
+pub(crate) fn find(
     snapshots: &SnapshotDir,
     log: &Recovered,
     held: Index,
-) -> Result<Reach, StorageError> {
+) -> Result<RecoveryPoint, StorageError> {
     let in_store = log.snapshot.is_some_and(|record| snapshots.is_in_store(record));
     let lost = match log.snapshot.filter(|_| !in_store) {
         None => None,
         Some(record) => {
             let restored = record.is_needed(held, log.compacted);
-            match whole(snapshots, record.position, restored) {
-                Ok(meta) => return Ok(Reach { snapshot: Some((record, meta)), lost: None }),
+            match checked_meta(snapshots, record.position, restored) {
+                Ok(meta) => {
+                    return Ok(RecoveryPoint { snapshot: Some((record, meta)), lost: None });
+                }
                 Err(e) if e.is_out_of_files() => return Err(e),
                 Err(e) => Some(e),
             }
@@ -133,17 +135,17 @@ pub(crate) fn reach(
     let from = log.compacted.index;
     let installing = log.snapshot.filter(|record| record.installing);
     let trusted = installing.is_none_or(|record| held > record.position.index);
-    let store = trusted && held > FOUNDING && held >= from;
-    let founding = trusted && from <= FOUNDING;
-    if store || (founding && lost.is_none()) {
-        return Ok(Reach { snapshot: None, lost });
+    let store = trusted && held > BOOTSTRAP_INDEX && held >= from;
+    let from_bootstrap = trusted && from <= BOOTSTRAP_INDEX;
+    if store || (from_bootstrap && lost.is_none()) {
+        return Ok(RecoveryPoint { snapshot: None, lost });
     }
     if let Some(meta) = older(snapshots, log) {
         let record = SnapshotRecord { position: meta.position, installing: false };
-        return Ok(Reach { snapshot: Some((record, meta)), lost });
+        return Ok(RecoveryPoint { snapshot: Some((record, meta)), lost });
     }
-    if founding {
-        return Ok(Reach { snapshot: None, lost });
+    if from_bootstrap {
+        return Ok(RecoveryPoint { snapshot: None, lost });
     }
     if in_store {
         return Err(StorageError::StoreLost {
@@ -161,7 +163,7 @@ pub(crate) fn reach(
 }
 
 /// The metadata of a snapshot. If the snapshot will be restored, its whole body is checked.
-fn whole(
+fn checked_meta(
     snapshots: &SnapshotDir,
     position: Position,
     restored: bool,
@@ -178,9 +180,9 @@ fn older(snapshots: &SnapshotDir, log: &Recovered) -> Option<SnapshotMeta> {
     let named = log.snapshot.map(|record| record.position);
     // If the directory cannot be listed, no snapshot in it can be read.
     let positions = snapshots.positions().unwrap_or_default();
-    let fits = |p: &Position| p.index > FOUNDING && term_at(log, p.index) == Some(p.term);
+    let fits = |p: &Position| p.index > BOOTSTRAP_INDEX && term_at(log, p.index) == Some(p.term);
     let mut others = positions.into_iter().filter(|p| Some(*p) != named && fits(p));
-    others.find_map(|p| whole(snapshots, p, true).ok())
+    others.find_map(|p| checked_meta(snapshots, p, true).ok())
 }
 
 fn term_at(log: &Recovered, index: Index) -> Option<Term> {
@@ -210,7 +212,7 @@ pub(crate) fn remedy(membership: Option<&Membership>, raft_id: RaftId) -> Remedy
 /// The membership of the newest readable snapshot, if the log has none.
 pub(crate) fn last_membership(snapshots: &SnapshotDir) -> Option<Membership> {
     let mut positions = snapshots.positions().ok()?.into_iter();
-    positions.find_map(|p| Some(whole(snapshots, p, false).ok()?.membership))
+    positions.find_map(|p| Some(checked_meta(snapshots, p, false).ok()?.membership))
 }
 
 /// Whether this is the remedy for a node whose data the other members can replace.
@@ -219,7 +221,7 @@ pub(crate) fn is_replaceable(remedy: Remedy) -> bool {
 }
 
 /// The same error with another remedy.
-pub(crate) fn advise(damage: StorageError, remedy: impl Into<&'static str>) -> StorageError {
+pub(crate) fn with_remedy(damage: StorageError, remedy: impl Into<&'static str>) -> StorageError {
     let remedy = remedy.into();
     match damage {
         intact if intact.is_out_of_files() => intact,

@@ -140,7 +140,7 @@ mod tests {
     }
 
     /// The identity, and how many files of the removed member are there.
-    fn look(vfs: &FaultyVfs) -> (Option<Identity>, usize) {
+    fn state_of(vfs: &FaultyVfs) -> (Option<Identity>, usize) {
         let left = OLD_FILES.iter().filter(|path| vfs.contents(Path::new(path)).is_some());
         (examine::identity(vfs, dir()).unwrap(), left.count())
     }
@@ -151,18 +151,18 @@ mod tests {
             let (before, after) = ((Some(member(old)), 3), (Some(member(old + 1)), 0));
             let whole = directory(old, empty);
             hand_over(&whole, old).unwrap();
-            assert_eq!(look(&whole.crash(CrashStyle::LoseAll)), after);
+            assert_eq!(state_of(&whole.crash(CrashStyle::LoseAll)), after);
             for (call, seed) in (0..whole.calls()).flat_map(|c| (0..16).map(move |s| (c, s))) {
                 let vfs = directory(old, empty);
                 vfs.fail_at(call, Fault::PowerOff);
                 drop(hand_over(&vfs, old));
                 let vfs = vfs.crash(CrashStyle::Seeded(seed));
                 let at = format!("raft id {old}, call {call}, seed {seed}");
-                let found = look(&vfs);
+                let found = state_of(&vfs);
                 assert!(found.0.is_none() || [before, after].contains(&found), "{at}: {found:?}");
                 finish(&vfs, dir(), Path::new("/d/s"), 3).unwrap();
-                if look(&vfs) != before {
-                    assert_eq!(look(&vfs), after, "{at}");
+                if state_of(&vfs) != before {
+                    assert_eq!(state_of(&vfs), after, "{at}");
                     assert_eq!(first(&vfs, dir()).unwrap(), Some(member(1).incarnation), "{at}");
                 }
                 assert!(vfs.contents(Path::new("/d/mine.db")).is_some(), "{at}");
@@ -176,10 +176,10 @@ mod tests {
         let scanner = vfs.open(Path::new(OLD_FILES[0]), OpenMode::Read).unwrap();
         let error = hand_over(&vfs, 1).unwrap_err().to_string();
         assert!(error.contains("still open (wal-00000001.seg"), "{error}");
-        assert_eq!(look(&vfs), (None, 2));
+        assert_eq!(state_of(&vfs), (None, 2));
         drop(scanner);
         finish(&vfs, dir(), Path::new("/d/s"), 3).unwrap();
-        assert_eq!(look(&vfs.crash(CrashStyle::LoseAll)), (Some(member(2)), 0));
+        assert_eq!(state_of(&vfs.crash(CrashStyle::LoseAll)), (Some(member(2)), 0));
     }
 
     #[test]
@@ -190,6 +190,6 @@ mod tests {
         begin(&vfs, dir(), &member(1), member(2)).unwrap();
         let error = finish(&vfs, dir(), Path::new("/d/s"), 4).unwrap_err().to_string();
         assert!(error.contains("belongs to node 3, not 4"), "{error}");
-        assert_eq!(look(&vfs), (Some(member(1)), 3));
+        assert_eq!(state_of(&vfs), (Some(member(1)), 3));
     }
 }
