@@ -165,7 +165,7 @@ pub(super) fn reopen(
         let lifetime = opened.lifetime.clone();
         // Releases the lock of the directory.
         drop(opened);
-        succession::begin(&RealVfs, &dir, &old, new)?;
+        rejoin::begin(&RealVfs, &dir, &old, new)?;
         open(&shared, None, Arc::new(RealVfs), Given { others: true, ..given }, lifetime.as_ref())
     }
 }
