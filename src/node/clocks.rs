@@ -1,18 +1,19 @@
-//! Decides which time a leader stamps on commands, and finds wrong clocks ([R29](../../docs/rules.md#r29)).
+//! Chooses the timestamp that a leader puts on commands, and detects clock skew (R29).
 //!
-//! The *quorum time* is the latest time that the clocks of a quorum of the voters have reached. Invariants:
-//! - A stamp lies between the quorum time and [`SLACK`] above it. So a minority of wrong clocks neither moves the
-//!   agreed time nor stops it, even if the leader's clock is one of them.
-//! - A leader that does not know the clocks of a quorum appends no commands. An old stamp would be no safer: it
-//!   lets a new lease or key expire early.
-//! - Between two reports, a member's clock is taken to advance no faster than this node's ticks, so a jump of this
-//!   node's clock does not carry over.
+//! The *quorum time* is the latest time that the clocks of a quorum of voters have reached.
+//! Invariants:
+//! - A timestamp lies between the quorum time and [`SLACK`] above it. So a minority of wrong clocks
+//!   neither advances nor stops the agreed time, even if the leader's clock is among them.
+//! - A leader that does not know the clocks of a quorum appends no commands. An old timestamp would
+//!   be no safer, because it lets a new lease or key expire early.
+//! - Between two reports, a member's clock is assumed to advance no faster than this node's ticks,
+//!   so a jump of the local clock does not affect the estimate.
 
-use bytes::Bytes;
-
-use super::event::{Again, Applied, Proposal};
+use super::core::Core;
+use super::envelope;
+use super::event::Applied;
+use super::proposals::Proposals;
 use super::vitals::MAX_LISTED;
-use super::{Node, envelope, proposals};
 use crate::error::Error;
 use crate::protocol::VITALS;
 use crate::reply::Reply;
@@ -21,19 +22,19 @@ use crate::status::span;
 use crate::types::{NodeId, RaftId};
 use crate::zoo::{self, Bug};
 
-/// How far a stamp may be above the quorum time, in milliseconds. A report is old when it arrives, and clocks that
-/// agree within this bound leave the stamp to the leader's own.
+/// How far a timestamp may be ahead of the quorum time, in milliseconds. This covers the age of a
+/// report: if the clocks agree within this bound, the leader uses its own.
 const SLACK: u64 = 250;
 
-/// From which difference on health reports a clock or the agreed time, in milliseconds.
+/// A clock or an agreed time that is off by more than this raises an alarm, in milliseconds.
 const MAX_SKEW: u64 = 5000;
 
-/// What a leader finds wrong with the clocks. Its heartbeats carry this, so that every member reports it.
+/// The clock problems that a leader has found. Heartbeats carry them, so every member reports them.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Findings {
     #[prost(message, repeated, tag = "1")]
     skews: Vec<Skew>,
-    /// How far the agreed time is ahead of the quorum time, in milliseconds. 0: less than [`MAX_SKEW`].
+    /// How far the agreed time is ahead of the quorum time, in milliseconds. 0 below [`MAX_SKEW`].
     #[prost(uint64, tag = "2")]
     time_ahead: u64,
 }
@@ -71,105 +72,74 @@ impl Findings {
     }
 }
 
-impl Node {
-    /// The time for commands that this leader appends now. None: they must wait.
-    pub(super) fn stamp(&self) -> Option<u64> {
-        if self.protocol() < VITALS || zoo::has(Bug::ClockUnchecked) {
-            return Some(self.clock);
-        }
-        let (time, _) = self.quorum_time()?;
-        Some(self.clock.clamp(time, time.saturating_add(SLACK)))
+/// The timestamp for commands that this leader appends now. None if they must wait.
+pub(super) fn timestamp(core: &Core) -> Option<u64> {
+    if core.protocol() < VITALS || zoo::has(Bug::ClockUnchecked) {
+        return Some(core.clock);
     }
+    let (time, _) = quorum_time(core)?;
+    Some(core.clock.clamp(time, time.saturating_add(SLACK)))
+}
 
-    /// The quorum time, and the voter whose clock shows it. In a joint configuration, the earlier of both halves.
-    fn quorum_time(&self) -> Option<(u64, RaftId)> {
-        let conf = &self.membership.as_ref()?.conf_state;
-        let incoming = self.reached_by_majority(&conf.voters)?;
-        match conf.voters_outgoing.is_empty() {
-            true => Some(incoming),
-            false => Some(incoming.min(self.reached_by_majority(&conf.voters_outgoing)?)),
-        }
+/// The quorum time, and the voter whose clock shows it. During joint consensus, the earlier of the
+/// times of both configurations.
+fn quorum_time(core: &Core) -> Option<(u64, RaftId)> {
+    let conf = &core.membership.as_ref()?.conf_state;
+    let incoming = majority_time(core, &conf.voters)?;
+    match conf.voters_outgoing.is_empty() {
+        true => Some(incoming),
+        false => Some(incoming.min(majority_time(core, &conf.voters_outgoing)?)),
     }
+}
 
-    /// This runs for each batch of commands, so it counts where sorting would allocate.
-    fn reached_by_majority(&self, voters: &[RaftId]) -> Option<(u64, RaftId)> {
-        let clocks = || voters.iter().filter_map(|id| Some((self.clock_of(*id)?, *id)));
-        let reached = |time| clocks().filter(|(other, _)| *other >= time).count();
-        clocks().filter(|(time, _)| reached(*time) > voters.len() / 2).max()
-    }
+/// Runs for every batch of commands, so it counts instead of sorting, which would allocate.
+fn majority_time(core: &Core, voters: &[RaftId]) -> Option<(u64, RaftId)> {
+    let clocks = || voters.iter().filter_map(|id| Some((clock_of(core, *id)?, *id)));
+    let reached = |time| clocks().filter(|(other, _)| *other >= time).count();
+    clocks().filter(|(time, _)| reached(*time) > voters.len() / 2).max()
+}
 
-    /// What the clock of a member shows now. None without a recent report.
-    fn clock_of(&self, id: RaftId) -> Option<u64> {
-        if id == self.raft_id {
-            return Some(self.clock);
-        }
-        let report = self.reports.received.get(&id)?;
-        let passed = self.clock.saturating_sub(report.clock);
-        Some(report.vitals.clock.saturating_add(passed.min(self.ms(self.tick - report.tick + 1))))
+/// An estimate of a member's clock. None without a recent report.
+fn clock_of(core: &Core, id: RaftId) -> Option<u64> {
+    if id == core.raft_id() {
+        return Some(core.clock);
     }
+    let received = core.peers[id].report.as_ref()?;
+    let by_clock = core.clock.saturating_sub(received.clock);
+    let by_ticks = core.limits.millis(core.tick - received.tick + 1);
+    Some(received.report.clock.saturating_add(by_clock.min(by_ticks)))
+}
 
-    /// Compares the clocks. Called on each tick.
-    pub(super) fn watch_clocks(&mut self) {
-        if self.is_leader() {
-            self.set_findings(self.compare_clocks());
-        } else if self.raw.raft.leader_id == 0 {
-            self.set_findings(Findings::default());
-        }
-    }
+/// Compares the clocks of all members, and the agreed time, with the quorum time.
+pub(super) fn compare(core: &Core) -> Findings {
+    let own = (core.protocol() < VITALS).then_some((core.clock, core.raft_id()));
+    let Some((time, reference)) = own.or_else(|| quorum_time(core)) else {
+        return Findings::default();
+    };
+    let skews = core.members().iter().filter_map(|member| {
+        let clock = clock_of(core, member.raft_id)?;
+        let (node, millis) = (member.node_id, clock.abs_diff(time));
+        let skew =
+            || Skew { node, reference: core.node_of(reference), millis, ahead: clock > time };
+        (millis > MAX_SKEW).then(skew)
+    });
+    let ahead = core.sessions.current().time().saturating_sub(time);
+    let time_ahead = if ahead > MAX_SKEW { ahead } else { 0 };
+    Findings { skews: skews.take(MAX_LISTED).collect(), time_ahead }
+}
 
-    fn compare_clocks(&self) -> Findings {
-        let own = (self.protocol() < VITALS).then_some((self.clock, self.raft_id));
-        let Some((time, reference)) = own.or_else(|| self.quorum_time()) else {
-            return Findings::default();
-        };
-        let members = self.membership.iter().flat_map(|m| &m.members);
-        let skews = members.filter_map(|member| {
-            let clock = self.clock_of(member.raft_id)?;
-            let (node, millis) = (member.node_id, clock.abs_diff(time));
-            let skew =
-                || Skew { node, reference: self.node_of(reference), millis, ahead: clock > time };
-            (millis > MAX_SKEW).then(skew)
-        });
-        let ahead = self.once.sessions().time().saturating_sub(time);
-        let time_ahead = if ahead > MAX_SKEW { ahead } else { 0 };
-        Findings { skews: skews.take(MAX_LISTED).collect(), time_ahead }
+/// Sets the agreed time back to the quorum time if it is ahead. Answers once that is committed.
+pub(super) fn reset_time(core: &mut Core, proposals: &mut Proposals, reply: Reply<Applied>) {
+    let ready = core.is_established_leader() && core.protocol() >= VITALS;
+    let Some(time) = timestamp(core).filter(|_| ready) else {
+        return reply.send(Err(Error::NotLeader { leader: None }));
+    };
+    if core.sessions.current().time() <= time.saturating_add(MAX_SKEW) {
+        return reply.send(Ok(Applied { index: core.store.emitted, data: Vec::new() }));
     }
-
-    pub(super) fn set_findings(&mut self, findings: Findings) {
-        let before = std::mem::replace(&mut self.reports.findings, findings);
-        if before == self.reports.findings {
-            return;
-        }
-        let (before, now) = (before.alarms(), self.reports.findings.alarms());
-        self.status_changed |= before.len() != now.len();
-        let is_new = |a: &&Alarm| !before.iter().any(|b| (a.kind, a.node) == (b.kind, b.node));
-        for alarm in now.iter().filter(is_new) {
-            self.status_changed = true;
-            slog::warn!(self.logger, "a clock is wrong: see the health of this node";
-                "reason" => &alarm.detail);
-        }
+    if !core.is_quorum(|id| clock_of(core, id).is_some_and(|c| c.abs_diff(time) <= MAX_SKEW)) {
+        let reason = "no quorum of the voters agrees on the time: correct the clocks first";
+        return reply.send(Err(Error::Membership(reason.to_owned())));
     }
-
-    /// Sets the agreed time back to the quorum time if it is ahead. The caller is answered when that is committed.
-    pub(super) fn reset_time(&mut self, reply: Reply<Applied>) {
-        let ready = self.is_leader() && self.raw.raft.commit_to_current_term();
-        let Some(time) = self.stamp().filter(|_| ready && self.protocol() >= VITALS) else {
-            return reply.send(Err(Error::NotLeader { leader: None }));
-        };
-        if self.once.sessions().time() <= time.saturating_add(MAX_SKEW) {
-            return reply.send(Ok(Applied { index: self.emitted, data: Vec::new() }));
-        }
-        if !self.is_quorum(|id| self.clock_of(id).is_some_and(|c| c.abs_diff(time) <= MAX_SKEW)) {
-            let reason = "no quorum of the voters agrees on the time: correct the clocks first";
-            return reply.send(Err(Error::Membership(reason.to_owned())));
-        }
-        if !reply.begin() {
-            return;
-        }
-        if let Err(error) = self.propose_entries(vec![proposals::entry(envelope::set_time(time))]) {
-            return reply.send(Err(error));
-        }
-        let waits = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
-        self.proposals.register(self.raw.raft.term, self.last_index(), vec![waits]);
-    }
+    proposals.append_control(core, envelope::set_time(time), reply);
 }

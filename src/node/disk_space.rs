@@ -1,173 +1,140 @@
-//! Tracks free disk space and file descriptors, and what this node refuses for lack of them (R19).
+//! Tracks free disk space and file descriptors, for backpressure before either runs out (R19).
 //!
-//! The log can write into files that it has allocated before. A Store in a database cannot, so for such a Store the
-//! free space of its own disk counts, too.
+//! The log can write into files that it has preallocated. A Store in a database cannot, so for such
+//! a Store the free space on its own disk counts too.
 
-use super::Node;
-use crate::error::Error;
+use super::core::Core;
 use crate::log::Room;
-use crate::types::{Index, Message};
+use crate::types::Index;
 
-/// Election timeouts for which a node remembers a command that its disk had no room for.
-const LACKING_TIMEOUTS: u64 = 60;
+/// For how many election timeouts a node remembers a command that did not fit on its disk.
+const REFUSAL_TIMEOUTS: u64 = 60;
 
-/// A database is assumed to grow by up to this many times the size of a command: it copies pages, rounds sizes up,
-/// and may keep the answer.
+/// A database is assumed to grow by up to this multiple of the size of a command, because it copies
+/// pages, rounds sizes up, and may store the response.
 pub(crate) const GROWTH: u64 = 3;
 
-/// What the driver has measured besides the log.
+/// The driver's measurements of everything but the log's disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Resources {
-    /// The free bytes on the disk of the snapshots. None: unknown.
+    /// The free bytes on the disk of the snapshots. None if unknown.
     pub(crate) disk_free: Option<u64>,
-    /// The free space on the disk of the Store. None: unknown, or the Store is in memory.
+    /// The free space on the disk of the Store. None if unknown, or if the Store is in memory.
     pub(crate) store: Option<Room>,
     /// Whether the process has no free file descriptors.
     pub(crate) out_of_files: bool,
 }
 
-/// The last measurements.
+/// The latest measurements.
 #[derive(Debug, Default)]
-pub(super) struct Measured {
+pub(super) struct DiskSpace {
+    /// The free space of the log or of the Store, whichever is less.
+    pub(super) space: Room,
     log: Option<Room>,
     resources: Resources,
     /// The index that the Store had applied when its disk was measured.
     applied: Index,
-    /// The bytes of the entries above that index which have been compacted since.
+    /// The size of the entries above that index that have been compacted since, in bytes.
     compacted: u64,
+    /// The size of the largest command that was recently refused for lack of space; 0 if none was.
+    pub(super) refused_size: u64,
+    /// The tick at which `refused_size` is reset.
+    refused_until: u64,
 }
 
-impl Node {
-    /// The free space on the log's disk has changed.
-    pub(super) fn on_room(&mut self, room: Room) {
-        self.measured.log = Some(room);
-        self.update_room();
+impl DiskSpace {
+    /// The free bytes. None before the first measurement.
+    pub(super) fn free(&self) -> Option<u64> {
+        (self.space != Room::default()).then_some(self.space.free)
     }
 
-    pub(super) fn on_resources(&mut self, resources: Resources) {
-        if self.measured.resources.out_of_files && !resources.out_of_files {
-            // The last removal may have failed.
-            self.snapshots.dropped = None;
-        }
-        let (log, applied) = (self.measured.log, self.store_applied);
-        self.measured = Measured { log, resources, applied, compacted: 0 };
-        self.update_room();
+    /// Whether free space is below the reserve, or a command recently did not fit.
+    pub(super) fn is_low(&self) -> bool {
+        self.space.is_short() || self.refused_size > 0
     }
 
-    /// The log is about to be compacted. The space that its entries take in the Store may not be measured yet.
-    pub(super) fn count_compaction(&mut self, through: Index) {
-        self.measured.compacted += self.cache().bytes_between(self.measured.applied, through);
+    pub(super) fn out_of_files(&self) -> bool {
+        self.resources.out_of_files
     }
 
-    /// The free space of this node is that of the log or that of the Store, whichever is less.
-    fn update_room(&mut self) {
-        let known = self.measured.log.into_iter().chain(self.measured.resources.store);
-        let Some(room) = known.min_by_key(|room| room.free) else { return };
-        let was_lacking = self.lacks_space();
-        let was = std::mem::replace(&mut self.room, room);
-        if !self.room_less(self.lacked.0, self.lacked.0).is_short() {
-            self.lacked = (0, 0);
-        }
-        self.status_changed |= was_lacking || self.lacks_space();
-        let Room { free, reserve } = room;
-        if room.is_short() && !was.is_short() {
-            slog::warn!(self.logger, "the disk is nearly full: free some space. While this node leads, \
-                it refuses proposals until there is room"; "free" => free, "reserve" => reserve);
-        } else if was_lacking && !self.lacks_space() {
-            slog::info!(self.logger, "the disk has room again"; "free" => free);
-        }
+    /// Whether a leader in this state refuses commands, for lack of space or file descriptors.
+    pub(super) fn refuses_commands(&self) -> bool {
+        self.is_low() || self.out_of_files()
     }
 
-    /// This leader has refused a command of `size` bytes for lack of disk space. Smaller commands
-    /// may still fit.
-    pub(super) fn lack_room(&mut self, size: u64) {
-        if !self.lacks_space() {
-            let Room { free, reserve } = self.room;
-            slog::warn!(self.logger, "the disk is nearly full: free some space. This node leads, and \
-                refused a command that is larger than the room"; "bytes" => size, "free" => free,
-                "reserve" => reserve);
-        }
-        self.remember_lack(size);
+    /// Whether the Store's disk is so full that the Store must not be asked to write.
+    pub(super) fn is_store_full(&self) -> bool {
+        self.resources.store.is_some_and(Room::is_exhausted)
     }
 
-    fn remember_lack(&mut self, size: u64) {
-        let until = self.tick + LACKING_TIMEOUTS * self.limits.election_tick;
-        self.lacked = (self.lacked().max(size), until);
-        self.status_changed = true;
-    }
-
-    /// Whether this node refuses commands for lack of disk space or file descriptors, or would do so as the leader.
-    pub(super) fn lacks_room(&self) -> bool {
-        self.lacks_space() || self.measured.resources.out_of_files
-    }
-
-    /// The same for disk space alone.
-    pub(super) fn lacks_space(&self) -> bool {
-        self.room.is_short() || self.lacked() > 0
-    }
-
-    /// Whether the Store must not be asked to write.
-    pub(super) fn store_disk_is_exhausted(&self) -> bool {
-        self.measured.resources.store.is_some_and(Room::is_exhausted)
-    }
-
-    /// Whether the disk can hold a snapshot of this size that is not needed: one that has doubled would still fit.
+    /// Whether a spare snapshot of this size may be kept: one of twice the size would still fit.
     pub(super) fn can_spare(&self, size: u64) -> bool {
-        let needed = size.saturating_mul(2).saturating_add(self.room.reserve);
-        !self.lacks_space() && self.measured.resources.disk_free.is_none_or(|free| free > needed)
+        let needed = size.saturating_mul(2).saturating_add(self.space.reserve);
+        !self.is_low() && self.resources.disk_free.is_none_or(|free| free > needed)
     }
 
-    /// Without file descriptors a leader refuses all proposals, because its log could not begin the next segment.
-    pub(super) fn refuse_for_files(&mut self) {
-        if !self.measured.resources.out_of_files {
-            return;
-        }
-        let node = self.identity.node_id;
-        for proposal in self.proposals.take_queued() {
-            let reason = format!(
-                "node {node}, which leads, has no free file descriptors: close connections there, or raise \
-                 its limit of open files. The command was not applied"
-            );
-            self.proposals.refuse(proposal, Error::NotReady { reason });
+    pub(super) fn expire_refusal(&mut self, tick: u64) {
+        if tick >= self.refused_until {
+            self.refused_size = 0;
         }
     }
+}
 
-    /// The size of the largest command that was refused lately because there was room for smaller ones only.
-    pub(super) fn lacked(&self) -> u64 {
-        if self.tick < self.lacked.1 { self.lacked.0 } else { 0 }
+pub(super) fn on_log_measured(core: &mut Core, space: Room) {
+    core.disk.log = Some(space);
+    update(core);
+}
+
+pub(super) fn on_resources_measured(core: &mut Core, resources: Resources) {
+    let disk = &mut core.disk;
+    (disk.resources, disk.applied, disk.compacted) = (resources, core.store.applied, 0);
+    update(core);
+}
+
+/// Call before a log compaction: the last measurement of the Store may not include these entries.
+pub(super) fn count_compaction(core: &mut Core, through: Index) {
+    core.disk.compacted += core.cache().bytes_between(core.disk.applied, through);
+}
+
+/// Records that commands of `size` bytes did not fit. Smaller ones may still fit.
+pub(super) fn record_refusal(core: &mut Core, size: u64) {
+    core.disk.refused_until = core.after_timeouts(REFUSAL_TIMEOUTS);
+    core.disk.refused_size = core.disk.refused_size.max(size);
+    core.status_changed = true;
+}
+
+/// The free space that remains once all entries accepted since the last measurement, and `more`
+/// bytes on top, have been written.
+pub(super) fn remaining_after(core: &Core, more: u64) -> Room {
+    let unstable = core.unstable_bytes() + more;
+    remaining(core, unstable + core.pipeline.taken(), unstable)
+}
+
+/// The free space that remains once the log has written `logged` bytes, and the Store has applied
+/// `more` bytes on top of the entries that its last measurement does not include.
+fn remaining(core: &Core, logged: u64, more: u64) -> Room {
+    let (disk, cache) = (&core.disk, core.cache());
+    let applied = cache.bytes_between(disk.applied, cache.last()) + disk.compacted + more;
+    let less = |space: Room, bytes| Room { free: space.free.saturating_sub(bytes), ..space };
+    let log = disk.log.map(|space| less(space, logged));
+    let store = disk.resources.store.map(|space| less(space, applied.saturating_mul(GROWTH)));
+    log.into_iter().chain(store).min_by_key(|space| space.free).unwrap_or_default()
+}
+
+fn update(core: &mut Core) {
+    let known = core.disk.log.into_iter().chain(core.disk.resources.store);
+    let Some(space) = known.min_by_key(|space| space.free) else { return };
+    let was_low = core.disk.is_low();
+    let before = std::mem::replace(&mut core.disk.space, space);
+    if !remaining(core, core.disk.refused_size, core.disk.refused_size).is_short() {
+        core.disk.refused_size = 0;
     }
-
-    /// The free space that will be left after all entries taken in since the last measurement, and
-    /// `more` bytes besides, have been written.
-    pub(super) fn room_after(&self, more: u64) -> Room {
-        let unstable = self.raw.raft.raft_log.unstable.entries_size as u64 + more;
-        self.room_less(unstable + self.pipeline.taken(), unstable)
-    }
-
-    /// The free space that is left after the log has written `logged` bytes, and the Store has applied `more` bytes
-    /// besides the entries that its last measurement does not include.
-    fn room_less(&self, logged: u64, more: u64) -> Room {
-        let unmeasured = self.cache().bytes_between(self.measured.applied, self.cache().last());
-        let applied = unmeasured + self.measured.compacted + more;
-        let less = |room: Room, bytes| Room { free: room.free.saturating_sub(bytes), ..room };
-        let log = self.measured.log.map(|room| less(room, logged));
-        let grown = applied.saturating_mul(GROWTH);
-        let store = self.measured.resources.store.map(|room| less(room, grown));
-        log.into_iter().chain(store).min_by_key(|room| room.free).unwrap_or_default()
-    }
-
-    /// This follower has no disk space for the entries of a message. Refuses the reads that wait for them.
-    pub(super) fn refuse_append(&mut self, message: &Message) {
-        if !self.lacks_space() {
-            self.remember_lack(message.inner.entries.iter().map(|e| e.data.len() as u64).sum());
-        }
-        let node = self.identity.node_id;
-        for read in self.reads.take_beyond(self.last_index()) {
-            let reason = format!(
-                "the disk of node {node} is full, so that it misses new commands and cannot answer this \
-                 read; free some space there, or ask another node"
-            );
-            read.reply.send(Err(Error::NotReady { reason }));
-        }
+    core.status_changed |= was_low || core.disk.is_low();
+    let Room { free, reserve } = space;
+    if space.is_short() && !before.is_short() {
+        slog::warn!(core.logger, "the disk is nearly full: free some space. While this node leads, \
+            it refuses proposals until there is room"; "free" => free, "reserve" => reserve);
+    } else if was_low && !core.disk.is_low() {
+        slog::info!(core.logger, "the disk has room again"; "free" => free);
     }
 }

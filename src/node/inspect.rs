@@ -25,48 +25,48 @@ pub(crate) struct Probe {
 
 impl Node {
     pub(crate) fn probe(&self) -> Probe {
-        let raft = &self.raw.raft;
+        let raft = &self.core.raw.raft;
         Probe {
-            raft_id: self.raft_id,
+            raft_id: self.core.raft_id(),
             term: raft.term,
             leads: self.is_leader(),
             candidate: raft.state == raft_rs::StateRole::Candidate,
             leader: raft.leader_id,
             commit: raft.raft_log.committed,
-            last: self.last_index(),
-            compacted: self.cache().compacted().index,
-            emitted: self.emitted,
-            store_applied: self.store_applied,
-            installing: self.installing.is_some(),
-            refused: self.refused_messages,
+            last: self.core.last_index(),
+            compacted: self.core.compacted(),
+            emitted: self.core.store.emitted,
+            store_applied: self.core.store.applied,
+            installing: self.core.store.installing.is_some(),
+            refused: self.inbound.refused,
         }
     }
 
     /// Whether the node leads and has committed an entry of its own term.
     pub(crate) fn is_settled_leader(&self) -> bool {
-        self.is_leader() && self.raw.raft.commit_to_current_term()
+        self.core.is_established_leader()
     }
 
     /// The term of an entry of the log. None if the log does not hold the entry.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
-        self.raw.raft.raft_log.term(index).ok().filter(|term| *term > 0)
+        self.core.raw.raft.raft_log.term(index).ok().filter(|term| *term > 0)
     }
 
     /// Type and data of an entry of the log. None if the log does not hold the entry.
     pub(crate) fn entry_at(&self, index: Index) -> Option<(u8, bytes::Bytes)> {
         let context = GetEntriesContext::empty(false);
-        let mut found = self.raw.raft.raft_log.slice(index, index + 1, None, context).ok()?;
+        let mut found = self.core.raw.raft.raft_log.slice(index, index + 1, None, context).ok()?;
         let entry = found.pop().filter(|e| e.index == index)?;
         Some((entry.get_entry_type() as u8, entry.data))
     }
 
     pub(crate) fn members(&self) -> Option<&Membership> {
-        self.membership.as_ref()
+        self.core.membership.as_ref()
     }
 
     /// The configuration by which the engine counts votes.
     pub(crate) fn conf(&self) -> ConfState {
-        (&self.raw.raft.prs().conf().to_conf_state()).into()
+        (&self.core.raw.raft.prs().conf().to_conf_state()).into()
     }
 
     /// On a leader, the peers that the engine considers to be receiving a snapshot (I16).
@@ -75,7 +75,7 @@ impl Node {
             (p.state == ProgressState::Snapshot).then_some(*id)
         };
         if self.is_leader() {
-            self.raw.raft.prs().iter().filter_map(waiting).collect()
+            self.core.raw.raft.prs().iter().filter_map(waiting).collect()
         } else {
             Vec::new()
         }
@@ -83,6 +83,6 @@ impl Node {
 
     /// How many proposals still wait although their entry is decided (I14).
     pub(crate) fn overdue_proposals(&self) -> usize {
-        self.proposals.overdue(self.emitted)
+        self.proposals.overdue(self.core.store.emitted)
     }
 }

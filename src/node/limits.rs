@@ -1,14 +1,17 @@
-//! The settings of a node.
+//! The settings of a node, in ticks and bytes.
+
+use std::time::Duration;
 
 use super::{envelope, validate};
 use crate::config::Config;
 use crate::log::MUCH_TO_WRITE;
 use crate::types::Index;
 
-/// The parts of the configuration that a node needs, in ticks and bytes.
+/// The parts of the configuration that a node needs.
 #[derive(Clone, Debug)]
 pub(super) struct Limits {
-    pub(super) heartbeat: std::time::Duration,
+    /// The length of a tick.
+    pub(super) heartbeat: Duration,
     pub(super) heartbeat_tick: u64,
     pub(super) election_tick: u64,
     pub(super) min_members: usize,
@@ -23,22 +26,19 @@ pub(super) struct Limits {
     pub(super) snapshot_bytes: u64,
     pub(super) snapshot_trailing_entries: u64,
     pub(super) snapshot_trailing_bytes: u64,
+    /// How many bytes of applied entries stay in memory. None if the log cannot read entries back.
+    pub(super) eviction_window: Option<u64>,
     pub(super) skip_apply: Vec<Index>,
-    /// The newest protocol version that this program reads.
+    /// The newest protocol version that this program can read.
     pub(super) speaks: u32,
-    /// The newest protocol version to which this node lets the cluster rise.
+    /// The newest protocol version to which this node allows the cluster to upgrade.
     pub(super) protocol: u32,
     /// The version of the user's program.
     pub(super) program: u32,
-    pub(super) gate: validate::Limits,
+    pub(super) inbound: validate::Limits,
 }
 
 impl Limits {
-    /// The shortest and the longest time to wait for the answer to a ReadIndex round, in ticks.
-    pub(super) fn round_timeout(&self) -> (u64, u64) {
-        (2 * self.heartbeat_tick, self.election_tick)
-    }
-
     pub(super) fn new(c: &Config, speaks: u32) -> Self {
         Self {
             heartbeat: c.heartbeat,
@@ -54,11 +54,23 @@ impl Limits {
             snapshot_bytes: c.snapshot_bytes,
             snapshot_trailing_entries: c.snapshot_trailing_entries,
             snapshot_trailing_bytes: c.snapshot_trailing_bytes,
+            eviction_window: None,
             skip_apply: c.skip_apply.clone(),
             speaks,
             protocol: c.newest_protocol().min(speaks),
             program: if speaks >= envelope::V2 { c.program_version } else { 0 },
-            gate: validate::Limits::new(c),
+            inbound: validate::Limits::new(c),
         }
+    }
+
+    /// The minimum and the maximum timeout of a ReadIndex round, in ticks.
+    pub(super) fn round_timeout(&self) -> (u64, u64) {
+        (2 * self.heartbeat_tick, self.election_tick)
+    }
+
+    /// Converts ticks to milliseconds.
+    pub(super) fn millis(&self, ticks: u64) -> u64 {
+        let micros = self.heartbeat.as_micros().saturating_mul(u128::from(ticks));
+        u64::try_from(micros / 1000).unwrap_or(u64::MAX)
     }
 }

@@ -1,81 +1,79 @@
-//! Membership changes. The leader makes one change at a time, in the order of the requests. `plan` checks a
-//! change before it is proposed. When its entry is committed, the change takes effect.
+//! Membership changes, including joint consensus. The leader makes one change at a time, in the
+//! order of the requests. `plan` validates a change before it is proposed, and `apply` makes it
+//! take effect once its entry is committed.
 //!
 //! Invariants:
-//! - The leader proposes no change that the engine would replace by an empty entry or that would fail when
-//!   it is applied (H5, R17).
-//! - The replicated address book changes only by committed entries, in the same way on every node.
-//! - A raft id is given out once, so that an empty disk is never taken for the one that it replaces.
-//! - A leader leaves a joint configuration, even one that an earlier leader entered, before any other change.
-//! - A caller is answered when the change is in force: the entry is applied, a joint configuration is left,
-//!   the record is durable here, and a majority of the new voters knows of it or an election timeout has
-//!   passed. An answer that appends nothing is given after a majority has confirmed that this node leads
-//!   (`answers`).
+//! - The leader proposes no change that the engine would replace by an empty entry, or that would
+//!   fail when it is applied (H5, R17).
+//! - The replicated address book changes only through committed entries, identically on every node.
+//! - A raft id is never reused, so an empty disk is never mistaken for the one that it replaces.
+//! - A leader leaves a joint configuration before any other change, even if an earlier leader
+//!   entered it.
+//! - A caller is answered once the change is in effect: the entry is applied, a joint configuration
+//!   is left, and the conditions in `answers` hold.
 
-mod answers;
-mod catch_up;
+pub(super) mod answers;
+pub(super) mod apply;
+pub(super) mod catch_up;
 mod plan;
-mod replacement;
+pub(super) mod replacement;
+mod target;
 pub(crate) mod versions;
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use litemap::LiteMap;
 
-use super::event::{Change, Changed};
+use super::core::Core;
+use super::event::{Applied, Change, Changed};
+use super::leadership::Leadership;
+use super::proposals::Proposals;
 use super::reads::RoundTimeout;
-use super::{Node, conf_change, envelope, proposals};
+use super::{conf_change, envelope};
 use crate::error::Error;
 use crate::pb;
 use crate::reply::Reply;
-use crate::types::{Entry, Index, Member, Membership, NodeId, Position, RaftId, Term, eraftpb};
+use crate::types::{BackupId, Index, Member, Membership, NodeId, Position, RaftId, Term, eraftpb};
 use crate::zoo::{self, Bug};
-use plan::{Plan, Verdict};
+use plan::{Plan, Planner, Verdict};
 
-/// The most changes that may be queued.
+/// The maximum number of queued changes. Further ones are refused as overloaded.
 const MAX_QUEUED: usize = 1024;
-/// How often a leader tries to hand over before a change that takes its own vote. After that, the
-/// change is refused. A joint configuration is then left without handing over.
-const MAX_HANDOVERS: u32 = 3;
-/// How long a newly admitted data directory may take to send its first message, in election
-/// timeouts. During that time no other directory takes its place.
-const START_PATIENCE: u64 = 4;
+/// How often a leader tries a leadership transfer before a change that removes its own vote. After
+/// that, the change is refused, or the joint configuration is left without a transfer.
+const MAX_TRANSFERS: u32 = 3;
 
-/// See the module documentation.
+/// The membership changes that are requested, proposed, or waiting for their answer.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     queue: VecDeque<Queued>,
     /// The change that was proposed and is not decided yet.
     current: Option<Current>,
-    /// The caller whose change has entered the present joint configuration. It is answered when
-    /// that is left.
+    /// The caller whose change entered the current joint configuration. It is answered when that
+    /// configuration is left.
     joint: Option<Reply<Changed>>,
-    answers: answers::Answers,
-    rounds: catch_up::Rounds,
-    /// How often this leader has tried to hand over before it leaves the present joint configuration.
-    handovers: u32,
-    /// When data directories were admitted, in ticks, while this node leads.
-    admitted: LiteMap<RaftId, u64>,
-    versions: versions::Versions,
-    replacements: replacement::Replacements,
+    pub(super) answers: answers::Answers,
+    /// The leadership transfers that were tried before leaving a joint configuration.
+    transfers: u32,
+    /// The version of the user's program that this leader has proposed.
+    proposed_program: u32,
 }
 
-/// A change that is queued.
 #[derive(Debug)]
 struct Queued {
     change: Change,
     reply: Reply<Changed>,
     /// The tick at which the change was requested.
     since: u64,
-    /// The change was judged and must wait. It does not hold up other changes.
+    /// The change was planned and has to wait. It does not block other changes.
     waits: bool,
-    handovers: u32,
+    /// The leadership transfers that were tried for this change.
+    transfers: u32,
 }
 
 impl Queued {
     fn new(change: Change, reply: Reply<Changed>, since: u64) -> Self {
-        Self { change, reply, since, waits: false, handovers: 0 }
+        Self { change, reply, since, waits: false, transfers: 0 }
     }
 }
 
@@ -83,13 +81,19 @@ impl Queued {
 struct Current {
     term: Term,
     index: Index,
+    /// None if the leader makes the change without a request.
     reply: Option<Reply<Changed>>,
-    /// The node that the change will make a voter, at once or later.
+    /// The node that the change makes a voter, at once or later.
     voter: Option<NodeId>,
 }
 
 impl Current {
-    /// Whether an applied entry at this position decides this change, by the same rule as for proposals.
+    /// The change in the last entry of the log, without a caller.
+    fn last(core: &Core) -> Self {
+        Self { term: core.term(), index: core.last_index(), reply: None, voter: None }
+    }
+
+    /// Whether an applied entry at this position decides the change, as for proposals (R14).
     fn is_decided(&self, at: Position) -> bool {
         self.index <= at.index || self.term < at.term
     }
@@ -105,14 +109,11 @@ impl Changes {
         }
     }
 
-    /// The term or the leader has changed. The progress of learners no longer counts, and answers
-    /// that were not confirmed are requested again from the next leader.
-    pub(super) fn leader_changed(&mut self, tick: u64) {
-        self.rounds.clear();
-        self.versions.leader_changed();
-        self.admitted.clear();
-        self.handovers = 0;
-        for (change, reply) in self.answers.take_back() {
+    /// The term, the role or the leader has changed. Requests whose answers were not confirmed are
+    /// queued again, for the next leader.
+    pub(super) fn on_role_change(&mut self, tick: u64) {
+        (self.transfers, self.proposed_program) = (0, 0);
+        for (change, reply) in self.answers.take_unconfirmed() {
             self.queue.push_back(Queued::new(change, reply, tick));
         }
     }
@@ -121,69 +122,63 @@ impl Changes {
         !self.queue.is_empty()
     }
 
-    /// Takes all changes that are queued.
-    pub(super) fn take_queued(&mut self) -> Vec<(Change, Reply<Changed>)> {
-        self.queue.drain(..).map(|q| (q.change, q.reply)).collect()
+    pub(super) fn take_queued(&mut self) -> impl Iterator<Item = (Change, Reply<Changed>)> {
+        self.queue.drain(..).map(|q| (q.change, q.reply))
     }
 
-    /// Drops changes whose callers have given up, and repeats late rounds. Returns whether a round
-    /// was late.
+    /// Drops changes whose callers have timed out, and retries late ReadIndex rounds. Returns
+    /// whether a round was late.
     pub(super) fn sweep(&mut self, now: u64, timeout: &RoundTimeout) -> bool {
         self.queue.retain(|q| !q.reply.is_closed());
         self.answers.retry_late(now, timeout)
     }
 
-    /// The node stops, so it begins nothing new.
+    /// Drops the changes that were not proposed, because the node is stopping.
     pub(super) fn stop(&mut self) {
         self.queue.clear();
-        drop(self.answers.take_back());
+        drop(self.answers.take_unconfirmed());
     }
 
-    /// A snapshot with this membership covers this position. The outcome of a change up to there is
+    /// A snapshot with this membership was installed. The outcome of a change that it covers is
     /// unknown. A change above it that was proposed in an earlier term was not applied.
-    pub(super) fn covered(&mut self, at: Position, membership: &Membership) {
-        if !membership.is_joint()
-            && let Some(reply) = self.joint.take()
-        {
-            // The change was applied here before. The snapshot shows that the joint configuration was left.
+    pub(super) fn on_snapshot(&mut self, at: Position, membership: &Membership) {
+        // This change was applied here before, and the snapshot shows that it is complete.
+        if let Some(reply) = self.joint.take_if(|_| !membership.is_joint()) {
             reply.send(Ok(Changed::done(membership)));
         }
         let Some(current) = self.current.take_if(|c| c.is_decided(at)) else { return };
-        let error = if current.index <= at.index {
-            Error::unknown("a snapshot covers the membership change")
-        } else {
-            Error::Dropped
-        };
-        if let Some(reply) = current.reply {
-            reply.send(Err(error));
-        }
+        let Some(reply) = current.reply else { return };
+        reply.send(Err(match current.index <= at.index {
+            true => Error::unknown("a snapshot covers the membership change"),
+            false => Error::Dropped,
+        }));
     }
 
-    /// The entry at this position was applied. It decides the pending change if that has the same
-    /// index, or a higher one and an earlier term. `changed` is the membership after the entry,
-    /// whose record is in the batch `number`. At the tick `late` the caller is answered even if no
-    /// majority knows of the change.
+    /// Decides the pending change if the entry that was applied at this position does. `changed` is
+    /// the new membership if the entry changed it, and its record is in the batch `number`. At the
+    /// tick `deadline`, the caller is answered even if no quorum knows of the change.
     pub(super) fn decide(
         &mut self,
         at: Position,
         changed: Option<&Membership>,
         number: u64,
-        late: u64,
+        deadline: u64,
     ) {
         if let Some(m) = changed.filter(|m| !m.is_joint())
             && let Some(reply) = self.joint.take()
         {
-            self.answers.spread(reply, Changed::done(m), number, late);
+            self.answers.after_quorum_knows(reply, Changed::done(m), number, deadline);
         }
         let Some(current) = self.current.take_if(|c| c.is_decided(at)) else { return };
         let Some(reply) = current.reply else { return };
         let ours = (current.term, current.index) == (at.term, at.index);
         match changed {
             Some(m) if ours && m.is_joint() && !zoo::has(Bug::AnswerInJoint) => {
-                self.joint = Some(reply)
+                self.joint = Some(reply);
             }
             Some(m) if ours => {
-                self.answers.spread(reply, Changed::applied(m, current.voter), number, late);
+                let changed = Changed::applied(m, current.voter);
+                self.answers.after_quorum_knows(reply, changed, number, deadline);
             }
             None if ours => {
                 let reason = "the engine refused the change".to_owned();
@@ -192,292 +187,197 @@ impl Changes {
             Some(_) | None => reply.send(Err(Error::Dropped)),
         }
     }
-}
 
-impl Node {
-    /// Begins the next membership change, if the leader may make one (R17).
-    pub(super) fn start_change(&mut self) {
-        if !self.may_change() {
+    /// Whether this node may propose a membership change now (R17).
+    fn may_change(&self, core: &Core, leadership: &Leadership) -> bool {
+        core.is_established_leader()
+            && self.current.is_none()
+            && !core.raw.raft.has_pending_conf()
+            && core.raw.raft.lead_transferee.is_none()
+            && !leadership.is_transferring()
+    }
+
+    /// Proposes the next change, if the leader may make one.
+    pub(super) fn start_next(&mut self, core: &mut Core, leadership: &mut Leadership) {
+        if !self.may_change(core, leadership) {
             return;
         }
-        if self.is_joint() {
-            self.leave_joint();
-            return;
+        if core.is_joint() {
+            return self.leave_joint(core, leadership);
         }
-        let mut queue = std::mem::take(&mut self.changes.queue);
-        let mut rest = VecDeque::new();
+        // How long a leader needs to find out which members are silent.
+        let max_wait = 2 * core.limits.election_tick + 4 * core.limits.heartbeat_tick;
+        let mut queue = std::mem::take(&mut self.queue);
         while let Some(q) = queue.pop_front() {
-            // A change with `Verdict::Wait` waits until this leader has had time to find out which
-            // members are silent.
-            let late = self.tick > q.since.max(self.led_since()) + self.patience();
-            match self.judge(&q.change, q.since) {
-                Ok(Verdict::Wait(_)) if !late => rest.push_back(Queued { waits: true, ..q }),
-                Ok(Verdict::WaitOn(reason)) => {
+            let late = core.tick > q.since.max(core.election.led_since) + max_wait;
+            match Planner::new(core).and_then(|planner| planner.plan(&q.change, q.since)) {
+                Ok(Verdict::Wait(_)) if !late => self.queue.push_back(Queued { waits: true, ..q }),
+                Ok(Verdict::Blocked(reason)) => {
                     if !q.waits {
-                        slog::info!(self.logger, "a data directory waits to be let in";
+                        slog::info!(core.logger, "a data directory waits to be let in";
                             "reason" => %reason);
                     }
-                    rest.push_back(Queued { waits: true, ..q });
+                    self.queue.push_back(Queued { waits: true, ..q });
                 }
                 Ok(Verdict::Append(plan)) => {
-                    if q.reply.begin() && self.append(plan, &q.change, q.reply) {
+                    if q.reply.begin() && self.append(core, plan, q) {
                         break;
                     }
                 }
-                Ok(Verdict::HandOver(to)) => {
-                    rest.extend(self.hand_over_first(q, &to));
+                Ok(Verdict::TransferFirst(to)) => {
+                    self.transfer_first(core, leadership, q, &to);
                     break;
                 }
-                Ok(Verdict::Holds(progress)) => {
-                    let membership = self.membership.clone();
+                Ok(Verdict::Unchanged(progress)) => {
+                    let membership = core.membership.clone().ok_or(Error::NoLeader);
                     let answer = membership.map(|membership| Changed { membership, progress });
-                    self.changes.answers.confirm(q.change, q.reply, answer.ok_or(Error::NoLeader));
+                    self.answers.after_confirmation(q.change, q.reply, answer);
                 }
                 Ok(Verdict::Wait(error)) | Err(error) => {
-                    self.changes.answers.confirm(q.change, q.reply, Err(error));
+                    self.answers.after_confirmation(q.change, q.reply, Err(error));
                 }
             }
         }
-        rest.extend(queue);
-        self.changes.queue = rest;
+        self.queue.extend(queue);
     }
 
-    /// How many ticks a change may wait for what the leader can only find out after a while: which
-    /// members are silent.
-    fn patience(&self) -> u64 {
-        2 * self.limits.election_tick + 4 * self.limits.heartbeat_tick
-    }
-
-    fn may_change(&self) -> bool {
-        self.is_leader()
-            && self.changes.current.is_none()
-            && self.raw.raft.commit_to_current_term()
-            && !self.raw.raft.has_pending_conf()
-            && self.raw.raft.lead_transferee.is_none()
-            && !self.hands_over()
-    }
-
-    fn is_joint(&self) -> bool {
-        self.membership.as_ref().is_some_and(Membership::is_joint)
-    }
-
-    /// Leaves the joint configuration with an entry of its own, because raft-rs forgets to leave
-    /// one by itself when the leader changes. A leader that has no vote afterwards hands leadership
-    /// over first, if it can.
-    fn leave_joint(&mut self) {
-        let orphan = zoo::has(Bug::JointOrphaned) && self.changes.joint.is_none();
-        if orphan || zoo::has(Bug::JointForEver) {
+    /// Ends joint consensus with an explicit entry, because raft-rs forgets to leave a joint
+    /// configuration by itself when the leader changes. A leader that has no vote afterwards tries
+    /// to transfer leadership first.
+    fn leave_joint(&mut self, core: &mut Core, leadership: &mut Leadership) {
+        if zoo::has(Bug::JointForEver) || (zoo::has(Bug::JointOrphaned) && self.joint.is_none()) {
             return;
         }
-        let voters =
-            self.membership.as_ref().map_or_else(Vec::new, |m| m.conf_state.voters.clone());
-        if !voters.contains(&self.raft_id)
-            && self.changes.handovers < MAX_HANDOVERS
-            && self.begin_transfer_among(voters).is_ok()
+        let voters = core.incoming_voters().to_vec();
+        if !voters.contains(&core.raft_id())
+            && self.transfers < MAX_TRANSFERS
+            && leadership.force_transfer(core, &voters).is_ok()
         {
-            self.changes.handovers += 1;
-            return;
-        }
-        if let Err(error) = self.propose_conf(Bytes::new(), Bytes::new()) {
-            slog::warn!(self.logger, "cannot leave the joint configuration yet";
-                "reason" => %error);
+            self.transfers += 1;
+        } else if let Err(error) = propose_conf(core, Bytes::new(), Bytes::new()) {
+            slog::warn!(core.logger, "cannot leave the joint configuration yet"; "reason" => %error);
         }
     }
 
-    /// Hands leadership over, because this change takes the leader's vote (H1). The next leader
-    /// makes the change, which is returned to be queued again.
-    fn hand_over_first(&mut self, q: Queued, to: &[RaftId]) -> Option<Queued> {
-        let begun = if q.handovers < MAX_HANDOVERS {
-            self.begin_transfer_among(to.to_vec())
+    /// Transfers leadership, because this change removes the leader's vote (H1). The change is
+    /// queued again, for the next leader.
+    fn transfer_first(
+        &mut self,
+        core: &mut Core,
+        leadership: &mut Leadership,
+        q: Queued,
+        to: &[RaftId],
+    ) {
+        let begun = if q.transfers < MAX_TRANSFERS {
+            leadership.force_transfer(core, to)
         } else {
             let reason = "this node leads, and none of the voters that stay takes over; see \
                           whether they are healthy, then try again";
             Err(Error::Membership(reason.to_owned()))
         };
         match begun {
-            Ok(()) => Some(Queued { handovers: q.handovers + 1, ..q }),
-            Err(error) => {
-                self.changes.answers.confirm(q.change, q.reply, Err(error));
-                None
-            }
+            Ok(()) => self.queue.push_back(Queued { transfers: q.transfers + 1, ..q }),
+            Err(error) => self.answers.after_confirmation(q.change, q.reply, Err(error)),
         }
     }
 
-    /// Proposes a plan; its outcome answers the caller. Returns whether it was proposed.
-    fn append(&mut self, plan: Plan, change: &Change, reply: Reply<Changed>) -> bool {
+    /// Proposes a requested change. Returns false, and answers the caller, if that fails.
+    fn append(&mut self, core: &mut Core, plan: Plan, q: Queued) -> bool {
+        if let Err(error) = propose(core, plan) {
+            q.reply.send(Err(error));
+            return false;
+        }
         let voter =
-            if let Change::AddVoter { node_id, .. } = change { Some(*node_id) } else { None };
-        match self.propose_plan(plan) {
-            Ok((term, index)) => {
-                self.changes.current = Some(Current { term, index, reply: Some(reply), voter });
-                true
-            }
-            Err(error) => {
-                reply.send(Err(error));
-                false
-            }
-        }
-    }
-
-    /// Proposes a change that the leader makes without a request.
-    fn append_own(&mut self, plan: Plan) -> Result<(), Error> {
-        self.propose_plan(plan)?;
-        self.await_own_change();
-        Ok(())
-    }
-
-    /// The last entry is a change that the leader makes without a request.
-    fn await_own_change(&mut self) {
-        let (term, index) = (self.raw.raft.term, self.last_index());
-        self.changes.current = Some(Current { term, index, reply: None, voter: None });
-    }
-
-    fn propose_plan(&mut self, plan: Plan) -> Result<(Term, Index), Error> {
-        self.check_size(&plan)?;
-        match plan {
-            Plan::Record(change) => {
-                let data = envelope::membership(&prost::Message::encode_to_vec(&change));
-                self.propose_entries(vec![proposals::entry(data)])?;
-                Ok((self.raw.raft.term, self.last_index()))
-            }
-            Plan::Conf { change, context } => {
-                let context = prost::Message::encode_to_vec(&context).into();
-                self.propose_conf(conf_change::encode(&change), context)
-            }
-        }
-    }
-
-    /// Refuses a change that makes the membership too large: snapshots and answers carry the whole
-    /// membership in one message. Changes that make it smaller, or that replace a data directory,
-    /// always pass.
-    fn check_size(&self, plan: &Plan) -> Result<(), Error> {
-        let (Plan::Record(change) | Plan::Conf { context: change, .. }) = plan;
-        let Some(m) = self.membership.as_ref() else { return Ok(()) };
-        let before = |new: &pb::Member| {
-            let same = |m: &&Member| m.raft_id == new.raft_id || m.node_id == new.node_id;
-            m.members.iter().find(same)
-        };
-        let grows = |new: &pb::Member| {
-            before(new).is_none_or(|old| new.metadata.len() > old.metadata.len())
-        };
-        let size = m.encode().len() + prost::Message::encoded_len(change);
-        let most = self.limits.message_size as usize / 2;
-        if size > most && change.upsert.iter().any(grows) {
-            return Err(Error::Membership(format!(
-                "the members and their metadata would take {size} bytes, above {most}; shorten the \
-                 metadata, or raise Config::grpc_message_size on every node to more than twice that"
-            )));
-        }
-        Ok(())
-    }
-
-    /// Appends a configuration change and checks that the engine did not replace it by an empty entry (H5).
-    fn propose_conf(&mut self, data: Bytes, context: Bytes) -> Result<(Term, Index), Error> {
-        let mut entry = eraftpb::Entry::default();
-        entry.set_entry_type(eraftpb::EntryType::EntryConfChangeV2);
-        entry.data = data;
-        entry.context = context;
-        self.propose_entries(vec![entry])?;
-        let index = self.last_index();
-        if self.raw.raft.pending_conf_index != index {
-            return Err(Error::Membership("another change is pending; try again".to_owned()));
-        }
-        Ok((self.raw.raft.term, index))
-    }
-
-    /// Applies a committed configuration change (R6). Returns whether the membership changed.
-    pub(super) fn apply_conf_change(&mut self, entry: &Entry) -> bool {
-        let decoded = conf_change::decode(&entry.data)
-            .and_then(|cc| Ok((cc, conf_change::decode_context(&entry.context)?)));
-        let applied = decoded.and_then(|(cc, change)| {
-            let conf = self.raw.apply_conf_change(&cc).map_err(|e| e.to_string())?;
-            Ok((conf, change))
-        });
-        let (conf, change) = match applied {
-            Ok(applied) => applied,
-            Err(reason) => {
-                // This is deterministic: every node refuses the same entry for the same reason.
-                slog::warn!(self.logger, "membership change refused";
-                    "index" => entry.index, "reason" => &reason);
-                return false;
-            }
-        };
-        if let Some(m) = &mut self.membership {
-            for new in change.upsert.iter().filter(|new| m.by_raft(new.raft_id).is_none()) {
-                if let Some(old) = m.by_node(new.node_id) {
-                    slog::warn!(self.logger, "a data directory is silent; another one has asked for \
-                        its place and gets it, as a learner until it has caught up";
-                        "peer" => new.node_id, "addr" => &new.addr,
-                        "old_addr" => &old.addr);
-                }
-            }
-            m.conf_state = (&conf).into();
-            let news = fold(m, change, entry.index);
-            self.note_admitted(news);
-        }
-        let ousted = self.is_leader() && !self.voters().contains(&self.raft_id);
-        if ousted && !zoo::has(Bug::LeadWithoutVote) {
-            // H1, H2: a leader that is no longer a voter must not count itself.
-            let term = self.raw.raft.term;
-            self.raw.raft.become_follower(term, 0);
-        }
+            if let Change::AddVoter { node_id, .. } = q.change { Some(node_id) } else { None };
+        self.current = Some(Current { reply: Some(q.reply), voter, ..Current::last(core) });
         true
     }
 
-    /// Applies a committed change of addresses or metadata. Returns whether the membership changed.
-    pub(super) fn apply_address_change(&mut self, body: &Bytes, index: Index) -> bool {
-        match (conf_change::decode_context(body), &mut self.membership) {
-            (Ok(change), Some(m)) => {
-                let news = fold(m, change, index);
-                self.note_admitted(news);
-                true
-            }
-            (Err(reason), _) => {
-                slog::warn!(self.logger, "address change refused";
-                    "index" => index, "reason" => reason);
-                false
-            }
-            (Ok(_), None) => false,
+    /// On a leader, makes the changes that need no request: promotes a learner, removes a dead
+    /// voter, or raises a version. `replayed`: the Store has replayed the log (R31).
+    pub(super) fn tick(&mut self, core: &mut Core, leadership: &Leadership, replayed: bool) {
+        if !core.is_leader() {
+            return;
+        }
+        catch_up::advance_rounds(core);
+        versions::forget_silent(core);
+        if !self.may_change(core, leadership) {
+            return;
+        }
+        let is_idle = self.queue.iter().all(|q| q.waits);
+        let proposed = !core.is_joint()
+            && (is_idle && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core))
+                || replayed && versions::raise_protocol(core));
+        if proposed {
+            self.current = Some(Current::last(core));
+        } else if replayed {
+            versions::raise_program(core, &mut self.proposed_program);
         }
     }
 
-    /// Remembers when new data directories were admitted, because they need time to send a first message.
-    fn note_admitted(&mut self, news: Vec<RaftId>) {
-        for id in news {
-            self.changes.admitted.insert(id, self.tick);
+    /// Appends the entry that replaces the state of every Store by a backup (R27). The caller is
+    /// answered when it is committed.
+    pub(super) fn replace_state(
+        &mut self,
+        core: &mut Core,
+        leadership: &Leadership,
+        proposals: &mut Proposals,
+        backup: BackupId,
+        reply: Reply<Applied>,
+    ) {
+        if !self.may_change(core, leadership) || core.protocol() < envelope::V2 {
+            return reply.send(Err(Error::NotLeader { leader: None }));
         }
-        if let Some(m) = &self.membership {
-            self.changes.admitted.retain(|id, _| m.by_raft(*id).is_some());
+        let same = core.membership.as_ref().is_some_and(|m| m.index == backup.membership);
+        if (!same && !zoo::has(Bug::BackupForOthers)) || core.is_joint() {
+            let reason = "the members changed while the backup was sent to them: restore it again";
+            return reply.send(Err(Error::Membership(reason.to_owned())));
         }
-    }
-
-    /// Whether a data directory was admitted recently and has not sent a message yet.
-    fn is_awaited(&self, id: RaftId) -> bool {
-        let admitted = self.changes.admitted.get(&id).copied();
-        let heard = self.heard_at(id);
-        admitted.is_some_and(|at| {
-            heard.is_none_or(|heard| heard < at)
-                && self.tick - at <= START_PATIENCE * self.limits.election_tick
-        })
+        if proposals.append_control(core, envelope::replace(backup), reply) {
+            self.current = Some(Current::last(core));
+        }
     }
 }
 
-/// Applies a change to the address book and drops members that are no longer in the configuration.
-/// Returns the raft ids whose data directory is new.
-fn fold(m: &mut Membership, change: pb::MembershipChange, index: Index) -> Vec<RaftId> {
-    m.index = index;
-    m.next_raft_id = m.next_raft_id.max(change.next_raft_id);
-    let mut news = Vec::new();
-    for member in change.upsert.into_iter().filter_map(|p| Member::from_pb(p).ok()) {
-        let before = m.by_raft(member.raft_id).map(|old| old.incarnation);
-        if member.has_joined() && before != Some(member.incarnation) {
-            news.push(member.raft_id);
+/// Appends the entry of a plan to the log.
+fn propose(core: &mut Core, plan: Plan) -> Result<(), Error> {
+    let (Plan::Record(change) | Plan::Conf { context: change, .. }) = &plan;
+    check_size(core, change)?;
+    let context = prost::Message::encode_to_vec(change);
+    match plan {
+        Plan::Record(_) => core.propose_data(envelope::membership(&context)),
+        Plan::Conf { change, .. } => {
+            propose_conf(core, conf_change::encode(&change), context.into())
         }
-        m.members.retain(|old| old.raft_id != member.raft_id);
-        m.members.push(member);
     }
-    let conf = m.conf_state.clone();
-    m.members.retain(|member| conf.contains(member.raft_id));
-    m.members.sort_by_key(|member| (member.node_id, member.raft_id));
-    news
+}
+
+/// Refuses a change that makes the membership too large, because snapshots and responses carry all
+/// of it in one message. Changes that shrink it, or that replace a data directory, always pass.
+fn check_size(core: &Core, change: &pb::MembershipChange) -> Result<(), Error> {
+    let Some(m) = &core.membership else { return Ok(()) };
+    let grows = |new: &pb::Member| {
+        let same = |old: &&Member| old.raft_id == new.raft_id || old.node_id == new.node_id;
+        m.members.iter().find(same).is_none_or(|old| new.metadata.len() > old.metadata.len())
+    };
+    let size = m.encode().len() + prost::Message::encoded_len(change);
+    let most = core.limits.message_size as usize / 2;
+    if size > most && change.upsert.iter().any(grows) {
+        return Err(Error::Membership(format!(
+            "the members and their metadata would take {size} bytes, above {most}; shorten the \
+             metadata, or raise Config::grpc_message_size on every node to more than twice that"
+        )));
+    }
+    Ok(())
+}
+
+/// Appends a configuration change, and checks that the engine has not emptied the entry (H5).
+fn propose_conf(core: &mut Core, data: Bytes, context: Bytes) -> Result<(), Error> {
+    let mut entry = eraftpb::Entry { data, context, ..eraftpb::Entry::default() };
+    entry.set_entry_type(eraftpb::EntryType::EntryConfChangeV2);
+    core.propose(vec![entry])?;
+    if core.raw.raft.pending_conf_index != core.last_index() {
+        return Err(Error::Membership("another change is pending; try again".to_owned()));
+    }
+    Ok(())
 }

@@ -1,35 +1,48 @@
-//! Checks the messages of peers and passes them to the engine.
+//! The path of Raft messages: from a peer through validation to the engine, and from the engine to
+//! a peer.
 
-use super::Node;
-use super::validate::{self, GateView, Severity};
+use super::core::Core;
+use super::effect::Effect;
+use super::snapshots::pins;
+use super::validate::{self, GateView, Reject, Severity};
+use super::{Node, disk_space, probe_throttle, vitals};
 use crate::error::{Error, StorageError};
 use crate::log::cache;
 use crate::protocol::{self, Release};
 use crate::types::eraftpb::{EntryType, MessageType};
 use crate::types::sessions::Sessions;
-use crate::types::{Index, Membership, Message, Position, RaftId, SnapshotMeta, Term};
+use crate::types::{Index, Message, Position, RaftId, SnapshotMeta, Term};
 use crate::zoo::{self, Bug};
 
-/// This many refused messages are logged one by one, then only every hundredth.
-const LOGGED_REFUSALS: u64 = 10;
+/// This many rejected messages are logged one by one, and after that every hundredth.
+const LOGGED_REJECTIONS: u64 = 10;
 
-/// Up to where the log equals the log of a term's leader. This node has acknowledged these entries,
-/// or is about to. A leader never replaces an entry that it has sent in its own term (Raft paper,
-/// 5.3). A message that tries to is refused, because the acknowledgement may already have left.
+/// What this node remembers about the messages that it has received.
+#[derive(Debug, Default)]
+pub(super) struct Inbound {
+    /// The prefix of the log that this node knows to match the current leader's log.
+    agreed: Agreed,
+    /// The prefix that the leader counts as acknowledged, if that is longer (H10).
+    counted: Agreed,
+    /// The commit index in the leader's last append.
+    leader_commit: Index,
+    /// The snapshot of a `MsgSnapshot` that the engine has accepted. The next Ready installs it.
+    snapshot: Option<(SnapshotMeta, Sessions)>,
+    /// How many messages were rejected that no correct member sends.
+    pub(super) refused: u64,
+}
+
+/// A prefix of the log that matches the log of a term's leader. A leader never overwrites an entry
+/// that it has sent in its own term (Raft paper, 5.3). A message that tries to is rejected, because
+/// the acknowledgement may already have been sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Agreed {
+struct Agreed {
     term: Term,
     index: Index,
 }
 
 impl Agreed {
-    /// Whether an append of the leader of this term has fitted this log.
-    pub(super) fn is_of(self, term: Term) -> bool {
-        self.term == term
-    }
-
-    /// Returns the leader's term and the position up to which the log will equal the leader's log
-    /// after this message.
+    /// For an append: the leader's term, and the position up to which the logs match afterwards.
     fn after(message: &Message) -> Option<(Term, Position)> {
         let m = &message.inner;
         if m.get_msg_type() != MessageType::MsgAppend {
@@ -40,225 +53,246 @@ impl Agreed {
         Some((m.term, end))
     }
 
-    /// Refuses a message that would replace entries on which this node and the leader already agree.
-    fn keeps(
-        self,
-        message: &Message,
-        ours: impl Fn(Index) -> Option<Term>,
-    ) -> Result<(), validate::Reject> {
+    /// Rejects a message that would overwrite an entry of this prefix.
+    fn keeps(self, message: &Message, ours: impl Fn(Index) -> Option<Term>) -> Result<(), Reject> {
         let m = &message.inner;
-        let cut = match m.get_msg_type() {
-            MessageType::MsgAppend => Some((m.index, m.log_term)),
-            MessageType::MsgSnapshot => {
-                let cut = m.get_snapshot().get_metadata();
-                Some((cut.index, cut.term))
-            }
-            _ => None,
+        let snapshot = m.get_snapshot().get_metadata();
+        let first = match m.get_msg_type() {
+            _ if m.term != self.term => return Ok(()),
+            MessageType::MsgAppend => (m.index, m.log_term),
+            MessageType::MsgSnapshot => (snapshot.index, snapshot.term),
+            _ => return Ok(()),
         };
-        let Some(cut) = cut.filter(|_| m.term == self.term) else { return Ok(()) };
-        let all = std::iter::once(cut).chain(m.entries.iter().map(|e| (e.index, e.term)));
+        let all = std::iter::once(first).chain(m.entries.iter().map(|e| (e.index, e.term)));
         for (index, term) in all.take_while(|(index, _)| *index <= self.index) {
-            // A compacted entry is committed. Its term is no longer known.
+            // A compacted entry is committed, and its term is no longer known.
             if ours(index).is_some_and(|ours| ours != 0 && ours != term) {
-                return Err(validate::Reject::RewritesOwnTerm { index, term: m.term });
+                return Err(Reject::RewritesOwnTerm { index, term: m.term });
             }
         }
         Ok(())
     }
 }
 
-impl Node {
-    /// Passes a message of an authenticated peer to the engine if the gate accepts it.
-    pub(super) fn on_message(&mut self, from: RaftId, mut message: Message) {
-        let limits = self.limits.gate;
-        let view = GateView::new(
-            &self.raw.raft,
-            from,
-            self.membership.as_ref(),
-            self.reads.nonce(),
-            limits,
-        );
-        let admitted = validate::admit(&mut message.inner, from, &view)
-            .and_then(|()| self.agreed.keeps(&message, |index| self.term_of(index)));
-        // A start beside a newer database takes the entries of an older copy for committed.
-        if matches!(admitted, Ok(()) | Err(validate::Reject::ContradictsCommitted { .. }))
-            && let Err(error) = self.holds_what_counts(&message)
-        {
-            return self.fail(error);
-        }
-        if let Err(reject) = admitted {
-            return self.refuse(from, &message, reject);
-        }
-        self.hear(from);
-        let mut snapshot = None;
-        match message.inner.get_msg_type() {
-            // R19: while the Store or the disk hangs, entries must not fill the memory or the disk.
-            MessageType::MsgAppend if !message.inner.entries.is_empty() && self.is_behind() => {
-                return;
-            }
-            MessageType::MsgAppend if self.has_no_room(&message) => {
-                // Heartbeats may still commit the entries before, so that a compaction can free room.
-                let m = &message.inner;
-                self.agree(Some((m.term, Position { index: m.index, term: m.log_term })));
-                return self.refuse_append(&message);
-            }
-            MessageType::MsgHeartbeat => self.limit_commit(&mut message),
-            MessageType::MsgAppendResponse => self.note_append_answer(from, &message),
-            // H6b: the only voter must not campaign with unsynced entries.
-            MessageType::MsgTimeoutNow if !self.may_tick() => return,
-            MessageType::MsgSnapshot => {
-                // The metadata of the verified file counts. The message must agree with it.
-                let Some(meta) = message.snapshot.take() else { return };
-                if cache::header(&meta) != *message.inner.get_snapshot() {
-                    return;
-                }
-                let (ours, commit) = (self.membership.as_ref(), self.raw.raft.raft_log.committed);
-                let read = self.check_version(&meta.membership);
-                let read =
-                    read.and_then(|()| self.check_sessions(&meta, message.sessions.is_some()));
-                if let Err(reject) =
-                    read.and_then(|()| validate::membership_goes_on(&meta, ours, commit))
-                {
-                    return self.refuse(from, &message, reject);
-                }
-                snapshot = Some((*meta, *message.sessions.take().unwrap_or_default()));
-            }
-            // All other messages need no further check.
-            _ => {}
-        }
-        self.step(from, message, snapshot);
+impl Inbound {
+    /// Whether appends of the current leader have brought the log up to its commit index.
+    pub(super) fn has_caught_up(&self, core: &Core) -> bool {
+        self.agreed.term == core.term() && core.last_index() >= self.leader_commit
     }
 
-    /// Gives a checked message to the engine, and notes what the engine has taken in.
-    fn step(
-        &mut self,
-        from: RaftId,
-        mut message: Message,
-        snapshot: Option<(SnapshotMeta, Sessions)>,
-    ) {
-        let told = Agreed::after(&message);
-        let (kind, aside) = (message.inner.get_msg_type(), message.aside);
-        let (term, commit) = (message.inner.term, message.inner.commit);
-        use MessageType as T;
-        let asks = matches!(message.inner.get_msg_type(), T::MsgRequestVote | T::MsgRequestPreVote);
-        if zoo::has(Bug::VoteForAnyLog) && asks {
-            (message.inner.index, message.inner.log_term) =
-                (validate::MAX_INDEX, validate::MAX_INDEX);
-        }
-        // An error means that the engine does not know the sender as a member. The message is ignored.
-        let _ = self.raw.step(message.inner);
-        self.agree(told);
-        self.take_aside(from, kind, aside);
-        self.take_vitals(from, kind, message.vitals.as_deref());
-        if kind == MessageType::MsgAppend && term == self.raw.raft.term {
-            self.leadership.storing.leader_is_at(commit);
-        }
-        // The engine ignores a snapshot that is not newer. In that case `incoming` keeps the
-        // snapshot that the engine took before. The position alone does not identify a snapshot, so
-        // the membership is compared, too.
-        let taken = |m: &SnapshotMeta| self.raw.snap().is_some_and(|s| *s == cache::header(m));
-        if snapshot.as_ref().is_some_and(|(meta, _)| taken(meta)) {
-            self.incoming = snapshot;
-        }
+    /// Takes the snapshot that the engine has accepted, if it has this index.
+    pub(super) fn take_snapshot(&mut self, index: Index) -> Option<(SnapshotMeta, Sessions)> {
+        self.snapshot.take().filter(|(meta, _)| meta.position.index == index)
     }
 
-    /// Records up to where this log equals the leader's log, if the engine took in what the leader sent.
-    fn agree(&mut self, told: Option<(Term, Position)>) {
-        let Some((term, end)) = told.filter(|(term, _)| *term == self.raw.raft.term) else {
-            return;
-        };
-        if self.term_of(end.index) == Some(end.term) {
+    /// Extends the agreed prefix to `end`, if the log holds that entry and the term is current.
+    fn agree(&mut self, core: &Core, term: Term, end: Position) {
+        if term == core.term() && term_of(core, end.index) == Some(end.term) {
             let before = if self.agreed.term == term { self.agreed.index } else { 0 };
             self.agreed = Agreed { term, index: before.max(end.index) };
         }
     }
 
-    /// Lets a heartbeat commit only what this node itself knows to equal the leader's log. An older copy of the
-    /// directory may hold entries that were replaced since (H10).
-    fn limit_commit(&mut self, heartbeat: &mut Message) {
-        let (m, last) = (&mut heartbeat.inner, self.last_index());
+    /// Lets a heartbeat commit only entries that are known to match the leader's log. An older copy
+    /// of the data directory may hold entries that have been overwritten since (H10).
+    fn limit_commit(&mut self, core: &Core, heartbeat: &mut Message) {
+        let (m, last) = (&mut heartbeat.inner, core.last_index());
         let matched = match self.agreed {
-            _ if self.term_of(last) == Some(m.term) => last,
-            agreed if agreed.is_of(m.term) => agreed.index,
+            _ if term_of(core, last) == Some(m.term) => last,
+            Agreed { term, index } if term == m.term => index,
             _ => 0,
         };
-        if m.commit > matched && m.term >= self.raw.raft.term {
+        if m.commit > matched && m.term >= core.term() {
             self.counted = Agreed { term: m.term, index: m.commit };
         }
         m.commit = m.commit.min(matched);
     }
 
-    /// H10: fails if the present leader shows another entry than this node holds, at an index that it counts as
-    /// acknowledged. It would never send that entry again.
-    fn holds_what_counts(&self, message: &Message) -> Result<(), Error> {
-        let is_present = self.counted.is_of(self.raw.raft.term);
-        if !is_present || self.counted.keeps(message, |index| self.term_of(index)).is_ok() {
+    /// Fails if the current leader has a different entry at an index that it counts as acknowledged
+    /// by this node. It would never send that entry again (H10).
+    fn check_acknowledged(&self, core: &Core, message: &Message) -> Result<(), Error> {
+        let Agreed { term, index } = self.counted;
+        if term != core.term() || self.counted.keeps(message, |i| term_of(core, i)).is_ok() {
             return Ok(());
         }
         Err(Error::Storage(StorageError::Contract(format!(
-            "the leader has seen this node acknowledge index {}, but its log holds other entries: acknowledged \
-             entries are lost, as after putting an older copy of a data directory back; empty the directory and \
-             start this node again",
-            self.counted.index
+            "the leader has seen this node acknowledge index {index}, but its log holds other \
+             entries: acknowledged entries are lost, as after putting an older copy of a data \
+             directory back; empty the directory and start this node again"
         ))))
     }
 
-    /// Refuses a membership that names a protocol version which this program does not read.
-    fn check_version(&self, theirs: &Membership) -> Result<(), validate::Reject> {
-        let (version, speaks) = (theirs.protocol, self.limits.speaks);
-        if version <= speaks {
-            return Ok(());
-        }
-        let reason = protocol::too_new(version, speaks, Release::of(version));
-        Err(validate::Reject::Membership { reason: format!("a snapshot {reason}") })
-    }
-
-    /// Refuses a newer snapshot that does not say which commands it holds, although the log before it does (R23).
-    fn check_sessions(&self, meta: &SnapshotMeta, given: bool) -> Result<(), validate::Reject> {
-        let is_newer = meta.position.index > self.raw.raft.raft_log.committed;
-        if given || !is_newer || self.once.sessions().is_blank() || zoo::has(Bug::SessionsLeftOut) {
-            return Ok(());
-        }
-        let reason = "a snapshot comes without the numbers of its commands".to_owned();
-        Err(validate::Reject::Membership { reason })
-    }
-
-    fn term_of(&self, index: Index) -> Option<Term> {
-        self.raw.raft.raft_log.term(index).ok()
-    }
-
-    /// Whether the Store or the disk is too far behind. Entries that are durable but not committed
-    /// do not count, because only further appends can commit or replace them.
-    fn is_behind(&self) -> bool {
-        let given = self.cache().bytes_between(self.store_applied, self.emitted);
-        given.max(self.pipeline.bytes()) > self.limits.max_apply_lag
-    }
-
-    /// Whether the disk has no room for the commands in a message. Membership changes and the first
-    /// entry of a leader are always accepted: they are small, and may help to free space.
-    fn has_no_room(&self, message: &Message) -> bool {
-        let entries = &message.inner.entries;
-        let commands = entries.iter().filter(|e| e.get_entry_type() == EntryType::EntryNormal);
-        let bytes: u64 = commands.map(|e| e.data.len() as u64).sum();
-        bytes > 0 && self.room_after(bytes).is_spent()
-    }
-
-    fn refuse(&mut self, from: RaftId, message: &Message, reject: validate::Reject) {
+    fn reject(&mut self, core: &mut Core, from: RaftId, kind: MessageType, reject: Reject) {
         match reject.severity() {
             Severity::Stale if !zoo::has(Bug::StaleIsHostile) => {}
             Severity::Stale | Severity::Hostile => {
-                self.refused_messages += 1;
-                let n = self.refused_messages;
-                if n <= LOGGED_REFUSALS || n.is_multiple_of(100) {
-                    slog::warn!(self.logger, "message refused"; "from" => self.node_of(from),
-                        "type" => ?message.inner.get_msg_type(), "reason" => %reject, "so_far" => n);
+                self.refused += 1;
+                if self.refused <= LOGGED_REJECTIONS || self.refused.is_multiple_of(100) {
+                    slog::warn!(core.logger, "message refused"; "from" => core.node_of(from),
+                        "type" => ?kind, "reason" => %reject, "so_far" => self.refused);
                 }
             }
             Severity::Fatal => {
-                self.fail(Error::Storage(StorageError::Contract(reject.to_string())));
+                core.fail(Error::Storage(StorageError::Contract(reject.to_string())))
             }
         }
     }
+
+    /// Steps the engine with a validated message, and records what the engine has accepted.
+    fn step(&mut self, core: &mut Core, mut message: Message) {
+        let appended = Agreed::after(&message);
+        let m = &mut message.inner;
+        let asks_vote = matches!(
+            m.get_msg_type(),
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
+        );
+        if zoo::has(Bug::VoteForAnyLog) && asks_vote {
+            (m.index, m.log_term) = (validate::MAX_INDEX, validate::MAX_INDEX);
+        }
+        let (commit, is_snapshot) = (m.commit, m.get_msg_type() == MessageType::MsgSnapshot);
+        // An error means that the engine does not know the sender, and has ignored the message.
+        let _ = core.raw.step(message.inner);
+        if let Some((term, end)) = appended.filter(|(term, _)| *term == core.term()) {
+            self.agree(core, term, end);
+            self.leader_commit = commit;
+        }
+        // The engine ignores a snapshot that is not newer, and then the earlier one is kept. The
+        // position alone does not identify a snapshot, so the membership is compared too.
+        if let Some(meta) = message.snapshot.filter(|_| is_snapshot)
+            && core.raw.snap().is_some_and(|accepted| *accepted == cache::header(&meta))
+        {
+            self.snapshot = Some((*meta, *message.sessions.unwrap_or_default()));
+        }
+    }
+}
+
+impl Node {
+    /// Validates a message of an authenticated peer, and passes it to the engine.
+    pub(super) fn on_message(&mut self, from: RaftId, mut message: Message) {
+        let Self { core, inbound, reads, .. } = self;
+        let kind = message.inner.get_msg_type();
+        let (membership, limits) = (core.membership.as_ref(), core.limits.inbound);
+        let view = GateView::new(&core.raw.raft, from, membership, reads.nonce(), limits);
+        let admitted = validate::admit(&mut message.inner, from, &view)
+            .and_then(|()| inbound.agreed.keeps(&message, |index| term_of(core, index)));
+        // If the Store is newer than a restored copy of the log, startup takes stale entries as
+        // committed. So a conflict with a committed entry can also mean that entries are lost.
+        if matches!(admitted, Ok(()) | Err(Reject::ContradictsCommitted { .. }))
+            && let Err(error) = inbound.check_acknowledged(core, &message)
+        {
+            return core.fail(error);
+        }
+        if let Err(reject) = admitted {
+            return inbound.reject(core, from, kind, reject);
+        }
+        core.peers.entry(from).heard = Some(core.tick);
+        let m = &message.inner;
+        match kind {
+            // Backpressure: while the Store or the disk hangs, entries must not pile up (R19).
+            MessageType::MsgAppend if !m.entries.is_empty() && is_backlogged(core) => return,
+            MessageType::MsgAppend if exceeds_disk_space(core, &message) => {
+                // Heartbeats may still commit earlier entries, so that compaction can free space.
+                inbound.agree(core, m.term, Position { index: m.index, term: m.log_term });
+                if !core.disk.is_low() {
+                    let size = m.entries.iter().map(|e| e.data.len() as u64).sum();
+                    disk_space::record_refusal(core, size);
+                }
+                return reads.refuse_beyond_log(core);
+            }
+            MessageType::MsgHeartbeat => inbound.limit_commit(core, &mut message),
+            MessageType::MsgAppendResponse => {
+                probe_throttle::on_append_response(core.peers.entry(from), m);
+            }
+            // A sole voter must not campaign with unsynced entries (H6b).
+            MessageType::MsgTimeoutNow if !core.may_tick() => return,
+            MessageType::MsgSnapshot => {
+                // The metadata of the verified file is authoritative. The message must match it.
+                let file = message.snapshot.as_deref();
+                let Some(meta) = file.filter(|meta| cache::header(meta) == *m.get_snapshot())
+                else {
+                    return;
+                };
+                if let Err(reject) = check_snapshot(core, meta, message.sessions.is_some()) {
+                    return inbound.reject(core, from, kind, reject);
+                }
+            }
+            // Other messages need no further check.
+            _ => {}
+        }
+        let (extra, report) = (message.aside, message.vitals.take());
+        inbound.step(core, message);
+        self.vitals.receive(core, from, kind, extra, report.as_deref());
+    }
+
+    /// Sends messages of the engine. Snapshots go on a stream of their own. A leader whose disk is
+    /// stalled sends no appends, heartbeats or snapshots, so that another one is elected (R12).
+    pub(super) fn send(&mut self, mut messages: Vec<Message>) {
+        use MessageType as T;
+        if messages.is_empty() {
+            return;
+        }
+        let stalled = self.core.is_leader() && self.core.is_disk_stalled();
+        let silent = stalled && !zoo::has(Bug::SendWhileStalled);
+        messages.retain_mut(|message| {
+            if message.is_heartbeat() {
+                message.aside.health = vitals::encode_level(self.cluster_health());
+            }
+            self.vitals.attach(&self.core, message);
+            match message.inner.get_msg_type() {
+                T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
+                T::MsgAppend if pins::withholds_entries(&self.core, message.to()) => false,
+                T::MsgAppend => {
+                    probe_throttle::throttle(&mut self.core, &mut message.inner);
+                    true
+                }
+                T::MsgSnapshot => {
+                    self.snapshots.send(&mut self.core, message.clone());
+                    false
+                }
+                // All other types are small control messages.
+                _ => true,
+            }
+        });
+        if !messages.is_empty() {
+            self.core.out.push(Effect::Send(messages));
+        }
+    }
+}
+
+/// Rejects a snapshot whose protocol version this program cannot read, that lacks the sessions
+/// although the log before it has some (R23), or whose membership is out of date.
+fn check_snapshot(core: &Core, meta: &SnapshotMeta, has_sessions: bool) -> Result<(), Reject> {
+    let (version, speaks) = (meta.membership.protocol, core.limits.speaks);
+    if version > speaks {
+        let reason = protocol::too_new(version, speaks, Release::of(version));
+        return Err(Reject::Membership { reason: format!("a snapshot {reason}") });
+    }
+    let needs_sessions = meta.position.index > core.commit() && !core.sessions.current().is_blank();
+    if needs_sessions && !has_sessions && !zoo::has(Bug::SessionsLeftOut) {
+        let reason = "a snapshot comes without the numbers of its commands".to_owned();
+        return Err(Reject::Membership { reason });
+    }
+    validate::membership_is_current(meta, core.membership.as_ref(), core.commit())
+}
+
+fn term_of(core: &Core, index: Index) -> Option<Term> {
+    core.raw.raft.raft_log.term(index).ok()
+}
+
+/// Whether the Store or the disk is too far behind. Entries that are durable but not committed do
+/// not count, because only further appends can commit or overwrite them.
+fn is_backlogged(core: &Core) -> bool {
+    let unapplied = core.bytes_emitted_after(core.store.applied);
+    unapplied.max(core.pipeline.bytes()) > core.limits.max_apply_lag
+}
+
+/// Whether the disk lacks space for the commands in an append. Membership changes and the empty
+/// entry of a new leader are always accepted: they are small, and may help to free space.
+fn exceeds_disk_space(core: &Core, append: &Message) -> bool {
+    let commands =
+        append.inner.entries.iter().filter(|e| e.get_entry_type() == EntryType::EntryNormal);
+    let bytes: u64 = commands.map(|e| e.data.len() as u64).sum();
+    bytes > 0 && disk_space::remaining_after(core, bytes).is_spent()
 }
 
 #[cfg(test)]
@@ -277,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_takes_nothing_back_that_it_sent_in_its_term() {
+    fn a_leader_cannot_overwrite_what_it_sent_in_its_term() {
         let log = |index: Index| [0, 1, 1, 1, 2].get(index as usize).copied();
         let agreed = Agreed { term: 3, index: 3 };
         for (message, kept) in [

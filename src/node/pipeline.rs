@@ -18,7 +18,7 @@ use crate::zoo::{self, Bug};
 const AT_ONCE: u64 = 256 << 10;
 
 /// A Ready, or a batch of the node itself, that is not durable yet.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Pending {
     /// The number of the batch; `Effect::Persist` and `Event::Persisted` carry it.
     pub(super) number: u64,
@@ -116,7 +116,7 @@ impl Pipeline {
     }
 
     /// The effects of this turn go to the log now.
-    pub(super) fn hand_over(&mut self) {
+    pub(super) fn end_turn(&mut self) {
         self.taken = 0;
     }
 
@@ -208,19 +208,8 @@ mod tests {
 
     fn pending(p: &mut Pipeline, writes: bool, vote: bool, types: &[MessageType]) -> Pending {
         let number = p.next_number();
-        Pending {
-            number,
-            ready: number,
-            writes,
-            first: None,
-            vote,
-            tick: 0,
-            behind: 0,
-            bytes: 0,
-            messages: types.iter().copied().map(message).collect(),
-            install: None,
-            built: None,
-        }
+        let messages = types.iter().copied().map(message).collect();
+        Pending { number, ready: number, writes, vote, messages, ..Pending::default() }
     }
 
     #[test]

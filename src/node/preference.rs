@@ -1,63 +1,66 @@
-//! Hands leadership to the voter with the highest [weight](crate::Member::leader_weight).
+//! Leader priority: moves leadership to the voter with the highest
+//! [weight](crate::Member::leader_weight).
 //!
-//! Weights play no part in elections, so they never delay one. A leader hands over only to a voter of a higher weight
-//! that has kept up for a while. That while doubles with each try, because a node may fail only when it leads.
+//! Weights play no part in elections, so they never delay one. A leader transfers leadership only
+//! to a heavier voter that has been fit for a waiting period. The period doubles with each attempt,
+//! because a node may fail only once it leads.
 
-use litemap::LiteMap;
-
-use super::Node;
+use super::core::Core;
+use super::snapshots::pins;
+use super::successor::{reaches_all, unfit};
 use crate::types::{Member, RaftId};
 
-/// For how many election timeouts in a row a voter must keep up before the first try.
-const STEADY_TIMEOUTS: u64 = 5;
-/// How often that doubles.
-const DOUBLINGS: u32 = 6;
-/// After so many election timeouts without a try, the next one counts as the first.
-const CALM_TIMEOUTS: u64 = 1000;
+/// The waiting period before the first attempt, in election timeouts.
+const WAIT_TIMEOUTS: u64 = 5;
+/// How often the waiting period doubles at most.
+const MAX_DOUBLINGS: u32 = 6;
+/// The waiting period is reset after this many election timeouts without an attempt.
+const RESET_TIMEOUTS: u64 = 1000;
 
-/// See the module documentation.
+/// The last attempt to transfer leadership by weight.
 #[derive(Debug, Default)]
-pub(super) struct Preferred {
-    /// For each voter that could take over, the tick since which that is so.
-    since: LiteMap<RaftId, u64>,
-    /// To whom this node has handed over last, how often in a row, and at which tick.
-    tried: (RaftId, u32, u64),
+pub(super) struct Preference {
+    target: RaftId,
+    /// Consecutive attempts with this target.
+    attempts: u32,
+    tick: u64,
 }
 
-impl Node {
-    /// Called on each tick.
-    pub(super) fn follow_weights(&mut self) {
-        let (tick, timeout) = (self.tick, self.limits.election_tick);
+impl Preference {
+    /// The voter to transfer leadership to now, if any. Decides once per election timeout.
+    pub(super) fn choose(&mut self, core: &mut Core, transferring: bool) -> Option<RaftId> {
+        let (tick, timeout) = (core.tick, core.limits.election_tick);
         if !tick.is_multiple_of(timeout) {
-            return;
+            return None;
         }
-        let heavier = self.heavier_voters().unwrap_or_default();
-        let Preferred { since, tried } = &mut self.leadership.preferred;
-        since.retain(|id, _| heavier.iter().any(|(_, voter)| voter == id));
-        let (last, count, at) = *tried;
-        let tries = |id| if id == last && tick - at < CALM_TIMEOUTS * timeout { count } else { 0 };
-        let is_steady = |(_, id): &(u32, RaftId)| {
-            tick - *since.entry(*id).or_insert(tick) >= (STEADY_TIMEOUTS << tries(*id)) * timeout
+        let heavier = heavier_voters(core).filter(|_| !transferring).unwrap_or_default();
+        for (id, peer) in core.peers.iter_mut() {
+            peer.preferred_since.take_if(|_| heavier.iter().all(|(_, voter)| *voter != id));
+        }
+        let is_recent = tick - self.tick < RESET_TIMEOUTS * timeout;
+        let attempts = |id| if id == self.target && is_recent { self.attempts } else { 0 };
+        let has_waited = |&(_, id): &(u32, RaftId)| {
+            let since = *core.peers.entry(id).preferred_since.get_or_insert(tick);
+            tick - since >= (WAIT_TIMEOUTS << attempts(id)) * timeout
         };
-        let Some((_, best)) = heavier.into_iter().filter(is_steady).max() else { return };
-        since.clear();
-        *tried = (best, DOUBLINGS.min(tries(best) + 1), tick);
-        self.begin_transfer_to(best);
-        slog::info!(self.logger, "hands leadership to the voter with the highest weight"; "to" => self.node_of(best));
+        let (_, target) = heavier.into_iter().filter(has_waited).max()?;
+        core.peers.iter_mut().for_each(|(_, peer)| peer.preferred_since = None);
+        *self = Self { target, attempts: MAX_DOUBLINGS.min(attempts(target) + 1), tick };
+        Some(target)
     }
+}
 
-    /// The weights and ids of those that keep up. None if this node cannot hand over now.
-    fn heavier_voters(&self) -> Option<Vec<(u32, RaftId)>> {
-        let calm = self.is_leader() && !self.hands_over() && !self.stopping;
-        let sends = self.stays_for_transfer();
-        let m = self.membership.as_ref().filter(|m| calm && !sends && !m.is_joint())?;
-        let own = m.by_raft(self.raft_id)?.leader_weight();
-        let fit = |id: RaftId| {
-            // Nothing forces this transfer, so it must not cost any member its leader.
-            let is_linked = self.reaches_all(id) && !self.calls_fail(id) && !self.was_refused(id);
-            m.conf_state.voters.contains(&id) && self.unfit(id).is_none() && is_linked
-        };
-        let better = |member: &&Member| member.leader_weight() > own && fit(member.raft_id);
-        Some(m.members.iter().filter(better).map(|m| (m.leader_weight(), m.raft_id)).collect())
-    }
+/// Weights and ids of the fit voters that outweigh this leader. None if it must not transfer now.
+fn heavier_voters(core: &Core) -> Option<Vec<(u32, RaftId)>> {
+    let may_transfer = core.is_leader() && !core.stopping && !pins::must_keep_leading(core);
+    let m = core.membership.as_ref().filter(|m| may_transfer && !m.is_joint())?;
+    let own = m.by_raft(core.raft_id())?.leader_weight();
+    let fit = |id: RaftId| {
+        // This transfer is optional, so it must not leave any member without a leader.
+        let peer = &core.peers[id];
+        let is_linked = reaches_all(core, id) && !peer.calls_fail() && !peer.was_uncallable();
+        m.conf_state.voters.contains(&id) && unfit(core, id).is_none() && is_linked
+    };
+    let better = |member: &&Member| member.leader_weight() > own && fit(member.raft_id);
+    Some(m.members.iter().filter(better).map(|m| (m.leader_weight(), m.raft_id)).collect())
 }

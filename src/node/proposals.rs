@@ -17,14 +17,17 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::Node;
+use super::core::Core;
 use super::envelope::{Packer, V2};
-use super::event::{Again, Proposal};
+use super::event::{Again, Applied, Proposal};
+use super::replay::Replay;
+use super::{clocks, disk_space};
 use crate::error::Error;
 use crate::log::Room;
 use crate::pb;
+use crate::reply::Reply;
 use crate::types::sessions::{Sender, SessionId, Sessions};
-use crate::types::{Index, Membership, Position, Term, eraftpb};
+use crate::types::{Index, Position, Term, eraftpb};
 use crate::zoo::{self, Bug};
 use own::Own;
 
@@ -46,6 +49,7 @@ pub(super) struct Proposals {
     /// The term of the last applied entry. No proposal of an earlier term waits any more.
     decided: Term,
     pub(super) own: Own,
+    pub(super) replay: Replay,
 }
 
 /// The proposals in an entry that this node has appended.
@@ -66,13 +70,20 @@ pub(super) struct Packed {
 impl Proposals {
     pub(super) fn new(session: SessionId) -> Self {
         let (queue, parked, waiting) = (VecDeque::new(), Vec::new(), BTreeMap::new());
-        Self { queue, parked, waiting, decided: 0, own: Own::new(session) }
+        Self {
+            queue,
+            parked,
+            waiting,
+            decided: 0,
+            own: Own::new(session),
+            replay: Replay::default(),
+        }
     }
 
     pub(super) fn push(&mut self, proposal: Proposal) {
         match proposal.again {
             Again::Never | Again::Allowed => self.queue.push_back(proposal),
-            Again::Own(_) | Again::Of(..) => self.queue.extend(self.own.take_back(proposal)),
+            Again::Own(_) | Again::Of(..) => self.queue.extend(self.own.requeue(proposal)),
         }
     }
 
@@ -80,50 +91,32 @@ impl Proposals {
         !self.queue.is_empty()
     }
 
-    /// The size of the command that is packed next, in bytes.
-    pub(super) fn next_size(&self) -> u64 {
-        self.queue.front().map_or(0, |p| p.data.len() as u64)
-    }
-
-    fn take_first(&mut self) -> Option<Proposal> {
-        self.queue.pop_front()
-    }
-
-    /// Takes all proposals that are queued.
-    pub(super) fn take_queued(&mut self) -> Vec<Proposal> {
-        self.queue.drain(..).collect()
-    }
-
-    /// The node ends and sends nothing again.
-    pub(super) fn abandon(&mut self, proposal: Proposal) {
-        self.own.close(&proposal);
-    }
-
-    pub(super) fn abandon_all(&mut self) {
-        let queued = std::mem::take(&mut self.queue).into_iter();
-        queued.chain(std::mem::take(&mut self.parked)).for_each(|p| self.abandon(p));
+    /// The node is stopping: drops the proposals that were not appended, and retries none.
+    pub(super) fn stop(&mut self) {
+        self.queue.drain(..).chain(self.parked.drain(..)).for_each(|p| self.own.close(&p));
+        self.replay.held.clear();
     }
 
     /// Takes all proposals that are queued, for another leader. `noted`: the cluster recognises commands that
     /// come again.
-    pub(super) fn send_away(&mut self, noted: bool) -> Vec<Proposal> {
-        let mut away = Vec::with_capacity(self.queue.len());
+    pub(super) fn take_for_leader(&mut self, deduplicates: bool) -> Vec<Proposal> {
+        let mut forwarded = Vec::with_capacity(self.queue.len());
         for p in self.queue.drain(..) {
             // Its own node sends a command again, and nobody else.
             if matches!(p.again, Again::Of(..)) && self.own.number_of(&p).is_none() {
                 p.reply.send(Err(Error::NotLeader { leader: None }));
             } else if self.own.is_applied(&p) {
                 p.reply.leave_to_twin();
-            } else if p.keyed && !noted {
+            } else if p.keyed && !deduplicates {
                 self.parked.push(p);
             } else {
-                away.push(p);
+                forwarded.push(p);
             }
         }
-        if noted {
-            self.own.send_away(&mut away);
+        if deduplicates {
+            self.own.forward(&mut forwarded);
         }
-        away
+        forwarded
     }
 
     /// Drops queued proposals whose callers have given up.
@@ -131,15 +124,7 @@ impl Proposals {
         self.queue.extend(self.parked.drain(..));
         self.queue.retain(|p| !p.reply.is_closed());
         self.own.sweep();
-    }
-
-    /// This leader cannot take a proposal now. A later copy may still tell what became of an earlier one.
-    pub(super) fn refuse(&mut self, p: Proposal, error: Error) {
-        if p.reply.is_in_doubt() && self.own.number_of(&p).is_some() {
-            self.parked.push(p);
-        } else {
-            p.reply.send(Err(error));
-        }
+        self.replay.held.retain(|p| !p.reply.is_closed());
     }
 
     /// Packs queued proposals into as many entries as fit into a message of `max_bytes`, but at
@@ -169,8 +154,8 @@ impl Proposals {
         let mut notes = pb::Notes { time, ..pb::Notes::default() };
         let mut proposals = Vec::with_capacity(capacity / (first + 4));
         while let Some(next) = self.queue.front() {
-            let noted = notes.runs.len() * RUN_BYTES;
-            let fits = packer.len() + noted + next.data.len() + 4 <= PACK_BYTES;
+            let runs_bytes = notes.runs.len() * RUN_BYTES;
+            let fits = packer.len() + runs_bytes + next.data.len() + 4 <= PACK_BYTES;
             if !fits && !proposals.is_empty() {
                 break;
             }
@@ -188,7 +173,7 @@ impl Proposals {
                 notes.keyed |= p.keyed;
                 if protocol >= V2 {
                     self.own.number(&mut p);
-                    note(&mut notes.runs, &p.again, own);
+                    add_to_runs(&mut notes.runs, &p.again, own);
                 }
                 proposals.push(p);
             }
@@ -222,7 +207,7 @@ impl Proposals {
                 self.lose(waiting);
             }
         }
-        self.outdate(term);
+        self.lose_older_terms(term);
         proposals
     }
 
@@ -230,12 +215,12 @@ impl Proposals {
     fn lose(&mut self, waiting: Waiting) {
         self.own.forget(waiting.first);
         for p in waiting.proposals {
-            self.try_again(p, Error::Dropped);
+            self.retry(p, Error::Dropped);
         }
     }
 
     /// A copy of this proposal certainly did nothing.
-    pub(super) fn try_again(&mut self, p: Proposal, error: Error) {
+    pub(super) fn retry(&mut self, p: Proposal, error: Error) {
         if self.own.number_of(&p).is_some() {
             p.reply.retract();
             self.push(p);
@@ -246,7 +231,7 @@ impl Proposals {
 
     /// An entry of this term was applied. Proposals of earlier terms that still wait can no longer
     /// be committed.
-    fn outdate(&mut self, term: Term) {
+    fn lose_older_terms(&mut self, term: Term) {
         if term <= self.decided || zoo::has(Bug::AnswerByIndex) {
             return;
         }
@@ -264,7 +249,8 @@ impl Proposals {
     }
 
     /// A snapshot covers everything up to this position, so the outcome of proposals there stays unknown.
-    pub(super) fn covered(&mut self, at: Position, sessions: &Sessions) {
+    pub(super) fn on_snapshot(&mut self, at: Position, sessions: &Sessions) {
+        self.own.on_snapshot(sessions);
         let Position { index, term } = at;
         while let Some(slot) = self.waiting.first_entry().filter(|s| s.key().0 <= index) {
             let waiting = slot.remove();
@@ -280,12 +266,12 @@ impl Proposals {
             }
             self.own.forget(waiting.first);
         }
-        self.outdate(term);
+        self.lose_older_terms(term);
     }
 }
 
 /// Notes whose command is the next one of an entry.
-fn note(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
+fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
     let (sender, number) = match again {
         Again::Own(number) => (Some(own), *number),
         Again::Of(sender, number) => (Some(&**sender), *number),
@@ -307,111 +293,142 @@ fn note(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
     runs.push(run);
 }
 
-/// An entry to propose.
-pub(super) fn entry(data: Bytes) -> eraftpb::Entry {
-    eraftpb::Entry { data, ..eraftpb::Entry::default() }
-}
-
-impl Node {
-    /// A caller, or another member for one of its own, proposes a command.
-    pub(super) fn on_propose(&mut self, proposal: Proposal) {
-        if self.stopping {
-            return self.proposals.abandon(proposal);
+/// Admission and appending.
+impl Proposals {
+    /// Queues a command of a local caller, or one that another member has forwarded.
+    pub(super) fn propose(&mut self, core: &Core, proposal: Proposal) {
+        if core.stopping {
+            return self.own.close(&proposal);
         }
-        // A command with a number comes from a node that has replayed its own log.
+        // A numbered command comes from a node that has already replayed its log.
         let is_numbered = matches!(proposal.again, Again::Own(_) | Again::Of(..));
-        if !self.has_replayed() && !is_numbered {
+        if !self.replay.is_done() && !is_numbered {
             return self.replay.held.push(proposal);
         }
-        // From a peer that has applied more of the log. Own ones always may come again.
-        if proposal.keyed && self.protocol() < V2 && proposal.again == Again::Never {
+        let origin = match &proposal.again {
+            Again::Of(sender, _) => Some(sender.session.origin).filter(|id| *id != core.raft_id()),
+            Again::Never | Again::Allowed | Again::Own(_) => None,
+        };
+        if origin.zip(core.membership.as_ref()).is_some_and(|(id, m)| m.was_removed(id)) {
+            let reason = "the node that proposes was removed from the cluster".to_owned();
+            return proposal.reply.send(Err(Error::Membership(reason)));
+        }
+        // The sender has applied the entry that enables sessions and keys, and this node has not.
+        // Commands of local callers can always be retried, so they are parked instead.
+        let needs_v2 = origin.is_some() || (proposal.keyed && proposal.again == Again::Never);
+        if needs_v2 && core.protocol() < V2 {
             return proposal.reply.send(Err(Error::NotLeader { leader: None }));
         }
-        if let Again::Of(sender, _) = &proposal.again
-            && sender.session.origin != self.raft_id
-        {
-            let removed = |m: &Membership| m.was_removed(sender.session.origin);
-            if self.membership.as_ref().is_some_and(removed) {
-                let reason = "the node that proposes was removed from the cluster".to_owned();
-                return proposal.reply.send(Err(Error::Membership(reason)));
-            }
-            // This leader has not applied the entry yet that lets it recognise commands.
-            if self.protocol() < V2 {
-                return proposal.reply.send(Err(Error::NotLeader { leader: None }));
-            }
-        }
-        self.proposals.push(proposal);
+        self.push(proposal);
     }
 
-    /// Appends the queued proposals in pieces. Each piece fits into one message, because the engine
-    /// sends one message to each peer for each piece.
-    pub(super) fn propose_queued(&mut self) {
-        if !self.is_leader() || self.raw.raft.lead_transferee.is_some() {
-            return;
+    /// Queues the held proposals once the Store has replayed the log (R31).
+    pub(super) fn release_after_replay(&mut self, core: &Core) {
+        self.replay.poll(core).into_iter().for_each(|p| self.propose(core, p));
+    }
+
+    /// Whether this node can append the queued proposals now. As backpressure, a leader refuses
+    /// them if it could not open the next log segment, or if its Store lags too far (R19).
+    pub(super) fn admit(&mut self, core: &Core) -> bool {
+        if !core.is_leader() || core.raw.raft.lead_transferee.is_some() || !self.has_queued() {
+            return false;
         }
-        self.refuse_for_files();
-        if self.proposals.has_queued() && self.apply_lag() > self.limits.max_apply_lag {
-            let bound = self.limits.max_apply_lag;
-            for p in self.proposals.take_queued() {
-                let what = "the store's apply lag";
-                self.proposals.refuse(p, Error::Overloaded { what, bound });
-            }
-            return;
+        let (node, bound) = (core.identity.node_id, core.limits.max_apply_lag);
+        if core.disk.out_of_files() {
+            self.refuse_first(usize::MAX, || Error::NotReady {
+                reason: format!(
+                    "node {node}, which leads, has no free file descriptors: close connections \
+                     there, or raise its limit of open files. The command was not applied"
+                ),
+            });
+        } else if core.apply_lag() > bound {
+            let what = "the store's apply lag";
+            self.refuse_first(usize::MAX, || Error::Overloaded { what, bound });
         }
-        while self.proposals.has_queued() && !self.failed {
-            let size = self.proposals.next_size();
-            if self.room_after(size).is_short() {
-                self.refuse_for_room(size);
+        self.has_queued()
+    }
+
+    /// Appends as many queued proposals as fit into one message, because the engine sends each peer
+    /// one message per call. Returns false if there is nothing more to append now.
+    pub(super) fn append_next(&mut self, core: &mut Core) -> bool {
+        while let Some(next) = self.queue.front().filter(|_| !core.failed) {
+            let size = next.data.len() as u64;
+            if disk_space::remaining_after(core, size).is_short() {
+                self.refuse_for_space(core, size);
                 continue;
             }
-            let protocol = match zoo::has(Bug::SpokenTooEarly) {
-                true => self.limits.speaks,
-                false => self.protocol(),
-            };
-            let Some(time) = self.stamp() else { return };
-            let packed = self.proposals.pack(self.limits.max_size_per_msg as usize, protocol, time);
+            let protocol =
+                if zoo::has(Bug::SpokenTooEarly) { core.limits.speaks } else { core.protocol() };
+            let Some(time) = clocks::timestamp(core) else { break };
+            let packed = self.pack(core.limits.max_size_per_msg as usize, protocol, time);
             if packed.is_empty() {
                 continue;
             }
+            let entry = |data| eraftpb::Entry { data, ..eraftpb::Entry::default() };
             let (entries, proposals): (Vec<_>, Vec<_>) =
                 packed.into_iter().map(|p| (entry(p.data), p.proposals)).unzip();
-            let first = self.last_index() + 1;
-            if let Err(error) = self.propose_entries(entries) {
-                slog::debug!(self.logger, "proposals dropped"; "reason" => %error);
+            let first = core.last_index() + 1;
+            if let Err(error) = core.propose(entries) {
+                slog::debug!(core.logger, "proposals dropped"; "reason" => %error);
                 for p in proposals.into_iter().flatten() {
-                    self.proposals.try_again(p, Error::NotLeader { leader: None });
+                    self.retry(p, Error::NotLeader { leader: None });
                 }
-                return;
+                break;
             }
-            let term = self.raw.raft.term;
             for (index, proposals) in (first..).zip(proposals) {
-                self.proposals.register(term, index, proposals);
+                self.register(core.term(), index, proposals);
             }
-            self.drain_much();
+            return true;
         }
+        false
     }
 
-    /// Gives these entries to the engine as one proposal.
-    pub(super) fn propose_entries(&mut self, entries: Vec<eraftpb::Entry>) -> Result<(), Error> {
-        let mut m = eraftpb::Message::default();
-        m.set_msg_type(eraftpb::MessageType::MsgPropose);
-        m.from = self.raft_id;
-        m.set_entries(entries.into());
-        self.raw.step(m).map_err(|_| Error::NotLeader { leader: None })
+    /// Appends an entry without commands, whose caller is answered at the commit. Returns whether
+    /// it was appended.
+    pub(super) fn append_control(
+        &mut self,
+        core: &mut Core,
+        data: Bytes,
+        reply: Reply<Applied>,
+    ) -> bool {
+        if !reply.begin() {
+            return false;
+        }
+        if let Err(error) = core.propose_data(data) {
+            reply.send(Err(error));
+            return false;
+        }
+        let waits = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
+        self.register(core.term(), core.last_index(), vec![waits]);
+        true
     }
 
-    /// Refuses the first queued proposal, whose size is `size`, because the disk has no room for
-    /// it. If the disk has no room for any proposal, refuses all of them.
-    fn refuse_for_room(&mut self, size: u64) {
-        let (node, Room { free, reserve }) = (self.identity.node_id, self.room);
-        let refused = if self.room_after(0).is_short() {
-            self.proposals.take_queued()
-        } else {
-            self.lack_room(size);
-            self.proposals.take_first().into_iter().collect()
-        };
-        for p in refused {
-            self.proposals.refuse(p, Error::DiskFull { node, free, reserve });
+    /// Refuses the first queued proposal, because its `size` does not fit on the disk. If no
+    /// proposal would fit, refuses all of them.
+    fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
+        let (node, Room { free, reserve }) = (core.identity.node_id, core.disk.space);
+        let error = || Error::DiskFull { node, free, reserve };
+        if disk_space::remaining_after(core, 0).is_short() {
+            return self.refuse_first(usize::MAX, error);
+        }
+        if !core.disk.is_low() {
+            slog::warn!(core.logger, "the disk is nearly full: free some space. This node leads, and \
+                refused a command that is larger than the room"; "bytes" => size, "free" => free,
+                "reserve" => reserve);
+        }
+        disk_space::record_refusal(core, size);
+        self.refuse_first(1, error);
+    }
+
+    /// Refuses up to `count` queued proposals. One whose earlier copy may have been applied is
+    /// parked instead, because a later retry can still determine its outcome.
+    fn refuse_first(&mut self, count: usize, error: impl Fn() -> Error) {
+        for p in self.queue.drain(..count.min(self.queue.len())) {
+            if p.reply.is_in_doubt() && self.own.number_of(&p).is_some() {
+                self.parked.push(p);
+            } else {
+                p.reply.send(Err(error()));
+            }
         }
     }
 }

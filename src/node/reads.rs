@@ -10,7 +10,10 @@
 use std::collections::BTreeMap;
 
 use super::context::ReadContext;
+use super::core::Core;
+use super::effect::{Effect, Job};
 use super::event::{Freshness, Read};
+use crate::error::Error;
 use crate::types::{Index, RaftId};
 use crate::zoo::{self, Bug};
 
@@ -31,9 +34,9 @@ impl RoundTimeout {
         Self { least, most: most.max(least), ticks: least }
     }
 
-    /// Whether the answer to a round that began at the tick `asked` is late.
-    pub(super) fn is_over(&self, asked: u64, now: u64) -> bool {
-        asked.saturating_add(self.ticks) < now
+    /// Whether the answer to a round that began at the tick `started` is late.
+    pub(super) fn is_over(&self, started: u64, now: u64) -> bool {
+        started.saturating_add(self.ticks) < now
     }
 
     pub(super) fn grow(&mut self) {
@@ -60,7 +63,7 @@ pub(super) struct Reads {
 #[derive(Debug)]
 struct Round {
     counter: u64,
-    asked: u64,
+    started: u64,
     reads: Vec<Read>,
 }
 
@@ -99,13 +102,13 @@ impl Reads {
 
     /// Begins a round with all queued reads and returns its context. None if no read is queued or
     /// too many rounds are in flight.
-    pub(super) fn ask(&mut self, tick: u64) -> Option<ReadContext> {
+    fn start_round(&mut self, tick: u64) -> Option<ReadContext> {
         if self.queue.is_empty() || self.rounds.len() >= MAX_ROUNDS {
             return None;
         }
         let context = self.fresh_context();
         let reads = std::mem::take(&mut self.queue);
-        self.rounds.push(Round { counter: context.counter, asked: tick, reads });
+        self.rounds.push(Round { counter: context.counter, started: tick, reads });
         Some(context)
     }
 
@@ -118,19 +121,19 @@ impl Reads {
     }
 
     /// The leader has answered a round: its reads may be served once the Store has applied `index`.
-    pub(super) fn answered(&mut self, context: &ReadContext, index: Index, tick: u64) {
+    pub(super) fn on_quorum_confirmed(&mut self, context: &ReadContext, index: Index, tick: u64) {
         if (context.raft_id, context.nonce) != (self.raft_id, self.nonce) {
             return;
         }
         if let Some(i) = self.rounds.iter().position(|r| r.counter == context.counter) {
             let round = self.rounds.remove(i);
-            self.timeout.took(tick.saturating_sub(round.asked));
+            self.timeout.took(tick.saturating_sub(round.started));
             self.ready.entry(index).or_default().extend(round.reads);
         }
     }
 
     /// Takes the reads that may be served now that everything up to `emitted` has been emitted.
-    pub(super) fn take_ready(&mut self, emitted: Index) -> Vec<Read> {
+    fn take_ready(&mut self, emitted: Index) -> Vec<Read> {
         let mut out = Vec::new();
         while let Some(slot) = self.ready.first_entry().filter(|s| *s.key() <= emitted) {
             out.extend(slot.remove());
@@ -138,26 +141,56 @@ impl Reads {
         out
     }
 
-    /// Takes the reads that wait for an entry above `index`.
-    pub(super) fn take_beyond(&mut self, index: Index) -> Vec<Read> {
-        self.ready.split_off(&(index + 1)).into_values().flatten().collect()
+    /// Starts ReadIndex rounds for the queued reads. The engine drops a request that it cannot
+    /// answer yet, so none is made before then (H4).
+    pub(super) fn request_index(&mut self, core: &mut Core) {
+        let has_leader = core.raw.raft.leader_id != 0 && core.membership.is_some();
+        let can_answer = if core.is_leader() { core.is_established_leader() } else { has_leader };
+        while can_answer && let Some(context) = self.start_round(core.tick) {
+            if zoo::has(Bug::ReadUnconfirmed) && core.is_leader() {
+                self.on_quorum_confirmed(&context, core.commit(), core.tick);
+                continue;
+            }
+            core.raw.read_index(context.encode().to_vec());
+        }
+    }
+
+    /// Queues the reads for the Store whose read index has been emitted to it (R15).
+    pub(super) fn serve(&mut self, core: &mut Core) {
+        let emitted = if zoo::has(Bug::ReadAtCommit) { core.commit() } else { core.store.emitted };
+        let reads = self.take_ready(emitted);
+        if !reads.is_empty() {
+            core.queue_for_store(Effect::Store(Job::Query(reads)));
+        }
+    }
+
+    /// Refuses the reads that wait for entries which this follower has no disk space for (R19).
+    pub(super) fn refuse_beyond_log(&mut self, core: &Core) {
+        let node = core.identity.node_id;
+        for read in self.ready.split_off(&(core.last_index() + 1)).into_values().flatten() {
+            let reason = format!(
+                "the disk of node {node} is full, so that it misses new commands and cannot answer \
+                 this read; free some space there, or ask another node"
+            );
+            read.reply.send(Err(Error::NotReady { reason }));
+        }
     }
 
     /// Queues the reads of late rounds again. Returns whether there were any.
     pub(super) fn retry_late(&mut self, now: u64) -> bool {
         let timeout = &self.timeout;
-        let (late, on_time) = self.rounds.drain(..).partition(|r| timeout.is_over(r.asked, now));
+        let (late, on_time) = self.rounds.drain(..).partition(|r| timeout.is_over(r.started, now));
         self.rounds = on_time;
-        self.ask_again(late)
+        self.requeue(late)
     }
 
     /// Queues the reads of all rounds again.
     pub(super) fn retry_all(&mut self) {
         let all = std::mem::take(&mut self.rounds);
-        self.ask_again(all);
+        self.requeue(all);
     }
 
-    fn ask_again(&mut self, rounds: Vec<Round>) -> bool {
+    fn requeue(&mut self, rounds: Vec<Round>) -> bool {
         let any = !rounds.is_empty();
         if zoo::has(Bug::ReadAskedOnce) {
             self.rounds.extend(rounds);
@@ -202,13 +235,13 @@ mod tests {
         let mut reads = Reads::new(1, 7, (2, 10));
         let (r, _w) = read(Freshness::Linearizable);
         assert!(reads.push(r, 0).is_none());
-        let first = reads.ask(0).unwrap();
+        let first = reads.start_round(0).unwrap();
         reads.retry_all();
-        let second = reads.ask(1).unwrap();
+        let second = reads.start_round(1).unwrap();
         assert_ne!(first, second);
-        reads.answered(&first, 3, 1);
+        reads.on_quorum_confirmed(&first, 3, 1);
         assert!(reads.take_ready(9).is_empty(), "the answer to a withdrawn round counts nothing");
-        reads.answered(&second, 3, 1);
+        reads.on_quorum_confirmed(&second, 3, 1);
         assert!(reads.take_ready(2).is_empty());
         assert_eq!(reads.take_ready(3).len(), 1);
     }
@@ -226,13 +259,13 @@ mod tests {
             assert!(reads.push(r, 0).is_none());
             let mut tries = 0;
             while reads.take_ready(9).is_empty() {
-                if let Some(context) = reads.ask(tick) {
+                if let Some(context) = reads.start_round(tick) {
                     asked.push((tick + takes, context));
                     tries += 1;
                 }
                 tick += 1;
                 for (_, context) in asked.extract_if(.., |(at, _)| *at == tick) {
-                    reads.answered(&context, 3, tick);
+                    reads.on_quorum_confirmed(&context, 3, tick);
                 }
                 if reads.retry_late(tick) {
                     reads.timeout.grow();
@@ -255,7 +288,7 @@ mod tests {
                 assert!(reads.push(r, 0).is_none());
                 waiters.push(w);
             }
-            assert_eq!(reads.ask(0).is_some(), round < MAX_ROUNDS);
+            assert_eq!(reads.start_round(0).is_some(), round < MAX_ROUNDS);
         }
         let early = reads.push(read(Freshness::AtLeast(5)).0, 5);
         assert!(early.is_some());

@@ -1,43 +1,39 @@
-//! After a start, holds commands back until the Store has applied what the cluster had committed
-//! ([R31](../../docs/rules.md#r31)).
+//! After startup, holds proposals back until the Store has replayed the committed log (R31).
 //!
-//! A program that was started on the wrong directory fails on the commands there. It must not append or forward one
-//! of its own before, because the right program would then fail on that one.
+//! A program that was started on the wrong data directory fails on the commands there. It must not
+//! append or forward a command before that, because the right program would then fail on that one.
 
-use super::Node;
+use super::core::Core;
 use super::event::Proposal;
 use crate::types::Index;
 
-/// See the module documentation.
+/// The progress of the replay, and the proposals that wait for it.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
-    /// What the Store must apply. None until an entry of the present term is committed: before that, the commit
-    /// index may be older than the log.
+    /// The index that the Store must apply. None until an entry of the current term is committed,
+    /// because until then the commit index may lag behind the log.
     target: Option<Index>,
     done: bool,
-    /// Bounded by the permits that they carry.
+    /// Bounded by the admission permits that the proposals carry.
     pub(super) held: Vec<Proposal>,
 }
 
-impl Node {
-    /// Whether the Store has applied the log that this node found at its start.
-    pub(crate) fn has_replayed(&self) -> bool {
-        self.replay.done
+impl Replay {
+    pub(super) fn is_done(&self) -> bool {
+        self.done
     }
 
-    /// Releases the held commands once the replay is done.
-    pub(super) fn follow_replay(&mut self) {
-        if self.replay.done {
-            return;
+    /// Returns the held proposals when the replay finishes, and nothing before or after.
+    pub(super) fn poll(&mut self, core: &Core) -> Vec<Proposal> {
+        if self.done {
+            return Vec::new();
         }
-        let raft = &self.raw.raft;
-        // With a full disk, this node may never get an entry of the present term.
-        if raft.leader_id != 0 && (raft.commit_to_current_term() || self.room.is_short()) {
-            self.replay.target.get_or_insert(raft.raft_log.committed);
+        let raft = &core.raw.raft;
+        // With a full disk, this node may never receive an entry of the current term.
+        if raft.leader_id != 0 && (raft.commit_to_current_term() || core.disk.space.is_short()) {
+            self.target.get_or_insert(core.commit());
         }
-        if self.replay.target.is_some_and(|target| self.store_applied >= target) {
-            self.replay.done = true;
-            std::mem::take(&mut self.replay.held).into_iter().for_each(|p| self.on_propose(p));
-        }
+        self.done = self.target.is_some_and(|target| core.store.applied >= target);
+        if self.done { std::mem::take(&mut self.held) } else { Vec::new() }
     }
 }

@@ -2,166 +2,179 @@
 
 use raft_rs::ProgressState;
 
-use super::Node;
+use super::core::Core;
 use super::effect::Effect;
-use crate::log::Room;
-use crate::status::{MemberStatus, Replication, Role, Status, VotingRole};
-use crate::types::{Member, MemberRole, Membership, NodeId, RaftId};
+use super::{Node, versions};
+use crate::status::{Level, MemberStatus, Replication, Role, Status, VotingRole};
+use crate::types::{Index, Member, MemberRole, Membership, RaftId};
 use crate::zoo::{self, Bug};
+
+/// What this node has last reported about itself.
+#[derive(Debug, Default)]
+pub(super) struct Published {
+    status: Status,
+    /// Commit index, last index, applied index and rejected messages at the last tick.
+    counters: (Index, Index, Index, u64),
+    /// The health level in this leader's heartbeats, and the tick at which it was computed.
+    health: Option<(u64, Level)>,
+    /// Describes the torn end of the log that was dropped at startup, if any.
+    dropped_tail: String,
+}
+
+impl Published {
+    pub(super) fn new(dropped_tail: String) -> Self {
+        Self { dropped_tail, ..Self::default() }
+    }
+
+    /// Marks the status as changed if a counter has moved. An idle node does so once per election
+    /// timeout, to refresh the time since the last contact with each member.
+    pub(super) fn tick(&mut self, core: &mut Core, refused: u64) {
+        let counters = (core.commit(), core.last_index(), core.store.applied, refused);
+        let moved = std::mem::replace(&mut self.counters, counters) != counters;
+        core.status_changed |= moved || core.tick.is_multiple_of(core.limits.election_tick);
+    }
+
+    pub(super) fn on_leader_change(&mut self) {
+        self.health = None;
+    }
+}
 
 impl Node {
     /// Publishes the status if it differs from the last one.
     pub(super) fn publish(&mut self) {
-        self.status_changed = false;
+        self.core.status_changed = false;
         let mut status = self.status();
-        if zoo::has(Bug::StaleHint) && self.published.leader_id != 0 {
-            status.leader_id = self.published.leader_id;
-            status.leader_addr.clone_from(&self.published.leader_addr);
+        let last = &mut self.published.status;
+        if zoo::has(Bug::StaleHint) && last.leader_id != 0 {
+            (status.leader_id, status.leader_addr) = (last.leader_id, last.leader_addr.clone());
         }
         if zoo::has(Bug::RoleUntold) && status.role == Role::Leader {
-            status.role = self.published.role;
+            status.role = last.role;
         }
-        if status != self.published {
-            self.published = status.clone();
-            self.out.push(Effect::Publish(Box::new(status)));
+        if status != *last {
+            *last = status.clone();
+            self.core.out.push(Effect::Publish(Box::new(status)));
         }
     }
 
-    /// Decides on each tick whether to publish a new status. While nothing changes, that is once
-    /// per election timeout, for the times of the last contact with each member.
-    pub(super) fn notice_progress(&mut self) {
-        let log = &self.raw.raft.raft_log;
-        let progress = (log.committed, log.last_index(), self.store_applied, self.refused_messages);
-        let moved = std::mem::replace(&mut self.progress, progress) != progress;
-        self.status_changed |= moved || self.tick.is_multiple_of(self.limits.election_tick);
-    }
-
-    /// The present status.
+    /// The current status.
     pub(crate) fn status(&self) -> Status {
         let mut status = self.facts();
-        status.set_alarms(&self.alarms());
+        status.set_alarms(&self.vitals.alarms(&self.core));
         status
     }
 
-    /// The same without the words of its health.
-    pub(super) fn facts(&self) -> Status {
-        let untold = self.is_leader() && !self.leads_openly();
-        let leader = self.leader().filter(|_| !untold);
-        let (store, store_ticks) = self.store_state();
+    /// The health level of the cluster, for this leader's heartbeats. Cached for one tick.
+    pub(super) fn cluster_health(&mut self) -> Level {
+        let tick = self.core.tick;
+        let cached = self.published.health.filter(|(at, _)| *at == tick).map(|(_, level)| level);
+        let compute = || self.facts().health_with(&self.vitals.alarms(&self.core)).level;
+        let level = cached.unwrap_or_else(compute);
+        self.published.health = Some((tick, level));
+        level
+    }
+
+    /// The status without the health text. The driver fills in the fields that are empty here.
+    fn facts(&self) -> Status {
+        let core = &self.core;
+        let hides_role = core.is_leader() && !core.is_durable_leader();
+        let leader = core.leader().filter(|_| !hides_role);
+        let (store, store_ticks) = self.apply_progress.state(core);
+        let members = |m: &Membership| m.members.iter().map(|one| self.member(m, one)).collect();
         Status {
-            id: self.identity.node_id,
-            cluster_id: self.identity.cluster.map(|(c, _)| c.to_string()).unwrap_or_default(),
-            role: if untold { Role::Candidate } else { self.role() },
+            id: core.identity.node_id,
+            cluster_id: core.identity.cluster.map(|(c, _)| c.to_string()).unwrap_or_default(),
+            role: if hides_role { Role::Candidate } else { core.role() },
             leader_id: leader.as_ref().map_or(0, |l| l.id),
             leader_addr: leader.map(|l| l.addr).unwrap_or_default(),
-            up_ms: self.ms(self.tick),
-            leader_ms: self.ms(self.leader_ticks()),
-            term: self.raw.raft.term,
-            commit: self.raw.raft.raft_log.committed,
-            applied: self.store_applied,
+            up_ms: core.limits.millis(core.tick),
+            leader_ms: core.limits.millis(core.leader_ticks()),
+            term: core.term(),
+            commit: core.commit(),
+            applied: core.store.applied,
             store,
-            store_ms: self.ms(store_ticks),
-            last_index: self.last_index(),
+            store_ms: core.limits.millis(store_ticks),
+            last_index: core.last_index(),
             snapshot: self.snapshots.newest(),
-            receives_percent: self.snapshots.receives(),
-            leader_says: self.leader_says(),
-            protocol: self.protocol(),
-            program_version: self.once.sessions().program(),
-            uses_keys: self.once.sessions().is_keyed(),
-            departed: self.membership.as_ref().map_or(0, departed),
-            members: self.member_status(),
-            refused_messages: self.refused_messages,
-            dropped_tail: self.dropped_tail.clone(),
-            disk_stalled: self.stalled(),
-            disk_free: (self.room != Room::default()).then_some(self.room.free),
-            disk_short: self.room.is_short(),
-            disk_lacks: self.lacked(),
+            receives_percent: self.snapshots.received_percent(),
+            leader_says: self.vitals.leader_health(core),
+            protocol: core.protocol(),
+            program_version: core.sessions.current().program(),
+            uses_keys: core.sessions.current().is_keyed(),
+            departed: core.membership.as_ref().map_or(0, departed),
+            members: core.membership.as_ref().map_or_else(Vec::new, members),
+            refused_messages: self.inbound.refused,
+            dropped_tail: self.published.dropped_tail.clone(),
+            disk_stalled: core.is_disk_stalled(),
+            disk_free: core.disk.free(),
+            disk_short: core.disk.space.is_short(),
+            disk_lacks: core.disk.refused_size,
             removed: false,
             certificate: String::new(),
             plain_unneeded: false,
             snapshot_failure: self.snapshots.failure().to_owned(),
-            awaits_members: self.awaits_members().unwrap_or(0),
+            awaits_members: core.awaits_members().unwrap_or(0),
             elsewhere: String::new(),
             waiting: String::new(),
             health: String::new(),
         }
     }
 
-    /// The size of the entries in the log, in bytes.
-    pub(crate) fn log_bytes(&self) -> u64 {
-        self.cache().bytes_between(0, self.last_index())
-    }
-
-    fn member_status(&self) -> Vec<MemberStatus> {
-        let Some(m) = &self.membership else { return Vec::new() };
-        m.members.iter().map(|member| self.status_of(m, member)).collect()
-    }
-
-    fn status_of(&self, m: &Membership, member: &Member) -> MemberStatus {
-        let id = member.raft_id;
-        let progress = self.is_leader().then(|| self.raw.raft.prs().get(id)).flatten();
+    fn member(&self, m: &Membership, member: &Member) -> MemberStatus {
+        let (core, id) = (&self.core, member.raft_id);
+        let (leads, peer) = (core.is_leader(), &core.peers[id]);
+        let progress = core.progress(id).filter(|_| leads);
         let replication = progress.map(|p| match p.state {
             ProgressState::Probe => Replication::Probe,
             ProgressState::Replicate => Replication::Replicate,
             ProgressState::Snapshot => Replication::Snapshot,
         });
-        // A new leader does not know the log of a silent member, only that it lacks what came since.
-        let is_known = |matched: &_| *matched > 0 || self.is_heard(id) || !member.has_joined();
+        // A new leader does not know the log of a silent member, only that it lacks the entries
+        // since the election.
+        let is_known = |matched: &_| *matched > 0 || core.is_active(id) || !member.has_joined();
         let matched = progress.map(|p| p.matched).filter(is_known);
-        // The log of a restored cluster begins at a very high index.
-        let first = self.cache().compacted().index;
-        let held =
-            matched.map_or(self.inherited(), |matched| if matched == 0 { first } else { matched });
-        let sent = self.snapshots.percent(id);
-        let incarnation = match member.has_joined() {
-            true => member.incarnation.to_string(),
-            false => String::new(),
+        let held = match matched {
+            None => core.election.inherited,
+            // The log of a restored cluster starts at a very high index.
+            Some(0) => core.compacted(),
+            Some(matched) => matched,
         };
+        let lags =
+            if id == core.raft_id() { self.apply_progress.lags() } else { core.store_lags(id) };
+        // Under heavy load a member may be behind and still acknowledge new entries.
+        let acknowledges = core.acknowledges(id) || (core.is_active(id) && core.makes_progress(id));
+        let sent = peer.transfer.and_then(|transfer| transfer.percent);
+        let versions = versions::of(core, id);
         MemberStatus {
             id: member.node_id,
             addr: member.addr.clone(),
-            incarnation,
+            incarnation: match member.has_joined() {
+                true => member.incarnation.to_string(),
+                false => String::new(),
+            },
             role: voting_role(m, id),
             voter: m.role(id) == Some(MemberRole::Voter),
             matched,
-            lag: progress.map(|_| self.last_index().saturating_sub(held)),
-            applied: self.applied_by(id),
-            store_lags: self.is_leader() && self.store_lags(id),
-            disk_short: self.is_leader() && self.disk_is_short(id),
+            lag: progress.map(|_| core.last_index().saturating_sub(held)),
+            applied: core.applied_by(id),
+            store_lags: leads && lags,
+            disk_short: leads && peer.disk_low,
             replication,
             snapshot_percent: sent.filter(|_| replication == Some(Replication::Snapshot)),
-            last_contact_ms: self.last_contact(id).map(|ticks| self.ms(ticks)),
-            reachable: self.is_reachable(id),
-            acknowledges: self.acknowledges_yet(id),
-            protocol: self.reads_version(id),
-            program_version: self.runs_program(id),
+            last_contact_ms: core.last_contact(id).map(|ticks| core.limits.millis(ticks)),
+            reachable: core.is_reachable(id),
+            // A member has an election timeout to acknowledge entries of a new leader.
+            acknowledges: (leads && (acknowledges || !core.is_new_leader()))
+                .then_some(acknowledges),
+            protocol: versions.map(|v| v.protocol),
+            program_version: versions.map(|v| v.program),
             refusal: String::new(),
             unreachable: String::new(),
         }
     }
-
-    /// On the leader, whether a member acknowledges. None while that is open: for an election timeout after
-    /// this node began to lead, a member that has not acknowledged yet may still do so.
-    fn acknowledges_yet(&self, id: RaftId) -> Option<bool> {
-        let early = self.tick < self.led_since() + self.limits.election_tick;
-        // Under heavy load a member may be behind and still acknowledge new entries.
-        let acknowledges = self.acknowledges(id) || (self.is_heard(id) && self.advances(id));
-        (self.is_leader() && (acknowledges || !early)).then_some(acknowledges)
-    }
-
-    /// Converts ticks to milliseconds.
-    pub(super) fn ms(&self, ticks: u64) -> u64 {
-        let micros = self.limits.heartbeat.as_micros().saturating_mul(u128::from(ticks));
-        u64::try_from(micros / 1000).unwrap_or(u64::MAX)
-    }
-
-    /// The node id for a raft id; 0 if it is unknown.
-    pub(super) fn node_of(&self, id: RaftId) -> NodeId {
-        self.membership.as_ref().and_then(|m| m.by_raft(id)).map_or(0, |m| m.node_id)
-    }
 }
 
-/// How many members have left. Each data directory that was ever added got its own raft id, from 1 on.
+/// How many members have left. Raft ids count from 1, and every data directory gets a new one.
 fn departed(m: &Membership) -> u64 {
     m.next_raft_id.saturating_sub(1 + m.members.len() as u64)
 }
@@ -169,9 +182,8 @@ fn departed(m: &Membership) -> u64 {
 fn voting_role(m: &Membership, id: RaftId) -> VotingRole {
     let c = &m.conf_state;
     match (c.voters.contains(&id), c.voters_outgoing.contains(&id)) {
-        (true, true) => VotingRole::Voter,
         (true, false) if m.is_joint() => VotingRole::Incoming,
-        (true, false) => VotingRole::Voter,
+        (true, _) => VotingRole::Voter,
         (false, true) => VotingRole::Outgoing,
         (false, false) => VotingRole::Learner,
     }

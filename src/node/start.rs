@@ -2,18 +2,23 @@
 
 use raft_rs::{RawNode, ReadOnlyOption};
 
+use super::Node;
+use super::core::{Core, StoreQueue};
 use super::effect::{Effect, Job};
-use super::membership::versions;
-use super::sessions::{self, Once};
+use super::election::Election;
+use super::limits::Limits;
+use super::proposals::Proposals;
+use super::reads::Reads;
+use super::report::Published;
+use super::sessions::SessionLog;
 use super::snapshots::Snapshots;
-use super::{Limits, Node, ready};
+use super::versions;
 use crate::config::Config;
 use crate::error::{Error, StorageError};
+use crate::log::SnapshotRecord;
 use crate::log::cache::LogCache;
-use crate::log::{Room, SnapshotRecord};
 use crate::protocol;
-use crate::status::Status;
-use crate::types::sessions::Sessions;
+use crate::types::sessions::{SessionId, Sessions};
 use crate::types::{Entry, HardState, Identity, Index, Membership, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
 
@@ -139,91 +144,115 @@ impl Node {
         let store_floor = boot.store_floor(install.as_ref())?;
         let conf_index = boot.membership.as_ref().map_or(0, |m| m.index);
         let hs = boot.loaded(store_floor.max(conf_index));
-        ready::check_loaded(&hs, boot.last(), hs.commit)?;
-        let applied = boot.compacted.index; // R23: the sessions are built again from every entry
+        check_loaded(&hs, boot.last())?;
+        // The engine replays the whole log, because the sessions are rebuilt from it (R23).
+        let applied = boot.compacted.index;
         let conf_state = boot.membership.as_ref().map(|m| m.conf_state.clone()).unwrap_or_default();
-        let meta = boot.snapshot.as_ref().map(|(_, meta)| meta.clone());
-        let cache = LogCache::new(boot.compacted, boot.entries, hs, &conf_state, meta.clone());
+        let meta = boot.snapshot.map(|(_, meta)| meta);
+        let snapshots = Snapshots::new(meta.as_ref());
+        let mut cache = LogCache::new(boot.compacted, boot.entries, hs, &conf_state, meta);
+        if boot.snapshot_lost {
+            cache.lose_snapshot();
+        }
         let settings = engine_config(config, raft_id, applied);
         let raw = RawNode::new(&settings, cache, &crate::logger::for_engine(logger))
             .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })?;
         let limits = Limits::new(config, boot.speaks);
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
-        let (session, nonce) =
-            (sessions::session(&boot.identity, token), nonce(&boot.identity, token));
         let mut node = Self {
-            raw,
-            once: Once::new(boot.sessions, applied, meta.as_ref(), &limits),
-            logger: logger.clone(),
-            reads: super::reads::Reads::new(raft_id, nonce, limits.round_timeout()),
-            limits,
-            identity: boot.identity,
-            raft_id,
-            membership: boot.membership,
-            tick: 0,
-            clock: 0,
-            reports: Default::default(),
-            replay: Default::default(),
-            logged: hs,
-            pipeline: super::pipeline::Pipeline::default(),
-            proposals: super::proposals::Proposals::new(session),
-            changes: super::membership::Changes::default(),
-            snapshots: Snapshots::after(meta.as_ref(), boot.store_applied.is_some()),
-            leadership: super::leadership::Leadership::new(seed),
-            unloading: Default::default(),
-            emitted: applied,
-            store_floor,
-            store_applied: if install.is_some() { 0 } else { store_floor },
-            installing: None,
-            incoming: None,
-            gate: 0,
-            held: Vec::new(),
-            for_store: Vec::new(),
-            out: Vec::new(),
-            room: Room::default(),
-            measured: Default::default(),
-            lacked: (0, 0),
-            stopping: false,
-            failed: false,
-            agreed: Default::default(),
-            counted: Default::default(),
-            probes: Default::default(),
-            refused_messages: 0,
-            dropped_tail: boot.dropped_tail.unwrap_or_default(),
-            status_changed: true,
-            progress: Default::default(),
-            published: Status::default(),
+            inbound: Default::default(),
+            proposals: Proposals::new(SessionId {
+                origin: raft_id,
+                start: boot.identity.boot,
+                token,
+            }),
+            reads: Reads::new(raft_id, nonce(&boot.identity, token), limits.round_timeout()),
+            changes: Default::default(),
+            leadership: Default::default(),
+            eviction: Default::default(),
+            apply_progress: Default::default(),
+            vitals: Default::default(),
+            published: Published::new(boot.dropped_tail.unwrap_or_default()),
+            checked: Default::default(),
+            core: Core {
+                raw,
+                logger: logger.clone(),
+                identity: boot.identity,
+                tick: 0,
+                clock: 0,
+                membership: boot.membership,
+                sessions: SessionLog::new(boot.sessions, applied, snapshots.newest(), &limits),
+                replacements: Default::default(),
+                election: Election::new(seed),
+                peers: Default::default(),
+                pipeline: Default::default(),
+                logged: hs,
+                logged_protocol: 0,
+                store: StoreQueue::new(applied, store_floor, boot.store_applied.is_some()),
+                disk: Default::default(),
+                out: Vec::new(),
+                status_changed: true,
+                stopping: false,
+                failed: false,
+                limits,
+            },
+            snapshots,
         };
-        node.first_steps(install, boot.snapshot_lost);
+        node.first_steps(install);
         Ok(node)
     }
 
-    fn first_steps(&mut self, install: Option<SnapshotMeta>, lost: bool) {
-        self.proposals.own.check(self.once.sessions());
-        if lost {
-            self.raw.mut_store().lose_snapshot();
-        }
-        if let Some(m) = self.membership.clone() {
-            self.out.push(Effect::SetPeers(m));
-        }
+    /// Enables log eviction, for a log that can read entries back: `window` bytes of applied entries
+    /// stay in memory (R28).
+    pub(crate) fn with_window(mut self, window: Option<u64>) -> Self {
+        self.core.limits.eviction_window = window;
+        self
+    }
+
+    fn first_steps(&mut self, install: Option<SnapshotMeta>) {
+        let core = &mut self.core;
+        self.proposals.own.detect_newer_start(core.sessions.current());
+        core.out.extend(core.membership.clone().map(Effect::SetPeers));
         if let Some(meta) = install {
-            self.installing = Some(meta.position.index);
-            self.for_store.push(Effect::Store(Job::Install { meta }));
+            (core.store.installing, core.store.applied) = (Some(meta.position.index), 0);
+            core.queue_for_store(Effect::Store(Job::Install { meta }));
         }
         // Committed entries are applied before the first tick, because a campaign would load them
         // all. If one cannot be applied, the node stops: the Store would miss that entry.
-        while !self.failed && self.raw.has_ready() {
+        while !self.core.failed && self.core.raw.has_ready() {
             self.take_ready();
         }
-        let sole = self.raw.raft.prs().is_singleton() && self.raw.raft.promotable();
-        if sole && self.awaits_members().is_none() {
-            // No other node can lead, so waiting for the election timeout would only delay the start.
-            if let Err(error) = self.raw.campaign() {
-                slog::warn!(self.logger, "cannot campaign yet"; "reason" => %error);
-            }
+        let core = &mut self.core;
+        // No other node can lead, so waiting for the election timeout would only delay startup.
+        if core.is_sole_voter()
+            && core.raw.raft.promotable()
+            && core.awaits_members().is_none()
+            && let Err(error) = core.raw.campaign()
+        {
+            slog::warn!(core.logger, "cannot campaign yet"; "reason" => %error);
         }
-        self.settle();
+        self.observe_role();
     }
+}
+
+/// Checks that the loaded hard state is consistent with the end of the log (H8).
+fn check_loaded(hs: &HardState, last: Position) -> Result<(), Error> {
+    if hs.commit > last.index {
+        return Err(Error::Storage(StorageError::Contract(format!(
+            "the log ends at index {}, but index {} is known to be committed: the log is \
+             behind the state. Restore the whole data directory from one moment, or remove this \
+             node from the cluster and let it join again empty",
+            last.index, hs.commit
+        ))));
+    }
+    if last.term > hs.term {
+        return Err(Error::Storage(StorageError::Contract(format!(
+            "the log holds term {}, but the recorded term is {}: the data directory is damaged. \
+             Remove this node from the cluster and let it join again empty",
+            last.term, hs.term
+        ))));
+    }
+    Ok(())
 }
 
 fn engine_config(c: &Config, id: u64, applied: Index) -> raft_rs::Config {

@@ -1,34 +1,43 @@
-//! What members report to their leader besides Raft, from protocol version 3 on: their clock, and which of
-//! their links fail. The leader's heartbeats carry what it finds wrong with the clocks.
+//! The health data that members attach to Raft messages.
 //!
-//! A member reports with each vote, so that a new leader knows the clocks of a quorum at once, and then with each
-//! periodic heartbeat and once per tick. A report expires after [`KEPT_TIMEOUTS`].
+//! - In every version, a heartbeat response carries the sender's applied index, disk state and
+//!   versions, and a heartbeat carries the leader's health level (`HeartbeatExtra`).
+//! - From protocol version 3 on, a member also sends a [`Report`] of its clock and its failing
+//!   links, and heartbeats carry the clock problems that the leader has found.
+//!
+//! A member reports with each vote, so that a new leader knows the clocks of a quorum at once.
+//! After that it reports with each response to a periodic heartbeat, and once per tick.
 
-use litemap::LiteMap;
 use prost::Message as _;
 
-use super::Node;
-use super::clocks::Findings;
+use super::clocks::{self, Findings};
+use super::core::Core;
 use super::event::Links;
-use crate::protocol::VITALS;
+use super::peers::Peer;
+use super::versions::Versions;
+use crate::protocol::{VITALS, or_oldest};
+use crate::status::Level;
 use crate::status::alarm::{Alarm, Kind};
-use crate::types::eraftpb::MessageType;
-use crate::types::{Message, RaftId};
+use crate::types::{HeartbeatExtra, Message, MessageType, RaftId, Term};
 
-/// For how many election timeouts a report counts.
-const KEPT_TIMEOUTS: u64 = 3;
+/// For how many election timeouts a node reports that followers could not call it while it led.
+/// Only leading again can show that this is fixed, so the period ends. It doubles each time.
+const UNCALLABLE_TIMEOUTS: u64 = 300;
+const MAX_DOUBLINGS: u32 = 8;
 
-/// For how many election timeouts a node reports that it was refused as the leader. Only leading again can show that
-/// it can be called, so this ends; it doubles each time, up to [`DOUBLINGS`] times.
-const REFUSED_TIMEOUTS: u64 = 300;
-const DOUBLINGS: u32 = 8;
-
-/// The most members that a report lists. Further ones are left out.
+/// The maximum number of members in a report. Further ones are omitted.
 pub(super) const MAX_LISTED: usize = 128;
 
-/// The report of a member, as it is sent.
+/// `HeartbeatExtra::health` in a response: the sender is low on disk space or file descriptors.
+const DISK_LOW: u32 = 4;
+
+/// `HeartbeatExtra::health` in a heartbeat, for each health level.
+const LEVELS: [(u32, Level); 4] =
+    [(1, Level::Healthy), (2, Level::Degraded), (3, Level::AtRisk), (4, Level::Unavailable)];
+
+/// The report of a member, in its wire format.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Vitals {
+pub(super) struct Report {
     /// Its clock, in milliseconds since 1970.
     #[prost(uint64, tag = "1")]
     pub(super) clock: u64,
@@ -38,119 +47,172 @@ pub(super) struct Vitals {
     /// See [`Links::unreached`].
     #[prost(uint64, repeated, tag = "3")]
     unreached: Vec<RaftId>,
-    /// It has lately stepped down because its followers could not call it.
+    /// It has recently stepped down because its followers could not call it.
     #[prost(bool, tag = "4")]
-    was_refused: bool,
+    was_uncallable: bool,
 }
 
-/// A report, and when it arrived by the ticks and the clock of this node.
+/// A report, with the tick and the wall clock of this node when it arrived.
 #[derive(Debug)]
 pub(super) struct Received {
-    pub(super) vitals: Vitals,
+    pub(super) report: Report,
     pub(super) tick: u64,
     pub(super) clock: u64,
 }
 
-/// See the module documentation.
+impl Peer {
+    /// Whether the peer reports that it cannot forward calls to its leader.
+    pub(super) fn calls_fail(&self) -> bool {
+        self.report.as_ref().is_some_and(|r| r.report.calls_fail)
+    }
+
+    /// Whether the peer reports that its followers could not call it while it led.
+    pub(super) fn was_uncallable(&self) -> bool {
+        self.report.as_ref().is_some_and(|r| r.report.was_uncallable)
+    }
+
+    /// Whether the peer reports that it cannot connect to another member.
+    pub(super) fn cannot_reach(&self, other: RaftId) -> bool {
+        self.report.as_ref().is_some_and(|r| r.report.unreached.contains(&other))
+    }
+}
+
+/// What this node reports about itself, and what its leader reports about the cluster.
 #[derive(Debug, Default)]
-pub(super) struct Reports {
-    pub(super) received: LiteMap<RaftId, Received>,
-    /// The links of this node.
+pub(super) struct Vitals {
+    /// The failing links of this node.
     pub(super) links: Links,
     /// The tick and the receiver of this node's last report.
     sent: (u64, RaftId),
-    /// What this leader, or the leader of this node, finds wrong with the clocks.
-    pub(super) findings: Findings,
-    /// How often this node has stepped down because its followers could not call it, and until which tick it reports
-    /// that.
-    refused: (u32, u64),
+    /// The clock problems that the leader, possibly this node, has found.
+    findings: Findings,
+    /// The health level in the last heartbeat, and the term of that heartbeat.
+    leader_health: Option<(Term, Level)>,
+    /// How often this node has stepped down because its followers could not call it.
+    uncallable_count: u32,
+    /// The tick until which it reports that.
+    uncallable_until: u64,
 }
 
-impl Node {
-    /// Adds this node's report, or its findings as the leader, to a message.
-    pub(super) fn add_vitals(&mut self, message: &mut Message) {
+/// The wire form of a health level.
+pub(super) fn encode_level(level: Level) -> u32 {
+    LEVELS.iter().find(|(_, known)| *known == level).map_or(0, |(code, _)| *code)
+}
+
+impl Vitals {
+    /// Attaches this node's health data to an outgoing message.
+    pub(super) fn attach(&mut self, core: &Core, message: &mut Message) {
         use MessageType as T;
-        if self.protocol() < VITALS {
+        let kind = message.inner.get_msg_type();
+        if kind == T::MsgHeartbeatResponse {
+            message.aside = HeartbeatExtra {
+                applied: core.store.applied + 1,
+                health: if core.disk.refuses_commands() { DISK_LOW } else { 0 },
+                protocol: core.limits.protocol,
+                program: core.limits.program,
+            };
+        }
+        if core.protocol() < VITALS {
             return;
         }
-        let kind = message.inner.get_msg_type();
-        if kind == T::MsgHeartbeat && self.reports.findings != Findings::default() {
-            message.vitals = Some(self.reports.findings.encode_to_vec().into());
+        if kind == T::MsgHeartbeat && self.findings != Findings::default() {
+            message.vitals = Some(self.findings.encode_to_vec().into());
         }
-        let sent = (self.tick, message.to());
-        let answers = matches!(kind, T::MsgHeartbeatResponse | T::MsgAppendResponse);
-        // Each round of reads causes heartbeats, too. These have a context.
+        let sent = (core.tick, message.to());
+        let responds = matches!(kind, T::MsgHeartbeatResponse | T::MsgAppendResponse);
+        // Each ReadIndex round causes heartbeats too. Those have a context.
         let is_periodic = kind == T::MsgHeartbeatResponse && message.inner.context.is_empty();
-        if kind == T::MsgRequestVoteResponse
-            || is_periodic
-            || (answers && self.reports.sent != sent)
-        {
-            self.reports.sent = sent;
-            let Links { calls_fail, unreached } = &self.reports.links;
-            let unreached = unreached.iter().copied().take(MAX_LISTED).collect();
-            let was_refused = self.tick < self.reports.refused.1;
-            let vitals =
-                Vitals { clock: self.clock, calls_fail: *calls_fail, unreached, was_refused };
-            message.vitals = Some(vitals.encode_to_vec().into());
+        if kind == T::MsgRequestVoteResponse || is_periodic || (responds && self.sent != sent) {
+            self.sent = sent;
+            let report = Report {
+                clock: core.clock,
+                calls_fail: self.links.calls_fail,
+                unreached: self.links.unreached.iter().copied().take(MAX_LISTED).collect(),
+                was_uncallable: core.tick < self.uncallable_until,
+            };
+            message.vitals = Some(report.encode_to_vec().into());
         }
     }
 
-    /// Records a member's report or the leader's findings. Bytes that do not decode count as absent.
-    pub(super) fn take_vitals(&mut self, from: RaftId, kind: MessageType, bytes: Option<&[u8]>) {
+    /// Records the health data of an incoming message. Bytes that do not decode count as absent.
+    pub(super) fn receive(
+        &mut self,
+        core: &mut Core,
+        from: RaftId,
+        kind: MessageType,
+        extra: HeartbeatExtra,
+        bytes: Option<&[u8]>,
+    ) {
         if kind == MessageType::MsgHeartbeat {
-            if from == self.raw.raft.leader_id {
+            if from == core.raw.raft.leader_id {
+                let level = LEVELS.iter().find(|(code, _)| *code == extra.health);
+                let health = level.map(|(_, level)| (core.term(), *level));
+                core.status_changed |= std::mem::replace(&mut self.leader_health, health) != health;
                 let findings = bytes.and_then(|bytes| Findings::decode(bytes).ok());
-                self.set_findings(findings.unwrap_or_default());
+                self.set_findings(core, findings.unwrap_or_default());
             }
-        } else if let Some(vitals) = bytes.and_then(|bytes| Vitals::decode(bytes).ok()) {
-            self.status_changed |= self.calls_fail(from) != vitals.calls_fail;
-            let received = Received { vitals, tick: self.tick, clock: self.clock };
-            self.reports.received.insert(from, received);
+            return;
+        }
+        let is_leader = core.is_leader();
+        let peer = core.peers.entry(from);
+        if kind == MessageType::MsgHeartbeatResponse && is_leader {
+            // The applied index may decrease: a volatile Store is empty after a restart.
+            peer.applied = extra.applied.checked_sub(1).or(peer.applied);
+            peer.disk_low = extra.health == DISK_LOW;
+            let versions = Versions { protocol: or_oldest(extra.protocol), program: extra.program };
+            core.status_changed |= peer.versions.replace(versions) != Some(versions);
+        }
+        if let Some(report) = bytes.and_then(|bytes| Report::decode(bytes).ok()) {
+            core.status_changed |= peer.calls_fail() != report.calls_fail;
+            peer.report = Some(Received { report, tick: core.tick, clock: core.clock });
         }
     }
 
-    /// Called on each tick.
-    pub(super) fn expire_vitals(&mut self) {
-        let oldest = self.tick.saturating_sub(KEPT_TIMEOUTS * self.limits.election_tick);
-        self.reports.received.retain(|_, received| received.tick >= oldest);
-    }
-
-    /// Whether a member reports that its calls do not reach its leader.
-    pub(super) fn calls_fail(&self, id: RaftId) -> bool {
-        self.reports.received.get(&id).is_some_and(|received| received.vitals.calls_fail)
+    /// On a leader, compares the clocks. Without a leader, forgets the last findings.
+    pub(super) fn tick(&mut self, core: &mut Core) {
+        if core.is_leader() {
+            self.set_findings(core, clocks::compare(core));
+        } else if core.raw.raft.leader_id == 0 {
+            self.set_findings(core, Findings::default());
+        }
     }
 
     /// This leader steps down because its followers cannot call it.
-    pub(super) fn note_refused(&mut self) {
-        let count = self.reports.refused.0;
-        let until = self.tick + (REFUSED_TIMEOUTS << count) * self.limits.election_tick;
-        self.reports.refused = (DOUBLINGS.min(count + 1), until);
+    pub(super) fn record_uncallable(&mut self, core: &Core) {
+        self.uncallable_until = core.after_timeouts(UNCALLABLE_TIMEOUTS << self.uncallable_count);
+        self.uncallable_count = MAX_DOUBLINGS.min(self.uncallable_count + 1);
     }
 
-    /// Whether a member reports that its followers could not call it when it led.
-    pub(super) fn was_refused(&self, id: RaftId) -> bool {
-        self.reports.received.get(&id).is_some_and(|received| received.vitals.was_refused)
+    /// On a follower, the health level of the cluster, if its leader reports one.
+    pub(super) fn leader_health(&self, core: &Core) -> Option<Level> {
+        let (term, level) = self.leader_health?;
+        (term == core.term() && core.raw.raft.leader_id != 0 && !core.is_leader()).then_some(level)
     }
 
-    /// Whether neither of two members reports that it cannot connect to the other.
-    pub(super) fn are_linked(&self, a: RaftId, b: RaftId) -> bool {
-        let fails = |from, to| {
-            self.reports.received.get(&from).is_some_and(|r| r.vitals.unreached.contains(&to))
-        };
-        !fails(a, b) && !fails(b, a)
-    }
-
-    /// The health problems that this node knows and no field of its status shows.
-    pub(super) fn alarms(&self) -> Vec<Alarm> {
-        let mut alarms = self.reports.findings.alarms();
-        let members = self.membership.iter().flat_map(|m| &m.members);
-        let failing = members
-            .filter(|m| self.is_leader() && self.is_heard(m.raft_id) && self.calls_fail(m.raft_id));
-        alarms.extend(failing.map(|m| Alarm {
+    /// The health problems that no field of `Status` shows.
+    pub(super) fn alarms(&self, core: &Core) -> Vec<Alarm> {
+        let mut alarms = self.findings.alarms();
+        let fails = |id| core.is_leader() && core.is_active(id) && core.peers[id].calls_fail();
+        alarms.extend(core.members().iter().filter(|m| fails(m.raft_id)).map(|m| Alarm {
             kind: Kind::MemberCallsFail,
             node: m.node_id,
             detail: format!("node {} at {} cannot forward calls to the leader", m.node_id, m.addr),
         }));
         alarms
+    }
+
+    fn set_findings(&mut self, core: &mut Core, findings: Findings) {
+        let before = std::mem::replace(&mut self.findings, findings);
+        if before == self.findings {
+            return;
+        }
+        let (before, now) = (before.alarms(), self.findings.alarms());
+        core.status_changed |= before.len() != now.len();
+        let is_new = |a: &&Alarm| !before.iter().any(|b| (a.kind, a.node) == (b.kind, b.node));
+        for alarm in now.iter().filter(is_new) {
+            core.status_changed = true;
+            slog::warn!(core.logger, "a clock is wrong: see the health of this node";
+                "reason" => &alarm.detail);
+        }
     }
 }

@@ -91,10 +91,11 @@ impl Sessions {
         *self == Self { last_command: self.last_command, ..Self::default() }
     }
 
-    /// A leader has noted this time. Returns the agreed one, which never goes back.
-    pub(crate) fn pass(&mut self, time: u64) -> u64 {
-        self.time = self.time.max(time);
-        self.time
+    /// Applies the notes of a committed entry. The agreed time and the version never decrease.
+    pub(crate) fn record_notes(&mut self, notes: &pb::Notes) {
+        self.time = self.time.max(notes.time);
+        self.program = self.program.max(notes.program);
+        self.keyed |= notes.keyed;
     }
 
     /// The agreed time.
@@ -107,19 +108,8 @@ impl Sessions {
         self.time = time.max(1);
     }
 
-    /// The version of the user's program that every member runs. A leader has noted this one; it never falls.
-    pub(crate) fn raise_program(&mut self, version: u32) -> u32 {
-        self.program = self.program.max(version);
-        self.program
-    }
-
-    /// A command with a key was committed.
-    pub(crate) fn note_key(&mut self) {
-        self.keyed = true;
-    }
-
     /// The Store gets a command at this index.
-    pub(crate) fn note_command(&mut self, index: Index) {
+    pub(crate) fn record_command(&mut self, index: Index) {
         self.last_command = Some(index);
     }
 

@@ -1,32 +1,32 @@
 //! Decides when the caller of a membership change is answered.
 //!
 //! Invariants:
-//! - An answer that appends nothing (the change is already in force, or is refused) is given only
-//!   after a majority has confirmed, after the request, that this node leads. Otherwise a deposed
-//!   leader would answer from a membership that is out of date. If this node no longer leads, the
-//!   request goes to the next leader.
-//! - A change that was applied is answered when its record is durable here and a majority of the
-//!   voters knows that it is committed. The caller may switch off a removed machine at once, and
-//!   the others must then elect a leader without it. After an election timeout, the answer no
-//!   longer waits for voters that have not confirmed.
+//! - If a request appends nothing, because it is already in effect or is refused, it is answered
+//!   only after a quorum has confirmed that this node still leads. Otherwise a deposed leader would
+//!   answer from a stale membership. If this node no longer leads, the next leader gets the request.
+//! - An applied change is answered once its record is durable here and a quorum of the new voters
+//!   knows that it is committed. The caller may switch off a removed machine at once, and the others
+//!   must then be able to elect a leader without it. After an election timeout, the answer no longer
+//!   waits for that quorum.
 
-use super::super::Node;
-use super::super::context::ReadContext;
-use super::super::event::{Change, Changed};
-use super::super::reads::RoundTimeout;
 use crate::error::Error;
+use crate::node::context::ReadContext;
+use crate::node::core::Core;
+use crate::node::event::{Change, Changed};
+use crate::node::reads::{Reads, RoundTimeout};
 use crate::reply::Reply;
 use crate::types::RaftId;
 
-/// The most rounds in flight. Each broadcasts a heartbeat.
+/// The maximum number of ReadIndex rounds in flight. Each one broadcasts a heartbeat.
 const MAX_ROUNDS: usize = 2;
 
-/// See the module documentation.
+/// The answers that are known but may not be sent yet.
 #[derive(Debug, Default)]
-pub(super) struct Answers {
+pub(in crate::node) struct Answers {
+    /// Those that wait for the next ReadIndex round.
     unconfirmed: Vec<Unconfirmed>,
     rounds: Vec<Round>,
-    spreading: Vec<Spreading>,
+    applied: Vec<AppliedChange>,
 }
 
 #[derive(Debug)]
@@ -39,23 +39,38 @@ struct Unconfirmed {
 #[derive(Debug)]
 struct Round {
     context: ReadContext,
-    asked: u64,
-    all: Vec<Unconfirmed>,
+    started: u64,
+    answers: Vec<Unconfirmed>,
 }
 
 #[derive(Debug)]
-struct Spreading {
+struct AppliedChange {
     reply: Reply<Changed>,
     changed: Changed,
-    /// The batch that contains the record of the change.
+    /// The number of the batch that holds the record of the change.
     number: u64,
-    /// At this tick the caller is answered even if no majority knows of the change.
-    late: u64,
+    /// The tick at which the caller is answered even if no quorum knows of the change.
+    deadline: u64,
+}
+
+impl AppliedChange {
+    fn is_answerable(&self, core: &Core) -> bool {
+        let membership = &self.changed.membership;
+        let voters = &membership.conf_state.voters;
+        let knows = |id: &&RaftId| {
+            let progress = core.progress(**id);
+            **id == core.raft_id()
+                || progress.is_some_and(|p| p.committed_index >= membership.index)
+        };
+        self.number <= core.pipeline.durable()
+            && (core.tick >= self.deadline
+                || voters.iter().filter(knows).count() > voters.len() / 2)
+    }
 }
 
 impl Answers {
-    /// Gives this answer once a majority has confirmed that this node leads.
-    pub(super) fn confirm(
+    /// Sends this answer once a quorum has confirmed that this node leads.
+    pub(super) fn after_confirmation(
         &mut self,
         change: Change,
         reply: Reply<Changed>,
@@ -64,92 +79,67 @@ impl Answers {
         self.unconfirmed.push(Unconfirmed { change, reply, answer });
     }
 
-    /// Gives this answer once the record is durable and a majority knows of the change.
-    pub(super) fn spread(
+    /// Sends this answer once the batch `number` is durable and a quorum knows of the change.
+    pub(super) fn after_quorum_knows(
         &mut self,
         reply: Reply<Changed>,
         changed: Changed,
         number: u64,
-        late: u64,
+        deadline: u64,
     ) {
-        self.spreading.push(Spreading { reply, changed, number, late });
+        self.applied.push(AppliedChange { reply, changed, number, deadline });
     }
 
-    /// Takes the changes whose answers were not confirmed. The next leader must judge them again.
-    pub(super) fn take_back(&mut self) -> Vec<(Change, Reply<Changed>)> {
-        let asked = self.rounds.drain(..).flat_map(|round| round.all);
-        asked.chain(self.unconfirmed.drain(..)).map(|u| (u.change, u.reply)).collect()
+    /// Takes the requests whose answers were not confirmed. The next leader must plan them again.
+    pub(super) fn take_unconfirmed(&mut self) -> Vec<(Change, Reply<Changed>)> {
+        let in_flight = self.rounds.drain(..).flat_map(|round| round.answers);
+        in_flight.chain(self.unconfirmed.drain(..)).map(|u| (u.change, u.reply)).collect()
     }
 
-    /// Repeats late rounds with new contexts. Returns whether there were any.
+    /// Moves the answers of late rounds to the next round. Returns whether a round was late.
     pub(super) fn retry_late(&mut self, now: u64, timeout: &RoundTimeout) -> bool {
-        let (late, on_time): (Vec<Round>, Vec<Round>) =
-            self.rounds.drain(..).partition(|r| timeout.is_over(r.asked, now));
-        self.rounds = on_time;
-        let any = !late.is_empty();
-        self.unconfirmed.extend(late.into_iter().flat_map(|round: Round| round.all));
+        let before = self.rounds.len();
+        let late = self.rounds.extract_if(.., |round| timeout.is_over(round.started, now));
+        self.unconfirmed.extend(late.flat_map(|round| round.answers));
         self.unconfirmed.retain(|u| !u.reply.is_closed());
-        any
-    }
-}
-
-impl Node {
-    /// Begins a round that asks whether this node still leads, for all answers that wait for it.
-    pub(in crate::node) fn ask_for_answers(&mut self) {
-        let answers = &mut self.changes.answers;
-        // H4: before the leader's first commit the engine would drop the request.
-        let can = self.raw.raft.state == raft_rs::StateRole::Leader
-            && self.raw.raft.commit_to_current_term();
-        if !can || answers.unconfirmed.is_empty() || answers.rounds.len() >= MAX_ROUNDS {
-            return;
-        }
-        let context = self.reads.fresh_context();
-        let all = std::mem::take(&mut answers.unconfirmed);
-        answers.rounds.push(Round { context, asked: self.tick, all });
-        self.raw.read_index(context.encode().to_vec());
+        self.rounds.len() < before
     }
 
-    /// A majority has answered this round, so this node still led after the round began.
-    pub(in crate::node) fn answers_confirmed(&mut self, context: &ReadContext) {
-        let rounds = &mut self.changes.answers.rounds;
-        let Some(at) = rounds.iter().position(|r| r.context == *context) else { return };
-        let round = rounds.remove(at);
-        self.reads.timeout.took(self.tick.saturating_sub(round.asked));
-        for u in round.all {
-            u.reply.send(u.answer);
+    /// Starts a ReadIndex round for all answers that wait for one.
+    pub(in crate::node) fn confirm_leadership(&mut self, core: &mut Core, reads: &mut Reads) {
+        // Before the leader's first commit, the engine would drop the request (H4).
+        let may_start = core.is_established_leader() && self.rounds.len() < MAX_ROUNDS;
+        if may_start && !self.unconfirmed.is_empty() {
+            let (context, answers) = (reads.fresh_context(), std::mem::take(&mut self.unconfirmed));
+            self.rounds.push(Round { context, started: core.tick, answers });
+            core.raw.read_index(context.encode().to_vec());
         }
     }
 
-    /// Answers the changes that enough voters know of.
-    pub(in crate::node) fn answer_spread(&mut self) {
-        if self.changes.answers.spreading.is_empty() {
-            return;
-        }
-        let spreading = std::mem::take(&mut self.changes.answers.spreading);
-        if !self.is_leader() {
-            // The outcome is reported as unknown, because a majority may not know of the change, and the
-            // caller may switch off removed nodes. The next leader knows whether the change is in force.
-            for s in spreading {
-                s.reply
-                    .send(Err(Error::unknown("the leader changed before a majority knew of it")));
-            }
-            return;
-        }
-        let (known, rest) = spreading.into_iter().partition(|s| self.is_spread(s));
-        self.changes.answers.spreading = rest;
-        known.into_iter().for_each(|s: Spreading| s.reply.send(Ok(s.changed)));
+    /// A quorum has confirmed a round, so this node still led after the round began.
+    pub(in crate::node) fn on_quorum_confirmed(
+        &mut self,
+        context: &ReadContext,
+        reads: &mut Reads,
+        tick: u64,
+    ) {
+        let Some(at) = self.rounds.iter().position(|r| r.context == *context) else { return };
+        let round = self.rounds.remove(at);
+        reads.timeout.took(tick.saturating_sub(round.started));
+        round.answers.into_iter().for_each(|u| u.reply.send(u.answer));
     }
 
-    fn is_spread(&self, s: &Spreading) -> bool {
-        if s.number > self.pipeline.durable() {
-            return false;
+    /// Answers the applied changes that a quorum knows of.
+    pub(in crate::node) fn answer_applied(&mut self, core: &Core) {
+        if core.is_leader() {
+            let done = self.applied.extract_if(.., |change| change.is_answerable(core));
+            return done.for_each(|change| change.reply.send(Ok(change.changed)));
         }
-        let voters = &s.changed.membership.conf_state.voters;
-        let index = s.changed.membership.index;
-        let prs = self.raw.raft.prs();
-        let knows = |id: &&RaftId| {
-            **id == self.raft_id || prs.get(**id).is_some_and(|p| p.committed_index >= index)
-        };
-        self.tick >= s.late || voters.iter().filter(knows).count() > voters.len() / 2
+        // The outcome is reported as unknown, because the caller may switch off removed nodes while
+        // no quorum knows of the change. The next leader knows whether it is in effect.
+        for change in self.applied.drain(..) {
+            let why = "the leader changed before a majority knew of it";
+            change.reply.send(Err(Error::unknown(why)));
+        }
     }
 }

@@ -1,43 +1,49 @@
-//! Decides what to do about a requested membership change (R17): it is already in force, must wait,
-//! is refused, or needs one entry, which is returned. This code changes nothing.
+//! Plans a requested membership change (R17): it is already in effect, must wait, is refused, or
+//! needs one entry, which is returned. Planning has no side effects.
 //!
 //! - Members are named by node id. A node that was added before its data directory joined is a
-//!   learner without an incarnation. It already has a raft id, which goes to the first directory
-//!   that joins under its node id.
-//! - A change of one member is a simple change. Any other goes through a joint configuration (Raft
-//!   thesis, section 4.3).
-//! - A lost data directory is replaced in one change: its raft id is removed, and a new one is
-//!   added as a learner. While the present directory is heard from, it stays, so that a mistyped
-//!   node id does not remove a healthy member.
+//!   learner without an incarnation. Its reserved raft id goes to the first directory that joins
+//!   under that node id.
+//! - A change of one member is a simple change. Any other uses joint consensus (Raft thesis,
+//!   section 4.3).
+//! - A lost data directory is replaced in one change: its raft id is removed, and a new one is added
+//!   as a learner. A directory that is still active is never replaced, so that a mistyped node id
+//!   cannot remove a healthy member.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use raft_rs::Changer;
 
-use super::super::event::Change;
-use super::super::{Node, conf_change};
+use super::catch_up::may_promote;
+use super::target::Target;
 use crate::error::Error;
+use crate::node::conf_change;
+use crate::node::core::Core;
+use crate::node::event::Change;
 use crate::pb;
 use crate::types::{
-    ConfState, Incarnation, Member, MemberRole, Membership, NodeId, Progress, RaftId, eraftpb,
+    Incarnation, Member, MemberRole, Membership, NodeId, Progress, RaftId, eraftpb,
 };
 use crate::zoo::{self, Bug};
-use eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType};
 
-/// What to do about a change. An error means that it is refused.
+/// How long a newly admitted data directory may take to send its first message, in election
+/// timeouts. During that time no other directory replaces it.
+const STARTUP_TIMEOUTS: u64 = 4;
+
+/// What to do about a change that is not refused.
 #[derive(Debug)]
 pub(super) enum Verdict {
-    /// Nothing: the change is in force, or waits for its node.
-    Holds(Progress),
+    /// Nothing: the change is in effect, or waits for its node to join or catch up.
+    Unchanged(Progress),
     /// Append this entry.
     Append(Plan),
-    /// The change takes this leader's vote. One of these voters must lead first.
-    HandOver(Vec<RaftId>),
-    /// It cannot be decided yet. If it cannot be decided in time, this is the refusal.
+    /// The change removes this leader's vote, so one of these voters must lead first.
+    TransferFirst(Vec<RaftId>),
+    /// The change cannot be decided yet. If that takes too long, it is refused with this error.
     Wait(Error),
-    /// The change must wait, for as long as its caller does. The reason is for the log.
-    WaitOn(Error),
+    /// The change waits until its caller times out. The error is only logged.
+    Blocked(Error),
 }
 
 /// An entry to append.
@@ -49,89 +55,23 @@ pub(super) enum Plan {
     Record(pb::MembershipChange),
 }
 
-/// The members after a change.
-#[derive(Clone, Debug)]
-pub(super) struct Target {
-    voters: BTreeSet<RaftId>,
-    learners: BTreeSet<RaftId>,
-    upsert: Vec<Member>,
-    next_raft_id: RaftId,
+/// Plans changes against the current membership, which must not be joint.
+pub(super) struct Planner<'a> {
+    core: &'a Core,
+    membership: &'a Membership,
 }
 
-impl Target {
-    /// The present members.
-    pub(super) fn of(m: &Membership) -> Self {
-        Self {
-            voters: m.conf_state.voters.iter().copied().collect(),
-            learners: m.conf_state.learners.iter().copied().collect(),
-            upsert: Vec::new(),
-            next_raft_id: 0,
-        }
+impl<'a> Planner<'a> {
+    pub(super) fn new(core: &'a Core) -> Result<Self, Error> {
+        Ok(Self { core, membership: core.membership.as_ref().ok_or(Error::NoLeader)? })
     }
 
-    pub(super) fn make_voter(&mut self, id: RaftId) {
-        self.learners.remove(&id);
-        self.voters.insert(id);
-    }
-
-    pub(super) fn make_learner(&mut self, id: RaftId) {
-        self.voters.remove(&id);
-        self.learners.insert(id);
-    }
-
-    pub(super) fn remove(&mut self, id: RaftId) {
-        self.voters.remove(&id);
-        self.learners.remove(&id);
-    }
-
-    /// Adds a new member, as a learner.
-    fn admit(&mut self, member: Member) {
-        self.make_learner(member.raft_id);
-        self.next_raft_id = member.raft_id + 1;
-        self.upsert.push(member);
-    }
-
-    /// Updates the record of a member if it says something else about automatic promotion.
-    fn set_learner_only(&mut self, member: &Member, learner_only: bool) {
-        if member.learner_only != learner_only {
-            self.upsert.push(Member { learner_only, ..member.clone() });
-        }
-    }
-
-    /// The steps that lead from the configuration `conf`, which must not be joint, to this one.
-    fn steps(&self, conf: &ConfState) -> Vec<ConfChangeSingle> {
-        let step = |kind, id: RaftId| {
-            let mut single = ConfChangeSingle::default();
-            single.set_change_type(kind);
-            single.node_id = id;
-            single
-        };
-        let voters = self.voters.iter().filter(|id| !conf.voters.contains(id));
-        let learners = self.learners.iter().filter(|id| !conf.learners.contains(id));
-        let stays = |id: &&RaftId| self.voters.contains(id) || self.learners.contains(id);
-        let gone = conf.voters.iter().chain(&conf.learners).filter(|id| !stays(id));
-        let voters = voters.map(|id| step(ConfChangeType::AddNode, *id));
-        let learners = learners.map(|id| step(ConfChangeType::AddLearnerNode, *id));
-        let gone = gone.map(|id| step(ConfChangeType::RemoveNode, *id));
-        voters.chain(learners).chain(gone).collect()
-    }
-
-    fn context(&self) -> pb::MembershipChange {
-        pb::MembershipChange {
-            upsert: self.upsert.iter().map(Member::to_pb).collect(),
-            next_raft_id: self.next_raft_id,
-        }
-    }
-}
-
-impl Node {
-    /// Decides about a change that was requested at the tick `since`.
-    pub(super) fn judge(&self, change: &Change, since: u64) -> Result<Verdict, Error> {
-        let Some(m) = &self.membership else { return Err(Error::NoLeader) };
+    /// Plans a change that was requested at the tick `since`. An error refuses it.
+    pub(super) fn plan(&self, change: &Change, since: u64) -> Result<Verdict, Error> {
+        let m = self.membership;
         match change {
             Change::Join { node_id, incarnation, addr, voter } => {
-                let joiner = joiner(*node_id, *incarnation, addr, !voter);
-                self.judge_join(m, joiner, since)
+                self.plan_join(joiner(*node_id, *incarnation, addr, !voter), since)
             }
             Change::Announce { node_id, incarnation, addr } => {
                 let Some(known) = m.by_incarnation(*node_id, *incarnation) else {
@@ -141,17 +81,17 @@ impl Node {
                 };
                 Ok(record(known, Member { addr: addr.clone(), ..known.clone() }))
             }
-            Change::AddLearner { node_id, addr } => self.judge_add(m, *node_id, addr, true),
-            Change::AddVoter { node_id, added: true, .. } => self.judge_added(m, *node_id),
-            Change::AddVoter { node_id, addr, .. } => self.judge_add(m, *node_id, addr, false),
-            Change::Promote { node_id } => self.judge_promote(m, *node_id),
-            Change::Demote { node_id } => self.judge_demote(m, *node_id),
-            Change::Remove { node_id } => self.judge_remove(m, m.by_node(*node_id)),
+            Change::AddLearner { node_id, addr } => self.plan_add(*node_id, addr, true),
+            Change::AddVoter { node_id, added: true, .. } => self.plan_added(*node_id),
+            Change::AddVoter { node_id, addr, .. } => self.plan_add(*node_id, addr, false),
+            Change::Promote { node_id } => self.plan_promote(member(m, *node_id)?),
+            Change::Demote { node_id } => self.plan_demote(member(m, *node_id)?),
+            Change::Remove { node_id } => self.plan_remove(m.by_node(*node_id)),
             Change::Leave { node_id, incarnation } => {
-                self.judge_remove(m, m.by_incarnation(*node_id, *incarnation))
+                self.plan_remove(m.by_incarnation(*node_id, *incarnation))
             }
-            Change::Replace { old, new } => self.judge_replace(m, *old, *new),
-            Change::SetMembers { voters, learners } => self.judge_set(m, voters, learners),
+            Change::Replace { old, new } => self.plan_replace(*old, *new),
+            Change::SetMembers { voters, learners } => self.plan_set(voters, learners),
             Change::UpdateMember { node_id, addr, metadata } => {
                 let known = member(m, *node_id)?;
                 let addr = addr.clone().unwrap_or_else(|| known.addr.clone());
@@ -162,15 +102,14 @@ impl Node {
     }
 
     /// A data directory asks to join. `joiner` has no raft id yet.
-    fn judge_join(&self, m: &Membership, joiner: Member, since: u64) -> Result<Verdict, Error> {
+    fn plan_join(&self, joiner: Member, since: u64) -> Result<Verdict, Error> {
+        let Self { core, membership: m } = *self;
         if let Some(known) = m.by_incarnation(joiner.node_id, joiner.incarnation) {
             return Ok(record(known, Member { addr: joiner.addr, ..known.clone() }));
         }
         check_new(&joiner)?;
         let Some(known) = m.by_node(joiner.node_id) else {
-            let mut target = Target::of(m);
-            target.admit(Member { raft_id: next_raft_id(m), ..joiner });
-            return self.judge_target(m, target);
+            return self.plan_with(|t| t.admit(Member { raft_id: next_raft_id(m), ..joiner }));
         };
         let Member { incarnation, addr, .. } = joiner;
         if !known.has_joined() {
@@ -183,45 +122,42 @@ impl Node {
              has been silent for an election timeout",
             known.node_id, known.addr
         ));
-        let sign = self.last_sign(known.raft_id);
-        // Messages of the old process that were still on their way may arrive shortly after the request.
-        let after = self.heard_at(known.raft_id) >= Some(since + 2 * self.limits.heartbeat_tick);
-        if known.raft_id == self.raft_id || after {
+        let (old, peer, timeout) =
+            (known.raft_id, &core.peers[known.raft_id], core.limits.election_tick);
+        // Messages of the old process that were in flight may arrive shortly after the request.
+        if old == core.raft_id() || peer.heard >= Some(since + 2 * core.limits.heartbeat_tick) {
             return Err(alive);
         }
-        if self.tick - sign <= self.limits.election_tick || self.is_awaited(known.raft_id) {
+        let starts = |at| peer.heard < Some(at) && core.tick - at <= STARTUP_TIMEOUTS * timeout;
+        if core.silent_ticks_as_leader(old) <= timeout || peer.admitted.is_some_and(starts) {
             return Ok(Verdict::Wait(alive));
         }
         let learner_only = known.learner_only || joiner.learner_only;
-        let anew =
+        let new =
             Member { raft_id: next_raft_id(m), incarnation, addr, learner_only, ..known.clone() };
         if zoo::has(Bug::ReadmitUnderOldId) {
-            return Ok(record(known, Member { raft_id: known.raft_id, ..anew }));
+            return Ok(record(known, Member { raft_id: old, ..new }));
         }
         let mut target = Target::of(m);
-        target.remove(known.raft_id);
-        target.admit(anew);
-        // Without the old directory there may be no majority. Then the change waits until the other
-        // voters are back.
+        target.remove(old);
+        target.admit(new);
+        // Without the old directory there may be no quorum. Then the change waits for other voters.
         match self.lost_quorum(&target.voters) {
-            Some(reason) if !target.voters.is_empty() => Ok(Verdict::WaitOn(reason)),
-            _ => self.judge_target(m, target),
+            Some(reason) if !target.voters.is_empty() => Ok(Verdict::Blocked(reason)),
+            _ => self.plan_target(target),
         }
     }
 
-    fn judge_remove(&self, m: &Membership, known: Option<&Member>) -> Result<Verdict, Error> {
-        let Some(known) = known else { return Ok(DONE) };
-        let mut target = Target::of(m);
-        target.remove(known.raft_id);
-        self.judge_target(m, target)
+    fn plan_remove(&self, known: Option<&Member>) -> Result<Verdict, Error> {
+        known.map_or(Ok(DONE), |known| self.plan_with(|target| target.remove(known.raft_id)))
     }
 
     /// An earlier request has added the node. By now it may vote, still be a learner, or have been
     /// removed or demoted.
-    fn judge_added(&self, m: &Membership, node_id: NodeId) -> Result<Verdict, Error> {
-        let what = match m.by_node(node_id) {
-            Some(known) if m.role(known.raft_id) == Some(MemberRole::Voter) => return Ok(DONE),
-            Some(known) if !known.learner_only => return self.judge_vote(m, known),
+    fn plan_added(&self, node_id: NodeId) -> Result<Verdict, Error> {
+        let what = match self.membership.by_node(node_id) {
+            Some(known) if self.votes(known) => return Ok(DONE),
+            Some(known) if !known.learner_only => return self.plan_vote(known),
             Some(_) => "is to stay a learner: it was demoted",
             None => "is no member any more: it was removed",
         };
@@ -229,154 +165,127 @@ impl Node {
     }
 
     /// Adds a learner, which is promoted once it has caught up unless `learner_only` is set.
-    fn judge_add(
-        &self,
-        m: &Membership,
-        node_id: NodeId,
-        addr: &str,
-        learner_only: bool,
-    ) -> Result<Verdict, Error> {
-        let Some(known) = m.by_node(node_id) else {
-            let nobody = Incarnation::from_u128(0);
-            let mut expected = joiner(node_id, nobody, addr, learner_only);
+    fn plan_add(&self, node_id: NodeId, addr: &str, learner_only: bool) -> Result<Verdict, Error> {
+        let Some(known) = self.membership.by_node(node_id) else {
+            let expected = joiner(node_id, Incarnation::from_u128(0), addr, learner_only);
             check_new(&expected)?;
-            expected.raft_id = next_raft_id(m);
-            let mut target = Target::of(m);
-            target.admit(expected);
-            return self.judge_target(m, target);
+            let raft_id = next_raft_id(self.membership);
+            return self.plan_with(|target| target.admit(Member { raft_id, ..expected }));
         };
-        let votes = m.role(known.raft_id) == Some(MemberRole::Voter);
         if known.addr != addr && known.has_joined() {
             return refuse(format!(
                 "node {node_id} is a member already, at {}; update_member gives it another address",
                 known.addr
             ));
         }
-        if learner_only && votes {
+        if self.votes(known) && learner_only {
             return refuse(format!("node {node_id} is a voter already; demote makes it a learner"));
         }
-        if votes {
+        if self.votes(known) {
             return Ok(DONE);
         }
         let wanted = Member { addr: addr.to_owned(), learner_only, ..known.clone() };
-        if wanted != *known {
-            return Ok(record(known, wanted));
+        if wanted != *known || learner_only {
+            Ok(record(known, wanted))
+        } else {
+            self.plan_vote(known)
         }
-        if learner_only { Ok(DONE) } else { self.judge_vote(m, known) }
     }
 
-    /// Makes a learner a voter now if it has caught up, otherwise later.
-    fn judge_vote(&self, m: &Membership, known: &Member) -> Result<Verdict, Error> {
-        if !self.may_vote(known) {
-            return Ok(Verdict::Holds(self.progress(known)));
+    /// Makes a learner a voter if it has caught up. Otherwise reports its progress.
+    fn plan_vote(&self, learner: &Member) -> Result<Verdict, Error> {
+        if !may_promote(self.core, learner) {
+            return Ok(Verdict::Unchanged(self.progress(learner)));
         }
-        let mut target = Target::of(m);
-        target.make_voter(known.raft_id);
-        target.set_learner_only(known, false);
-        self.judge_target(m, target)
+        self.plan_with(|target| target.set_voter(learner))
     }
 
-    /// Whether a learner may become a voter now.
-    fn may_vote(&self, learner: &Member) -> bool {
-        let id = learner.raft_id;
-        learner.has_joined() && self.has_caught_up(id) && !self.waits_for_restore(id)
-    }
-
-    fn judge_promote(&self, m: &Membership, node_id: NodeId) -> Result<Verdict, Error> {
-        let known = member(m, node_id)?;
-        if m.role(known.raft_id) == Some(MemberRole::Voter) {
+    fn plan_promote(&self, known: &Member) -> Result<Verdict, Error> {
+        if self.votes(known) {
             return Ok(DONE);
         }
-        match self.judge_vote(m, known)? {
-            Verdict::Holds(progress) => self.at_first(not_caught_up(node_id, progress)),
+        match self.plan_vote(known)? {
+            Verdict::Unchanged(progress) => {
+                self.refuse_or_wait(not_caught_up(known.node_id, progress))
+            }
             other => Ok(other),
         }
     }
 
-    fn judge_demote(&self, m: &Membership, node_id: NodeId) -> Result<Verdict, Error> {
-        let known = member(m, node_id)?;
-        if m.role(known.raft_id) == Some(MemberRole::Learner) {
+    fn plan_demote(&self, known: &Member) -> Result<Verdict, Error> {
+        if !self.votes(known) {
             return Ok(record(known, Member { learner_only: true, ..known.clone() }));
         }
-        let mut target = Target::of(m);
-        target.make_learner(known.raft_id);
-        target.set_learner_only(known, true);
-        self.judge_target(m, target)
+        self.plan_with(|target| target.set_learner(known))
     }
 
     /// Removes the old member and gives its role to the new one, in one change.
-    fn judge_replace(&self, m: &Membership, old: NodeId, new: NodeId) -> Result<Verdict, Error> {
+    fn plan_replace(&self, old: NodeId, new: NodeId) -> Result<Verdict, Error> {
         if old == new {
             return refuse(format!(
                 "node {old} cannot replace itself. If its data directory is lost, start it with \
                  an empty one: it is let in again"
             ));
         }
-        let new = member(m, new)?;
-        let votes = m.role(new.raft_id) == Some(MemberRole::Voter);
-        let Some(old) = m.by_node(old) else {
-            // The replacement was probably made before. This answer gives nobody a vote.
-            return if votes {
-                Ok(DONE)
-            } else {
-                refuse(format!(
+        let new = member(self.membership, new)?;
+        let old = match self.membership.by_node(old) {
+            Some(old) => old,
+            // This is probably a retry of a replacement that has succeeded. It promotes no learner.
+            None if self.votes(new) => return Ok(DONE),
+            None => {
+                return refuse(format!(
                     "node {old} is no member, and node {} does not vote; promote makes it a voter",
                     new.node_id
-                ))
-            };
-        };
-        let mut target = Target::of(m);
-        target.remove(old.raft_id);
-        if m.role(old.raft_id) == Some(MemberRole::Voter) && !votes {
-            if !self.may_vote(new) {
-                return Ok(Verdict::Holds(self.progress(new)));
+                ));
             }
-            target.make_voter(new.raft_id);
-            target.set_learner_only(new, false);
+        };
+        let mut target = Target::of(self.membership);
+        target.remove(old.raft_id);
+        if self.votes(old) && !self.votes(new) {
+            if !may_promote(self.core, new) {
+                return Ok(Verdict::Unchanged(self.progress(new)));
+            }
+            target.set_voter(new);
         }
-        self.judge_target(m, target)
+        self.plan_target(target)
     }
 
-    fn judge_set(
-        &self,
-        m: &Membership,
-        voters: &[NodeId],
-        learners: &[NodeId],
-    ) -> Result<Verdict, Error> {
-        let mut target =
-            Target { voters: BTreeSet::new(), learners: BTreeSet::new(), ..Target::of(m) };
+    fn plan_set(&self, voters: &[NodeId], learners: &[NodeId]) -> Result<Verdict, Error> {
+        let mut target = Target::default();
         for node_id in learners {
             if voters.contains(node_id) {
                 return refuse(format!("node {node_id} is to be voter and learner; choose one"));
             }
-            let known = member(m, *node_id)?;
-            target.make_learner(known.raft_id);
-            target.set_learner_only(known, true);
+            target.set_learner(member(self.membership, *node_id)?);
         }
         for node_id in voters {
-            let known = member(m, *node_id)?;
-            let votes = m.role(known.raft_id) == Some(MemberRole::Voter);
-            if !votes && !self.may_vote(known) {
-                return self.at_first(not_caught_up(*node_id, self.progress(known)));
+            let known = member(self.membership, *node_id)?;
+            if !self.votes(known) && !may_promote(self.core, known) {
+                return self.refuse_or_wait(not_caught_up(*node_id, self.progress(known)));
             }
-            target.make_voter(known.raft_id);
-            target.set_learner_only(known, false);
+            target.set_voter(known);
         }
         target.upsert.sort_by_key(|known| known.raft_id);
         target.upsert.dedup();
-        self.judge_target(m, target)
+        self.plan_target(target)
     }
 
-    /// Checks whether the members may become `target`, and returns the entry that makes them so.
-    /// The present configuration must not be joint.
-    pub(super) fn judge_target(&self, m: &Membership, target: Target) -> Result<Verdict, Error> {
-        let conf = &m.conf_state;
+    /// Plans this change of the current members.
+    pub(super) fn plan_with(&self, change: impl FnOnce(&mut Target)) -> Result<Verdict, Error> {
+        let mut target = Target::of(self.membership);
+        change(&mut target);
+        self.plan_target(target)
+    }
+
+    /// Checks whether the members may become `target`, and returns the next step towards that.
+    fn plan_target(&self, target: Target) -> Result<Verdict, Error> {
+        let (core, conf) = (self.core, &self.membership.conf_state);
         if target.voters.is_empty() {
-            let last: Vec<NodeId> = conf.voters.iter().map(|id| self.node_of(*id)).collect();
-            return refuse(match last[..] {
-                [node] => format!(
-                    "node {node} is the last voter; a cluster without voters could never be used \
-                     again. Shut it down instead"
+            return refuse(match conf.voters[..] {
+                [last] => format!(
+                    "node {} is the last voter; a cluster without voters could never be used \
+                     again. Shut it down instead",
+                    core.node_of(last)
                 ),
                 _ => "no voters would be left; name at least one".to_owned(),
             });
@@ -385,50 +294,77 @@ impl Node {
         if target.voters != before
             && let Some(error) = self.lost_quorum(&target.voters)
         {
-            return self.at_first(error);
+            return self.refuse_or_wait(error);
         }
         let stay: Vec<RaftId> = target.voters.intersection(&before).copied().collect();
-        let leads_out = before.contains(&self.raft_id) && !stay.contains(&self.raft_id);
-        if leads_out && !stay.is_empty() {
-            return Ok(Verdict::HandOver(stay));
+        let loses_vote = before.contains(&core.raft_id()) && !stay.contains(&core.raft_id());
+        if loses_vote && !stay.is_empty() {
+            return Ok(Verdict::TransferFirst(stay));
         }
-        self.plan_target(conf, &target)
+        self.plan_entry(&target)
     }
 
-    fn plan_target(&self, conf: &ConfState, target: &Target) -> Result<Verdict, Error> {
-        let (steps, context) = (target.steps(conf), target.context());
+    /// Builds the entry, after a dry run of the change in the engine (H5).
+    fn plan_entry(&self, target: &Target) -> Result<Verdict, Error> {
+        let (steps, context) = (target.steps(&self.membership.conf_state), target.context());
+        let count = steps.len().max(context.upsert.len());
         let most = conf_change::MAX_CHANGES.min(conf_change::MAX_MEMBERS);
-        if steps.len().max(context.upsert.len()) > most {
+        if count > most {
             return refuse(format!(
-                "{} members would change at once, more than {most}; go in several steps",
-                steps.len().max(context.upsert.len())
+                "{count} members would change at once, more than {most}; go in several steps"
             ));
         }
         if steps.is_empty() {
-            let same = context.upsert.is_empty();
-            return Ok(if same { DONE } else { Verdict::Append(Plan::Record(context)) });
+            return Ok(if count == 0 { DONE } else { Verdict::Append(Plan::Record(context)) });
         }
-        let mut changer = Changer::new(self.raw.raft.prs());
+        let mut changer = Changer::new(self.core.raw.raft.prs());
         let mut change = eraftpb::ConfChangeV2::default();
-        let tried = if steps.len() == 1 {
+        let dry_run = if steps.len() == 1 {
             changer.simple(&steps)
         } else {
-            change.set_transition(ConfChangeTransition::Explicit);
+            change.set_transition(eraftpb::ConfChangeTransition::Explicit);
             changer.enter_joint(false, &steps)
         };
-        tried.map_err(|e| Error::Membership(e.to_string()))?;
+        dry_run.map_err(|e| Error::Membership(e.to_string()))?;
         change.set_changes(steps.into());
         Ok(Verdict::Append(Plan::Conf { change, context }))
     }
 
+    /// The error if no quorum of these voters would acknowledge entries.
+    fn lost_quorum(&self, voters: &BTreeSet<RaftId>) -> Option<Error> {
+        let alive = voters.iter().filter(|id| self.core.acknowledges(**id)).count();
+        let quorum = voters.len() / 2 + 1;
+        if alive >= quorum || zoo::has(Bug::QuorumIgnored) {
+            return None;
+        }
+        Some(Error::Membership(format!(
+            "this would lose the quorum: of {} voters only {alive} would be reachable and keep up \
+             with the log, and {quorum} are needed. Bring the others back first; the leader's \
+             health names them",
+            voters.len()
+        )))
+    }
+
     /// Refuses a change. A new leader waits first, because it has not heard from all members yet.
-    fn at_first(&self, error: Error) -> Result<Verdict, Error> {
-        let early = self.tick < self.led_since() + self.limits.election_tick;
-        if early { Ok(Verdict::Wait(error)) } else { Err(error) }
+    fn refuse_or_wait(&self, error: Error) -> Result<Verdict, Error> {
+        if self.core.is_new_leader() { Ok(Verdict::Wait(error)) } else { Err(error) }
+    }
+
+    fn votes(&self, member: &Member) -> bool {
+        self.membership.role(member.raft_id) == Some(MemberRole::Voter)
+    }
+
+    fn progress(&self, learner: &Member) -> Progress {
+        let (matched, last) = (self.core.matched(learner.raft_id), self.core.last_index());
+        if learner.has_joined() {
+            Progress::CatchingUp { matched, last }
+        } else {
+            Progress::Expected
+        }
     }
 }
 
-const DONE: Verdict = Verdict::Holds(Progress::Done);
+const DONE: Verdict = Verdict::Unchanged(Progress::Done);
 
 fn refuse(reason: String) -> Result<Verdict, Error> {
     Err(Error::Membership(reason))

@@ -1,102 +1,61 @@
 //! The entry that replaces the state of every Store by a backup (R27).
 //!
-//! The entry only names a file, which every member has got before. Invariants:
-//! - The leader appends the entry only if the membership is still the one whose members got the file. A later
-//!   member begins with a snapshot above the entry (H13).
-//! - The entry counts as a change of the membership. So no second entry names the same file.
-//! - A file is removed only when no entry of the durable log names it, and none can be appended that does.
+//! The entry only names a file, which every member has received beforehand. Invariants:
+//! - The leader appends the entry only if the membership is still the one that received the file. A
+//!   member that joins later starts from a snapshot above the entry (H13).
+//! - The entry counts as a membership change, so no second entry can name the same file.
+//! - A file is deleted only when no entry of the durable log names it, and no future entry can.
 
-use bytes::Bytes;
 use litemap::LiteMap;
 
-use super::super::effect::{Effect, Job};
-use super::super::event::{Again, Applied, Proposal};
-use super::super::{Node, envelope, proposals};
-use crate::error::Error;
 use crate::log::LogBatch;
-use crate::reply::Reply;
-use crate::types::{BackupId, Index, Term};
+use crate::node::core::Core;
+use crate::node::effect::{Effect, Job};
+use crate::types::{BackupId, Index};
 use crate::zoo::{self, Bug};
 
-/// See the module documentation.
+/// The backups that the log refers to.
 #[derive(Debug, Default)]
-pub(super) struct Replacements {
+pub(in crate::node) struct Replacements {
     /// The committed entries in the log that name a file.
     entries: LiteMap<Index, BackupId>,
-    /// The removal of the files for memberships below this index was ordered.
-    dropped_below: Index,
+    /// The files for memberships below this index have been queued for deletion.
+    deleted_below: Index,
 }
 
-impl Node {
-    /// Appends the entry. The caller is answered when it is committed.
-    pub(in crate::node) fn replace_state(&mut self, backup: BackupId, reply: Reply<Applied>) {
-        if !self.may_change() || self.protocol() < envelope::V2 {
-            return reply.send(Err(Error::NotLeader { leader: None }));
-        }
-        let same = self.membership.as_ref().is_some_and(|m| m.index == backup.membership);
-        if (!same && !zoo::has(Bug::BackupForOthers)) || self.is_joint() {
-            let reason = "the members changed while the backup was sent to them: restore it again";
-            return reply.send(Err(Error::Membership(reason.to_owned())));
-        }
-        if !reply.begin() {
-            return;
-        }
-        let entry = proposals::entry(envelope::replace(backup));
-        if let Err(error) = self.propose_entries(vec![entry]) {
-            return reply.send(Err(error));
-        }
-        self.await_own_change();
-        let waits = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
-        self.proposals.register(self.raw.raft.term, self.last_index(), vec![waits]);
+impl Replacements {
+    /// The index of the last such entry up to `limit`; 0 if there is none.
+    pub(in crate::node) fn last(&self, limit: Index) -> Index {
+        self.entries.keys().copied().rfind(|index| *index <= limit).unwrap_or(0)
     }
+}
 
-    /// Steps down as if a peer had sent this term. The next election gives a leader with a higher one.
-    pub(in crate::node) fn raise_term(&mut self, term: Term) {
-        if self.is_leader() && self.raw.raft.term < term {
-            self.raw.raft.become_follower(term, raft_rs::INVALID_ID);
-        }
+/// Applies the committed entry. Returns whether the membership changed.
+pub(in crate::node) fn apply(core: &mut Core, index: Index, backup: BackupId) -> bool {
+    if backup.names_a_file() {
+        core.replacements.entries.insert(index, backup);
+        core.sessions.on_replacement(index);
     }
+    let Some(m) = core.membership.as_mut().filter(|m| m.index < index) else { return false };
+    m.index = index;
+    true
+}
 
-    /// The entry is committed. Returns whether the membership changed.
-    pub(in crate::node) fn apply_replacement(&mut self, index: Index, backup: BackupId) -> bool {
-        if backup.names_a_file() {
-            self.changes.replacements.entries.insert(index, backup);
-            self.once.note_replacement(index);
-        }
-        let Some(m) = self.membership.as_mut().filter(|m| m.index < index) else { return false };
-        m.index = index;
-        true
+/// Deletes the backup files that no Store can need any more.
+pub(in crate::node) fn delete_backups(core: &mut Core) {
+    let Some(current) = core.membership.as_ref().map(|m| m.index) else { return };
+    let start =
+        if zoo::has(Bug::BackupDroppedEarly) { core.store.emitted } else { core.compacted() };
+    if core.replacements.last(start) > 0 {
+        core.replacements.entries.retain(|index, _| *index > start);
+        // The log does not report when a compaction is durable, but it writes this batch after it.
+        let batch = LogBatch { hard_state: Some(core.hard_state()), ..LogBatch::default() };
+        core.store.apply_barrier = core.persist(batch, None);
     }
-
-    /// The index of the last entry in the log that has replaced the state, up to `limit`. 0: none.
-    pub(in crate::node) fn last_replacement(&self, limit: Index) -> Index {
-        self.changes
-            .replacements
-            .entries
-            .keys()
-            .copied()
-            .rfind(|index| *index <= limit)
-            .unwrap_or(0)
-    }
-
-    /// Removes the files that no Store can be given any more.
-    pub(in crate::node) fn drop_backups(&mut self) {
-        let Some(present) = self.membership.as_ref().map(|m| m.index) else { return };
-        let begin = match zoo::has(Bug::BackupDroppedEarly) {
-            true => self.emitted,
-            false => self.cache().compacted().index,
-        };
-        if self.last_replacement(begin) > 0 {
-            self.changes.replacements.entries.retain(|index, _| *index > begin);
-            // The log does not report a compaction, but it writes this batch after it.
-            let hard_state = Some(self.hard_state());
-            self.gate = self.persist_own(LogBatch { hard_state, ..LogBatch::default() }, None);
-        }
-        let known = &mut self.changes.replacements;
-        let below = known.entries.values().next().map_or(present, |backup| backup.membership);
-        if below > known.dropped_below && self.emitted >= present {
-            known.dropped_below = below;
-            self.fifo(Effect::Store(Job::DropBackups { below }));
-        }
+    let known = &mut core.replacements;
+    let below = known.entries.values().next().map_or(current, |backup| backup.membership);
+    if below > known.deleted_below && core.store.emitted >= current {
+        known.deleted_below = below;
+        core.queue_for_store(Effect::Store(Job::DropBackups { below }));
     }
 }

@@ -14,6 +14,7 @@ use super::super::event::{Again, Applied, Proposal};
 use crate::error::Error;
 use crate::pb;
 use crate::reply::Reply;
+use crate::types::RaftId;
 use crate::types::sessions::{Sender, SessionId, Sessions};
 
 /// See the module documentation.
@@ -34,6 +35,11 @@ impl Own {
     pub(in crate::node) fn new(session: SessionId) -> Self {
         let (open, appended) = (BTreeMap::new(), BTreeSet::new());
         Self { session, next: 1, open, appended, ended: false }
+    }
+
+    /// The raft id of this node.
+    pub(in crate::node) fn origin(&self) -> RaftId {
+        self.session.origin
     }
 
     /// Gives a command that may be sent again a number.
@@ -66,7 +72,7 @@ impl Own {
     }
 
     /// Commands that go to another leader: numbers them, and keeps a way back to each caller.
-    pub(super) fn send_away(&mut self, proposals: &mut [Proposal]) {
+    pub(super) fn forward(&mut self, proposals: &mut [Proposal]) {
         let sender = Arc::new(self.sender());
         for proposal in proposals {
             self.number(proposal);
@@ -84,7 +90,7 @@ impl Own {
     }
 
     /// The leader's answer to a command did not come, or it was refused. Returns it if it is to be sent again.
-    pub(super) fn take_back(&mut self, mut proposal: Proposal) -> Option<Proposal> {
+    pub(super) fn requeue(&mut self, mut proposal: Proposal) -> Option<Proposal> {
         let Some(number) = self.number_of(&proposal) else { return Some(proposal) };
         if !proposal.reply.is_in_doubt() {
             self.open.remove(&number);
@@ -127,8 +133,8 @@ impl Own {
     }
 
     /// A snapshot has brought these sessions. The own Store will not apply what they hold.
-    pub(in crate::node) fn adopt(&mut self, sessions: &Sessions) {
-        self.check(sessions);
+    pub(super) fn on_snapshot(&mut self, sessions: &Sessions) {
+        self.detect_newer_start(sessions);
         let held = |number: &u64| sessions.has(self.session, *number);
         let numbers: Vec<u64> = self.open.keys().copied().filter(held).collect();
         for number in numbers {
@@ -152,10 +158,10 @@ impl Own {
     }
 
     /// The caller of a command in an entry that another node has appended. Most have their answer.
-    pub(in crate::node) fn caller(&mut self, run: &pb::Run, place: usize) -> Reply<Applied> {
+    pub(in crate::node) fn take_reply(&mut self, run: &pb::Run, offset: usize) -> Reply<Applied> {
         let SessionId { origin, start, token } = self.session;
         let own = (run.origin, run.start, run.token) == (origin, start, token);
-        let number = run.first.saturating_add(place as u64);
+        let number = run.first.saturating_add(offset as u64);
         let reply = if own { self.open.remove(&number) } else { None };
         reply.filter(|reply| !reply.is_closed()).unwrap_or_else(Reply::to_nobody)
     }
@@ -178,7 +184,7 @@ impl Own {
     }
 
     /// Looks whether another start of this node was noted.
-    pub(in crate::node) fn check(&mut self, sessions: &Sessions) {
+    pub(in crate::node) fn detect_newer_start(&mut self, sessions: &Sessions) {
         self.ended |= sessions.has_ended(self.session);
     }
 }

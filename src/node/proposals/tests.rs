@@ -63,7 +63,7 @@ fn a_command_with_a_key_waits_until_every_member_knows_keys() {
         p.push(Proposal { keyed: true, again: Again::Allowed, ..plain(r) });
         match leads {
             true => assert!(p.pack(usize::MAX, 1, 0).is_empty()),
-            false => assert!(p.send_away(false).is_empty()),
+            false => assert!(p.take_for_leader(false).is_empty()),
         }
         assert!(!p.has_queued());
         p.sweep();
@@ -99,7 +99,7 @@ fn r14_only_an_applied_entry_decides() {
     assert!(matches!(answer(wa), Err(Error::Dropped)));
     mine.into_iter().for_each(|p| p.reply.send(Ok(Applied { index: 7, data: vec![1] })));
     assert_eq!(answer(wb).unwrap().data, [1]);
-    p.covered(Position { index: 9, term: 4 }, &Sessions::default());
+    p.on_snapshot(Position { index: 9, term: 4 }, &Sessions::default());
     assert!(answer(wc).unwrap_err().outcome_unknown());
 }
 
@@ -116,7 +116,7 @@ fn r14_an_applied_entry_of_a_later_term_decides_what_is_above_it() {
     assert!(p.decide(5, 7).is_empty());
     assert!(matches!(answer(waiters.remove(0)), Err(Error::Dropped)), "of an earlier term");
     assert_eq!(p.overdue(Index::MAX), 3, "what may still be committed waits");
-    p.covered(Position { index: 8, term: 6 }, &Sessions::default());
+    p.on_snapshot(Position { index: 8, term: 6 }, &Sessions::default());
     assert!(matches!(answer(waiters.remove(0)), Err(Error::Dropped)));
     assert!(matches!(answer(waiters.remove(1)), Err(Error::Dropped)));
     assert_eq!(p.decide(6, 20).len(), 1);

@@ -1,87 +1,80 @@
-//! Compacts the log behind a Store that makes its own state durable, without a copy of it (R26).
+//! Checkpoints: log compaction without a snapshot file, for a Store that is durable itself (R26).
 //!
-//! Where another Store is captured, this one is *synced*. The log then gets a snapshot record that has no file.
-//! A file is written only for a peer or a caller, and the next sync removes it. Invariants:
-//! - The record is written after the Store has reported the sync.
-//! - Log and files are removed only after the record is durable.
+//! Such a Store syncs its own state, and the log gets a snapshot record that has no file. A file is
+//! written only for a peer or a caller, and the next checkpoint deletes it. Invariants:
+//! - The record is written only after the Store has reported the sync.
+//! - The log is compacted and files are deleted only after the record is durable.
 
-use crate::log::{LogBatch, SnapshotRecord};
-use crate::node::Node;
-use crate::node::envelope::V2;
+use super::{Snapshots, pins, record};
+use crate::node::core::Core;
 use crate::types::{Index, Position};
 
-/// How long a file stays after its last use, in election timeouts. Longer than the pause between two transfers.
+/// How long a snapshot file is kept after its last use, in election timeouts. This exceeds the
+/// backoff between two transfers.
 const KEEP_TIMEOUTS: u64 = 6;
 
-/// See the module documentation.
+/// The state of the latest checkpoint.
 #[derive(Debug, Default)]
-pub(in crate::node) struct Syncing {
-    /// The Store is durable, and has not declined a sync.
-    possible: bool,
-    /// Whether the Store was last asked for a sync, and not for a view.
-    pub(in crate::node) was_last: bool,
-    /// The file of the newest snapshot stays until this tick.
+pub(super) struct Checkpoint {
+    /// Whether the last request to the Store was for a checkpoint rather than a snapshot.
+    pub(super) was_last: bool,
+    /// The file of the newest snapshot is kept until this tick.
     keep_until: u64,
-    /// The number of the batch that records a sync, and the index of the sync.
+    /// The number of the batch that records a checkpoint, and the index of the checkpoint.
     recording: Option<(u64, Index)>,
 }
 
-impl Syncing {
-    pub(in crate::node) fn new(store_is_durable: bool) -> Self {
-        Self { possible: store_is_durable, ..Self::default() }
+impl Checkpoint {
+    /// A peer or a caller uses the file of the newest snapshot, or is about to.
+    pub(super) fn keep_file(&mut self, core: &Core) {
+        self.keep_until = core.after_timeouts(KEEP_TIMEOUTS);
+    }
+
+    /// Whether a checkpoint would delete a file that is still useful. Once the log above the file
+    /// is larger than the file, a new snapshot is cheaper.
+    pub(super) fn is_file_in_use(&self, core: &Core) -> bool {
+        let Some(meta) = core.cache().snapshot_meta() else { return false };
+        let limit = core.limits.snapshot_bytes.max(meta.size);
+        let is_cheaper = core.bytes_emitted_after(meta.position.index) <= limit;
+        pins::files(core).next().is_some() || (core.tick < self.keep_until && is_cheaper)
     }
 }
 
-impl Node {
-    /// Whether the Store is asked for a sync in place of a periodic snapshot. Release 0.1 needs the file.
-    pub(in crate::node) fn may_sync(&self) -> bool {
-        self.snapshots.syncing.possible && self.protocol() >= V2
+impl Snapshots {
+    /// The Store cannot sync, so it gets snapshots from now on. The declined one is still due.
+    pub(in crate::node) fn on_checkpoint_declined(&mut self, core: &mut Core) {
+        core.store.syncs = false;
+        (self.capturing, self.schedule.pressure_after) = (false, 0);
     }
 
-    /// A peer or a caller uses the file of the newest snapshot, or is about to.
-    pub(in crate::node) fn use_file(&mut self) {
-        self.snapshots.syncing.keep_until = self.tick + KEEP_TIMEOUTS * self.limits.election_tick;
-    }
-
-    /// Whether a sync would remove a file that is still of use. If the log above it is larger, a new one costs less.
-    pub(in crate::node) fn keeps_file(&self) -> bool {
-        let Some(meta) = self.cache().snapshot_meta() else { return false };
-        let most = self.limits.snapshot_bytes.max(meta.size);
-        let pays = self.cache().bytes_between(meta.position.index, self.emitted) <= most;
-        let used = self.tick < self.snapshots.syncing.keep_until;
-        self.pinned().is_some() || (used && pays)
-    }
-
-    /// The Store does not sync, so it is captured from now on.
-    pub(in crate::node) fn sync_declined(&mut self) {
-        self.snapshots.syncing.possible = false;
-        self.snapshots.ask_again();
-    }
-
-    /// The Store holds everything up to this position on its disk.
-    pub(in crate::node) fn on_synced(&mut self, position: Position) {
-        if position.index < self.snapshots.newest() {
-            // The record of an incoming snapshot must stay the newest one.
-            return self.capture_ended();
+    /// The Store has made everything up to this position durable.
+    pub(in crate::node) fn on_checkpoint(&mut self, core: &mut Core, position: Position) {
+        if position.index < self.newest {
+            // The record of a snapshot from the leader must remain the newest one.
+            self.capturing = false;
+        } else {
+            self.checkpoint.recording =
+                Some((core.persist(record(position), None), position.index));
         }
-        let record = SnapshotRecord { position, installing: false };
-        let batch = LogBatch { snapshot: Some(record), ..LogBatch::default() };
-        let number = self.persist_own(batch, None);
-        self.snapshots.syncing.recording = Some((number, position.index));
     }
 
-    /// If the record of a sync is durable now, the sync takes the place of the newest snapshot.
-    pub(in crate::node) fn finish_sync(&mut self) {
-        let durable = self.pipeline.durable();
-        let recorded = self.snapshots.syncing.recording.take_if(|(number, _)| *number <= durable);
+    /// Once the record of a checkpoint is durable, the checkpoint replaces the newest snapshot.
+    pub(in crate::node) fn finish_checkpoint(&mut self, core: &mut Core) {
+        let durable = core.pipeline.durable();
+        let recorded = self.checkpoint.recording.take_if(|(number, _)| *number <= durable);
         let Some((_, index)) = recorded else { return };
-        self.capture_ended();
-        // A snapshot may have come meanwhile, or a transfer may have begun.
-        if index >= self.snapshots.newest() && !self.keeps_file() {
-            self.snapshots.synced(index, self.tick);
-            self.snapshots.recorded = true;
-            self.raw.mut_store().forget_snapshot();
-            self.status_changed = true;
+        self.capturing = false;
+        // A snapshot may have arrived meanwhile, or a transfer may have begun.
+        if index < self.newest || self.checkpoint.is_file_in_use(core) {
+            return;
         }
+        self.advance(index, 0);
+        // If a snapshot has just failed, the status keeps reporting why.
+        if core.tick >= self.schedule.retry_after {
+            self.failure.clear();
+        }
+        self.compaction_due = true;
+        core.raw.mut_store().forget_snapshot();
+        core.status_changed = true;
     }
 }

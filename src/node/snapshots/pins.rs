@@ -1,201 +1,187 @@
-//! Keeps a snapshot and the log above it for a peer that has received a part of it (R24).
+//! Pins a snapshot and the log above it for a peer that has received a part of it (R24).
 //!
-//! The peer can resume only the same file, and needs the log above it afterwards. So the leader *pins* the
-//! snapshot: it offers the peer this one even if there is a newer one. A pin ends when one of these holds:
-//! - The peer has the snapshot, and the entries that were committed during the transfer. If the log is unloaded, the
-//!   peer must also have restored it, and have come near the end of the log.
-//! - The log above the snapshot is larger than the snapshot. Then a new snapshot costs less.
-//! - That log is larger than `Config::max_apply_lag`, or [`UNLOADED`] times as much if it is not in memory (R28).
-//! - Nothing is being sent to the peer, no transfer has come further for [`RESUME_WITHIN`], and the peer is silent
+//! The peer can resume only the same file, and needs the log above it afterwards. So the leader
+//! keeps offering the pinned snapshot even if there is a newer one. A pin is released when:
+//! - The peer has the snapshot and the entries that were committed during the transfer. With log
+//!   eviction, the peer must also have restored it and be close to the end of the log.
+//! - The log above the snapshot is larger than the snapshot, so that a new one is cheaper.
+//! - That log is larger than `Config::max_apply_lag`, or [`EVICTED_FACTOR`] times that with log
+//!   eviction (R28).
+//! - No transfer is running, none has made progress for [`RESUME_WITHIN`], and the peer is silent
 //!   or lacks the snapshot.
-//! - The file is unreadable, the disk will soon lack room for the next snapshot, the peer was removed, or
-//!   this node does not lead.
+//! - The file is unreadable, the disk would lack space for the next snapshot, the peer was removed,
+//!   or this node no longer leads.
 
 use std::time::Duration;
 
-use crate::log::Room;
-use crate::node::Node;
-use crate::node::event::Transferred;
+use super::Snapshots;
+use crate::node::core::Core;
 use crate::types::{Index, RaftId};
 
-/// How long both ends wait for a transfer that broke off. After that, the next one begins at the first byte.
+/// How long both ends wait for an interrupted transfer to resume. After that it starts over.
 pub(crate) const RESUME_WITHIN: Duration = Duration::from_secs(300);
 
-/// A log that is unloaded still has a limit, because a start reads all of it into memory.
-const UNLOADED: u64 = 4;
+/// An evicted log is still limited, because all of it is read into memory at startup.
+const EVICTED_FACTOR: u64 = 4;
 
-/// How long a pin keeps a leader from following the weights of the members.
-const STAY_AT_MOST: Duration = Duration::from_secs(3600);
+/// How long a pin may delay a leadership transfer by weight.
+const MAX_TRANSFER_DELAY: Duration = Duration::from_secs(3600);
 
 /// A snapshot that is pinned for a peer.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::node) struct Pin {
     index: Index,
     size: u64,
-    /// The pin has served when the peer holds the log up to here.
+    /// The pin is no longer needed once the peer has the log up to this index.
     goal: Index,
     /// The percentage that the last transfer has reached.
     percent: u8,
-    /// The tick at which that was.
-    since: u64,
-    /// The tick at which the pin was made.
-    began: u64,
-    /// The peer has restored the snapshot. The pin keeps only the log now, and `index` follows the peer (R28).
+    /// The tick of the last progress.
+    progressed: u64,
+    /// The tick at which the pin was created.
+    created: u64,
+    /// The peer has restored the snapshot. The pin now keeps only the log, and `index` follows the
+    /// peer's applied index (R28).
     restored: bool,
 }
 
-impl Node {
-    /// The index of the oldest snapshot that is pinned.
-    pub(in crate::node) fn pinned(&self) -> Option<Index> {
-        self.pinned_files().min()
+impl Pin {
+    /// How many bytes of log this pin may keep.
+    fn max_log_bytes(&self, core: &Core) -> u64 {
+        let factor = if core.eviction_window().is_some() { EVICTED_FACTOR } else { 1 };
+        self.size.min(core.limits.max_apply_lag.saturating_mul(factor))
     }
 
-    /// The indices of the snapshots that are pinned.
-    pub(in crate::node) fn pinned_files(&self) -> impl Iterator<Item = Index> {
-        self.snapshots.pins.values().filter(|pin| !pin.restored).map(|pin| pin.index)
-    }
-
-    /// The pins keep the log above this index.
-    pub(in crate::node) fn pinned_log(&self) -> Option<Index> {
-        self.snapshots.pins.values().map(|pin| pin.index).min()
-    }
-
-    /// Whether this node should go on leading, because the next leader would send a snapshot all over again. A peer that
-    /// refuses each transfer at its first chunk has nothing to lose.
-    pub(in crate::node) fn stays_for_transfer(&self) -> bool {
-        self.snapshots.pins.iter().any(|(to, pin)| {
-            pin.percent > 0 && self.is_heard(*to) && self.time_since(pin.began) < STAY_AT_MOST
-        })
-    }
-
-    pub(in crate::node) fn time_since(&self, tick: u64) -> Duration {
-        self.limits.heartbeat.saturating_mul(u32::try_from(self.tick - tick).unwrap_or(u32::MAX))
-    }
-
-    /// A transfer of the snapshot at `index` has come so far.
-    pub(in crate::node) fn pin(&mut self, to: RaftId, index: Index, percent: u8) {
-        let since = self.tick;
-        if let Some(pin) =
-            self.snapshots.pins.get_mut(&to).filter(|pin| pin.index == index && !pin.restored)
-        {
-            if percent != pin.percent {
-                (pin.percent, pin.since) = (percent, since);
-            }
-            return;
-        }
-        // Only the newest can be pinned: the removal of an older one may have been ordered.
-        let newest = self.cache().snapshot_meta().filter(|m| m.position.index == index);
-        let Some(size) = newest.map(|meta| meta.size) else { return };
-        self.snapshots.pins.insert(
-            to,
-            Pin { index, size, goal: index, percent, since, began: since, restored: false },
-        );
-        self.raw.mut_store().pin_snapshot(to);
-    }
-
-    /// A transfer to a peer has ended.
-    pub(in crate::node) fn settle_pin(&mut self, to: RaftId, how: Transferred) {
-        let Some(pin) = self.snapshots.pins.get_mut(&to) else { return };
-        match how {
-            Transferred::Arrived => (pin.goal, pin.since) = (self.emitted, self.tick),
-            Transferred::Broken => {}
-            Transferred::Unreadable(_) => self.unpin(to),
-        }
-    }
-
-    /// Ends the pins that serve no more.
-    pub(in crate::node) fn review_pins(&mut self) {
-        for to in self.snapshots.pins.keys().copied().collect::<Vec<_>>() {
-            self.follow_peer(to);
-            if self.snapshots.pins.get(&to).is_some_and(|pin| !self.pin_serves(to, pin)) {
-                self.unpin(to);
-            }
-        }
-    }
-
-    /// Moves a pin along with its peer, until the entries that a compaction leaves are enough for the peer.
-    fn follow_peer(&mut self, to: RaftId) {
-        let Some(matched) = self.window().and(self.raw.raft.prs().get(to)).map(|p| p.matched)
-        else {
-            return;
-        };
-        let is_far = self.emitted.saturating_sub(matched) > self.limits.snapshot_trailing_entries
-            || self.cache().bytes_between(matched, self.emitted)
-                > self.limits.snapshot_trailing_bytes
-            || self.holds_back(to);
-        let applied =
-            self.applied_by(to).filter(|_| !self.snapshots.sends_to(to)).unwrap_or(0).min(matched);
-        let Some(pin) = self.snapshots.pins.get_mut(&to) else { return };
-        if is_far {
-            pin.goal = self.emitted;
-        }
-        if applied >= pin.index {
-            (pin.index, pin.restored) = (applied, true);
-            self.raw.mut_store().unpin_snapshot(to);
-        }
-    }
-
-    /// Whether this leader sends a learner no entries, because they would only wait in its memory for its Store
-    /// (R28). A voter always gets them, because a majority may need it. So does a learner whose pin could soon end.
-    pub(in crate::node) fn holds_back(&self, to: RaftId) -> bool {
-        let (Some(pin), Some(window)) = (self.snapshots.pins.get(&to), self.window()) else {
-            return false;
-        };
-        let is_learner =
-            self.membership.as_ref().is_some_and(|m| m.conf_state.learners.contains(&to));
-        let matched = self.raw.raft.prs().get(to).map_or(0, |p| p.matched.min(self.emitted));
-        let cache = self.cache();
-        let waiting = self
-            .applied_by(to)
-            .map_or(0, |applied| cache.bytes_between(applied.max(pin.index), matched));
-        is_learner
-            && waiting > window
-            && cache.bytes_between(pin.index, self.emitted) <= self.most_kept(pin) / 2
-    }
-
-    /// Whether a peer is known to restore its pinned snapshot still, and this leader can keep the log for it on disk.
-    /// Such a learner is not promoted yet, because it would then be sent everything.
-    pub(in crate::node) fn waits_for_restore(&self, to: RaftId) -> bool {
-        let Some(pin) = self.snapshots.pins.get(&to) else { return false };
-        !pin.restored
-            && self.window().is_some()
-            && self.applied_by(to).is_some_and(|applied| applied < pin.index)
-    }
-
-    /// How many bytes of log a pin may keep.
-    fn most_kept(&self, pin: &Pin) -> u64 {
-        let times = if self.window().is_some() { UNLOADED } else { 1 };
-        pin.size.min(self.limits.max_apply_lag.saturating_mul(times))
-    }
-
-    fn pin_serves(&self, to: RaftId, pin: &Pin) -> bool {
-        let Some(progress) = self.raw.raft.prs().get(to) else { return false };
-        let recent = self.time_since(pin.since) < RESUME_WITHIN;
+    fn is_needed(&self, core: &Core, to: RaftId) -> bool {
+        let Some(progress) = core.progress(to) else { return false };
+        let recent = core.time_since(self.progressed) < RESUME_WITHIN;
         // A Store can take much longer to restore a snapshot than the transfer took.
-        let restores = progress.matched >= pin.index && self.is_heard(to);
-        let needs =
-            progress.matched < pin.goal || self.waits_for_restore(to) || self.holds_back(to);
-        let behind = (recent || restores) && needs;
-        let kept = self.cache().bytes_between(pin.index, self.emitted);
-        let pays = kept <= self.most_kept(pin) && pin.index >= self.cache().gone_through();
-        // If the log took the room of the next snapshot, it could never be compacted.
-        let next = if self.may_sync() { 0 } else { pin.size };
-        let needed = next.saturating_add(kept).saturating_add(self.room.reserve);
-        let roomy = self.room == Room::default() || self.room.free > needed;
-        (self.snapshots.sends_to(to) || behind) && pays && roomy && self.is_leader()
+        let restores = progress.matched >= self.index && core.is_active(to);
+        let behind =
+            progress.matched < self.goal || is_restoring(core, to) || withholds_entries(core, to);
+        let in_use = core.peers[to].transfer.is_some() || ((recent || restores) && behind);
+        let kept = core.bytes_emitted_after(self.index);
+        let is_cheaper =
+            kept <= self.max_log_bytes(core) && self.index >= core.cache().gone_through();
+        // If the log took the space for the next snapshot, it could never be compacted.
+        let next = if core.uses_checkpoints() { 0 } else { self.size };
+        let needed = next.saturating_add(kept).saturating_add(core.disk.space.reserve);
+        let fits = core.disk.free().is_none_or(|free| free > needed);
+        in_use && is_cheaper && fits && core.is_leader()
+    }
+}
+
+fn all(core: &Core) -> impl Iterator<Item = (RaftId, Pin)> {
+    core.peers.iter().filter_map(|(id, peer)| Some((id, peer.pin?)))
+}
+
+/// The indices of the pinned snapshot files.
+pub(in crate::node) fn files(core: &Core) -> impl Iterator<Item = Index> {
+    all(core).filter(|(_, pin)| !pin.restored).map(|(_, pin)| pin.index)
+}
+
+/// The index above which the pins keep the log.
+pub(in crate::node) fn log_start(core: &Core) -> Option<Index> {
+    all(core).map(|(_, pin)| pin.index).min()
+}
+
+/// Whether a leadership transfer would make a peer receive its snapshot all over again. A peer that
+/// rejects every transfer at the first chunk has nothing to lose.
+pub(in crate::node) fn must_keep_leading(core: &Core) -> bool {
+    all(core).any(|(to, pin)| {
+        pin.percent > 0 && core.is_active(to) && core.time_since(pin.created) < MAX_TRANSFER_DELAY
+    })
+}
+
+/// Whether this leader withholds entries from a learner, where they would only pile up in memory
+/// until its Store is ready (R28). A voter always gets them, because a quorum may need it. So does
+/// a learner whose pin is close to its limit.
+pub(in crate::node) fn withholds_entries(core: &Core, to: RaftId) -> bool {
+    let (Some(pin), Some(window)) = (core.peers[to].pin, core.eviction_window()) else {
+        return false;
+    };
+    let is_learner = core.membership.as_ref().is_some_and(|m| m.conf_state.learners.contains(&to));
+    let matched = core.matched(to).min(core.store.emitted);
+    let unapplied = |applied: Index| core.cache().bytes_between(applied.max(pin.index), matched);
+    is_learner
+        && core.applied_by(to).map_or(0, unapplied) > window
+        && core.bytes_emitted_after(pin.index) <= pin.max_log_bytes(core) / 2
+}
+
+/// Whether a peer is still restoring its pinned snapshot while this leader keeps the log for it on
+/// disk. Such a learner is not promoted yet, because a voter is sent all entries.
+pub(in crate::node) fn is_restoring(core: &Core, to: RaftId) -> bool {
+    let Some(pin) = core.peers[to].pin else { return false };
+    !pin.restored
+        && core.eviction_window().is_some()
+        && core.applied_by(to).is_some_and(|applied| applied < pin.index)
+}
+
+/// Creates or refreshes the pin, because a transfer of the snapshot at `index` has made progress.
+pub(in crate::node) fn pin(core: &mut Core, to: RaftId, index: Index, percent: u8) {
+    let now = core.tick;
+    // Only the newest snapshot can be pinned, because an older one may already be being deleted.
+    let newest = core.cache().snapshot_meta().filter(|m| m.position.index == index).map(|m| m.size);
+    let slot = &mut core.peers.entry(to).pin;
+    if let Some(pin) = slot.as_mut().filter(|pin| pin.index == index && !pin.restored) {
+        if percent != pin.percent {
+            (pin.percent, pin.progressed) = (percent, now);
+        }
+    } else if let Some(size) = newest {
+        let (goal, restored) = (index, false);
+        *slot = Some(Pin { index, size, goal, percent, progressed: now, created: now, restored });
+        core.raw.mut_store().pin_snapshot(to);
+    }
+}
+
+/// The peer has the snapshot, and now needs the entries that were committed meanwhile.
+pub(super) fn on_arrived(core: &mut Core, to: RaftId) {
+    if let Some(pin) = &mut core.peers.entry(to).pin {
+        (pin.goal, pin.progressed) = (core.store.emitted, core.tick);
+    }
+}
+
+/// With log eviction, advances a pin with its peer until the trailing entries suffice for the peer.
+fn follow_peer(core: &mut Core, to: RaftId) {
+    let Some(progress) = core.eviction_window().and(core.progress(to)) else { return };
+    let (matched, emitted) = (progress.matched, core.store.emitted);
+    let is_far = emitted.saturating_sub(matched) > core.limits.snapshot_trailing_entries
+        || core.bytes_emitted_after(matched) > core.limits.snapshot_trailing_bytes
+        || withholds_entries(core, to);
+    let applied = core.applied_by(to).filter(|_| core.peers[to].transfer.is_none());
+    let applied = applied.unwrap_or(0).min(matched);
+    let Some(pin) = &mut core.peers.entry(to).pin else { return };
+    if is_far {
+        pin.goal = emitted;
+    }
+    if applied >= pin.index {
+        (pin.index, pin.restored) = (applied, true);
+        core.raw.mut_store().unpin_snapshot(to);
+    }
+}
+
+impl Snapshots {
+    /// Releases the pins that are no longer needed.
+    pub(super) fn review_pins(&mut self, core: &mut Core) {
+        for to in all(core).map(|(to, _)| to).collect::<Vec<_>>() {
+            follow_peer(core, to);
+            if core.peers[to].pin.is_some_and(|pin| !pin.is_needed(core, to)) {
+                self.unpin(core, to);
+            }
+        }
     }
 
-    fn unpin(&mut self, to: RaftId) {
-        let Some(pin) = self.snapshots.pins.remove(&to) else { return };
-        let (kept, most) =
-            (self.cache().bytes_between(pin.index, self.emitted), self.most_kept(&pin));
-        if self.is_leader() && kept > most && most < pin.size {
-            slog::warn!(self.logger, "so much was written during a transfer that the peer may need another snapshot: if that \
-                happens, raise Config::max_apply_lag"; "peer" => self.node_of(to));
+    pub(super) fn unpin(&mut self, core: &mut Core, to: RaftId) {
+        let Some(pin) = core.peers.entry(to).pin.take() else { return };
+        let limit = pin.max_log_bytes(core);
+        if core.is_leader() && core.bytes_emitted_after(pin.index) > limit && limit < pin.size {
+            slog::warn!(core.logger, "so much was written during a transfer that the peer may need \
+                another snapshot: if that happens, raise Config::max_apply_lag";
+                "peer" => core.node_of(to));
         }
-        // The pin may have held a compaction back.
-        let has_newer = pin.index < self.snapshots.newest() && !self.cache().snapshot_is_lost();
-        self.snapshots.recorded |= has_newer && self.is_leader();
-        self.raw.mut_store().unpin_snapshot(to);
+        // The pin may have delayed a log compaction.
+        let has_newer = pin.index < self.newest && !core.cache().snapshot_is_lost();
+        self.compaction_due |= has_newer && core.is_leader();
+        core.raw.mut_store().unpin_snapshot(to);
     }
 }

@@ -14,7 +14,7 @@ fn elected(clocks: &[u64]) -> Cluster {
     let mut c = Cluster::new(1);
     c.found(clocks.len() as u64, false);
     set_clocks(&mut c, clocks);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.drive(1);
     c.stabilize();
     c
@@ -30,7 +30,7 @@ fn time_after_a_command(c: &mut Cluster) -> u64 {
     c.drive(1);
     c.stabilize();
     assert!(matches!(c.answers()[..], [(_, Ok(_))]), "the command waits");
-    c.node(1).once.sessions().time()
+    c.node(1).core.sessions.current().time()
 }
 
 fn health(c: &mut Cluster, id: NodeId) -> (Level, String) {
@@ -87,7 +87,7 @@ fn r29_a_time_that_has_jumped_is_reported_and_can_be_set_back() {
     c.start(3).expect("it starts");
     c.node(3).set_clock(NOW);
     c.tick_all(5);
-    assert_eq!([1, 2, 3].map(|id| c.node(id).once.sessions().time()), [NOW; 3]);
+    assert_eq!([1, 2, 3].map(|id| c.node(id).core.sessions.current().time()), [NOW; 3]);
     assert_eq!(health(&mut c, 2).0, Level::Healthy);
 }
 
@@ -103,5 +103,5 @@ fn r29_the_time_is_not_set_back_to_a_clock_that_no_quorum_shares() {
     assert!(
         matches!(waiter.answer(), Some(Err(e)) if e.to_string().contains("correct the clocks"))
     );
-    assert_eq!(c.node(1).once.sessions().time(), NOW);
+    assert_eq!(c.node(1).core.sessions.current().time(), NOW);
 }

@@ -8,18 +8,18 @@ use crate::types::Index;
 fn on_a_copy(store_is_durable: bool) -> (Cluster, Index) {
     let mut c = Cluster::new(1);
     c.found(3, store_is_durable);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.drive(1);
     c.stabilize();
     c.cut.extend([(1, 2), (2, 1), (1, 3), (3, 1)]);
     c.propose(1, "replaced");
     c.drive(1);
     c.stabilize();
-    let (copy, replaced) = (c.at(1).disk.clone(), c.node(1).last_index());
+    let (copy, replaced) = (c.at(1).disk.clone(), c.node(1).core.last_index());
     c.tick_all(60);
     c.cut.clear();
     c.tick_all(10);
-    assert_eq!((c.node(1).emitted, c.node(1).is_leader()), (replaced, false));
+    assert_eq!((c.node(1).core.store.emitted, c.node(1).is_leader()), (replaced, false));
 
     c.crash(1);
     c.at(1).disk = copy;
@@ -30,7 +30,7 @@ fn on_a_copy(store_is_durable: bool) -> (Cluster, Index) {
 
 /// Why node 1 has stopped after the next write.
 fn end_after_a_write(mut c: Cluster) -> String {
-    let leader = c.node(1).raw.raft.leader_id;
+    let leader = c.node(1).core.raw.raft.leader_id;
     c.propose(leader, "next");
     c.drive(leader);
     c.tick_all(5);
@@ -40,7 +40,7 @@ fn end_after_a_write(mut c: Cluster) -> String {
 #[test]
 fn h10_a_heartbeat_commits_no_entry_that_may_have_been_replaced() {
     let (mut c, replaced) = on_a_copy(false);
-    assert!(c.node(1).emitted < replaced);
+    assert!(c.node(1).core.store.emitted < replaced);
     assert!(end_after_a_write(c).contains("its log holds other entries"));
 }
 

@@ -3,6 +3,7 @@
 use super::cluster::{Cluster, addr, incarnation};
 use super::snapshots::next_sent;
 use crate::node::event::{Change, Event};
+use crate::node::snapshots::pins;
 use crate::types::{Index, NodeId};
 
 const WINDOW: u64 = 300;
@@ -19,7 +20,7 @@ fn write(c: &mut Cluster, command: &str, count: usize) {
 }
 
 fn in_memory(c: &mut Cluster, id: NodeId) -> u64 {
-    let cache = c.node(id).cache();
+    let cache = c.node(id).core.cache();
     cache.bytes_between(cache.unloaded_through(), cache.last())
 }
 
@@ -30,7 +31,7 @@ fn restoring() -> (Cluster, Index) {
     (c.config.max_size_per_msg, c.window) = (100, Some(WINDOW));
     c.found(3, true);
     (1..=3).for_each(|id| c.at(id).store.syncs = true);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.tick_all(3);
     write(&mut c, &"a".repeat(1000), WRITES.0);
     let incarnation = incarnation(4, 0);
@@ -52,13 +53,15 @@ fn restoring() -> (Cluster, Index) {
 /// Lets the learner go on under load. Returns the index of the last snapshot that it has got.
 fn catch_up(c: &mut Cluster) -> Index {
     c.at(4).store_held = false;
-    c.node(4).limits.snapshot_entries = u64::MAX;
+    c.node(4).core.limits.snapshot_entries = u64::MAX;
     write(c, "c", 30);
     c.tick_all(200);
     assert_eq!(c.at(4).store.state.len(), WRITES.0 + WRITES.1 + 30);
-    assert!(c.node(1).voters().contains(&4) && c.node(1).pinned_log().is_none());
-    assert_eq!(c.node(1).cache().reloaded(), []);
-    c.node(4).store_floor
+    assert!(
+        c.node(1).core.incoming_voters().contains(&4) && pins::log_start(&c.node(1).core).is_none()
+    );
+    assert_eq!(c.node(1).core.cache().reloaded(), []);
+    c.node(4).core.store.floor
 }
 
 #[test]
@@ -90,7 +93,7 @@ fn r28_a_read_that_fails_is_repeated_for_a_while() {
 #[test]
 fn r28_a_learner_catches_up_under_the_next_leader() {
     let (mut c, _) = restoring();
-    c.node(1).raw.transfer_leader(2);
+    c.node(1).core.raw.transfer_leader(2);
     c.tick_all(3);
     assert_eq!(c.leader(), Some(2));
     catch_up(&mut c);

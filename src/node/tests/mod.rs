@@ -21,6 +21,7 @@ mod clocks;
 mod cluster;
 mod copies;
 mod disk;
+mod invariants;
 mod log_eviction;
 mod probe_throttle;
 mod repeats;
@@ -174,13 +175,13 @@ fn h6_a_batch_of_our_own_may_carry_the_new_term() {
         c.propose(1, command);
         c.drive(1);
     }
-    let term = c.node(1).raw.raft.term;
-    c.node(1).raw.raft.become_follower(term, 0);
+    let term = c.node(1).core.raw.raft.term;
+    c.node(1).core.raw.raft.become_follower(term, 0);
     c.drive(1);
     c.net.clear();
     // Node 1 is elected as the only voter, and the snapshot is ready before the node is polled.
     c.at(1).disk_held = true;
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     assert!(c.node(1).is_leader());
     let waiting = c.at(1).fifo.len();
     assert!(c.run_store(1, waiting), "the snapshot is taken");
@@ -197,7 +198,7 @@ fn h6_a_batch_of_our_own_may_carry_the_new_term() {
 fn h8_a_hard_state_of_our_own_does_not_overtake_the_log() {
     let mut c = cluster::Cluster::new(1);
     c.found(3, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.drive(1);
     c.stabilize();
     // Node 2 is sent an entry, and then the news that it is committed, because node 3 has it.
@@ -216,7 +217,7 @@ fn h8_a_hard_state_of_our_own_does_not_overtake_the_log() {
     // Both messages and the order to stop arrive before node 2 is polled.
     late.into_iter().for_each(|p| c.deliver(p));
     c.event(2, Event::Stop);
-    assert_eq!(c.node(2).raw.raft.raft_log.committed, 3);
+    assert_eq!(c.node(2).core.raw.raft.raft_log.committed, 3);
     // Only the first write reaches the disk.
     c.sync(2, 1);
     c.crash(2);
@@ -231,7 +232,7 @@ fn h7_a_late_report_condemns_no_later_snapshot() {
     let mut c = cluster::Cluster::new(1);
     (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
     c.found(5, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.drive(1);
     c.stabilize();
     let away = |n| (1..=5).flat_map(move |other| [(n, other), (other, n)]);
@@ -257,7 +258,7 @@ fn h7_a_late_report_condemns_no_later_snapshot() {
         c.drive(from);
         c.drive(to);
     }
-    let captures = |c: &mut cluster::Cluster| c.node(1).snapshots.taken();
+    let captures = |c: &mut cluster::Cluster| c.node(1).snapshots.generation();
     let before = captures(&mut c);
     for (to, position) in sent {
         c.event(1, Event::SnapshotSent { to, how: Transferred::Unreadable(position) });
@@ -265,7 +266,7 @@ fn h7_a_late_report_condemns_no_later_snapshot() {
     }
     c.tick_all(10);
     assert_eq!(captures(&mut c), before + 1);
-    let reached = [1, 5].map(|id| c.node(id).emitted);
+    let reached = [1, 5].map(|id| c.node(id).core.store.emitted);
     assert_eq!(reached[0], reached[1]);
 }
 
@@ -306,7 +307,7 @@ fn r12_a_disk_that_crawls_is_no_leaders() {
 fn backlog(batches: usize) -> cluster::Cluster {
     let mut c = cluster::Cluster::new(1);
     c.found(3, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.drive(1);
     c.stabilize();
     c.at(1).disk_held = true;
@@ -323,7 +324,7 @@ fn r12_a_backlog_is_written_in_pieces() {
     let mut c = cluster::Cluster::new(1);
     c.config.max_size_per_msg = 100_000;
     c.found(3, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.drive(1);
     c.stabilize();
     let big = "x".repeat(90_000);
@@ -351,7 +352,7 @@ fn r12_a_backlog_is_written_in_pieces() {
     c.stabilize();
     c.tick_all(4);
     let applied = [1, 2].map(|id| c.at(id).store.applied);
-    assert_eq!(applied, [c.node(1).last_index(); 2]);
+    assert_eq!(applied, [c.node(1).core.last_index(); 2]);
 }
 
 fn append(from: u64, term: u64, (index, log_term): (u64, u64), entries: &[(u64, u64)]) -> Event {
@@ -386,11 +387,11 @@ fn h16_what_is_about_to_be_replaced_is_not_durable() {
     for synced in [1, 1] {
         assert!(c.sync(2, synced));
         c.drive(2);
-        assert_eq!(c.node(2).emitted, 1, "R3: given to the Store before it is durable");
+        assert_eq!(c.node(2).core.store.emitted, 1, "R3: given to the Store before it is durable");
     }
     // The disk has dropped these entries and holds the entry of node 3.
     assert_eq!(c.at(2).disk.last_index(), 2);
     c.sync(2, 1);
     c.drive(2);
-    assert_eq!((c.node(2).emitted, c.at(2).store.applied), (4, 4));
+    assert_eq!((c.node(2).core.store.emitted, c.at(2).store.applied), (4, 4));
 }

@@ -12,7 +12,7 @@ const LARGE: usize = 5000;
 fn probing(bytes: usize) -> Cluster {
     let mut c = Cluster::new(1);
     c.found(3, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.tick_all(3);
     c.cut.insert((1, PEER));
     c.propose(1, &"a".repeat(bytes));
@@ -52,7 +52,7 @@ fn counts(appends: &[Packet]) -> Vec<usize> {
 }
 
 fn lacks(c: &mut Cluster) -> Index {
-    c.node(1).last_index() - c.node(PEER).last_index()
+    c.node(1).core.last_index() - c.node(PEER).core.last_index()
 }
 
 #[test]
@@ -107,8 +107,8 @@ fn late_rejections_of_an_earlier_probe_do_not_repeat_the_present_one() {
     c.drive(1);
     c.net.retain(|packet| packet.to != PEER);
     // As a new leader does, it takes the peer for further than it is.
-    let last = c.node(1).last_index();
-    c.node(1).raw.raft.mut_prs().get_mut(PEER).expect("a member").next_idx = last;
+    let last = c.node(1).core.last_index();
+    c.node(1).core.raw.raft.mut_prs().get_mut(PEER).expect("a member").next_idx = last;
     let too_far = hold_appends(&mut c, 3);
     assert_eq!(counts(&too_far), [1, 0, 0]);
     too_far.into_iter().for_each(|packet| c.deliver(packet));

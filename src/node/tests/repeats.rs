@@ -13,7 +13,7 @@ fn led() -> Cluster {
     let mut c = Cluster::new(1);
     (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
     c.found(3, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.drive(1);
     c.stabilize();
     c
@@ -31,12 +31,12 @@ fn write(c: &mut Cluster, count: usize) {
 #[test]
 fn a_snapshot_of_the_same_entry_is_not_taken_twice() {
     let mut c = led();
-    let fresh = |node: &Node| node.snapshots.newest() == node.emitted;
+    let fresh = |node: &Node| node.snapshots.newest() == node.core.store.emitted;
     while !fresh(c.node(1)) {
         write(&mut c, 1);
     }
-    let beyond = c.node(1).emitted + 1;
-    assert!(c.node(1).raw.store().snapshot(beyond, 3).is_err());
+    let beyond = c.node(1).core.store.emitted + 1;
+    assert!(c.node(1).core.raw.store().snapshot(beyond, 3).is_err());
     c.at(1).store_held = true;
     c.tick_all(3);
     let asked = |effect: &Job| matches!(effect, Job::Capture { .. });
@@ -70,7 +70,7 @@ fn a_snapshot_that_does_not_get_through_is_sent_more_and_more_rarely() {
     }
     assert!((4..=8).contains(&sent), "{sent} in ten election timeouts");
     c.tick_all(60);
-    let emitted = [1, 3].map(|id| c.node(id).emitted);
+    let emitted = [1, 3].map(|id| c.node(id).core.store.emitted);
     assert_eq!(emitted[0], emitted[1], "it is sent again");
 }
 

@@ -7,7 +7,7 @@ use crate::types::{NodeId, sessions};
 fn restarted(nodes: u64, id: NodeId) -> Cluster {
     let mut c = Cluster::new(1);
     c.found(nodes, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.persist(1, "old");
     c.tick_all(5);
     c.crash(id);
@@ -22,11 +22,11 @@ fn r31_no_command_enters_the_log_before_the_store_has_replayed_it() {
     for (nodes, id) in [(1, 1), (3, 2)] {
         let mut c = restarted(nodes, id);
         c.tick_all(25);
-        let last = c.node(1).last_index();
+        let last = c.node(1).core.last_index();
         c.persist(id, "new");
         c.propose(id, "newer");
         c.tick_all(5);
-        assert_eq!(c.node(1).last_index(), last, "through node {id} of {nodes}");
+        assert_eq!(c.node(1).core.last_index(), last, "through node {id} of {nodes}");
         c.at(id).store_held = false;
         c.tick_all(5);
         assert_eq!(c.at(id).store.state, ["old", "new", "newer"]);
@@ -38,7 +38,7 @@ fn r23_a_snapshot_without_the_numbers_of_its_commands_is_refused() {
     let mut c = Cluster::new(1);
     (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
     c.found(3, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.persist(1, "a");
     c.tick_all(5);
     c.cut.insert((1, 3));
@@ -60,15 +60,15 @@ fn r23_a_snapshot_without_the_numbers_of_its_commands_is_refused() {
         }
     }
     assert_eq!(c.at(3).store.state, ["a"]);
-    assert!(c.node(3).refused_messages > 0);
+    assert!(c.node(3).inbound.refused > 0);
 }
 
 #[test]
 fn r23_the_sessions_of_an_earlier_entry_do_not_stand_in_for_those_where_the_log_begins() {
     let mut c = restarted(3, 2);
     let node = c.node(1);
-    let members = node.membership.as_ref().expect("members");
-    let record = sessions::record(members, [(5, node.once.sessions())]);
-    assert_eq!(sessions::recorded(record.clone(), 5).as_ref(), Ok(node.once.sessions()));
+    let members = node.core.membership.as_ref().expect("members");
+    let record = sessions::record(members, [(5, node.core.sessions.current())]);
+    assert_eq!(sessions::recorded(record.clone(), 5).as_ref(), Ok(node.core.sessions.current()));
     assert!(sessions::recorded(record, 6).is_err_and(|e| e.contains("as of entry 5")));
 }

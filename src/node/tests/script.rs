@@ -155,14 +155,14 @@ impl Script {
             "campaign" => {
                 // Campaigns as if the election timeout had passed, even if the node may not tick.
                 let id = ids[0];
-                let _ = self.cluster.node(id).raw.campaign();
-                self.cluster.node(id).settle();
+                let _ = self.cluster.node(id).core.raw.campaign();
+                self.cluster.node(id).observe_role();
                 self.cluster.drive(id);
             }
             "age" => {
                 // The nodes have not heard from a leader for so long that they campaign at the next tick.
                 for id in ids {
-                    self.cluster.node(id).raw.raft.election_elapsed = 19;
+                    self.cluster.node(id).core.raw.raft.election_elapsed = 19;
                 }
             }
             "tick" => {
@@ -393,12 +393,12 @@ impl Script {
 
     fn hostile(&mut self, words: &[&str]) {
         let id = number(words, 1);
-        let term = self.cluster.node(id).raw.raft.term;
+        let term = self.cluster.node(id).core.raw.raft.term;
         let message = text::hostile(&words[2..], id, term);
-        let before = self.cluster.node(id).refused_messages;
+        let before = self.cluster.node(id).inbound.refused;
         let from = message.from();
         self.cluster.event(id, Event::Message { from, message });
-        let after = self.cluster.machines[&id].node.as_ref().map(|n| n.refused_messages);
+        let after = self.cluster.machines[&id].node.as_ref().map(|n| n.inbound.refused);
         let outcome = match after {
             Some(n) if n > before => format!("refused, {n} so far"),
             Some(_) => "not refused".to_owned(),

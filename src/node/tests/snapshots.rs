@@ -8,7 +8,7 @@ use crate::log::Room;
 use crate::node::disk_space::Resources;
 use crate::node::effect::Job;
 use crate::node::event::{Change, Event};
-use crate::node::snapshots::RESUME_WITHIN;
+use crate::node::snapshots::{RESUME_WITHIN, pins};
 use crate::reply::reply;
 use crate::types::{Index, NodeId, SnapshotMeta};
 
@@ -18,7 +18,7 @@ fn led(nodes: u64, adjust: impl FnOnce(&mut Config)) -> Cluster {
     c.config.snapshot_trailing_entries = 0;
     adjust(&mut c.config);
     c.found(nodes, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.drive(1);
     c.stabilize();
     c
@@ -64,7 +64,7 @@ fn members_take_snapshots_after_different_numbers_of_bytes() {
 
 fn snapshot_now(c: &mut Cluster) -> Index {
     let (reply, _waiter) = reply(None);
-    c.node(1).ask_for_snapshot(reply);
+    c.node(1).handle(Event::Snapshot { reply });
     c.drive(1);
     newest(c, 1)
 }
@@ -97,8 +97,8 @@ fn broken_off() -> (Cluster, Index) {
     let mut c = led(3, |c| (c.snapshot_entries, c.snapshot_trailing_entries) = (6, 1));
     cut_off_third(&mut c);
     write(&mut c, 6);
-    let meta = c.node(1).cache().snapshot_meta().cloned().expect("a snapshot");
-    c.node(1).raw.mut_store().set_snapshot(SnapshotMeta { size: 2000, ..meta });
+    let meta = c.node(1).core.cache().snapshot_meta().cloned().expect("a snapshot");
+    c.node(1).core.raw.mut_store().set_snapshot(SnapshotMeta { size: 2000, ..meta });
     let (index, packet) = next_sent(&mut c);
     c.event(1, Event::SnapshotProgress { to: 3, percent: 50 });
     cut_off_third(&mut c);
@@ -122,9 +122,9 @@ fn r24_a_peer_is_sent_the_snapshot_that_it_has_begun_although_there_is_a_newer_o
 #[test]
 fn a_leader_stays_for_a_transfer_unless_that_ends_at_its_first_chunk() {
     let (mut c, begun) = broken_off();
-    assert!(c.node(1).stays_for_transfer());
-    c.node(1).pin(3, begun, 0);
-    assert!(!c.node(1).stays_for_transfer());
+    assert!(pins::must_keep_leading(&c.node(1).core));
+    pins::pin(&mut c.node(1).core, 3, begun, 0);
+    assert!(!pins::must_keep_leading(&c.node(1).core));
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn r24_a_periodic_snapshot_waits_until_the_peer_has_caught_up() {
     assert_eq!(newest(&mut c, 1), begun);
     c.cut.clear();
     c.tick_all(6);
-    assert!(c.node(1).cache().compacted().index > begun);
+    assert!(c.node(1).core.cache().compacted().index > begun);
     assert!(!c.at(1).disk.files.contains_key(&begun));
 }
 
@@ -148,7 +148,7 @@ fn r24_a_periodic_snapshot_waits_until_the_peer_has_caught_up() {
 fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
     let ends: [fn(&mut Cluster); 6] = [
         |c| {
-            c.node(1).limits.max_apply_lag = 500;
+            c.node(1).core.limits.max_apply_lag = 500;
             write(c, 16);
         },
         |c| write(c, 70),
@@ -160,10 +160,10 @@ fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
     for (n, end) in ends.into_iter().enumerate() {
         let (mut c, begun) = broken_off();
         c.tick_all(30);
-        assert_eq!(c.node(1).pinned(), Some(begun));
+        assert_eq!(pins::files(&c.node(1).core).min(), Some(begun));
         end(&mut c);
         c.tick_all(3);
-        assert_eq!(c.node(1).pinned(), None, "case {n}");
+        assert_eq!(pins::files(&c.node(1).core).min(), None, "case {n}");
     }
 }
 
@@ -173,9 +173,9 @@ fn r24_an_older_snapshot_that_is_unreadable_gives_way_to_the_newest() {
     c.at(1).disk.rot();
     write(&mut c, 3);
     let newer = snapshot_now(&mut c);
-    let taken = c.node(1).snapshots.taken();
+    let taken = c.node(1).snapshots.generation();
     assert_eq!(next_sent(&mut c).0, newer);
-    assert_eq!(c.node(1).snapshots.taken(), taken);
+    assert_eq!(c.node(1).snapshots.generation(), taken);
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn several_receivers_cost_one_capture() {
         write(&mut c, 2);
     }
     c.tick_all(4);
-    assert_eq!(c.node(1).snapshots.taken(), 1);
+    assert_eq!(c.node(1).snapshots.generation(), 1);
     assert_eq!([4, 5, 6].map(|id| newest(&mut c, id)), [newest(&mut c, 1); 3]);
     assert_eq!([4, 5, 6].map(|id| c.at(id).store.state.len()), [12; 3]);
 }
@@ -206,11 +206,11 @@ fn synced_with_one_behind() -> Cluster {
     (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
     c.found(3, true);
     (1..=3).for_each(|id| c.at(id).store.syncs = true);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     pass(&mut c, 3);
     cut_off_third(&mut c);
     write(&mut c, 10);
-    assert!(c.node(1).cache().compacted().index > 8 && c.at(1).disk.files.is_empty());
+    assert!(c.node(1).core.cache().compacted().index > 8 && c.at(1).disk.files.is_empty());
     c.cut.clear();
     c
 }
@@ -227,7 +227,7 @@ fn a_leader_under_load_takes_one_snapshot_for_a_peer() {
     write(&mut c, 1);
     c.sync(1, usize::MAX);
     c.drive(1);
-    assert!(c.node(1).cache().snapshot_meta().is_some());
+    assert!(c.node(1).core.cache().snapshot_meta().is_some());
     assert_eq!(captures(&mut c), 0);
 }
 

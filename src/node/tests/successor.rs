@@ -9,7 +9,7 @@ use crate::types::{NodeId, RaftId};
 fn led_by_one(nodes: u64) -> Cluster {
     let mut c = Cluster::new(1);
     c.found(nodes, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     c.tick_all(5);
     c
 }
@@ -111,10 +111,10 @@ fn r30_leadership_does_not_go_round_if_no_node_can_be_called() {
     let mut c = led_by_one(3);
     let metadata = Some("leader-weight=2".into());
     c.change(1, Change::UpdateMember { node_id: 1, addr: None, metadata }, String::new());
-    let first = c.node(1).raw.raft.term;
+    let first = c.node(1).core.raw.raft.term;
     (1..=3).for_each(|id| report(&mut c, id, true, &[]));
     c.tick_all(500);
-    assert_eq!(c.node(1).raw.raft.term, first + 2, "each of the others has one try");
+    assert_eq!(c.node(1).core.raw.raft.term, first + 2, "each of the others has one try");
     (1..=3).for_each(|id| report(&mut c, id, false, &[]));
     c.tick_all(500);
     assert_ne!(c.leader(), Some(1), "its weight waits, too");

@@ -136,8 +136,8 @@ pub(super) fn status(id: NodeId, m: &Machine) -> String {
 
 pub(super) fn log(id: NodeId, m: &Machine) -> String {
     let Some(node) = &m.node else { return format!("log {id}: down") };
-    let (at, last) = (node.cache().compacted(), node.last_index());
-    let all = node.raw.raft.raft_log.all_entries();
+    let (at, last) = (node.core.cache().compacted(), node.core.last_index());
+    let all = node.core.raw.raft.raft_log.all_entries();
     let all: Vec<String> = all.iter().map(|e| entry(&e.into())).collect();
     assert_eq!(all.len() as u64, last - at.index, "the log is contiguous");
     format!("log {id}: after {}: {}", at.index, all.join(" "))
@@ -165,7 +165,7 @@ pub(super) fn disk(id: NodeId, m: &Machine) -> String {
 
 pub(super) fn members(id: NodeId, m: &Machine) -> String {
     let Some(node) = &m.node else { return format!("node {id}: down") };
-    let all = node.membership.as_ref().map_or("none yet".to_owned(), membership);
+    let all = node.core.membership.as_ref().map_or("none yet".to_owned(), membership);
     format!("node {id}: {all}")
 }
 

@@ -16,9 +16,9 @@ fn led() -> Cluster {
 
 fn elect(c: &mut Cluster, id: u64) {
     // No node has heard from a leader for a long time.
-    (1..=3).for_each(|other| c.node(other).raw.raft.election_elapsed = 19);
-    let _ = c.node(id).raw.campaign();
-    c.node(id).settle();
+    (1..=3).for_each(|other| c.node(other).core.raw.raft.election_elapsed = 19);
+    let _ = c.node(id).core.raw.campaign();
+    c.node(id).observe_role();
     c.drive(id);
     c.stabilize();
     assert!(c.node(id).is_leader());
@@ -32,9 +32,9 @@ fn a_leader_that_is_elected_again_has_not_resigned() {
     c.resign(1, "resign".to_owned());
     c.drive(1);
     c.net.clear();
-    let term = c.node(1).raw.raft.term;
-    c.node(1).raw.raft.become_follower(term, 0);
-    c.node(1).settle();
+    let term = c.node(1).core.raw.raft.term;
+    c.node(1).core.raw.raft.become_follower(term, 0);
+    c.node(1).observe_role();
     c.drive(1);
     assert!(c.answers().is_empty(), "nobody leads yet");
     elect(&mut c, 1);
@@ -97,12 +97,12 @@ fn the_time_in_which_both_followed_does_not_count_as_silence() {
     let mut c = Cluster::new(1);
     c.found(3, false);
     for id in [2, 1] {
-        let _ = c.node(id).raw.campaign();
+        let _ = c.node(id).core.raw.campaign();
         c.tick_all(3);
-        c.node(2).raw.transfer_leader(id);
+        c.node(2).core.raw.transfer_leader(id);
     }
     c.tick_all(400);
-    assert_eq!((c.leader(), c.node(2).heard_at(3).is_some()), (Some(1), true));
+    assert_eq!((c.leader(), c.node(2).core.peers[3].heard.is_some()), (Some(1), true));
     c.crash(1);
     c.crash(3);
     c.tick_all(70);

@@ -312,20 +312,20 @@ impl Walk {
     fn ready_leader(&self) -> Option<NodeId> {
         let id = self.c.leader()?;
         let node = self.c.machines[&id].node.as_ref()?;
-        node.raw.raft.commit_to_current_term().then_some(id)
+        node.core.raw.raft.commit_to_current_term().then_some(id)
     }
 
     /// Whether every member has applied the leader's whole log, including the new write.
     fn at_rest(&self) -> bool {
         let leader = self.c.leader().and_then(|id| self.c.machines[&id].node.as_ref());
         let Some(leader) = leader else { return false };
-        let joint = leader.membership.as_ref().is_some_and(crate::types::Membership::is_joint);
-        let members = leader.membership.iter().flat_map(|m| &m.members);
+        let joint = leader.core.membership.as_ref().is_some_and(crate::types::Membership::is_joint);
+        let members = leader.core.membership.iter().flat_map(|m| &m.members);
         let mut stores = members.filter_map(|m| Some(&self.member(m)?.store));
         self.has_fresh_write()
             && !joint
             && self.c.calls.is_empty()
-            && stores.all(|s| s.applied == leader.last_index())
+            && stores.all(|s| s.applied == leader.core.last_index())
     }
 
     /// The machine of a member. Another machine under the same node id may belong to a member that
@@ -338,7 +338,7 @@ impl Walk {
 
     fn agree(&mut self) {
         let leader = self.c.leader().expect("a leader");
-        let members = self.c.node(leader).membership.clone().expect("members");
+        let members = self.c.node(leader).core.membership.clone().expect("members");
         let state = self.c.at(leader).store.state.clone();
         for m in &members.members {
             let Some(machine) = self.member(m) else { continue };

@@ -18,7 +18,7 @@ fn leader_after(c: &mut Cluster, nodes: NodeId, ticks: usize) -> Option<NodeId> 
 fn the_heaviest_voter_that_has_kept_up_for_a_while_leads() {
     let mut c = Cluster::new(1);
     c.found(3, false);
-    let _ = c.node(1).raw.campaign();
+    let _ = c.node(1).core.raw.campaign();
     assert_eq!(leader_after(&mut c, 3, 100), Some(1), "equal weights move nothing");
     c.cut.extend([(1, 3), (3, 1), (2, 3), (3, 2)]);
     for node_id in [2, 3] {

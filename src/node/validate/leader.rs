@@ -145,7 +145,7 @@ pub(super) fn snapshot_well_formed(m: &Message, view: &GateView<'_>) -> Result<(
 /// Rule 9: a snapshot above the commit index belongs to this cluster and contains every membership
 /// change that this node has applied. Otherwise raft ids could be given out twice (R7). This checks
 /// the metadata of the verified file, because the message does not contain the membership.
-pub(crate) fn membership_goes_on(
+pub(crate) fn membership_is_current(
     meta: &SnapshotMeta,
     ours: Option<&Membership>,
     commit: Index,

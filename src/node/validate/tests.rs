@@ -423,7 +423,7 @@ fn rule_9_refuses_a_membership_that_goes_back() {
     let ours = Membership { index: 8, ..membership() };
     let position = Position { index: 20, term: 2 };
     let judge = |membership: Membership, commit: u64| {
-        membership_goes_on(&snapshot_at(position, membership), Some(&ours), commit)
+        membership_is_current(&snapshot_at(position, membership), Some(&ours), commit)
     };
     let refused = |theirs| Err(Reject::OlderMembership { theirs, ours: 8 });
     assert_eq!(judge(ours.clone(), 19), Ok(()));
@@ -433,14 +433,18 @@ fn rule_9_refuses_a_membership_that_goes_back() {
     let newer = Membership { protocol: 2, ..ours.clone() };
     assert_eq!(judge(newer.clone(), 19), Ok(()));
     let meta = snapshot_at(position, ours.clone());
-    assert_eq!(membership_goes_on(&meta, Some(&newer), 19), refused(8), "the version never falls");
+    assert_eq!(
+        membership_is_current(&meta, Some(&newer), 19),
+        refused(8),
+        "the version never falls"
+    );
     let other = ClusterId::from_u128(2);
     assert_eq!(judge(Membership { cluster_id: other, ..ours.clone() }, 19), refused(8));
     // A snapshot that is not newer is ignored, and the answer tells the leader so. A new member has
     // no membership to compare with.
     assert_eq!(judge(Membership { index: 7, ..ours.clone() }, 20), Ok(()));
     let meta = snapshot_at(position, membership());
-    assert_eq!(membership_goes_on(&meta, None, 0), Ok(()));
+    assert_eq!(membership_is_current(&meta, None, 0), Ok(()));
     assert_eq!(Reject::OlderMembership { theirs: 7, ours: 8 }.severity(), Severity::Hostile);
 }
 

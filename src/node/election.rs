@@ -1,0 +1,75 @@
+//! The randomized election timeout, and when the leader last changed.
+//!
+//! The engine holds the elections. It draws its election timeout from a global random generator, so
+//! the node replaces that timeout by one from its own seed, and a run can be repeated.
+
+use raft_rs::StateRole;
+
+use super::core::Core;
+use crate::rng::Rng;
+use crate::types::{Index, RaftId, Term};
+
+/// The election timeout and the recent history of leadership.
+#[derive(Debug)]
+pub(super) struct Election {
+    /// The only source of randomness in a node.
+    rng: Rng,
+    /// The current election timeout, in ticks.
+    timeout: usize,
+    /// Term, role and leader after the previous call of the engine.
+    seen: (Term, StateRole, RaftId),
+    /// The tick at which this node last became leader.
+    pub(super) led_since: u64,
+    /// The last index of its log before it became leader.
+    pub(super) inherited: Index,
+    /// The tick at which the current leader became known, or the last one was lost.
+    pub(super) known_since: u64,
+    /// The last leader that this node followed, and the tick at which it stopped following it.
+    pub(super) followed: (RaftId, u64),
+}
+
+impl Election {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            rng: Rng::new(seed),
+            timeout: 0,
+            seen: (0, StateRole::Follower, 0),
+            led_since: 0,
+            inherited: 0,
+            known_since: 0,
+            followed: (0, 0),
+        }
+    }
+}
+
+/// Sets the election timeout after a call of the engine. Returns None if term, role and leader are
+/// unchanged, otherwise whether the leader is a different one.
+pub(super) fn observe(core: &mut Core) -> Option<bool> {
+    let (raft, election) = (&mut core.raw.raft, &mut core.election);
+    let now @ (term, role, leader) = (raft.term, raft.state, raft.leader_id);
+    let before @ (_, old_role, old_leader) = std::mem::replace(&mut election.seen, now);
+    if now != before || raft.election_elapsed == 0 || election.timeout == 0 {
+        let base = core.limits.election_tick;
+        election.timeout = (base + election.rng.below(base)) as usize;
+    }
+    raft.set_randomized_election_timeout(election.timeout);
+    if now == before {
+        return None;
+    }
+    if leader != old_leader {
+        if old_leader != 0 && old_leader != raft.id {
+            election.followed = (old_leader, core.tick);
+        }
+        election.known_since = core.tick;
+    }
+    if role == StateRole::Leader {
+        election.led_since = core.tick;
+        election.inherited = raft.raft_log.last_index().saturating_sub(1);
+    }
+    if (role, leader) != (old_role, old_leader) {
+        slog::info!(core.logger, "leadership"; "term" => term, "role" => %core.role(),
+            "leader" => core.node_of(leader));
+    }
+    core.status_changed = true;
+    Some(leader != old_leader)
+}
