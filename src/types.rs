@@ -1,8 +1,8 @@
 //! The types that every layer shares: ids, entries, hard state, members.
 //!
 //! There are two kinds of id, which must not be confused. A [`NodeId`] is the user's name for a
-//! machine. A `RaftId` belongs to one data directory and is never used again, so that an empty disk
-//! is never taken for the one that it replaces. The API, the logs and the status use node ids; raft
+//! machine. A `RaftId` belongs to one data directory and is never reused, so that an empty disk is
+//! never mistaken for the one that it replaces. The API, the logs and the status use node ids; raft
 //! messages and votes use raft ids.
 
 mod addr;
@@ -23,9 +23,9 @@ pub use membership::{ConfState, Member, MemberRole, Membership, Progress};
 pub type NodeId = u64;
 /// A raft term (Raft paper, section 5.1).
 pub type Term = u64;
-/// A log index. Index 1 is the founding of the cluster, and the first entry has index 2.
+/// A log index. Index 1 stands for the bootstrap of the cluster, and the first entry has index 2.
 pub type Index = u64;
-/// The id by which raft knows a data directory. Never used again within a cluster.
+/// The id by which raft knows a data directory. Never reused within a cluster.
 pub type RaftId = u64;
 
 macro_rules! random_id {
@@ -77,7 +77,7 @@ macro_rules! random_id {
 }
 
 random_id! {
-    /// The random id that a cluster gets when it is founded.
+    /// The random id that a cluster gets when it is bootstrapped.
     ClusterId
 }
 random_id! {
@@ -153,7 +153,8 @@ impl From<Entry> for eraftpb::Entry {
     }
 }
 
-/// The term, vote and commit index that a node must not forget (Raft paper, figure 2, persistent state).
+/// The term, vote and commit index that a node must not forget (Raft paper, figure 2, persistent
+/// state).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HardState {
     /// The latest term this node has seen.
@@ -173,12 +174,12 @@ pub struct Position {
     pub term: Term,
 }
 
-/// Names a backup that was sent to all members, to replace their state.
+/// Identifies a backup that was sent to all members to replace their state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BackupId {
     /// The index of the membership whose members got it.
     pub(crate) membership: Index,
-    /// Random. 0: the restore was given up.
+    /// A random number; 0 if the restore was aborted.
     pub(crate) number: u64,
 }
 
@@ -196,8 +197,8 @@ pub struct Identity {
     pub node_id: NodeId,
     /// The random id of this data directory.
     pub incarnation: Incarnation,
-    /// The id of the cluster and the raft id in it. None until the directory has founded or joined
-    /// a cluster.
+    /// The id of the cluster and the raft id in it. None until the directory has bootstrapped or
+    /// joined a cluster.
     pub cluster: Option<(ClusterId, RaftId)>,
     /// How often this directory has been started.
     pub boot: u64,
@@ -236,7 +237,7 @@ impl SnapshotMeta {
     /// Converts from the protobuf form.
     ///
     /// # Errors
-    /// A text that says which field is wrong.
+    /// A description of the invalid field.
     pub fn from_pb(p: pb::SnapshotHeader) -> Result<Self, String> {
         let membership = Membership::from_pb(p.membership.ok_or("snapshot without membership")?)?;
         if p.index == 0 || p.term == 0 {
@@ -258,20 +259,20 @@ impl SnapshotMeta {
 pub struct Message {
     pub(crate) inner: eraftpb::Message,
     pub(crate) snapshot: Option<Box<SnapshotMeta>>,
-    /// Which commands the snapshot holds. None: nothing was ever noted.
+    /// The sessions at the snapshot's index, for deduplication. None if they are blank.
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
     pub(crate) aside: HeartbeatExtra,
-    /// A private message between the nodes, from protocol version 3 on: see `node::vitals`.
+    /// Health data, from protocol version 3 on: see `node::vitals`.
     pub(crate) vitals: Option<Bytes>,
     pub(crate) resume: Resume,
 }
 
-/// Which bytes go with a `MsgSnapshot` (R24).
+/// Where a snapshot transfer resumes (R24).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Resume {
-    /// The random number of the sender's file. 0: the sender will not resume this transfer.
+    /// The random id of the sender's file; 0 if the sender will not resume this transfer.
     pub(crate) file: u64,
-    /// How many bytes of the body are left out, because the receiver holds them.
+    /// How many bytes of the body are skipped, because the receiver already has them.
     pub(crate) offset: u64,
 }
 
@@ -281,10 +282,12 @@ pub(crate) struct Resume {
 pub(crate) struct HeartbeatExtra {
     /// One more than the last index that the sender's Store has applied.
     pub(crate) applied: Index,
-    /// In a heartbeat, how healthy the leader finds the cluster: 1 healthy, 2 degraded, 3 at risk,
-    /// 4 unavailable. In a response, 4 means that the sender's disk is nearly full.
+    /// In a heartbeat, the health level of the cluster: 1 healthy, 2 degraded, 3 at risk, 4
+    /// unavailable. In a response, 4 means that the sender is low on disk space or file
+    /// descriptors.
     pub(crate) health: u32,
-    /// In a response: the newest protocol version to which the sender lets the cluster rise.
+    /// In a response: the newest protocol version to which the sender allows the cluster to
+    /// upgrade.
     pub(crate) protocol: u32,
     /// In a response: the version of the user's program.
     pub(crate) program: u32,
@@ -310,7 +313,7 @@ impl Message {
         }
     }
 
-    /// Announces the snapshot with the metadata of its file.
+    /// Attaches the metadata of the snapshot's file.
     pub(crate) fn announce(&mut self, file: &SnapshotMeta) {
         self.snapshot = Some(Box::new(file.clone()));
     }

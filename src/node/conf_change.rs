@@ -3,7 +3,7 @@
 //!
 //! An entry of kind `ConfChangeV2` has two parts. Its data is the engine's configuration change,
 //! and its context is the matching change of the address book. Both are decoded here within limits.
-//! The data is then written again in its one canonical form (rule 8): by the gate when an entry
+//! The data is then re-encoded in canonical form (rule 8): by message validation when an entry
 //! arrives, and by the loader when an entry is read from disk.
 //!
 //! - Empty data means: leave the joint configuration.
@@ -16,23 +16,24 @@ use prost::Message as _;
 use crate::pb;
 use crate::types::{MAX_ADDR, RaftId, eraftpb};
 
-/// The most steps in one entry.
+/// The maximum number of steps in one entry.
 pub(crate) const MAX_CHANGES: usize = 64;
 /// The largest data of a membership entry, in bytes.
 pub(crate) const MAX_DATA: usize = 64 << 10;
-/// The most members in the context of a membership entry.
+/// The maximum number of members in the context of a membership entry.
 pub(crate) const MAX_MEMBERS: usize = 64;
 /// The largest metadata of a member, in bytes.
 pub(crate) const MAX_METADATA: usize = 64 << 10;
-/// The largest context of a membership entry, in bytes: the largest members, with room for their ids.
+/// The largest context of a membership entry, in bytes: the largest members, plus their ids.
 pub(crate) const MAX_CONTEXT: usize = MAX_MEMBERS * (MAX_ADDR + MAX_METADATA + 128);
-/// The largest raft id. Ids count up from 1, so a larger one means damage. Adding to it does not overflow.
+/// The largest raft id. Ids count up from 1, so a larger one means corruption. Adding to it does
+/// not overflow.
 pub(crate) const MAX_RAFT_ID: RaftId = 1 << 62;
 
 /// Decodes the data of a `ConfChangeV2` entry.
 ///
 /// # Errors
-/// A text that says what is wrong with the bytes.
+/// A description of what is malformed.
 pub(crate) fn decode(data: &Bytes) -> Result<eraftpb::ConfChangeV2, String> {
     if data.len() > MAX_DATA {
         return Err(format!("membership change of {} bytes, above {MAX_DATA}", data.len()));
@@ -95,7 +96,7 @@ pub(crate) fn canonical(data: &Bytes) -> Result<Bytes, String> {
 /// unchanged.
 ///
 /// # Errors
-/// A text that says what is wrong. The entry is then unchanged.
+/// A description of what is malformed. The entry is then unchanged.
 pub(crate) fn canonicalize(entry: &mut eraftpb::Entry) -> Result<(), String> {
     match entry.get_entry_type() {
         eraftpb::EntryType::EntryNormal => Ok(()),
@@ -116,7 +117,7 @@ pub(crate) fn canonicalize(entry: &mut eraftpb::Entry) -> Result<(), String> {
 /// nothing; the entry that leaves a joint configuration has them.
 ///
 /// # Errors
-/// A text that says what is wrong with the bytes.
+/// A description of what is malformed.
 pub(crate) fn decode_context(context: &Bytes) -> Result<pb::MembershipChange, String> {
     if context.len() > MAX_CONTEXT {
         return Err(format!("address change of {} bytes, above {MAX_CONTEXT}", context.len()));
@@ -180,7 +181,7 @@ fn check_raft_id(id: RaftId) -> Result<(), String> {
     }
 }
 
-/// How many fields number 1 the message has. None if it is not valid protobuf.
+/// Counts the occurrences of field 1, `upsert`. None if the bytes are not valid protobuf.
 fn count_members(context: &Bytes) -> Option<usize> {
     let mut rest = context.clone();
     let mut members = 0;

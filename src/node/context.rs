@@ -1,12 +1,12 @@
 //! The context of a ReadIndex round: 24 bytes that no other round carries.
 //!
 //! If a context is used twice, raft-rs answers the second round with the index of the first one,
-//! and the read is stale (H3). So a context names the node that asks, the start of that node, and a
-//! counter that grows with every attempt, including retries (R15).
+//! and the read is stale (H3). So a context names the node that asks, the current run of that node,
+//! and a counter that grows with every attempt, including retries (R15).
 //!
 //! ```text
-//! bytes  0..8   raft id of the asker, u64 LE
-//! bytes  8..16  nonce of the asker's start, u64 LE
+//! bytes  0..8   raft id of the requester, u64 LE
+//! bytes  8..16  nonce of the requester's run, u64 LE
 //! bytes 16..24  counter of the attempt, u64 LE
 //! ```
 
@@ -17,17 +17,17 @@ use crate::types::RaftId;
 pub(crate) struct ReadContext {
     /// The raft id of the node that asks. Not 0.
     pub(crate) raft_id: RaftId,
-    /// Drawn anew at each start, so that a restarted node never uses the same context again.
+    /// Unique to each run, so that a restarted node never reuses a context.
     pub(crate) nonce: u64,
     /// Grows with every attempt.
     pub(crate) counter: u64,
 }
 
 impl ReadContext {
-    /// Length of the bytes.
+    /// The length of an encoded context, in bytes.
     pub(crate) const LEN: usize = 24;
 
-    /// The bytes that are sent.
+    /// Encodes the context.
     pub(crate) fn encode(self) -> [u8; Self::LEN] {
         let mut out = [0; Self::LEN];
         for (place, number) in out.chunks_exact_mut(8).zip([self.raft_id, self.nonce, self.counter])
@@ -37,7 +37,7 @@ impl ReadContext {
         out
     }
 
-    /// The context in these bytes. None unless there are exactly 24 and the raft id is not 0.
+    /// Decodes a context. None unless there are exactly 24 bytes and the raft id is not 0.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (raft_id, rest) = bytes.split_first_chunk::<8>()?;
         let (nonce, rest) = rest.split_first_chunk::<8>()?;

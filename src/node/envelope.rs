@@ -1,6 +1,6 @@
-//! The payload of a normal log entry. Its first byte is the protocol version that a reader needs, so that an
-//! older node never misreads an entry of a newer release. Because of the header, an empty command differs
-//! from the empty entry of a new leader.
+//! The payload of a normal log entry. Its first byte is the protocol version that a reader needs,
+//! so that an older node never misreads an entry of a newer release. Because of the header, an
+//! empty command differs from the empty entry of a new leader.
 //!
 //! ```text
 //! byte 0      protocol version
@@ -29,13 +29,14 @@ const REPLACE: u8 = 4;
 const TIME: u8 = 5;
 /// Version and kind.
 const HEADER: usize = 2;
-/// The first version whose commands have notes.
+/// Protocol version 2, which adds sessions, idempotency keys and timestamps to commands.
 pub(crate) const V2: u32 = 2;
-/// Before the commands, from that version on: their length.
+/// The size of the length field that precedes the commands from version 2 on.
 const LENGTH: usize = 4;
-/// In the length of a command: it begins with a key. `max_entry_size` leaves this bit free.
+/// A flag in the length of a command: it starts with an idempotency key. `max_entry_size` leaves
+/// this bit free.
 const KEYED: u32 = 1 << 31;
-/// The most bytes of a key.
+/// The maximum size of an idempotency key, in bytes.
 pub(crate) const MAX_KEY: usize = 1024;
 
 /// The content of a normal entry.
@@ -43,7 +44,8 @@ pub(crate) const MAX_KEY: usize = 1024;
 pub(crate) enum Envelope {
     /// The empty entry that a new leader appends.
     Empty,
-    /// Packed commands; [`commands`] iterates over them. And what the leader has noted about them.
+    /// Packed commands, which [`marked_commands`] iterates over, and the leader's notes: their
+    /// sequence numbers, the timestamp and the version of the program.
     Commands(Bytes, pb::Notes),
     /// A `pb::MembershipChange` that changes only addresses or metadata.
     Membership(Bytes),
@@ -59,19 +61,19 @@ pub(crate) enum Envelope {
 #[derive(Debug)]
 pub(crate) struct Packer {
     data: Vec<u8>,
-    noted: bool,
+    has_notes: bool,
 }
 
 impl Packer {
     /// Packs commands for readers of this protocol version.
     pub(crate) fn new(protocol: u32, capacity: usize) -> Self {
-        let noted = protocol >= V2;
+        let has_notes = protocol >= V2;
         let mut data = Vec::with_capacity(capacity + HEADER + LENGTH);
         data.extend_from_slice(&[version_byte(protocol), COMMANDS]);
-        if noted {
+        if has_notes {
             data.extend_from_slice(&[0; LENGTH]);
         }
-        Self { data, noted }
+        Self { data, has_notes }
     }
 
     /// Adds a command. Its length fits into a u32, because `max_entry_size` is at most 1 GiB.
@@ -86,7 +88,7 @@ impl Packer {
 
     /// The payload. Notes are written from version 2 on.
     pub(crate) fn finish(mut self, notes: &pb::Notes) -> Bytes {
-        if self.noted {
+        if self.has_notes {
             let length = length_of(self.data.len() - HEADER - LENGTH).to_le_bytes();
             self.data.iter_mut().skip(HEADER).zip(length).for_each(|(byte, l)| *byte = l);
             // The entry stays in memory, so its buffer must not double for a few bytes.
@@ -103,7 +105,7 @@ fn put(data: &mut Vec<u8>, command: &[u8], keyed: bool) {
     data.extend_from_slice(command);
 }
 
-/// A command that begins with a key.
+/// Prefixes a command with its idempotency key.
 ///
 /// # Errors
 /// If the key is empty or too long.
@@ -114,7 +116,7 @@ pub(crate) fn with_key(key: &[u8], command: &[u8]) -> Result<Bytes, String> {
     Ok([&length.to_le_bytes(), key, command].concat().into())
 }
 
-/// The key and the command in what [`with_key`] has made.
+/// Splits the output of [`with_key`] into the key and the command.
 pub(crate) fn split_key(command: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = command.split_first_chunk::<2>()?;
     let (key, command) = rest.split_at_checked(u16::from_le_bytes(*length).into())?;
@@ -125,12 +127,13 @@ fn length_of(bytes: usize) -> u32 {
     u32::try_from(bytes).expect("invariant: an entry fits in 4 GiB")
 }
 
-/// The body of an [`Envelope::Commands`] without the commands at these places, which are in order.
-pub(crate) fn without(body: &[u8], places: &[usize]) -> Bytes {
+/// The body of an [`Envelope::Commands`] without the commands at these offsets, which must be
+/// sorted.
+pub(crate) fn without(body: &[u8], offsets: &[usize]) -> Bytes {
     let mut data = Vec::with_capacity(body.len());
-    let mut left_out = places.iter().peekable();
-    for (place, (command, keyed)) in marked_commands(body).enumerate() {
-        if left_out.next_if(|next| **next == place).is_none() {
+    let mut left_out = offsets.iter().peekable();
+    for (offset, (command, keyed)) in marked_commands(body).enumerate() {
+        if left_out.next_if(|next| **next == offset).is_none() {
             put(&mut data, command, keyed);
         }
     }
@@ -175,13 +178,14 @@ fn backup_id(body: &[u8]) -> Option<BackupId> {
 /// Decodes the payload of a normal entry.
 ///
 /// # Errors
-/// A text that says whether a newer release wrote the payload or the payload is malformed.
+/// If a newer release wrote the payload, or it is malformed.
 #[cfg(any(test, feature = "testing"))]
 pub(crate) fn open(data: &Bytes) -> Result<Envelope, String> {
     read(data, protocol::NEWEST)
 }
 
-/// Decodes the payload of a normal entry, for a program that reads protocol versions up to `speaks`.
+/// Decodes the payload of a normal entry, for a program that reads protocol versions up to
+/// `speaks`.
 ///
 /// # Errors
 /// The same as for [`open`].
@@ -219,9 +223,9 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
     let (commands, notes) = split(&body).ok_or("packed commands end early")?;
     let notes = pb::Notes::decode(notes).map_err(|e| format!("the notes of an entry: {e}"))?;
     let count = count_commands(commands, true)?;
-    let noted = notes.runs.iter().map(|r| u64::from(r.count));
+    let counts = notes.runs.iter().map(|r| u64::from(r.count));
     let possible = notes.runs.iter().all(sessions::is_possible);
-    if !possible || (!notes.runs.is_empty() && noted.sum::<u64>() != count) {
+    if !possible || (!notes.runs.is_empty() && counts.sum::<u64>() != count) {
         return Err(format!("the notes of an entry do not fit its {count} commands"));
     }
     let commands = body.slice(LENGTH..LENGTH + commands.len());
@@ -232,7 +236,7 @@ fn first_u32(body: &[u8]) -> u32 {
     body.first_chunk::<4>().map_or(0, |bytes| u32::from_le_bytes(*bytes))
 }
 
-/// Checks packed commands. `keys`: they may begin with a key.
+/// Validates and counts packed commands. `keys`: commands may start with an idempotency key.
 fn count_commands(body: &[u8], keys: bool) -> Result<u64, String> {
     let (mut rest, mut count) = (body, 0);
     while !rest.is_empty() {
@@ -266,8 +270,8 @@ pub(crate) fn commands(body: &[u8]) -> impl Iterator<Item = &[u8]> {
     marked_commands(body).map(|(command, _)| command)
 }
 
-/// Iterates over the commands in the body of [`Envelope::Commands`], which [`read`] has checked, and tells
-/// whether each of them begins with a key.
+/// Iterates over the commands in the body of [`Envelope::Commands`], which [`read`] has checked,
+/// each with a flag for whether it starts with an idempotency key.
 pub(crate) fn marked_commands(body: &[u8]) -> impl Iterator<Item = (&[u8], bool)> {
     let mut rest = body;
     std::iter::from_fn(move || {
@@ -339,7 +343,8 @@ mod tests {
         }
     }
 
-    /// A program that does not read the new version stops at this entry, and names the release to install.
+    /// A program that does not read the new version stops at this entry, and names the release to
+    /// install.
     #[test]
     fn an_entry_that_raises_the_version_is_for_those_who_read_it() {
         assert_eq!(read(&raise(2), 2), Ok(Envelope::Raise(2)));

@@ -1,11 +1,11 @@
-//! What the simulator and its oracle read of a node after every event. Reading changes nothing.
+//! Read-only access to the internals of a node, for the simulator and the tests.
 
 use raft_rs::{GetEntriesContext, ProgressState};
 
 use super::Node;
 use crate::types::{ConfState, Index, Membership, RaftId, Term};
 
-/// The numbers of a node that invariants are about.
+/// The role and the indices of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Probe {
     pub(crate) raft_id: RaftId,

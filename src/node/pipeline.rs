@@ -1,9 +1,9 @@
-//! Everything that waits for the disk: each Ready from the moment it is taken until it is durable.
+//! The write pipeline: tracks each Ready from the moment it is taken until it is durable.
 //!
 //! Invariants (R2):
-//! - The persisted messages of a Ready leave only after its own batch *and all earlier ones* are
+//! - The persisted messages of a Ready are sent only after its own batch *and all earlier ones* are
 //!   durable, even if the Ready itself wrote nothing.
-//! - While a batch that changes the term or the vote is not durable, no message leaves (H6).
+//! - While a batch that changes the term or the vote is not durable, no message is sent (H6).
 //! - Batches become durable in the order of their numbers.
 //! - While a later batch that replaces an entry is pending, the entry does not count as durable:
 //!   the disk will drop it, even if the same entry is written again (H16).
@@ -13,8 +13,8 @@ use std::collections::VecDeque;
 use crate::types::{Index, Message, SnapshotMeta, eraftpb::MessageType};
 use crate::zoo::{self, Bug};
 
-/// Any disk writes and syncs this many bytes within a heartbeat interval. A larger write may take
-/// longer.
+/// Any disk is expected to write and sync this many bytes within a heartbeat interval. A larger
+/// write may take longer.
 const AT_ONCE: u64 = 256 << 10;
 
 /// A Ready, or a batch of the node itself, that is not durable yet.
@@ -36,7 +36,7 @@ pub(super) struct Pending {
     pub(super) behind: u64,
     /// The size of the entries in the batch, in bytes.
     pub(super) bytes: u64,
-    /// Messages that leave when the batch is durable.
+    /// Messages that are sent once the batch is durable.
     pub(super) messages: Vec<Message>,
     /// The snapshot that the batch installs.
     pub(super) install: Option<SnapshotMeta>,
@@ -44,7 +44,7 @@ pub(super) struct Pending {
     pub(super) built: Option<SnapshotMeta>,
 }
 
-/// What may go on because batches have become durable.
+/// The work that can continue because batches have become durable.
 #[derive(Debug, Default)]
 pub(super) struct Released {
     /// The number of the newest Ready that is durable now; 0: none.
@@ -60,7 +60,7 @@ pub(super) struct Pipeline {
     pending: VecDeque<Pending>,
     last_number: u64,
     durable: u64,
-    /// How much the disk has completed since the start: one for each report of the disk, however
+    /// The work that the disk has completed since startup: one unit for each completion, however
     /// many batches it covers, and one more for every `AT_ONCE` bytes.
     finished: u64,
     /// The tick at which the disk last completed a write.
@@ -83,7 +83,8 @@ impl Pipeline {
         self.durable
     }
 
-    /// Whether a change of the term or the vote, or the installation of a snapshot, is not durable yet.
+    /// Whether a change of the term or the vote, or the installation of a snapshot, is not durable
+    /// yet.
     pub(super) fn holds_vote(&self) -> bool {
         self.pending.iter().any(|p| p.vote)
     }
@@ -110,7 +111,8 @@ impl Pipeline {
         oldest.map_or(0, |p| now.saturating_sub(p.tick.max(self.progress)))
     }
 
-    /// The size of the entries that this turn hands to the log, in bytes. `Room` does not include them yet.
+    /// The size of the entries that this turn hands to the log, in bytes. The measured free space
+    /// does not account for them yet.
     pub(super) fn taken(&self) -> u64 {
         self.taken
     }
@@ -137,9 +139,9 @@ impl Pipeline {
         })
     }
 
-    /// Queues a Ready. Returns what may leave at once: all messages if the Ready writes nothing and
-    /// nothing is pending, otherwise only heartbeat responses, and only if no pending batch changes
-    /// the term or the vote.
+    /// Queues a Ready. Returns what may be sent at once: all messages if the Ready writes nothing
+    /// and nothing is pending, otherwise only heartbeat responses, and only if no pending batch
+    /// changes the term or the vote.
     pub(super) fn push(&mut self, mut pending: Pending) -> Released {
         if self.pending.is_empty() && !pending.writes {
             self.durable = self.durable.max(pending.number);
@@ -183,14 +185,14 @@ impl Pipeline {
     }
 }
 
-/// Whether a message may leave before the pending writes are durable.
+/// Whether a message may be sent before the pending writes are durable.
 fn may_overtake(message: &Message, behind_vote: bool) -> bool {
     match message.inner.get_msg_type() {
         _ if zoo::has(Bug::SendBeforeDurable) => true,
         MessageType::MsgHeartbeatResponse => !behind_vote || zoo::has(Bug::OvertakeVote),
         MessageType::MsgRequestVoteResponse => zoo::has(Bug::VoteBeforeDurable),
         MessageType::MsgAppendResponse => zoo::has(Bug::AckBeforeDurable),
-        // All other messages may speak of something that is not durable yet.
+        // All other messages may refer to state that is not durable yet.
         _ => false,
     }
 }

@@ -1,4 +1,4 @@
-//! Proposals: those that wait for a leader, and those whose entry is not decided yet.
+//! Proposals, from the queue until a committed entry decides their outcome.
 //!
 //! Invariants (R14):
 //! - A proposal is identified by the term and the index that it got. Only an *applied* entry
@@ -8,8 +8,8 @@
 //!   a log, so no log can hold both entries (Raft paper, section 5.4).
 //! - An entry that is overwritten in the local log decides nothing (Raft paper, figure 8).
 //! - If a snapshot covers the index, the outcome is unknown.
-//! - A command that may be sent again is, in the last two cases: with a new number where it was certainly not
-//!   applied, otherwise under the old one ([`own`]).
+//! - A retryable command is retried instead of failing: under a new sequence number if it was
+//!   certainly not applied, otherwise under the same one ([`own`]).
 
 pub(super) mod own;
 
@@ -33,17 +33,18 @@ use own::Own;
 
 /// Commands are packed into one entry until it holds this many bytes.
 const PACK_BYTES: usize = 64 << 10;
-/// The most bytes that an entry has besides its commands and the notes about them.
+/// The maximum size of an entry without its commands and their runs, in bytes.
 const OVERHEAD: usize = 64;
-/// The most bytes that a run takes in the notes.
+/// The maximum size of one run of sequence numbers in the notes, in bytes.
 const RUN_BYTES: usize = 64;
 
-/// See the module documentation.
+/// The proposals that are queued, or are appended and not decided yet.
 #[derive(Debug)]
 pub(super) struct Proposals {
     queue: VecDeque<Proposal>,
-    /// Proposals that are queued again on the next tick. This leader refuses them now, although an earlier copy may
-    /// have been applied. Or they have a key, and a member may run release 0.1, which knows no keys.
+    /// Proposals that return to the queue on the next tick. Either this leader cannot take them now
+    /// although an earlier copy may have been applied, or they have an idempotency key and the
+    /// cluster still uses protocol version 1.
     parked: Vec<Proposal>,
     waiting: BTreeMap<(Index, Term), Waiting>,
     /// The term of the last applied entry. No proposal of an earlier term waits any more.
@@ -97,12 +98,12 @@ impl Proposals {
         self.replay.held.clear();
     }
 
-    /// Takes all proposals that are queued, for another leader. `noted`: the cluster recognises commands that
-    /// come again.
+    /// Takes the queued proposals, to forward them to the leader. `deduplicates`: the cluster's
+    /// protocol version has sessions.
     pub(super) fn take_for_leader(&mut self, deduplicates: bool) -> Vec<Proposal> {
         let mut forwarded = Vec::with_capacity(self.queue.len());
         for p in self.queue.drain(..) {
-            // Its own node sends a command again, and nobody else.
+            // Only the node where a command originated may retry it.
             if matches!(p.again, Again::Of(..)) && self.own.number_of(&p).is_none() {
                 p.reply.send(Err(Error::NotLeader { leader: None }));
             } else if self.own.is_applied(&p) {
@@ -119,7 +120,7 @@ impl Proposals {
         forwarded
     }
 
-    /// Drops queued proposals whose callers have given up.
+    /// Drops queued proposals whose callers have timed out.
     pub(super) fn sweep(&mut self) {
         self.queue.extend(self.parked.drain(..));
         self.queue.retain(|p| !p.reply.is_closed());
@@ -128,7 +129,7 @@ impl Proposals {
     }
 
     /// Packs queued proposals into as many entries as fit into a message of `max_bytes`, but at
-    /// least one. Proposals whose callers have given up are dropped and never proposed.
+    /// least one. Proposals whose callers have timed out are dropped and never proposed.
     pub(super) fn pack(&mut self, max_bytes: usize, protocol: u32, time: u64) -> Vec<Packed> {
         let sender = self.own.sender();
         let mut out = Vec::new();
@@ -190,8 +191,8 @@ impl Proposals {
         self.waiting.insert((index, term), Waiting { proposals, first });
     }
 
-    /// The entry at (term, index) is being applied. Returns its proposals if this node has appended it. All
-    /// others that wait for this index or a lower one were not applied.
+    /// The entry at (term, index) is being applied. Returns its proposals if this node has appended
+    /// it. All others that wait for this index or a lower one were not applied.
     pub(super) fn decide(&mut self, term: Term, index: Index) -> Vec<Proposal> {
         if zoo::has(Bug::LoserUntold) {
             return self.waiting.remove(&(index, term)).map_or_else(Vec::new, |w| w.proposals);
@@ -219,7 +220,8 @@ impl Proposals {
         }
     }
 
-    /// A copy of this proposal certainly did nothing.
+    /// This attempt certainly had no effect. Retries the proposal if this node numbered it, and
+    /// otherwise fails it with `error`.
     pub(super) fn retry(&mut self, p: Proposal, error: Error) {
         if self.own.number_of(&p).is_some() {
             p.reply.retract();
@@ -248,7 +250,8 @@ impl Proposals {
         self.waiting.range(..=(index, Term::MAX)).map(|(_, w)| w.proposals.len()).sum()
     }
 
-    /// A snapshot covers everything up to this position, so the outcome of proposals there stays unknown.
+    /// A snapshot covers everything up to this position, so the outcome of proposals there stays
+    /// unknown.
     pub(super) fn on_snapshot(&mut self, at: Position, sessions: &Sessions) {
         self.own.on_snapshot(sessions);
         let Position { index, term } = at;
@@ -270,7 +273,7 @@ impl Proposals {
     }
 }
 
-/// Notes whose command is the next one of an entry.
+/// Appends the session and the sequence number of an entry's next command to its runs.
 fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
     let (sender, number) = match again {
         Again::Own(number) => (Some(own), *number),

@@ -1,8 +1,10 @@
-//! Linearizable reads by ReadIndex (Raft thesis, section 6.4). Many reads share one round.
+//! Linearizable reads by ReadIndex (Raft thesis, section 6.4). Many reads share one round. In each
+//! round the leader broadcasts a heartbeat, and the engine counts the quorum of responses
+//! (`read_only` in raft-rs). [`Reads::on_quorum_confirmed`] receives the result.
 //!
 //! Invariants:
 //! - Every round, including retries, has a context that is never used again (H3).
-//! - A round begins only when a leader can answer (H4). It is repeated if the answer is late or the
+//! - A round begins only when a leader can answer (H4). It is retried if the answer is late or the
 //!   term or the leader changes.
 //! - A read is served after everything up to its index has been *emitted* to the Store, whose queue
 //!   is first-in, first-out (R15).
@@ -17,11 +19,12 @@ use crate::error::Error;
 use crate::types::{Index, RaftId};
 use crate::zoo::{self, Bug};
 
-/// The most rounds in flight. Each broadcasts a heartbeat.
+/// The maximum number of rounds in flight. Each one broadcasts a heartbeat. Further reads wait for
+/// the next round.
 const MAX_ROUNDS: usize = 4;
 
-/// How long to wait for the answer to a round, in ticks. The time grows after each late answer and is never
-/// shorter than the last answer took. Otherwise a cluster with long round trips would never get one.
+/// The adaptive timeout of a round, in ticks. It doubles after each timeout, and is never shorter
+/// than the last round took. Otherwise reads would never succeed with long round trips.
 #[derive(Debug)]
 pub(super) struct RoundTimeout {
     least: u64,
@@ -48,7 +51,7 @@ impl RoundTimeout {
     }
 }
 
-/// See the module documentation.
+/// The reads that wait for a round, for its quorum, or for the Store to reach their read index.
 #[derive(Debug)]
 pub(super) struct Reads {
     pub(super) timeout: RoundTimeout,
@@ -68,8 +71,8 @@ struct Round {
 }
 
 impl Reads {
-    /// `nonce` differs between the starts of a node. `timeout` is the shortest and the longest time
-    /// to wait for the answer to a round, in ticks.
+    /// `nonce` is unique to this run of the node. `timeout` is the minimum and the maximum timeout
+    /// of a round, in ticks.
     pub(super) fn new(raft_id: RaftId, nonce: u64, timeout: (u64, u64)) -> Self {
         Self {
             timeout: RoundTimeout::new(timeout.0, timeout.1),
@@ -82,7 +85,7 @@ impl Reads {
         }
     }
 
-    /// The number that distinguishes the contexts of this start from those of earlier starts.
+    /// The number that distinguishes the contexts of this run from those of earlier runs.
     pub(super) fn nonce(&self) -> u64 {
         self.nonce
     }
@@ -120,7 +123,8 @@ impl Reads {
         ReadContext { raft_id: self.raft_id, nonce: self.nonce, counter: self.counter }
     }
 
-    /// The leader has answered a round: its reads may be served once the Store has applied `index`.
+    /// A quorum has confirmed the leader for this round. Its reads may be served once the Store has
+    /// applied `index`, the read index.
     pub(super) fn on_quorum_confirmed(&mut self, context: &ReadContext, index: Index, tick: u64) {
         if (context.raft_id, context.nonce) != (self.raft_id, self.nonce) {
             return;
@@ -200,7 +204,7 @@ impl Reads {
         any
     }
 
-    /// Drops reads whose callers have given up.
+    /// Drops reads whose callers have timed out.
     pub(super) fn sweep(&mut self) {
         let alive = |r: &Read| !r.reply.is_closed();
         self.queue.retain(alive);

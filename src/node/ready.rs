@@ -79,7 +79,8 @@ impl Node {
             meta
         });
         self.apply_committed(committed, number, &mut batch);
-        // The engine has counted a quorum of heartbeat responses for each of these ReadIndex rounds.
+        // The engine has counted a quorum of heartbeat responses for each of these ReadIndex
+        // rounds.
         for state in read_states {
             if let Some(context) = ReadContext::decode(&state.request_ctx) {
                 self.reads.on_quorum_confirmed(&context, state.index, self.core.tick);
@@ -158,7 +159,8 @@ impl Node {
                     apply::log_members(core, index);
                 }
             }
-            // An address does not affect votes, so its change need not wait until a quorum knows it.
+            // An address does not affect votes, so its change need not wait until a quorum knows
+            // it.
             let deadline = core.after_timeouts(u64::from(entry.kind != EntryKind::Normal));
             let membership = core.membership.as_ref().filter(|_| membership_changed);
             changes.decide(position, membership, number, deadline);
@@ -187,7 +189,8 @@ impl Node {
     }
 
     /// Replaces everything up to its index by a snapshot from the leader. The Store restores it
-    /// once its record, in the batch `number`, is durable, and before any later entry or read (R11).
+    /// once its record, in the batch `number`, is durable, and before any later entry or read
+    /// (R11).
     fn install_snapshot(&mut self, meta: &SnapshotMeta, sessions: Sessions, number: u64) {
         let core = &mut self.core;
         if let Err(error) = versions::check_program(core, sessions.program()) {

@@ -1,4 +1,4 @@
-//! Builds a running node from what the disk holds (R7, R8, H8).
+//! Startup: builds a running node from the state on disk (R7, R8, H8).
 
 use raft_rs::{RawNode, ReadOnlyOption};
 
@@ -30,7 +30,8 @@ pub(crate) struct Boot {
     pub(crate) hard_state: HardState,
     pub(crate) compacted: Position,
     pub(crate) entries: Vec<Entry>,
-    /// The newest membership record. None if the node has joined but has not received its first snapshot.
+    /// The newest membership record. None if the node has joined but has not received its first
+    /// snapshot.
     pub(crate) membership: Option<Membership>,
     /// The newest snapshot record and the metadata of its file.
     pub(crate) snapshot: Option<(SnapshotRecord, SnapshotMeta)>,
@@ -41,11 +42,12 @@ pub(crate) struct Boot {
     pub(crate) dropped_tail: Option<String>,
     /// The sessions at `compacted`.
     pub(crate) sessions: Sessions,
-    /// The newest protocol version that this program reads. Only tests have another one than
+    /// The newest protocol version that this program reads. It differs only in tests from
     /// [`protocol::NEWEST`].
     pub(crate) speaks: u32,
-    /// Random, and new at each start. A directory that was put back from a copy counts a start twice, and
-    /// `Config::seed` may be the same each time. So only this tells two starts apart (R23, H3).
+    /// A random number for this run. Only this reliably distinguishes two runs: a directory that
+    /// was restored from a copy repeats its boot counter, and `Config::seed` may be fixed (R23,
+    /// H3).
     pub(crate) token: u64,
 }
 
@@ -54,7 +56,7 @@ impl Boot {
         self.entries.last().map_or(self.compacted, |e| Position { index: e.index, term: e.term })
     }
 
-    /// The snapshot that the Store must restore before it applies anything. None: it needs none.
+    /// The snapshot that the Store must restore before it applies anything. None if it needs none.
     fn install(&self) -> Option<SnapshotMeta> {
         let (record, meta) = self.snapshot.as_ref()?;
         let held = self.store_applied.unwrap_or(0);
@@ -68,7 +70,7 @@ impl Boot {
     fn store_floor(&self, install: Option<&SnapshotMeta>) -> Result<Index, Error> {
         let floor = match install {
             Some(meta) => meta.position.index,
-            // Index 1 is the founding entry, which holds no commands. So an empty Store already
+            // Index 1 is the bootstrap entry, which holds no commands. So an empty Store already
             // holds everything up to it.
             None => self.store_applied.unwrap_or(0).max(self.compacted.index.min(1)),
         };
@@ -83,8 +85,8 @@ impl Boot {
         Ok(floor)
     }
 
-    /// Refuses a membership that uses a protocol version which this program does not read, or a newer version of the
-    /// user's program. The log refuses the former earlier, if it is the library's own.
+    /// Refuses to start if the cluster uses a protocol version that this program cannot read, or a
+    /// newer version of the user's program. The built-in log detects the former earlier.
     fn check_versions(&self, config: &Config) -> Result<(), Error> {
         let version = self.membership.as_ref().map_or(protocol::OLDEST, |m| m.protocol);
         if version > self.speaks {
@@ -106,7 +108,8 @@ impl Boot {
         Ok(cluster?.1)
     }
 
-    /// The hard state, with the commit index raised to everything that is known to be committed (R4).
+    /// The hard state, with the commit index raised to everything that is known to be committed
+    /// (R4).
     fn loaded(&self, known: Index) -> HardState {
         let mut hs = self.hard_state;
         if !zoo::has(Bug::CommitBelowApplied) {
@@ -119,7 +122,7 @@ impl Boot {
     }
 }
 
-/// A number that no other start of any data directory uses.
+/// A number that is unique to this run of this data directory.
 fn nonce(identity: &Identity, token: u64) -> u64 {
     let bytes = identity.incarnation.to_bytes();
     let incarnation = u64::from_le_bytes(bytes.first_chunk::<8>().copied().unwrap_or_default());
@@ -127,11 +130,11 @@ fn nonce(identity: &Identity, token: u64) -> u64 {
 }
 
 impl Node {
-    /// Starts a node from the state on disk. The engine returns the committed entries above `applied`
-    /// again; those that the membership or the Store already holds are skipped.
+    /// Starts a node from the state on disk. The engine returns the committed entries above
+    /// `applied` again; those that the membership or the Store already holds are skipped.
     ///
     /// # Errors
-    /// If the parts of that state contradict each other. The text says what to do.
+    /// If that state is inconsistent. The error includes the remedy.
     pub(crate) fn new(
         config: &Config,
         boot: Boot,
@@ -202,8 +205,8 @@ impl Node {
         Ok(node)
     }
 
-    /// Enables log eviction, for a log that can read entries back: `window` bytes of applied entries
-    /// stay in memory (R28).
+    /// Enables log eviction, for a log that can read entries back: `window` bytes of applied
+    /// entries stay in memory (R28).
     pub(crate) fn with_window(mut self, window: Option<u64>) -> Self {
         self.core.limits.eviction_window = window;
         self

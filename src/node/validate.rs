@@ -1,16 +1,18 @@
-//! The gate: checks every message of a peer before `RawNode::step` gets it.
+//! Message validation, "the gate" in docs/rules.md: checks every message of a peer before
+//! `RawNode::step` gets it.
 //!
-//! The engine (raft-rs 0.7.0) trusts its messages. A dozen kinds of damaged messages make it panic,
-//! and others do harm (H9-H11). The gate checks a message against the state of the node. It changes
-//! nothing except that it writes membership entries in their canonical form (rule 8).
+//! The engine (raft-rs 0.7.0) trusts its messages. A dozen kinds of malformed messages make it
+//! panic, and others corrupt its state (H9-H11). The gate checks a message against the state of the
+//! node. It changes nothing except that it writes membership entries in their canonical form (rule
+//! 8).
 //!
 //! The gate must never refuse a message that a correct member sends in a healthy cluster, unless
-//! the engine would ignore the message anyway or its sender repeats it (`Severity::Stale`).
+//! the engine would ignore the message anyway or its sender retries it (`Severity::Stale`).
 //!
 //! - Each rule has its own function. They run in the order of their numbers, cheap ones first.
 //!   Rules 1 to 3 are here, 4, 5, 8 and 9 in `leader`, 6 and 7 in `member`.
-//! - Of a message with an old term, only the form is checked. The engine ignores its contents, and
-//!   what it says about the log was true of another log.
+//! - A message with an old term is only checked for form. The engine ignores its contents, and its
+//!   indices refer to a different log.
 //! - The data of normal entries is not checked here. If the gate dropped an envelope of a newer
 //!   release, this node would stall without a reason in its log; the node refuses it with an error
 //!   when it applies the entry.
@@ -48,11 +50,12 @@ pub(crate) const MAX_INDEX: u64 = 1 << 62;
 /// How far the term of a message may be ahead. No correct cluster holds that many elections between
 /// two messages.
 pub(crate) const MAX_TERM_AHEAD: u64 = 1 << 32;
-/// The most members in a configuration, all lists together.
+/// The maximum number of members in a configuration, over all of its lists.
 pub(crate) const MAX_CONF_STATE: usize = 1 << 10;
-/// The most reads, of all nodes together, that may wait for their index on a leader.
+/// The maximum number of ReadIndex requests that may be pending on a leader. Further ones are
+/// dropped, and their senders retry.
 pub(crate) const MAX_PENDING_READS: usize = 1 << 16;
-/// The least size of an entry on the wire, which has at least a term and an index, in bytes.
+/// The minimum size of an entry on the wire, in bytes: a term and an index.
 const MIN_ENTRY: usize = 4;
 
 /// Limits on the contents of a message, in bytes.
@@ -103,12 +106,13 @@ pub(crate) struct GateView<'a> {
     /// Whether the engine has taken in a snapshot that it does not count as applied yet.
     pub(crate) installing: bool,
     pub(crate) terms: &'a dyn Terms,
-    /// On a leader, the last index that the sender has acknowledged. None if the sender is not a member.
+    /// On a leader, the last index that the sender has acknowledged. None if the sender is not a
+    /// member.
     pub(crate) matched: Option<Index>,
     /// On a leader, how many reads wait for their index.
     pub(crate) pending_reads: usize,
     pub(crate) membership: Option<&'a Membership>,
-    /// The nonce of this start, which every read context of this node contains.
+    /// The nonce of this run, which every read context of this node contains.
     pub(crate) read_nonce: u64,
     pub(crate) limits: Limits,
 }
@@ -141,12 +145,12 @@ impl<'a> GateView<'a> {
         }
     }
 
-    /// Whether the engine looks at the contents of this message. It ignores those of older terms.
-    fn heeds(&self, message: &Message) -> bool {
+    /// Whether the engine processes the contents of this message. It ignores those of older terms.
+    fn is_current(&self, message: &Message) -> bool {
         message.term >= self.term
     }
 
-    /// Whether this message answers something that this node did as the leader of the present term.
+    /// Whether this message answers something that this node did as the leader of the current term.
     fn led_by_us(&self, message: &Message) -> bool {
         self.role == StateRole::Leader && message.term == self.term
     }
@@ -155,7 +159,8 @@ impl<'a> GateView<'a> {
 /// Checks a message of an authenticated sender. The message may be stepped only if this returns Ok.
 ///
 /// # Errors
-/// The first broken rule. The message must not be stepped. `Reject::severity` says what to do.
+/// The first broken rule. The message must not be stepped. `Reject::severity` determines what to
+/// do.
 pub(crate) fn admit(
     message: &mut Message,
     sender: RaftId,
@@ -216,8 +221,9 @@ fn local_type(message: &Message) -> Result<(), Reject> {
     Err(Reject::LocalType { kind: message.get_msg_type() })
 }
 
-/// Rule 1: only types that peers send. All others are orders of a node to its own engine. The engine would
-/// carry out a transfer or a report whoever sends it, and a forwarded proposal would bypass our limits.
+/// Rule 1: only message types that peers send. All others are local commands to the engine, which
+/// would carry out a transfer or a report from any sender. A forwarded proposal would bypass
+/// admission control.
 fn known_type(message: &Message) -> Result<(), Reject> {
     match message.get_msg_type() {
         MessageType::MsgAppend
@@ -242,7 +248,7 @@ fn known_type(message: &Message) -> Result<(), Reject> {
     }
 }
 
-/// Rules 1 and 7: a field that raft-rs never sets in this type of message means damage.
+/// Rules 1 and 7: a field that raft-rs never sets in this type of message means corruption.
 fn own_fields_only(m: &Message) -> Result<(), Reject> {
     use MessageType as T;
     ensure(m.request_snapshot == 0, || Reject::RequestsSnapshot)?;

@@ -1,7 +1,7 @@
 //! Which characters an address of a member may contain, whatever the transport.
 //!
-//! People type addresses, peers send them, and logs, pages and commands show them. So an address
-//! must not contain characters that end a line, open a tag or change the direction of text.
+//! Addresses come from operators and peers, and appear in logs, web pages and command output. So
+//! they must not contain characters that end a line, open a tag or change the text direction.
 
 /// The longest address in bytes.
 pub(crate) const MAX_ADDR: usize = 1 << 10;
@@ -9,7 +9,7 @@ pub(crate) const MAX_ADDR: usize = 1 << 10;
 /// Checks whether a member may have this address.
 ///
 /// # Errors
-/// A text that says what is wrong and what an address looks like.
+/// A description of the problem, with an example of a valid address.
 pub(crate) fn check_addr(addr: &str) -> Result<(), String> {
     if addr.len() > MAX_ADDR {
         return Err(format!("an address of {} bytes is too long: at most {MAX_ADDR}", addr.len()));
@@ -26,8 +26,8 @@ pub(crate) fn check_addr(addr: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The name in an entry of a list that stands for the targets of SRV records: `srv:_raft._tcp.kv`. With a port
-/// in its place, `srv` is a host.
+/// The DNS name in a seed address that stands for SRV records, such as `srv:_raft._tcp.kv`. None
+/// for `srv:5000`, where `srv` is a host name.
 pub(crate) fn srv_name(seed: &str) -> Option<&str> {
     seed.strip_prefix("srv:")
         .filter(|name| name.contains(char::is_alphabetic) && !name.contains(':'))

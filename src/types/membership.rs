@@ -8,7 +8,7 @@ use crate::{pb, protocol};
 /// Whether a member votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MemberRole {
-    /// Votes and counts for the majority.
+    /// Votes and counts towards the quorum.
     Voter,
     /// Receives the log but does not vote.
     Learner,
@@ -100,9 +100,9 @@ pub struct Membership {
     pub conf_state: ConfState,
     /// The members, ordered by node id, then by raft id.
     pub members: Vec<Member>,
-    /// The next raft id to give out. A lower id that belongs to no member was removed.
+    /// The next raft id to assign. A lower id that belongs to no member was removed.
     pub next_raft_id: RaftId,
-    /// The protocol version that the cluster uses. Every member can read it. It never falls.
+    /// The protocol version that the cluster uses. Every member can read it. It never decreases.
     pub protocol: u32,
 }
 
@@ -118,7 +118,8 @@ impl Membership {
         self.members.iter().find(|m| (m.node_id, m.incarnation) == (id, incarnation))
     }
 
-    /// Whether the cluster is in a joint configuration, between two sets of voters (Raft thesis, 4.3).
+    /// Whether the cluster is in a joint configuration, between two sets of voters (Raft thesis,
+    /// 4.3).
     pub fn is_joint(&self) -> bool {
         !self.conf_state.voters_outgoing.is_empty()
     }
@@ -160,7 +161,7 @@ impl Membership {
             }),
             members: self.members.iter().map(Member::to_pb).collect(),
             next_raft_id: self.next_raft_id,
-            // Release 0.1 does not write this field, and must find its own bytes again.
+            // Version 1 omits this field, so that the bytes are those that release 0.1 writes.
             protocol: if self.protocol == protocol::OLDEST { 0 } else { self.protocol },
             sessions: Vec::new(),
         }
@@ -169,7 +170,7 @@ impl Membership {
     /// Converts from the protobuf form.
     ///
     /// # Errors
-    /// A text that says which field is wrong.
+    /// A description of the invalid field.
     pub fn from_pb(p: pb::Membership) -> Result<Self, String> {
         let cluster_id =
             ClusterId::from_slice(&p.cluster_id).ok_or("cluster id is not 16 bytes long")?;
@@ -200,7 +201,7 @@ impl Membership {
     /// Decodes the bytes of [`Membership::encode`].
     ///
     /// # Errors
-    /// A text that says what is wrong.
+    /// A description of what is malformed.
     pub fn decode(bytes: Bytes) -> Result<Self, String> {
         let p: pb::Membership =
             prost::Message::decode(bytes).map_err(|e| format!("membership record: {e}"))?;
@@ -224,17 +225,17 @@ impl Member {
 }
 
 impl Member {
-    /// How a line of the metadata begins that holds the weight.
+    /// The prefix of the metadata line that holds the leader weight.
     pub(crate) const WEIGHT: &str = "leader-weight=";
 
-    /// The number in the line `leader-weight=N` of its metadata, or 0. Leadership moves to the voter with the highest
-    /// weight, once that keeps up.
+    /// The number in the line `leader-weight=N` of its metadata, or 0. Leadership moves to the
+    /// voter with the highest weight, once that voter keeps up with the log.
     pub fn leader_weight(&self) -> u32 {
         let mut lines = std::str::from_utf8(&self.metadata).unwrap_or_default().lines();
         lines.find_map(|line| line.strip_prefix(Self::WEIGHT)?.trim().parse().ok()).unwrap_or(0)
     }
 
-    /// Whether its data directory has joined. Until then the member only reserves a raft id for it.
+    /// Whether this member has joined. A member that was only added holds a reserved raft id.
     pub fn has_joined(&self) -> bool {
         self.incarnation != Incarnation::from_u128(0)
     }
@@ -254,7 +255,7 @@ impl Member {
     /// Converts from the protobuf form.
     ///
     /// # Errors
-    /// A text that says which field is wrong.
+    /// A description of the invalid field.
     pub fn from_pb(p: pb::Member) -> Result<Self, String> {
         let incarnation = Incarnation::from_slice(&p.incarnation)
             .ok_or_else(|| format!("incarnation of node {} is not 16 bytes long", p.node_id))?;
@@ -272,7 +273,7 @@ impl Member {
     }
 }
 
-/// How far a node is that must join or catch up before a change takes effect.
+/// The progress of a node that must join or catch up before a membership change takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// The node was added, but its data directory has not joined yet.
@@ -284,6 +285,6 @@ pub enum Progress {
         /// The last entry of the leader's log.
         last: Index,
     },
-    /// The change is in force.
+    /// The change is in effect.
     Done,
 }

@@ -1,13 +1,14 @@
-//! Which commands have been applied, so that a command that comes twice counts once; the agreed time; and the version
-//! of the user's program that every member runs.
+//! The replicated state for deduplication: which commands have been applied. It also holds the
+//! agreed time, and the version of the user's program that every member runs.
 //!
-//! Each start of a node is a *session*. It numbers the commands of its callers, and sends a command again
-//! under the same number if it does not know what became of it. Every replica notes the numbers that it has
-//! applied. Invariants:
-//! - The notes follow from the log alone, so they are alike on all replicas at the same index.
-//! - Once a later start of a member is known, commands of an earlier one are refused. Commands of a removed
-//!   member are refused, too.
-//! - A number below `settled` is never sent again, so it needs no note.
+//! Each run of a node is a *session*. It assigns sequence numbers to the commands of its callers,
+//! and retries a command under the same number if the outcome is unknown. Every replica records the
+//! numbers that it has applied. Invariants:
+//! - This state is derived from the log alone, so it is identical on all replicas at the same
+//!   index.
+//! - Once a later session of a member is known, commands of an earlier one are refused. So are
+//!   commands of a removed member.
+//! - A number below `settled` is never retried, so it is not recorded.
 
 use std::ops::Range;
 
@@ -19,35 +20,37 @@ use super::{Index, Membership, RaftId};
 use crate::pb;
 use crate::zoo::{self, Bug};
 
-/// The most gaps between the applied numbers of a session. Only commands that are under way leave gaps.
+/// The maximum number of gaps between the applied numbers of a session. Only commands in flight
+/// leave gaps. Beyond it, the oldest missing numbers are refused.
 const MAX_GAPS: usize = 1024;
-/// How many removed members are remembered. An entry of a removed member comes at most shortly after its
-/// removal.
+/// How many removed members are remembered. An entry of a removed member comes at most shortly
+/// after its removal.
 const MAX_REMOVED: usize = 256;
-/// The start that a removed member is given, later than any of its own.
+/// The boot counter of a removed member, which is higher than any real one.
 const REMOVED: u64 = u64::MAX;
-/// Larger numbers mean damage. Adding to one of these does not overflow.
+/// Larger numbers mean corruption. Adding to one of these does not overflow.
 const MAX_NUMBER: u64 = 1 << 62;
 
-/// One start of one member.
+/// Identifies a session: one run of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SessionId {
     pub(crate) origin: RaftId,
-    /// How often its data directory was started.
+    /// The boot counter of its data directory.
     pub(crate) start: u64,
-    /// Random: a directory that was put back from a copy may count a start twice.
+    /// A random number, because a directory that was restored from a copy may repeat a boot
+    /// counter.
     pub(crate) token: u64,
 }
 
-/// What a session says with the commands that it sends.
+/// The data that a session attaches to its commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sender {
     pub(crate) session: SessionId,
-    /// The session sends no command below this number again.
+    /// The session never retries a command below this number.
     pub(crate) settled: u64,
 }
 
-/// Whether the numbers of a run are possible.
+/// Whether a run of sequence numbers is well-formed.
 pub(crate) fn is_possible(run: &pb::Run) -> bool {
     let largest = [run.origin, run.start, run.settled, run.first].into_iter().max();
     run.origin == 0 || largest <= Some(MAX_NUMBER) && run.first > 0 && run.settled <= run.first
@@ -58,7 +61,7 @@ pub(crate) fn is_possible(run: &pb::Run) -> bool {
 pub(crate) enum Refusal {
     /// It was applied before.
     Repeated,
-    /// It is too old to know: its session has ended or has settled it.
+    /// It is too old to check: its session has ended, or its number is below `settled`.
     Late,
 }
 
@@ -67,26 +70,26 @@ struct Session {
     start: u64,
     token: u64,
     settled: u64,
-    /// The applied numbers from `settled` on. In order; they neither overlap nor touch.
+    /// The applied numbers from `settled` on, as sorted ranges that neither overlap nor touch.
     applied: Vec<Range<u64>>,
 }
 
-/// See the module documentation.
+/// The sessions of all members, and the other state that is derived from the notes of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sessions {
     by_origin: LiteMap<RaftId, Session>,
-    /// In milliseconds since 1970.
+    /// The agreed time, in milliseconds since 1970.
     time: u64,
     /// Every member runs this version of the user's program, or a newer one.
     program: u32,
-    /// A command with a key was committed.
+    /// Whether a command with an idempotency key was ever committed.
     keyed: bool,
     /// The last entry that gave a command to the Store. None: unknown.
     last_command: Option<Index>,
 }
 
 impl Sessions {
-    /// Whether nothing was ever noted.
+    /// Whether nothing has been recorded, as under protocol version 1.
     pub(crate) fn is_blank(&self) -> bool {
         *self == Self { last_command: self.last_command, ..Self::default() }
     }
@@ -103,7 +106,7 @@ impl Sessions {
         self.time
     }
 
-    /// An operator has set the agreed time back. It stays above 0, which would mean that nothing was noted.
+    /// Sets the agreed time back. It stays above 0, so that the sessions do not become blank.
     pub(crate) fn set_time(&mut self, time: u64) {
         self.time = time.max(1);
     }
@@ -113,8 +116,8 @@ impl Sessions {
         self.last_command = Some(index);
     }
 
-    /// Whether a Store that has applied everything up to `held` lacks no command. Entries without commands change
-    /// nothing there.
+    /// Whether a Store that has applied everything up to `held` lacks no command. Entries without
+    /// commands change nothing there.
     pub(crate) fn lacks_nothing(&self, held: Index) -> bool {
         self.last_command.is_some_and(|last| held >= last)
     }
@@ -127,7 +130,8 @@ impl Sessions {
         self.program
     }
 
-    /// The commands of a run are applied now, but for those that `refuse` is told, by their place in the run.
+    /// Records a run of commands as applied. Calls `refuse` with the offset of each command that
+    /// must not be applied.
     pub(crate) fn apply(&mut self, run: &pb::Run, mut refuse: impl FnMut(usize, Refusal)) {
         let fresh = Session {
             start: run.start,
@@ -147,7 +151,7 @@ impl Sessions {
         };
         let ended = (session.start, session.token) != (run.start, run.token);
         if ended && !zoo::has(Bug::SessionGoesOn) {
-            (0..run.count as usize).for_each(|place| refuse(place, Refusal::Late));
+            (0..run.count as usize).for_each(|offset| refuse(offset, Refusal::Late));
             return;
         }
         session.settle(run.settled);
@@ -155,9 +159,9 @@ impl Sessions {
         if session.extend(&numbers) {
             return;
         }
-        for (place, number) in numbers.enumerate() {
+        for (offset, number) in numbers.enumerate() {
             if let Err(refusal) = session.insert(number) {
-                refuse(place, refusal);
+                refuse(offset, refusal);
             }
         }
     }
@@ -170,7 +174,7 @@ impl Sessions {
         })
     }
 
-    /// A member was removed.
+    /// Refuses all further commands of a removed member.
     pub(crate) fn remove(&mut self, origin: RaftId) {
         if let Some(session) = self.by_origin.get_mut(&origin) {
             *session = Session { start: REMOVED, ..Session::default() };
@@ -182,7 +186,7 @@ impl Sessions {
         }
     }
 
-    /// Whether another start of the same member has taken the place of this session.
+    /// Whether another session of the same member has superseded this one.
     pub(crate) fn has_ended(&self, id: SessionId) -> bool {
         self.by_origin.get(&id.origin).is_some_and(|known| {
             known.start >= id.start && (known.start, known.token) != (id.start, id.token)
@@ -247,13 +251,13 @@ pub(crate) fn record<'a>(
     record.encode_to_vec().into()
 }
 
-/// The sessions at the entry where a log begins, from its membership record.
+/// The sessions at the compaction point of a log, from its membership record.
 ///
 /// # Errors
 /// If the record does not decode, or does not have the sessions of that entry.
 pub(crate) fn recorded(record: Bytes, compacted: Index) -> Result<Sessions, String> {
     let record = pb::Membership::decode(record).map_err(|e| e.to_string())?;
-    // Those of the entry where it was to begin next, if a crash came before that.
+    // After a crash, the record may also hold those of a compaction that did not happen.
     let known = record.sessions.into_iter().filter(|s| s.index <= compacted);
     match known.max_by_key(|s| s.index) {
         Some(older) if older.index < compacted => Err(format!(
@@ -281,7 +285,7 @@ impl Session {
         });
     }
 
-    /// Notes numbers that are all above the applied ones. The usual case.
+    /// The fast path: records numbers that are all above the applied ones. Returns false otherwise.
     fn extend(&mut self, numbers: &Range<u64>) -> bool {
         if numbers.start < self.settled {
             return false;
@@ -300,7 +304,7 @@ impl Session {
         if number < self.settled {
             return Err(Refusal::Late);
         }
-        // The first run that ends at the number or after it.
+        // The first range that ends at the number or after it.
         let at = self.applied.partition_point(|r| r.end < number);
         match self.applied.get_mut(at) {
             Some(run) if run.contains(&number) => return Err(Refusal::Repeated),
@@ -340,7 +344,7 @@ mod tests {
 
     fn refused(sessions: &mut Sessions, run: &pb::Run) -> Vec<(usize, Refusal)> {
         let mut refused = Vec::new();
-        sessions.apply(run, |place, why| refused.push((place, why)));
+        sessions.apply(run, |offset, why| refused.push((offset, why)));
         refused
     }
 
@@ -372,8 +376,8 @@ mod tests {
             settled += u64::from(rng.one_in(3));
             let run = run(1, settled, settled + rng.below(40), rng.below(6) as u32);
             let again: Vec<_> = (0..u64::from(run.count))
-                .filter(|place| !set.insert(run.first + place))
-                .map(|place| (place as usize, Refusal::Repeated))
+                .filter(|offset| !set.insert(run.first + offset))
+                .map(|offset| (offset as usize, Refusal::Repeated))
                 .collect();
             assert_eq!(refused(&mut sessions, &run), again, "seed {seed}: {run:?}");
             let stored = sessions.to_pb(7);

@@ -3,11 +3,12 @@
 //! Invariants:
 //! - If a request appends nothing, because it is already in effect or is refused, it is answered
 //!   only after a quorum has confirmed that this node still leads. Otherwise a deposed leader would
-//!   answer from a stale membership. If this node no longer leads, the next leader gets the request.
+//!   answer from a stale membership. If this node no longer leads, the next leader gets the
+//!   request.
 //! - An applied change is answered once its record is durable here and a quorum of the new voters
-//!   knows that it is committed. The caller may switch off a removed machine at once, and the others
-//!   must then be able to elect a leader without it. After an election timeout, the answer no longer
-//!   waits for that quorum.
+//!   knows that it is committed. The caller may switch off a removed machine at once, and the
+//!   others must then be able to elect a leader without it. After an election timeout, the answer
+//!   no longer waits for that quorum.
 
 use crate::error::Error;
 use crate::node::context::ReadContext;

@@ -6,9 +6,9 @@
 //!   under that node id.
 //! - A change of one member is a simple change. Any other uses joint consensus (Raft thesis,
 //!   section 4.3).
-//! - A lost data directory is replaced in one change: its raft id is removed, and a new one is added
-//!   as a learner. A directory that is still active is never replaced, so that a mistyped node id
-//!   cannot remove a healthy member.
+//! - A lost data directory is replaced in one change: its raft id is removed, and a new one is
+//!   added as a learner. A directory that is still active is never replaced, so that a mistyped
+//!   node id cannot remove a healthy member.
 
 use std::collections::BTreeSet;
 

@@ -1,11 +1,11 @@
-//! The commands of this node's own callers that may be sent again.
+//! This node's session: sequence numbers for the retryable commands of its local callers (R23).
 //!
 //! Invariants:
-//! - A command keeps its number as long as a copy of it may be on its way. If it certainly did nothing, it
-//!   gets a new one.
-//! - `settled` is above no number that this node may send again.
-//! - While a command is open, the own Store answers its caller as soon as it applies the command, whatever
-//!   became of the request to the leader.
+//! - A command keeps its number while a copy of it may be in flight. If it certainly had no effect,
+//!   it gets a new one.
+//! - This node never retries a number below `settled`.
+//! - The caller of an open command is answered as soon as the local Store applies the command, even
+//!   if the response of the leader is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,17 +17,17 @@ use crate::reply::Reply;
 use crate::types::RaftId;
 use crate::types::sessions::{Sender, SessionId, Sessions};
 
-/// See the module documentation.
+/// The session of this run of the node.
 #[derive(Debug)]
 pub(in crate::node) struct Own {
     session: SessionId,
     next: u64,
-    /// Commands that were sent to another leader, or whose outcome is in doubt.
+    /// The replies for commands that were forwarded or whose outcome is unknown, by number.
     open: BTreeMap<u64, Reply<Applied>>,
-    /// The first numbers of the entries that this node has appended, as long as they are undecided.
+    /// The first sequence number of each undecided entry that this node has appended.
     appended: BTreeSet<u64>,
-    /// Another start of this node has taken the session's place: the directory was put back from a copy.
-    /// Until the next start, no command is sent again.
+    /// The cluster has seen a newer session of this node, because the data directory was restored
+    /// from a copy. No command is retried until the next restart.
     ended: bool,
 }
 
@@ -42,7 +42,7 @@ impl Own {
         self.session.origin
     }
 
-    /// Gives a command that may be sent again a number.
+    /// Assigns the next sequence number to a retryable command.
     pub(super) fn number(&mut self, proposal: &mut Proposal) {
         if proposal.again == Again::Allowed && !self.ended {
             proposal.again = Again::Own(self.next);
@@ -50,19 +50,19 @@ impl Own {
         }
     }
 
-    /// What this node says with its own commands.
+    /// The session data that is attached to this node's commands.
     pub(super) fn sender(&self) -> Sender {
         Sender { session: self.session, settled: self.settled() }
     }
 
-    /// This node sends no command below this number again.
+    /// The lowest number that this node may still retry.
     fn settled(&self) -> u64 {
         let open = self.open.first_key_value().map(|(number, _)| *number);
         let appended = self.appended.first().copied();
         open.into_iter().chain(appended).fold(self.next, u64::min)
     }
 
-    /// The number of a command, if this node has given it.
+    /// The sequence number of a command, if it belongs to this session.
     pub(super) fn number_of(&self, proposal: &Proposal) -> Option<u64> {
         match &proposal.again {
             Again::Own(number) => Some(*number),
@@ -71,7 +71,7 @@ impl Own {
         }
     }
 
-    /// Commands that go to another leader: numbers them, and keeps a way back to each caller.
+    /// Numbers the commands that are forwarded to the leader, and keeps a second reply for each.
     pub(super) fn forward(&mut self, proposals: &mut [Proposal]) {
         let sender = Arc::new(self.sender());
         for proposal in proposals {
@@ -89,7 +89,8 @@ impl Own {
         }
     }
 
-    /// The leader's answer to a command did not come, or it was refused. Returns it if it is to be sent again.
+    /// The leader has refused a command or has not responded. Returns the command if it must be
+    /// retried.
     pub(super) fn requeue(&mut self, mut proposal: Proposal) -> Option<Proposal> {
         let Some(number) = self.number_of(&proposal) else { return Some(proposal) };
         if !proposal.reply.is_in_doubt() {
@@ -108,13 +109,13 @@ impl Own {
         Some(proposal)
     }
 
-    /// Whether the own Store has applied a queued command, or is about to.
+    /// Whether the local Store has applied a queued command, or is about to.
     pub(super) fn is_applied(&self, proposal: &Proposal) -> bool {
         self.number_of(proposal).is_some_and(|number| !self.open.contains_key(&number))
     }
 
-    /// A snapshot covers the entry that this command was appended to. Returns the command if it is to be sent
-    /// again, or as an error if it cannot be.
+    /// A snapshot covers the entry of this command. Returns the command if it must be retried, None
+    /// if the snapshot includes it, and `Err` if it is not retryable.
     pub(super) fn cover(
         &mut self,
         mut proposal: Proposal,
@@ -132,7 +133,8 @@ impl Own {
         Ok(Some(proposal))
     }
 
-    /// A snapshot has brought these sessions. The own Store will not apply what they hold.
+    /// A snapshot with these sessions was installed, so the local Store will never apply the
+    /// commands that it includes. Their callers can only get the leader's response.
     pub(super) fn on_snapshot(&mut self, sessions: &Sessions) {
         self.detect_newer_start(sessions);
         let held = |number: &u64| sessions.has(self.session, *number);
@@ -142,7 +144,7 @@ impl Own {
         }
     }
 
-    /// This node has appended an entry with these commands. Returns the number by which to forget it.
+    /// This node has appended an entry with these commands. Returns the key for [`Own::forget`].
     pub(super) fn append(&mut self, proposals: &[Proposal]) -> Option<u64> {
         let mut numbers = proposals.iter().filter_map(|p| self.number_of(p));
         let first = numbers.find(|number| !self.open.contains_key(number))?;
@@ -157,7 +159,8 @@ impl Own {
         }
     }
 
-    /// The caller of a command in an entry that another node has appended. Most have their answer.
+    /// Takes the reply for a command that another node has appended. Usually the caller already has
+    /// the leader's response, and the reply goes nowhere.
     pub(in crate::node) fn take_reply(&mut self, run: &pb::Run, offset: usize) -> Reply<Applied> {
         let SessionId { origin, start, token } = self.session;
         let own = (run.origin, run.start, run.token) == (origin, start, token);
@@ -166,7 +169,7 @@ impl Own {
         reply.filter(|reply| !reply.is_closed()).unwrap_or_else(Reply::to_nobody)
     }
 
-    /// The command is being applied.
+    /// Stops tracking a command, because it is being applied or the node is stopping.
     pub(super) fn close(&mut self, proposal: &Proposal) {
         self.number_of(proposal).into_iter().for_each(|number| drop(self.open.remove(&number)));
     }
@@ -178,12 +181,12 @@ impl Own {
         }
     }
 
-    /// Forgets callers that have their answer or have gone away.
+    /// Drops the replies of callers that have been answered or have timed out.
     pub(super) fn sweep(&mut self) {
         self.open.retain(|_, reply| !reply.is_closed());
     }
 
-    /// Looks whether another start of this node was noted.
+    /// Ends this session if the cluster has seen a newer one of this node.
     pub(in crate::node) fn detect_newer_start(&mut self, sessions: &Sessions) {
         self.ended |= sessions.has_ended(self.session);
     }

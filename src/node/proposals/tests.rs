@@ -43,7 +43,8 @@ fn many_commands_share_an_entry_and_a_large_one_has_its_own() {
     assert_eq!(sizes, [vec![10, 0], vec![PACK_BYTES], vec![5]]);
 }
 
-/// The engine sends what is proposed at once in one message. More than fits would wait for the answer.
+/// The engine sends what is proposed at once in one message. More than fits would wait for the
+/// answer.
 #[test]
 fn what_is_proposed_at_once_fits_into_one_message() {
     let mut p = proposals();

@@ -3,8 +3,8 @@
 use super::cluster::Cluster;
 use crate::types::Index;
 
-/// Node 1 runs on a copy that ends with an entry which was replaced since, and has heard the leader. Returns the index
-/// of that entry, too.
+/// Node 1 runs on a copy that ends with an entry which was replaced since, and has heard the
+/// leader. Returns the index of that entry, too.
 fn on_a_copy(store_is_durable: bool) -> (Cluster, Index) {
     let mut c = Cluster::new(1);
     c.found(3, store_is_durable);

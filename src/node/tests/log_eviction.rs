@@ -1,4 +1,5 @@
-//! A leader keeps the log for a restoring learner on its disk, and neither of them keeps it in memory.
+//! A leader keeps the log for a restoring learner on its disk, and neither of them keeps it in
+//! memory.
 
 use super::cluster::{Cluster, addr, incarnation};
 use super::snapshots::next_sent;
@@ -24,7 +25,8 @@ fn in_memory(c: &mut Cluster, id: NodeId) -> u64 {
     cache.bytes_between(cache.unloaded_through(), cache.last())
 }
 
-/// The Store of node 4 restores the snapshot at the returned index, and the log has grown meanwhile.
+/// The Store of node 4 restores the snapshot at the returned index, and the log has grown
+/// meanwhile.
 fn restoring() -> (Cluster, Index) {
     let mut c = Cluster::new(1);
     (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);

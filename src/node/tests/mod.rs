@@ -1,19 +1,20 @@
 //! The specification of the Node: scripts in `../testscripts`, and a random walk.
 //!
-//! Each ordering rule (R) and each hazard of the engine (H) has a script with its id. These rules need no
-//! script, or are checked elsewhere:
+//! Each ordering rule (R) and each hazard of the engine (H) has a script with its id. These rules
+//! need no script, or are checked elsewhere:
 //!
-//! - R1 (snapshot file, then record, then sync) and R5 (nothing is written after an error): the tests of
-//!   the log and of the driver. The disk of this harness refuses a record whose file is missing.
+//! - R1 (snapshot file, then record, then sync) and R5 (nothing is written after an error): the
+//!   tests of the log and of the driver. The disk of this harness refuses a record whose file is
+//!   missing.
 //! - R6, I1, I2, I5, I7, I8: the harness checks them at every step of every script.
-//! - R9, H14: kept by construction. Only `ready::take_ready` calls `ready()`, and nothing between it and
-//!   `advance_append_async()` calls the engine.
+//! - R9, H14: kept by construction. Only `ready::take_ready` calls `ready()`, and nothing between
+//!   it and `advance_append_async()` calls the engine.
 //! - R13, H15: the driver's inbox keeps the order. `h15_at_most_one_tick` shows why it matters.
 //! - R16: the transport. R18: the log, and the builder that wires the parts.
 //! - H11: in `h9_hostile_messages`. Every rule of the gate: in `validate/tests.rs`.
 //! - H12: `LogCache` never fails, as its own tests check.
-//! - H16: below. The engine counts an entry as durable after its first write, even if the entry is replaced
-//!   and written again.
+//! - H16: below. The engine counts an entry as durable after its first write, even if the entry is
+//!   replaced and written again.
 //! - H17: `probe_throttle.rs`.
 
 mod calls;
@@ -318,7 +319,8 @@ fn backlog(batches: usize) -> cluster::Cluster {
     c
 }
 
-/// R12: entries that arrive in one turn, from callers or from a leader, are written and sent in pieces.
+/// R12: entries that arrive in one turn, from callers or from a leader, are written and sent in
+/// pieces.
 #[test]
 fn r12_a_backlog_is_written_in_pieces() {
     let mut c = cluster::Cluster::new(1);
@@ -368,9 +370,10 @@ fn append(from: u64, term: u64, (index, log_term): (u64, u64), entries: &[(u64, 
     Event::Message { from, message: Message::new(m) }
 }
 
-/// H16: the engine knows durable entries by index and term. If entries are written, replaced by another
-/// leader, and written again when the first leader is back, the first write does not make them durable: the
-/// disk will drop them once more, and after a crash then, the Store would be ahead of the log.
+/// H16: the engine knows durable entries by index and term. If entries are written, replaced by
+/// another leader, and written again when the first leader is back, the first write does not make
+/// them durable: the disk will drop them once more, and after a crash then, the Store would be
+/// ahead of the log.
 #[test]
 fn h16_what_is_about_to_be_replaced_is_not_durable() {
     let mut c = cluster::Cluster::new(1);

@@ -1,4 +1,5 @@
-//! H17: a leader sends the entries of a large probe once, and again only if the peer answers without having them.
+//! H17: a leader sends the entries of a large probe once, and again only if the peer answers
+//! without having them.
 
 use super::cluster::{Cluster, Load, Packet};
 use crate::node::event::Event;
@@ -23,7 +24,8 @@ fn probing(bytes: usize) -> Cluster {
     c
 }
 
-/// Lets so many heartbeat intervals pass in which only the appends to [`PEER`] do not arrive. Returns those.
+/// Lets so many heartbeat intervals pass in which only the appends to [`PEER`] do not arrive.
+/// Returns those.
 fn hold_appends(c: &mut Cluster, heartbeats: usize) -> Vec<Packet> {
     let mut held = Vec::new();
     for _ in 0..heartbeats * c.config.heartbeat_tick {

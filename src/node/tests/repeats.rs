@@ -8,7 +8,8 @@ use crate::node::Node;
 use crate::node::effect::Job;
 use crate::node::event::Event;
 
-/// Three nodes, led by node 1. It takes a snapshot every four entries and keeps no entries below it.
+/// Three nodes, led by node 1. It takes a snapshot every four entries and keeps no entries below
+/// it.
 fn led() -> Cluster {
     let mut c = Cluster::new(1);
     (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);

@@ -160,7 +160,8 @@ impl Script {
                 self.cluster.drive(id);
             }
             "age" => {
-                // The nodes have not heard from a leader for so long that they campaign at the next tick.
+                // The nodes have not heard from a leader for so long that they campaign at the next
+                // tick.
                 for id in ids {
                     self.cluster.node(id).core.raw.raft.election_elapsed = 19;
                 }

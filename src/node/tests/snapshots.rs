@@ -92,7 +92,8 @@ fn cut_off_third(c: &mut Cluster) {
     c.cut.extend([(1, 3), (3, 1), (2, 3), (3, 2)]);
 }
 
-/// Node 3 is cut off after it has received half of a snapshot of 2000 bytes. Returns the index of that.
+/// Node 3 is cut off after it has received half of a snapshot of 2000 bytes. Returns the index of
+/// that.
 fn broken_off() -> (Cluster, Index) {
     let mut c = led(3, |c| (c.snapshot_entries, c.snapshot_trailing_entries) = (6, 1));
     cut_off_third(&mut c);
@@ -215,7 +216,8 @@ fn synced_with_one_behind() -> Cluster {
     c
 }
 
-/// The engine asks for a snapshot with each append, also while the record of the one that it has asked for is written.
+/// The engine asks for a snapshot with each append, also while the record of the one that it has
+/// asked for is written.
 #[test]
 fn a_leader_under_load_takes_one_snapshot_for_a_peer() {
     let mut c = synced_with_one_behind();

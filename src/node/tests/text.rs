@@ -1,4 +1,5 @@
-//! Formats messages, logs and members for scripts, and builds the hostile messages that scripts name.
+//! Formats messages, logs and members for scripts, and builds the hostile messages that scripts
+//! name.
 
 use bytes::Bytes;
 

@@ -1,12 +1,12 @@
-//! Checks what only a leader sends: appends, heartbeats, snapshots, the order to campaign (rules 4,
-//! 5, 8, 9).
+//! Validates the messages that only a leader sends: appends, heartbeats, snapshots and
+//! `MsgTimeoutNow` (rules 4, 5, 8, 9).
 
 use super::{GateView, Limits, MAX_CONF_STATE, MAX_INDEX, MIN_ENTRY, Reject, ensure, position};
 use crate::node::conf_change;
 use crate::types::{ConfState, Index, Membership, RaftId, SnapshotMeta, Term};
 use raft_rs::eraftpb::Message;
 
-/// Rule 4: the entries follow each other from `index + 1`, their terms never decrease, and they are
+/// Rule 4: the entries are contiguous from `index + 1`, their terms never decrease, and they are
 /// not too large.
 pub(super) fn append_well_formed(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     position(m.index, m.log_term)?;
@@ -35,7 +35,7 @@ pub(super) fn append_well_formed(m: &Message, view: &GateView<'_>) -> Result<(),
 /// its own term (5.3). The engine panics on some messages that break this and acknowledges others.
 /// Both would hide that a log is wrong.
 pub(super) fn append_agrees_with_log(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
-    if !view.heeds(m) {
+    if !view.is_current(m) {
         return Ok(());
     }
     let before = std::iter::once((m.index, m.log_term));
@@ -74,33 +74,35 @@ pub(super) fn one_leader_per_term(m: &Message, view: &GateView<'_>) -> Result<()
     ensure(!rival, || Reject::SecondLeader { from: m.from, term: m.term, leader: view.leader })
 }
 
-/// Rule 5: a heartbeat commits at most what this node has acknowledged. If it commits more than the log
-/// holds, this node has lost entries that the cluster counts on.
+/// Rule 5: a heartbeat commits at most what this node has acknowledged. If it commits more than the
+/// log holds, this node has lost entries that the cluster relies on.
 ///
-/// This never happens on a healthy node. The leader of term T sends `min(matched, committed)`. `matched` is
-/// 0 when T begins and grows only by acknowledgements of this node in T. This node acknowledges index i
-/// only when its log up to i is durable (R2) and equal to the leader's log. From then on, within T, the log
-/// never ends below i:
+/// This never happens on a healthy node. The leader of term T sends `min(matched, committed)`.
+/// `matched` is 0 when T begins and grows only by acknowledgements of this node in T. This node
+/// acknowledges index i only when its log up to i is durable (R2) and equal to the leader's log.
+/// From then on, within T, the log never ends below i:
 /// - An append truncates the log only at a conflict, and the entries up to i do not conflict.
-/// - A snapshot replaces the log only if the log conflicts at the snapshot's index, which is then above i.
-/// - Compaction and a restart keep the end of the log. Entries that are still being written count, too.
+/// - A snapshot replaces the log only if the log conflicts at the snapshot's index, which is then
+///   above i.
+/// - Compaction and a restart keep the end of the log. Entries that are still being written count,
+///   too.
 ///
-/// So delayed, repeated or reordered messages within T do no harm. If a later leader truncates the log, its
-/// term is later, and neither the engine nor this rule looks at heartbeats of T any more. A new member has
-/// acknowledged nothing and gets commit 0. Its raft id was never used before, so no `matched` from an
-/// earlier disk counts for it.
+/// So delayed, repeated or reordered messages within T do no harm. If a later leader truncates the
+/// log, its term is later, and neither the engine nor this rule looks at heartbeats of T any more.
+/// A new member has acknowledged nothing and gets commit 0. Its raft id was never used before, so
+/// no `matched` from an earlier disk counts for it.
 pub(super) fn heartbeat_within_log(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
-    ensure(!view.heeds(m) || m.commit <= view.last_index, || Reject::LostLog {
+    ensure(!view.is_current(m) || m.commit <= view.last_index, || Reject::LostLog {
         from: m.from,
         commit: m.commit,
         last_index: view.last_index,
     })
 }
 
-/// Rule 5: only the present leader may order this node to campaign; the engine would obey any
-/// sender. The order is refused while the log is being written, because the engine asserts a
-/// durable log when the only voter becomes leader (H6b). It is also refused while a snapshot does
-/// not count as applied, because the engine would look for entries that are gone.
+/// Rule 5: only the current leader may send `MsgTimeoutNow`; the engine would campaign for any
+/// sender. The message is also rejected while the log is being written, because the engine asserts
+/// a durable log when a sole voter becomes leader (H6b), and while a snapshot does not count as
+/// applied, because the engine would read entries that are gone.
 pub(super) fn campaign_wanted(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     let wanted = m.term == view.term && view.leader == m.from;
     ensure(wanted, || Reject::CampaignNotWanted { from: m.from, term: m.term })?;
@@ -118,7 +120,7 @@ pub(super) fn membership_entries_canonical(m: &mut Message) -> Result<(), Reject
 
 /// Rule 9: the snapshot has a possible position and a configuration that the engine can restore and
 /// that contains this node. The file was verified before the message came here (R11). A snapshot
-/// below the commit index passes: the engine ignores it and tells the leader how far this log is.
+/// below the commit index passes: the engine ignores it and responds with this node's commit index.
 pub(super) fn snapshot_well_formed(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     let snapshot = m.get_snapshot();
     let size = snapshot.data.len();
@@ -128,7 +130,7 @@ pub(super) fn snapshot_well_formed(m: &Message, view: &GateView<'_>) -> Result<(
     ensure(real, || Reject::SnapshotPosition { index, term, leader_term: m.term })?;
     check_conf_state(&ConfState::from(snapshot.get_metadata().get_conf_state()), view.id)
         .map_err(|reason| Reject::ConfState { reason })?;
-    if !view.heeds(m) {
+    if !view.is_current(m) {
         return Ok(());
     }
     match view.terms.term_at(index) {
@@ -143,8 +145,8 @@ pub(super) fn snapshot_well_formed(m: &Message, view: &GateView<'_>) -> Result<(
 }
 
 /// Rule 9: a snapshot above the commit index belongs to this cluster and contains every membership
-/// change that this node has applied. Otherwise raft ids could be given out twice (R7). This checks
-/// the metadata of the verified file, because the message does not contain the membership.
+/// change that this node has applied. Otherwise raft ids could be reused (R7). This checks the
+/// metadata of the verified file, because the message does not contain the membership.
 pub(crate) fn membership_is_current(
     meta: &SnapshotMeta,
     ours: Option<&Membership>,
@@ -162,7 +164,7 @@ pub(crate) fn membership_is_current(
 /// Rule 9: whether the engine can restore this configuration on the node `id`. Otherwise it panics.
 ///
 /// # Errors
-/// A text that says what is wrong.
+/// A description of what is wrong.
 pub(crate) fn check_conf_state(conf: &ConfState, id: RaftId) -> Result<(), String> {
     let ConfState { voters, learners, voters_outgoing, learners_next, auto_leave } = conf;
     let lists = [

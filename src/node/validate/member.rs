@@ -1,4 +1,4 @@
-//! Checks what any member sends: votes, answers and reads (rules 6, 7).
+//! Validates the messages that any member sends: votes, responses and reads (rules 6, 7).
 
 use raft_rs::eraftpb::{EntryType, Message, MessageType};
 use raft_rs::{CAMPAIGN_TRANSFER, StateRole};
@@ -18,8 +18,8 @@ pub(super) fn vote_well_formed(m: &Message) -> Result<(), Reject> {
         value: m.commit,
         limit: m.index,
     })?;
-    // Only a candidate to which leadership is being handed over may disturb the present leader. A
-    // pre-vote never may, and has no context (rule 7).
+    // Only the target of a leadership transfer may disrupt the current leader. A pre-vote never
+    // may, and has no context (rule 7).
     let kind = m.get_msg_type();
     ensure(m.context.is_empty() || m.context == CAMPAIGN_TRANSFER, || Reject::Context { kind })
 }
@@ -31,9 +31,10 @@ fn commit_position(m: &Message) -> Result<(), Reject> {
     ensure(log_term <= term, || Reject::FutureTerm { log_term, term })
 }
 
-/// Rule 6: a candidate asks for votes only when its log is durable (R2), so no answer can arrive before.
-/// The engine asserts this when it becomes leader. Any answer can make it count the votes, even a refusal.
-/// An answer to an earlier campaign of the same term can arrive that late, so it is stale, not hostile.
+/// Rule 6: a candidate asks for votes only when its log is durable (R2), so no response can arrive
+/// before. The engine asserts this when it becomes leader. Any response can make it count the
+/// votes, even a refusal. A response to an earlier campaign of the same term can arrive that late,
+/// so it is stale, not hostile.
 pub(super) fn vote_answer_expected(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     commit_position(m)?;
     let campaigns = matches!(view.role, StateRole::Candidate | StateRole::PreCandidate);
@@ -62,8 +63,9 @@ pub(super) fn append_answer_plausible(m: &Message, view: &GateView<'_>) -> Resul
     }
     let (index, limit) = (m.index, view.last_index);
     ensure(index <= limit, || Reject::Beyond { field: "index", value: index, limit })?;
-    // An acknowledged index stays acknowledged within a term, so a rejection at or below it is out of date.
-    // The engine would go back to older entries, which may be compacted, and send a needless snapshot.
+    // An acknowledged index stays acknowledged within a term, so a rejection at or below it is out
+    // of date. The engine would go back to older entries, which may be compacted, and send a
+    // needless snapshot.
     let matched = view.matched.unwrap_or(0);
     let stale = m.reject && (index <= matched || m.reject_hint < matched);
     ensure(!stale, || Reject::StaleRejection { index, matched })
@@ -79,13 +81,13 @@ pub(super) fn answer_within_log(m: &Message, view: &GateView<'_>) -> Result<(), 
     })
 }
 
-/// Rule 7: heartbeats and their answers carry a valid read context, or none.
+/// Rule 7: heartbeats and their responses carry a valid read context, or none.
 pub(super) fn context_ours_or_empty(m: &Message) -> Result<(), Reject> {
     let ours = m.context.is_empty() || ReadContext::decode(&m.context).is_some();
     ensure(ours, || Reject::Context { kind: m.get_msg_type() })
 }
 
-/// Rule 7: returns the one read context that a ReadIndex message or its answer carries.
+/// Rule 7: returns the one read context that a ReadIndex message or its response carries.
 fn read_context(m: &Message) -> Result<ReadContext, Reject> {
     let malformed = || Reject::ReadContext { kind: m.get_msg_type() };
     let [entry] = m.get_entries() else {
@@ -100,7 +102,7 @@ fn read_context(m: &Message) -> Result<ReadContext, Reject> {
 }
 
 /// Rule 7: a member asks only for itself, and only a leader. A follower would forward the request
-/// in the name of the member that asks, and two followers would forward it in circles.
+/// on behalf of the member that asks, and two followers would forward it in circles.
 pub(super) fn read_request(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     let named = read_context(m)?.raft_id;
     ensure(named == m.from, || Reject::ForeignRead { named, expected: m.from })?;
@@ -109,7 +111,7 @@ pub(super) fn read_request(m: &Message, view: &GateView<'_>) -> Result<(), Rejec
     ensure(pending < MAX_PENDING_READS, || Reject::TooManyReads { pending })
 }
 
-/// Rule 7: the answer names this node and its present start.
+/// Rule 7: the response names this node and its current run.
 pub(super) fn read_answer(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     let context = read_context(m)?;
     let named = context.raft_id;

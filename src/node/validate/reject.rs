@@ -1,14 +1,15 @@
-//! The reasons why the gate refuses a message, each with its rule and its severity.
+//! The reasons why a message fails validation, each with its rule and its severity.
 
 use crate::types::{Index, RaftId, Term, eraftpb::MessageType};
 
-/// What a refused message says about the cluster, and what the node does.
+/// What a rejected message implies about the cluster, and how the node reacts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Severity {
-    /// This also happens in a healthy cluster: the message is too late or too early. Drop it silently.
+    /// This also happens in a healthy cluster: the message is too late or too early. Drop it
+    /// silently.
     Stale,
-    /// No correct member sends this. It means damage, a bug or an attacker. Drop the message, count
-    /// it, log it.
+    /// No correct member sends this. It means corruption, a bug or an attack. Drop the message,
+    /// count it, log it.
     Hostile,
     /// This node must stop.
     Fatal,
@@ -174,7 +175,7 @@ impl Reject {
         }
     }
 
-    /// What this refusal says about the cluster.
+    /// What this rejection implies about the cluster.
     pub(crate) fn severity(&self) -> Severity {
         match self {
             Self::LostLog { .. } => Severity::Fatal,

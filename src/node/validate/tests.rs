@@ -17,7 +17,8 @@ use crate::types::{ClusterId, ConfState, Position, SnapshotMeta, eraftpb};
 
 type Mutation = (&'static str, fn(&mut Message), fn(&Reject) -> bool);
 
-/// Checks that `base` passes, and that each mutation of it is refused by this rule, as the mutation says.
+/// Checks that `base` passes, and that each mutation of it is refused by this rule, as the mutation
+/// says.
 fn rule(number: u8, engine: &Engine, base: &Message, mutations: &[Mutation]) {
     let mut legal = base.clone();
     assert_eq!(admit(&mut legal, base.from, &engine.view(base.from)), Ok(()), "{base:?}");
@@ -318,7 +319,8 @@ fn rule_5_heartbeat_beyond_the_log_is_fatal() {
     assert_eq!(lost, Reject::LostLog { from: 2, commit: 7, last_index: 6 });
     assert_eq!(lost.severity(), Severity::Fatal);
     assert!(lost.to_string().contains("empty the directory and start this node again"), "{lost}");
-    // An old leader speaks of a log that a later leader may have truncated. The engine ignores the message.
+    // An old leader speaks of a log that a later leader may have truncated. The engine ignores the
+    // message.
     beat.term = 1;
     assert_eq!(admit(&mut beat, 2, &e.view(2)), Ok(()));
     // A new member has acknowledged nothing.

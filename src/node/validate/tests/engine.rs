@@ -76,7 +76,8 @@ pub(super) struct Engine {
     /// count as applied.
     pub(super) unsynced: Vec<(u64, Vec<Message>, Option<Index>)>,
     pub(super) sent: Vec<Message>,
-    /// The election timeouts of this test. Those of the engine come from a generator without a seed.
+    /// The election timeouts of this test. Those of the engine come from a generator without a
+    /// seed.
     timeouts: Rng,
     timeout: usize,
     seen: (Term, StateRole),

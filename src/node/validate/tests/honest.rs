@@ -1,6 +1,7 @@
-//! The gate never refuses a correct member. A cluster of bare engines behind gates runs over a network that
-//! drops, delays, duplicates and reorders messages, with slow disks, restarts, snapshots, membership
-//! changes, transfers and reads. The gate may call a message stale, but never hostile or fatal.
+//! The gate never refuses a correct member. A cluster of bare engines behind gates runs over a
+//! network that drops, delays, duplicates and reorders messages, with slow disks, restarts,
+//! snapshots, membership changes, transfers and reads. The gate may call a message stale, but never
+//! hostile or fatal.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeMap;
@@ -169,7 +170,8 @@ impl Cluster {
         }
     }
 
-    /// Restarts a node. Everything that was written is on disk; messages that were not sent yet are lost.
+    /// Restarts a node. Everything that was written is on disk; messages that were not sent yet are
+    /// lost.
     fn restart(&mut self, id: RaftId) {
         self.restarts += 1;
         let mut e = self.engines.remove(&id).unwrap();

@@ -63,7 +63,8 @@ fn rule_6_refuses_impossible_answers() {
     let mut beat = message(T::MsgHeartbeatResponse, 2, 1, 3);
     beat.commit = 7;
     rule(6, &e, &beat, &[("commit", |m| m.commit = 9, beyond)]);
-    // An answer of an earlier term is not checked against the log, because it was about another log.
+    // An answer of an earlier term is not checked against the log, because it was about another
+    // log.
     (ack.term, ack.index) = (2, 50);
     assert_eq!(admit(&mut ack, 2, &e.view(2)), Ok(()));
     // Only the leader of the message's own term checks an answer against its log.
