@@ -25,7 +25,7 @@ found_alone() {
     answers 400 1 /members/remove 'say which node: id=4'
   check 'an invalid address is rejected with a hint' \
     answers 400 1 '/members/add?id=2&addr=nowhere' 'addr=HOST:PORT'
-  check 'a non-member cannot be promoted' answers 409 1 '/members/promote?id=9' 'no member'
+  check 'a non-member cannot be promoted' answers 409 1 '/members/promote?id=9' 'not a member'
   verify one 1
 }
 

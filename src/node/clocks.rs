@@ -63,7 +63,8 @@ impl Findings {
         let mut alarms: Vec<Alarm> = self.skews.iter().map(skew).collect();
         if self.time_ahead > 0 {
             let detail = format!(
-                "the agreed time is {} ahead of the clocks of the quorum, so no lease or key expires",
+                "the agreed time is {} ahead of the clocks of the quorum, so no lease or key \
+                 expires",
                 span(self.time_ahead)
             );
             alarms.push(Alarm { kind: Kind::TimeAhead, node: 0, detail });

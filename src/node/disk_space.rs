@@ -132,9 +132,9 @@ fn update(core: &mut Core) {
     core.status_changed |= was_low || core.disk.is_low();
     let Room { free, reserve } = space;
     if space.is_short() && !before.is_short() {
-        slog::warn!(core.logger, "the disk is nearly full: free some space. While this node leads, \
-            it refuses proposals until there is room"; "free" => free, "reserve" => reserve);
+        slog::warn!(core.logger, "the disk is nearly full: free some space. As the leader, this \
+            node refuses proposals until then"; "free" => free, "reserve" => reserve);
     } else if was_low && !core.disk.is_low() {
-        slog::info!(core.logger, "the disk has room again"; "free" => free);
+        slog::info!(core.logger, "the disk has enough free space again"; "free" => free);
     }
 }

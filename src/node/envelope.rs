@@ -4,10 +4,10 @@
 //!
 //! ```text
 //! byte 0      protocol version
-//! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 replacement of the state, 5 agreed time
+//! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 state replacement, 5 agreed time
 //! commands:   from version 2 on: length of all commands, u32 LE
 //!             { length u32 LE, bytes } *
-//!             from version 2 on: the top bit of a length is set if the bytes begin with a key ([`with_key`])
+//!             from version 2 on: the top bit of a length marks an idempotency key (`with_key`)
 //!             from version 2 on: pb::Notes
 //! membership: pb::MembershipChange
 //! raise:      u32 LE, the first release that reads the version (`protocol::Release`)
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_and_torn_payloads_are_refused_in_words() {
+    fn newer_and_torn_payloads_are_refused_with_a_reason() {
         assert_eq!(open(&Bytes::new()), Ok(Envelope::Empty));
         for (bytes, complaint) in [
             (&[9, 1][..], "version 9, and this program reads versions up to 3"),
@@ -346,7 +346,7 @@ mod tests {
     /// A program that does not read the new version stops at this entry, and names the release to
     /// install.
     #[test]
-    fn an_entry_that_raises_the_version_is_for_those_who_read_it() {
+    fn an_older_program_refuses_the_entry_that_raises_the_version() {
         assert_eq!(read(&raise(2), 2), Ok(Envelope::Raise(2)));
         let error = read(&raise(2), 1).unwrap_err();
         assert!(error.ends_with("start this node with raftline 0.2.0 or newer"), "{error}");

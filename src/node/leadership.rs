@@ -145,7 +145,8 @@ impl Leadership {
             }
             core.raw.raft.abort_leader_transfer();
             // The target may already have received `MsgTimeoutNow`, and may still take over.
-            let why = "the other node did not take over within an election timeout; it may still";
+            let why = "the target did not become leader within an election timeout; the transfer \
+                may still succeed";
             transfer.end_unknown(why);
         }
         for request in std::mem::take(&mut self.waiting) {
@@ -159,7 +160,7 @@ impl Leadership {
     pub(super) fn follow_weights(&mut self, core: &mut Core) {
         let Some(best) = self.preference.choose(core, self.transfer.is_some()) else { return };
         self.begin(core, best);
-        slog::info!(core.logger, "hands leadership to the voter with the highest weight";
+        slog::info!(core.logger, "transferring leadership to the voter with the highest weight";
             "to" => core.node_of(best));
     }
 
@@ -205,21 +206,21 @@ impl Leadership {
         if full && !core.disk.is_low() {
             slog::warn!(
                 logger,
-                "this process has no free file descriptors, so another node shall lead"
+                "transferring leadership: this process has no free file descriptors"
             );
         } else if full {
-            slog::warn!(logger, "the disk of this node is nearly full, so another node shall lead: \
+            slog::warn!(logger, "transferring leadership: the disk of this node is nearly full; \
                 free some space"; "free" => space.free, "reserve" => space.reserve);
         } else if uncallable {
             vitals.record_uncallable(core);
             slog::warn!(
                 logger,
-                "the followers cannot forward calls to this node, so another node shall \
-                lead: their health has the reason"
+                "transferring leadership: the followers cannot forward calls to this node; check \
+                 their health for the reason"
             );
         } else {
-            slog::warn!(logger, "the Store of this node does not keep up, so another node shall \
-                lead: see what Store::apply or Store::restore waits for"; "store" => %state,
+            slog::warn!(logger, "transferring leadership: the Store of this node does not keep up; \
+                check what blocks Store::apply or Store::restore"; "store" => %state,
                 "applied" => core.store.applied, "commit" => core.commit());
         }
     }
@@ -267,7 +268,9 @@ impl Leadership {
         let mut resigns = Vec::new();
         if let Some(mut old) = self.transfer.take() {
             resigns.append(&mut old.resigns);
-            old.end_unknown("another transfer was asked for; the first may still happen");
+            old.end_unknown(
+                "another leadership transfer was requested; this one may still succeed",
+            );
         }
         let deadline = core.after_timeouts(1);
         self.transfer = Some(Transfer { to, deadline, replies: Vec::new(), resigns });
@@ -278,7 +281,7 @@ impl Leadership {
 fn voter_of(core: &Core, node: NodeId) -> Result<RaftId, Error> {
     let m = core.membership.as_ref().ok_or(Error::NoLeader)?;
     let member =
-        m.by_node(node).ok_or_else(|| Error::Membership(format!("node {node} is no member")))?;
+        m.by_node(node).ok_or_else(|| Error::Membership(format!("node {node} is not a member")))?;
     if !m.conf_state.voters.contains(&member.raft_id) {
         return Err(Error::Membership(format!("node {node} is a learner and cannot lead")));
     }

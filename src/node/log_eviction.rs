@@ -130,8 +130,8 @@ impl LogEviction {
 
 impl Reading {
     fn give_up(self, core: &mut Core, reason: &str) {
-        slog::warn!(core.logger, "entries of the log cannot be read back, so a peer gets a \
-            snapshot: check the disk";
+        slog::warn!(core.logger, "log entries cannot be read back from disk, so a peer gets a \
+            snapshot instead: check the disk";
             "peer" => core.node_of(self.peer), "index" => self.from, "reason" => reason);
         core.raw.mut_store().lose_unloaded();
     }

@@ -214,7 +214,7 @@ impl Changes {
                 Ok(Verdict::Wait(_)) if !late => self.queue.push_back(Queued { waits: true, ..q }),
                 Ok(Verdict::Blocked(reason)) => {
                     if !q.waits {
-                        slog::info!(core.logger, "a data directory waits to be let in";
+                        slog::info!(core.logger, "a joining data directory must wait for a quorum";
                             "reason" => %reason);
                     }
                     self.queue.push_back(Queued { waits: true, ..q });
@@ -255,7 +255,8 @@ impl Changes {
         {
             self.transfers += 1;
         } else if let Err(error) = propose_conf(core, Bytes::new(), Bytes::new()) {
-            slog::warn!(core.logger, "cannot leave the joint configuration yet"; "reason" => %error);
+            slog::warn!(core.logger, "cannot leave the joint configuration yet";
+                "reason" => %error);
         }
     }
 
@@ -271,8 +272,8 @@ impl Changes {
         let begun = if q.transfers < MAX_TRANSFERS {
             leadership.force_transfer(core, to)
         } else {
-            let reason = "this node leads, and none of the voters that stay takes over; see \
-                          whether they are healthy, then try again";
+            let reason = "the change removes the leader's vote, and none of the remaining voters \
+                took over leadership; check their health, then retry";
             Err(Error::Membership(reason.to_owned()))
         };
         match begun {
@@ -364,8 +365,9 @@ fn check_size(core: &Core, change: &pb::MembershipChange) -> Result<(), Error> {
     let most = core.limits.message_size as usize / 2;
     if size > most && change.upsert.iter().any(grows) {
         return Err(Error::Membership(format!(
-            "the members and their metadata would take {size} bytes, above {most}; shorten the \
-             metadata, or raise Config::grpc_message_size on every node to more than twice that"
+            "the members and their metadata would take {size} bytes, above the limit of {most}; \
+             shorten the metadata, or raise Config::grpc_message_size on every node to more than \
+             twice that"
         )));
     }
     Ok(())

@@ -14,9 +14,6 @@ use crate::types::sessions::Sessions;
 use crate::types::{Index, Message, Position, RaftId, SnapshotMeta, Term};
 use crate::zoo::{self, Bug};
 
-/// This many rejected messages are logged one by one, and after that every hundredth.
-const LOGGED_REJECTIONS: u64 = 10;
-
 /// What this node remembers about the messages that it has received.
 #[derive(Debug, Default)]
 pub(super) struct Inbound {
@@ -117,8 +114,8 @@ impl Inbound {
         }
         Err(Error::Storage(StorageError::Contract(format!(
             "the leader has seen this node acknowledge index {index}, but its log holds other \
-             entries: acknowledged entries are lost, as after putting an older copy of a data \
-             directory back; empty the directory and start this node again"
+             entries: acknowledged entries are lost, for example because the data directory was \
+             restored from an older copy; empty the directory and start this node again"
         ))))
     }
 
@@ -127,10 +124,8 @@ impl Inbound {
             Severity::Stale if !zoo::has(Bug::StaleIsHostile) => {}
             Severity::Stale | Severity::Hostile => {
                 self.refused += 1;
-                if self.refused <= LOGGED_REJECTIONS || self.refused.is_multiple_of(100) {
-                    slog::warn!(core.logger, "message refused"; "from" => core.node_of(from),
-                        "type" => ?kind, "reason" => %reject, "so_far" => self.refused);
-                }
+                slog::warn!(core.logger, "message refused"; "from" => core.node_of(from),
+                    "type" => ?kind, "reason" => %reject, "so_far" => self.refused);
             }
             Severity::Fatal => {
                 core.fail(Error::Storage(StorageError::Contract(reject.to_string())))
@@ -269,7 +264,7 @@ fn check_snapshot(core: &Core, meta: &SnapshotMeta, has_sessions: bool) -> Resul
     }
     let needs_sessions = meta.position.index > core.commit() && !core.sessions.current().is_blank();
     if needs_sessions && !has_sessions && !zoo::has(Bug::SessionsLeftOut) {
-        let reason = "a snapshot comes without the numbers of its commands".to_owned();
+        let reason = "a snapshot lacks the sessions that deduplicate commands".to_owned();
         return Err(Reject::Membership { reason });
     }
     validate::membership_is_current(meta, core.membership.as_ref(), core.commit())

@@ -292,7 +292,7 @@ impl Node {
         self.proposals.stop();
         self.changes.stop();
         self.reads.clear();
-        self.snapshots.refuse_requests("this node ends");
+        self.snapshots.refuse_requests("this node is stopping");
         let now = self.core.hard_state();
         if now != self.core.logged {
             self.core.persist(LogBatch { hard_state: Some(now), ..LogBatch::default() }, None);

@@ -313,7 +313,7 @@ impl Proposals {
             Again::Never | Again::Allowed | Again::Own(_) => None,
         };
         if origin.zip(core.membership.as_ref()).is_some_and(|(id, m)| m.was_removed(id)) {
-            let reason = "the node that proposes was removed from the cluster".to_owned();
+            let reason = "the proposing node was removed from the cluster".to_owned();
             return proposal.reply.send(Err(Error::Membership(reason)));
         }
         // The sender has applied the entry that enables sessions and keys, and this node has not.
@@ -340,7 +340,7 @@ impl Proposals {
         if core.disk.out_of_files() {
             self.refuse_first(usize::MAX, || Error::NotReady {
                 reason: format!(
-                    "node {node}, which leads, has no free file descriptors: close connections \
+                    "the leader, node {node}, has no free file descriptors: close connections \
                      there, or raise its limit of open files. The command was not applied"
                 ),
             });
@@ -415,8 +415,8 @@ impl Proposals {
             return self.refuse_first(usize::MAX, error);
         }
         if !core.disk.is_low() {
-            slog::warn!(core.logger, "the disk is nearly full: free some space. This node leads, and \
-                refused a command that is larger than the room"; "bytes" => size, "free" => free,
+            slog::warn!(core.logger, "the disk is nearly full: free some space. This leader \
+                refused a command that does not fit"; "bytes" => size, "free" => free,
                 "reserve" => reserve);
         }
         disk_space::record_refusal(core, size);

@@ -173,8 +173,8 @@ impl Reads {
         let node = core.identity.node_id;
         for read in self.ready.split_off(&(core.last_index() + 1)).into_values().flatten() {
             let reason = format!(
-                "the disk of node {node} is full, so that it misses new commands and cannot answer \
-                 this read; free some space there, or ask another node"
+                "the disk of node {node} is full, so it misses new commands and cannot answer this \
+                 read; free some space there, or ask another node"
             );
             read.reply.send(Err(Error::NotReady { reason }));
         }

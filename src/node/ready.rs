@@ -237,9 +237,13 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
     if entry.kind != EntryKind::Normal {
         return Ok(membership(is_new && apply::conf_change(core, entry)));
     }
-    let envelope = envelope::read(&entry.data, core.limits.speaks).map_err(|reason| {
-        Error::StoreFailed { index, reason, remedy: "Nothing is lost: its data directory stays" }
-    })?;
+    let envelope =
+        envelope::read(&entry.data, core.limits.speaks).map_err(|reason| Error::StoreFailed {
+            index,
+            reason,
+            remedy: "Nothing is lost: the data directory is \
+            unchanged",
+        })?;
     Ok(match envelope {
         Envelope::Empty => Content::default(),
         Envelope::Commands(commands, notes) => {

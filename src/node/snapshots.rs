@@ -217,7 +217,7 @@ pub(super) fn on_installed(core: &mut Core, index: Index) {
 /// once: without new writes no periodic snapshot would be due, and followers would wait forever.
 pub(super) fn on_unreadable(core: &mut Core, position: Position) {
     if readable(core).is_some_and(|meta| meta.position == position) {
-        slog::error!(core.logger, "the newest snapshot cannot be read; another is taken";
+        slog::error!(core.logger, "the newest snapshot cannot be read; taking a new one";
             "index" => position.index, "term" => position.term);
         core.raw.mut_store().lose_snapshot();
     }

@@ -76,9 +76,9 @@ impl Boot {
         };
         if floor < self.compacted.index {
             return Err(Error::Storage(StorageError::Contract(format!(
-                "the log begins above index {}, but the state reaches to index {floor} only: a \
-                 snapshot is missing. Restore the whole data directory from one moment. Only if other \
-                 members run, start with an empty one",
+                "the log begins above index {}, but the state only reaches index {floor}: a \
+                 snapshot is missing. Restore the whole data directory from a single backup. Start \
+                 with an empty one only if other members are running",
                 self.compacted.index
             ))));
         }
@@ -242,16 +242,16 @@ impl Node {
 fn check_loaded(hs: &HardState, last: Position) -> Result<(), Error> {
     if hs.commit > last.index {
         return Err(Error::Storage(StorageError::Contract(format!(
-            "the log ends at index {}, but index {} is known to be committed: the log is \
-             behind the state. Restore the whole data directory from one moment, or remove this \
-             node from the cluster and let it join again empty",
+            "the log ends at index {}, but index {} is known to be committed: the log is behind \
+             the state. Restore the whole data directory from a single backup, or remove this node \
+             from the cluster and rejoin with an empty directory",
             last.index, hs.commit
         ))));
     }
     if last.term > hs.term {
         return Err(Error::Storage(StorageError::Contract(format!(
             "the log holds term {}, but the recorded term is {}: the data directory is damaged. \
-             Remove this node from the cluster and let it join again empty",
+             Remove this node from the cluster and rejoin with an empty directory",
             last.term, hs.term
         ))));
     }

@@ -18,14 +18,15 @@ pub(super) struct Unfit {
 
 impl Unfit {
     pub(super) fn into_error(self) -> Error {
-        Error::Membership(format!("leadership stays where it is: {}", self.reason))
+        Error::Membership(format!("leadership was not transferred: {}", self.reason))
     }
 }
 
 /// The best successor among the active ones of these voters. A fit voter is preferred, then one
 /// that reaches every member, then the one with the longest log.
 pub(super) fn best_voter(core: &Core, voters: &[RaftId]) -> Result<RaftId, Error> {
-    let reason = "no other voter is reachable to lead; start one, or add one with add_voter";
+    let reason = "no other voter is reachable to take over leadership; start one, or add one with \
+        add_voter";
     let others = voters.iter().copied().filter(|id| *id != core.raft_id() && core.is_active(*id));
     others
         .max_by_key(|id| (unfit(core, *id).is_none(), reaches_all(core, *id), core.matched(*id)))
@@ -53,12 +54,12 @@ pub(super) fn unfit(core: &Core, id: RaftId) -> Option<Unfit> {
     let mut transient = true;
     let reason = if !core.is_active(id) {
         transient = core.silent_ticks_as_leader(id) <= core.limits.election_tick;
-        format!("node {node} is not heard from: start it again, or choose a node that runs")
+        format!("node {node} is not responding: restart it, or choose a running node")
     } else if core.progress(id).is_some_and(|p| p.state == ProgressState::Snapshot) {
         transient = false;
         format!(
-            "node {node} is behind the log and receives a snapshot: choose another node, or try \
-             again when it has it"
+            "node {node} is still receiving a snapshot: choose another node, or retry once it has \
+             caught up"
         )
     } else if core.peers[id].disk_low {
         format!(
@@ -68,17 +69,17 @@ pub(super) fn unfit(core: &Core, id: RaftId) -> Option<Unfit> {
     } else if !core.acknowledges(id) {
         let behind = core.last_index().saturating_sub(core.matched(id));
         format!(
-            "node {node} does not acknowledge new entries, and is {behind} behind: look at its \
-             disk and its Store, or choose another node"
+            "node {node} does not acknowledge new entries, and is {behind} entries behind: check \
+             its disk and its Store, or choose another node"
         )
     } else if core.store_lags(id) {
         format!(
-            "the Store of node {node} does not keep up with what is committed: choose another \
-             node, or try again when it has caught up"
+            "the Store of node {node} lags behind the commit index: choose another node, or retry \
+             once it has caught up"
         )
     } else if !core.is_quorum(|other| core.is_active(other) && are_linked(core, id, other)) {
         format!(
-            "node {node} does not reach a quorum: fix the network to the other voters, or choose \
+            "node {node} cannot reach a quorum: fix the network to the other voters, or choose \
              another node"
         )
     } else {

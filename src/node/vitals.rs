@@ -211,7 +211,7 @@ impl Vitals {
         let is_new = |a: &&Alarm| !before.iter().any(|b| (a.kind, a.node) == (b.kind, b.node));
         for alarm in now.iter().filter(is_new) {
             core.status_changed = true;
-            slog::warn!(core.logger, "a clock is wrong: see the health of this node";
+            slog::warn!(core.logger, "clock skew detected: check the health of this node";
                 "reason" => &alarm.detail);
         }
     }

@@ -121,7 +121,7 @@ fn check_host_and_port(addr: &str) -> Result<(), String> {
     let port = addr.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port);
     let fits = port.is_some_and(|port| port.parse::<u16>().is_ok_and(|port| port != 0));
     if !fits || addr.len() > MAX_ADDR || addr.contains(char::is_whitespace) {
-        return Err(format!("{addr:?} is no host:port address"));
+        return Err(format!("{addr:?} is not a host:port address"));
     }
     if addr.parse::<std::net::SocketAddr>().is_ok_and(|a| a.ip().is_unspecified()) {
         return Err(format!("{addr} cannot be reached by peers; name one of the machine's own"));

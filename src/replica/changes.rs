@@ -240,11 +240,11 @@ mod tests {
             (Change::Replace { old: 1, new: 0 }, "must not be 0"),
             (
                 Change::AddVoter { node_id: 1, addr: "nowhere".to_owned(), added: false },
-                "no host:port",
+                "not a host:port",
             ),
             (Change::Leave { node_id: 1, incarnation: zero }, "16 random bytes"),
-            (Change::AddLearner { node_id: 1, addr: String::new() }, "no host:port"),
-            (Change::AddLearner { node_id: 1, addr: "http://h:1".to_owned() }, "no host:port"),
+            (Change::AddLearner { node_id: 1, addr: String::new() }, "not a host:port"),
+            (Change::AddLearner { node_id: 1, addr: "http://h:1".to_owned() }, "not a host:port"),
             (Change::Join { node_id: 1, incarnation: zero, addr, voter: true }, "16 random bytes"),
             (
                 Change::UpdateMember {

@@ -17,11 +17,11 @@ pub(crate) fn check_addr(addr: &str) -> Result<(), String> {
     let fits = |c: char| c.is_alphanumeric() || ".-_:[]%~+@,=#".contains(c);
     if let Some(c) = addr.chars().find(|c| !fits(*c)) {
         return Err(format!(
-            "{addr:?} is no host:port address, such as 10.0.0.1:5000: it must not hold {c:?}"
+            "{addr:?} is not a host:port address, such as 10.0.0.1:5000: it must not contain {c:?}"
         ));
     }
     if addr.rsplit_once(':').is_none_or(|(host, _)| host.is_empty()) {
-        return Err(format!("{addr:?} is no host:port address, such as 10.0.0.1:5000"));
+        return Err(format!("{addr:?} is not a host:port address, such as 10.0.0.1:5000"));
     }
     Ok(())
 }

@@ -120,6 +120,7 @@ impl Membership {
 
     /// Whether the cluster is in a joint configuration, between two sets of voters (Raft thesis,
     /// 4.3).
+    #[doc(alias = "joint_consensus")]
     pub fn is_joint(&self) -> bool {
         !self.conf_state.voters_outgoing.is_empty()
     }
@@ -230,6 +231,7 @@ impl Member {
 
     /// The number in the line `leader-weight=N` of its metadata, or 0. Leadership moves to the
     /// voter with the highest weight, once that voter keeps up with the log.
+    #[doc(alias = "priority")]
     pub fn leader_weight(&self) -> u32 {
         let mut lines = std::str::from_utf8(&self.metadata).unwrap_or_default().lines();
         lines.find_map(|line| line.strip_prefix(Self::WEIGHT)?.trim().parse().ok()).unwrap_or(0)

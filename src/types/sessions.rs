@@ -261,8 +261,8 @@ pub(crate) fn recorded(record: Bytes, compacted: Index) -> Result<Sessions, Stri
     let known = record.sessions.into_iter().filter(|s| s.index <= compacted);
     match known.max_by_key(|s| s.index) {
         Some(older) if older.index < compacted => Err(format!(
-            "the log begins after entry {compacted}, and the applied commands are recorded as of entry {}: \
-             LogStorage::compact must drop exactly the entries that it is given",
+            "the log begins after entry {compacted}, and the applied commands are recorded as of \
+             entry {}: LogStorage::compact must drop exactly the entries that it is given",
             older.index
         )),
         known => Sessions::from_pb(known.unwrap_or_default()),

@@ -359,7 +359,7 @@ async fn a_directory_that_agreed_to_found_with_others_is_bound_to_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_address_that_is_none_is_refused_at_once() {
-    let form = "no host:port address";
+    let form = "not a host:port address";
     for (bad, text) in [
         ("127.0.0.1", form),
         ("http://127.0.0.1:9301", form),

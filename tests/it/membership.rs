@@ -270,7 +270,7 @@ async fn a_second_node_under_the_id_of_a_healthy_one_is_refused() {
     )
     .unwrap();
     let said = refusal(raft.join(2, place, Some(1), addr(1)).await);
-    assert!(said.contains("with another data directory that was heard of a moment ago"), "{said}");
+    assert!(said.contains("with another data directory that is still active"), "{said}");
     assert!(said.contains("If the id is a mistake, choose another"), "{said}");
     cluster.mailbox(2).unwrap().put("still here").await;
     cluster.stop(2).await.unwrap();
@@ -285,19 +285,19 @@ async fn each_refusal_says_why_and_what_to_do() {
     // From a node that does not lead.
     let asked = cluster.mailbox(third).unwrap();
     let cases = [
-        (asked.promote(9).await, "node 9 is no member; add it first"),
-        (asked.demote(9).await, "node 9 is no member"),
-        (asked.replace(1, 9).await, "node 9 is no member"),
+        (asked.promote(9).await, "node 9 is not a member; add it first"),
+        (asked.demote(9).await, "node 9 is not a member"),
+        (asked.replace(1, 9).await, "node 9 is not a member"),
         (asked.replace(2, 2).await, "cannot replace itself"),
-        (asked.update_member(9, None, None).await, "node 9 is no member"),
-        (asked.update_member(1, Some("nowhere".into()), None).await, "no host:port address"),
+        (asked.update_member(9, None, None).await, "node 9 is not a member"),
+        (asked.update_member(1, Some("nowhere".into()), None).await, "not a host:port address"),
         (asked.update_member(1, None, Some(vec![0; 65_537].into())).await, "at most 65536 bytes"),
         (asked.add_learner(1, addr(1)).await, "node 1 is a voter already; demote"),
         (asked.add_voter(1, "else:1").await, "update_member gives it another address"),
         (asked.add_voter(0, addr(9)).await, "must not be 0"),
         (asked.change_membership(&[], &[1]).await, "no voters would be left"),
-        (asked.change_membership(&[1, 2], &[2]).await, "to be voter and learner"),
-        (asked.change_membership(&[1, 2, 9], &[]).await, "node 9 is no member"),
+        (asked.change_membership(&[1, 2], &[2]).await, "both voter and learner"),
+        (asked.change_membership(&[1, 2, 9], &[]).await, "node 9 is not a member"),
     ];
     for (outcome, text) in cases {
         let said = refusal(outcome);
@@ -307,7 +307,7 @@ async fn each_refusal_says_why_and_what_to_do() {
     cluster.mailbox(leader).unwrap().wait_for(|s| s.health.contains("not heard")).await.unwrap();
     let said = refusal(asked.change_membership(&[leader, down], &[]).await);
     assert!(said.contains("this would lose the quorum: of 2 voters only 1"), "{said}");
-    assert!(said.contains("Bring the others back first"), "{said}");
+    assert!(said.contains("reconnect the others first"), "{said}");
     assert_eq!(voters(&asked).await, [1, 2, 3], "nothing was changed");
 }
 

@@ -139,7 +139,7 @@ impl Answers {
         // The outcome is reported as unknown, because the caller may switch off removed nodes while
         // no quorum knows of the change. The next leader knows whether it is in effect.
         for change in self.applied.drain(..) {
-            let why = "the leader changed before a majority knew of it";
+            let why = "the leader changed before a quorum had learned of the membership change";
             change.reply.send(Err(Error::unknown(why)));
         }
     }

@@ -83,7 +83,7 @@ pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
     let Some(plan) = plan_now(core, |target| target.remove(dead.raft_id)) else { return false };
     let proposed = propose(core, plan);
     match &proposed {
-        Ok(()) => slog::warn!(core.logger, "removes a voter that has been silent for too long";
+        Ok(()) => slog::warn!(core.logger, "removing a voter that has been silent for too long";
             "peer" => dead.node_id, "addr" => dead.addr,
             "ticks" => core.silent_ticks_as_leader(dead.raft_id)),
         Err(error) => {

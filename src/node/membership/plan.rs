@@ -76,7 +76,7 @@ impl<'a> Planner<'a> {
             Change::Announce { node_id, incarnation, addr } => {
                 let Some(known) = m.by_incarnation(*node_id, *incarnation) else {
                     return refuse(format!(
-                        "node {node_id} with this data directory is no member of the cluster"
+                        "node {node_id} with this data directory is not a member of the cluster"
                     ));
                 };
                 Ok(record(known, Member { addr: addr.clone(), ..known.clone() }))
@@ -116,10 +116,10 @@ impl<'a> Planner<'a> {
             return Ok(record(known, Member { incarnation, addr, ..known.clone() }));
         }
         let alive = Error::Membership(format!(
-            "node {} is a member already, at {}, with another data directory that was heard of a moment \
-             ago. If the id is a mistake, choose another. If that machine is to go on with an empty \
-             directory, stop its old process first: the empty directory takes its place once the old one \
-             has been silent for an election timeout",
+            "node {} is a member already, at {}, with another data directory that is still active. \
+             If the id is a mistake, choose another. To restart that node with an empty directory, \
+             stop its old process first: the empty directory replaces the old one once that has \
+             been silent for an election timeout",
             known.node_id, known.addr
         ));
         let (old, peer, timeout) =
@@ -158,10 +158,10 @@ impl<'a> Planner<'a> {
         let what = match self.membership.by_node(node_id) {
             Some(known) if self.votes(known) => return Ok(DONE),
             Some(known) if !known.learner_only => return self.plan_vote(known),
-            Some(_) => "is to stay a learner: it was demoted",
-            None => "is no member any more: it was removed",
+            Some(_) => "stays a learner: it was demoted",
+            None => "is no longer a member: it was removed",
         };
-        refuse(format!("node {node_id} {what} meanwhile; ask again to add it"))
+        refuse(format!("node {node_id} {what} in the meantime; repeat the request to add it"))
     }
 
     /// Adds a learner, which is promoted once it has caught up unless `learner_only` is set.
@@ -223,8 +223,8 @@ impl<'a> Planner<'a> {
     fn plan_replace(&self, old: NodeId, new: NodeId) -> Result<Verdict, Error> {
         if old == new {
             return refuse(format!(
-                "node {old} cannot replace itself. If its data directory is lost, start it with \
-                 an empty one: it is let in again"
+                "node {old} cannot replace itself. If its data directory is lost, start it with an \
+                 empty one, and it rejoins"
             ));
         }
         let new = member(self.membership, new)?;
@@ -234,7 +234,8 @@ impl<'a> Planner<'a> {
             None if self.votes(new) => return Ok(DONE),
             None => {
                 return refuse(format!(
-                    "node {old} is no member, and node {} does not vote; promote makes it a voter",
+                    "node {old} is not a member, and node {} does not vote; promote makes it a \
+                     voter",
                     new.node_id
                 ));
             }
@@ -254,7 +255,10 @@ impl<'a> Planner<'a> {
         let mut target = Target::default();
         for node_id in learners {
             if voters.contains(node_id) {
-                return refuse(format!("node {node_id} is to be voter and learner; choose one"));
+                return refuse(format!(
+                    "node {node_id} is listed as both voter and learner; choose \
+                    one"
+                ));
             }
             target.set_learner(member(self.membership, *node_id)?);
         }
@@ -311,7 +315,8 @@ impl<'a> Planner<'a> {
         let most = conf_change::MAX_CHANGES.min(conf_change::MAX_MEMBERS);
         if count > most {
             return refuse(format!(
-                "{count} members would change at once, more than {most}; go in several steps"
+                "{count} members would change at once, more than {most}; split the change into \
+                 several steps"
             ));
         }
         if steps.is_empty() {
@@ -339,8 +344,8 @@ impl<'a> Planner<'a> {
         }
         Some(Error::Membership(format!(
             "this would lose the quorum: of {} voters only {alive} would be reachable and keep up \
-             with the log, and {quorum} are needed. Bring the others back first; the leader's \
-             health names them",
+             with the log, and {quorum} are needed. Restart or reconnect the others first; the \
+             leader's health lists them",
             voters.len()
         )))
     }
@@ -381,7 +386,7 @@ fn record(known: &Member, wanted: Member) -> Verdict {
 
 fn member(m: &Membership, node_id: NodeId) -> Result<&Member, Error> {
     m.by_node(node_id).ok_or_else(|| {
-        Error::Membership(format!("node {node_id} is no member; add it first, or start it"))
+        Error::Membership(format!("node {node_id} is not a member; add it first, or start it"))
     })
 }
 
@@ -392,8 +397,8 @@ fn not_caught_up(node_id: NodeId, progress: Progress) -> Error {
              then try again"
         ),
         Progress::CatchingUp { matched, last } => format!(
-            "node {node_id} has not caught up: it holds the log up to index {matched} of \
-             {last}, or has not kept up for long enough. Try again later; add_voter waits"
+            "node {node_id} has not caught up: it holds the log up to index {matched} of {last}, \
+             or has not kept up for long enough. Retry later, or use add_voter, which waits"
         ),
         Progress::Done => format!("node {node_id} votes already"),
     })

@@ -88,8 +88,9 @@ fn lowest(core: &Core, version: impl Fn(Versions) -> u32) -> Option<u32> {
 /// Applies an entry that raises the protocol version. Returns whether the membership changed.
 pub(in crate::node) fn apply_raise(core: &mut Core, version: u32, index: Index) -> bool {
     let Some(m) = &mut core.membership else { return false };
-    slog::info!(core.logger, "the cluster uses a newer protocol version from now on: earlier \
-        releases cannot run its members any more"; "version" => version, "before" => m.protocol);
+    slog::info!(core.logger, "the cluster uses a newer protocol version from now on: its members \
+        can no longer be downgraded to an earlier release";
+        "version" => version, "before" => m.protocol);
     m.index = index;
     m.protocol = m.protocol.max(version);
     true
@@ -108,7 +109,7 @@ pub(crate) fn too_old(own: u32, version: u32) -> Error {
         reason: format!(
             "every member of this cluster runs version {version} of the program or a newer one, \
              and this node runs version {own}: start a newer version of the program. The data \
-             directory stays as it is"
+             directory is unchanged"
         ),
     }
 }

@@ -175,8 +175,8 @@ impl Snapshots {
         let Some(pin) = core.peers.entry(to).pin.take() else { return };
         let limit = pin.max_log_bytes(core);
         if core.is_leader() && core.bytes_emitted_after(pin.index) > limit && limit < pin.size {
-            slog::warn!(core.logger, "so much was written during a transfer that the peer may need \
-                another snapshot: if that happens, raise Config::max_apply_lag";
+            slog::warn!(core.logger, "the log grew so much during a snapshot transfer that the \
+                peer may need another snapshot: if it does, raise Config::max_apply_lag";
                 "peer" => core.node_of(to));
         }
         // The pin may have delayed a log compaction.

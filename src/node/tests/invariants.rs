@@ -7,6 +7,8 @@ use crate::node::effect::Effect;
 use crate::node::event::{Change, Event};
 use crate::types::Position;
 
+type Corruption = fn(&mut Core);
+
 /// Three nodes, of which node 1 leads and has committed the log up to index 2.
 fn cluster() -> Cluster {
     let mut c = Cluster::new(1);
@@ -19,7 +21,7 @@ fn cluster() -> Cluster {
 
 #[test]
 fn each_broken_invariant_stops_the_node_and_discards_its_effects() {
-    let cases: [(&str, fn(&mut Core)); 10] = [
+    let cases: [(&str, Corruption); 10] = [
         ("I7 is broken, the term decreased", |core| core.raw.raft.term -= 1),
         ("I2 is broken, the vote changed", |core| core.raw.raft.vote = 3),
         ("I7 is broken, the commit index decreased", |core| core.raw.raft.raft_log.committed -= 1),

@@ -52,7 +52,7 @@ fn restoring() -> (Cluster, Index) {
     (c, index)
 }
 
-/// Lets the learner go on under load. Returns the index of the last snapshot that it has got.
+/// Runs the learner under load. Returns the index of the last snapshot that it has installed.
 fn catch_up(c: &mut Cluster) -> Index {
     c.at(4).store_held = false;
     c.node(4).core.limits.snapshot_entries = u64::MAX;

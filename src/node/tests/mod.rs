@@ -25,13 +25,13 @@ mod disk;
 mod invariants;
 mod log_eviction;
 mod probe_throttle;
-mod repeats;
 mod replay;
+mod retries;
 mod script;
 mod snapshots;
+mod status;
 mod successor;
 mod text;
-mod told;
 mod walk;
 mod weights;
 

@@ -24,7 +24,7 @@ fn probing(bytes: usize) -> Cluster {
     c
 }
 
-/// Lets so many heartbeat intervals pass in which only the appends to [`PEER`] do not arrive.
+/// Lets this many heartbeat intervals pass in which only the appends to [`PEER`] do not arrive.
 /// Returns those.
 fn hold_appends(c: &mut Cluster, heartbeats: usize) -> Vec<Packet> {
     let mut held = Vec::new();

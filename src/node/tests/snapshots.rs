@@ -12,7 +12,7 @@ use crate::node::snapshots::{RESUME_WITHIN, pins};
 use crate::reply::reply;
 use crate::types::{Index, NodeId, SnapshotMeta};
 
-/// So many nodes, led by node 1. They keep no entries below a snapshot.
+/// A cluster of this size, led by node 1. They keep no entries below a snapshot.
 fn led(nodes: u64, adjust: impl FnOnce(&mut Config)) -> Cluster {
     let mut c = Cluster::new(1);
     c.config.snapshot_trailing_entries = 0;
@@ -366,7 +366,7 @@ fn the_log_is_compacted_through_a_skipped_entry_at_once() {
     }
 }
 
-/// The Store of a node has so many bytes free. The reserve is 1000 bytes, and the log has plenty.
+/// The Store of a node has this many bytes free. The reserve is 1000 bytes, and the log has plenty.
 fn leave_to_store(c: &mut Cluster, id: NodeId, free: u64) {
     c.event(id, Event::Room(Room { free: 1 << 30, reserve: 1000 }));
     let store = Some(Room { free, reserve: 1000 });

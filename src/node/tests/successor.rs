@@ -62,7 +62,7 @@ fn r30_a_voter_that_reaches_no_quorum_does_not_take_over() {
     let mut c = led_by_one(5);
     report(&mut c, 2, false, &[3, 4, 5]);
     c.transfer(1, Some(2), String::new());
-    assert!(refusal(&mut c).contains("does not reach a quorum"));
+    assert!(refusal(&mut c).contains("cannot reach a quorum"));
 }
 
 #[test]

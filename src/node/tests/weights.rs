@@ -5,7 +5,7 @@ use crate::node::event::{Change, Event};
 use crate::reply::reply;
 use crate::types::NodeId;
 
-/// Who leads after so many ticks of nodes 1 to `nodes`.
+/// The leader after the nodes 1 to `nodes` have ticked this many times.
 fn leader_after(c: &mut Cluster, nodes: NodeId, ticks: usize) -> Option<NodeId> {
     for _ in 0..ticks {
         (1..=nodes).for_each(|id| c.event(id, Event::Tick));

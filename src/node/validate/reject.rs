@@ -28,7 +28,7 @@ pub(crate) enum Reject {
     #[error("addressed to raft id {to}, this is {id}")]
     NotForUs { to: RaftId, id: RaftId },
     /// Rule 2.
-    #[error("signed by raft id {from} but sent by {sender}")]
+    #[error("claims to be from raft id {from} but was sent by {sender}")]
     NotFromSender { from: RaftId, sender: RaftId },
     /// Rule 2.
     #[error("sent by raft id 0 or by this node's own id")]
@@ -37,7 +37,7 @@ pub(crate) enum Reject {
     #[error("sent by raft id {from}, which was removed from the cluster")]
     RemovedSender { from: RaftId },
     /// Rule 3.
-    #[error("term {term} is no possible term while this node is at {current}")]
+    #[error("term {term} is impossible while this node is at term {current}")]
     Term { term: Term, current: Term },
     /// Rule 3.
     #[error("{field} {value} is out of range")]
@@ -56,8 +56,9 @@ pub(crate) enum Reject {
     TooLarge { what: &'static str, size: usize, limit: usize },
     /// Rule 4: the sender's log contradicts an entry that is committed here.
     #[error(
-        "entry {index} has term {term}, but term {ours} is committed there. If this node runs on an older copy of its \
-         data directory, empty the directory and the Store, and start it again"
+        "entry {index} has term {term}, but term {ours} is committed there. If this node runs on \
+         an older copy of its data directory, empty the directory and the Store, and start it \
+         again"
     )]
     ContradictsCommitted { index: Index, term: Term, ours: Term },
     /// Rule 4: a leader replaces an entry of its own term.
@@ -65,16 +66,16 @@ pub(crate) enum Reject {
     RewritesOwnTerm { index: Index, term: Term },
     /// Rule 5.
     #[error(
-        "the leader has seen this node acknowledge index {commit}, but its log \
-         ends at {last_index}: acknowledged entries are lost, as after putting an older copy of a \
-         data directory back; empty the directory and start this node again"
+        "the leader has seen this node acknowledge index {commit}, but its log ends at \
+         {last_index}: acknowledged entries are lost, for example because the data directory was \
+         restored from an older copy; empty the directory and start this node again"
     )]
     LostLog { from: RaftId, commit: Index, last_index: Index },
     /// Rule 5.
     #[error("raft id {from} acts as leader of term {term}, whose leader is {leader}")]
     SecondLeader { from: RaftId, term: Term, leader: RaftId },
     /// Rule 5.
-    #[error("asked to campaign by raft id {from} in term {term}, which does not lead now")]
+    #[error("asked to campaign by raft id {from} in term {term}, which is not the current leader")]
     CampaignNotWanted { from: RaftId, term: Term },
     /// Rule 5.
     #[error("asked to campaign while the log is still being written")]
@@ -92,7 +93,7 @@ pub(crate) enum Reject {
     #[error("rejects index {index}, although {matched} was acknowledged since")]
     StaleRejection { index: Index, matched: Index },
     /// Rule 7.
-    #[error("the context of {kind:?} is none of this protocol")]
+    #[error("the context of {kind:?} is not valid in this protocol")]
     Context { kind: MessageType },
     /// Rule 7.
     #[error("{kind:?} must carry exactly one read context")]
@@ -101,10 +102,10 @@ pub(crate) enum Reject {
     #[error("read context of raft id {named}, expected {expected}")]
     ForeignRead { named: RaftId, expected: RaftId },
     /// Rule 7.
-    #[error("answer to a read of an earlier start of this node")]
+    #[error("response to a read of an earlier run of this node")]
     EarlierStart,
     /// Rule 7.
-    #[error("read index asked of a node that does not lead")]
+    #[error("ReadIndex request to a node that is not the leader")]
     ReadNotLeader,
     /// Rule 7.
     #[error("{pending} reads are waiting for their index already")]
@@ -122,11 +123,12 @@ pub(crate) enum Reject {
     #[error("snapshot at index {index}, term {term}, from a leader of term {leader_term}")]
     SnapshotPosition { index: Index, term: Term, leader_term: Term },
     /// Rule 9.
-    #[error("snapshot with {size} bytes of data in its header; they travel as a file")]
+    #[error("snapshot with {size} bytes of data in its header; the data must be sent as a file")]
     SnapshotData { size: usize },
     /// Rule 9.
     #[error(
-        "snapshot with the membership of index {theirs}, which does not continue ours of index {ours}"
+        "snapshot with the membership of index {theirs}, which does not succeed the local one of \
+         index {ours}"
     )]
     OlderMembership { theirs: Index, ours: Index },
     /// Rule 9.

@@ -17,8 +17,7 @@ use crate::types::{ClusterId, ConfState, Position, SnapshotMeta, eraftpb};
 
 type Mutation = (&'static str, fn(&mut Message), fn(&Reject) -> bool);
 
-/// Checks that `base` passes, and that each mutation of it is refused by this rule, as the mutation
-/// says.
+/// Checks that `base` passes, and that each mutation of it is rejected by this rule.
 fn rule(number: u8, engine: &Engine, base: &Message, mutations: &[Mutation]) {
     let mut legal = base.clone();
     assert_eq!(admit(&mut legal, base.from, &engine.view(base.from)), Ok(()), "{base:?}");
@@ -252,7 +251,7 @@ fn rule_4_refuses_what_contradicts_the_log() {
             ),
         ],
     );
-    // The entries of an old leader were never committed. The engine tells the old leader so.
+    // The entries of an old leader were never committed. The engine rejects them.
     let mut old = message(T::MsgAppend, 3, 1, 1);
     (old.index, old.log_term) = (2, 1);
     old.set_entries(vec![entry(3, 1, b"")].into());
@@ -296,7 +295,7 @@ fn rule_4_refuses_a_leader_that_contradicts_itself() {
     install.set_snapshot(snapshot(6, 2, &[1, 2, 3]));
     let other_cut: fn(&mut Message) = |m| m.mut_snapshot().mut_metadata().term = 3;
     rule(4, &vouched_for(), &install, &[("other snapshot", other_cut, contradicts)]);
-    // No leader of the present term has confirmed the end of this log, so the next leader may
+    // No leader of the current term has confirmed the end of this log, so the next leader may
     // replace it, by an entry or by a snapshot.
     let follower = Engine::follower();
     (more.index, more.log_term) = (5, 2);
@@ -319,8 +318,7 @@ fn rule_5_heartbeat_beyond_the_log_is_fatal() {
     assert_eq!(lost, Reject::LostLog { from: 2, commit: 7, last_index: 6 });
     assert_eq!(lost.severity(), Severity::Fatal);
     assert!(lost.to_string().contains("empty the directory and start this node again"), "{lost}");
-    // An old leader speaks of a log that a later leader may have truncated. The engine ignores the
-    // message.
+    // A later leader may have truncated the log since. The engine ignores the old leader.
     beat.term = 1;
     assert_eq!(admit(&mut beat, 2, &e.view(2)), Ok(()));
     // A new member has acknowledged nothing.
@@ -424,27 +422,23 @@ fn snapshot_at(position: Position, membership: Membership) -> SnapshotMeta {
 fn rule_9_refuses_a_membership_that_goes_back() {
     let ours = Membership { index: 8, ..membership() };
     let position = Position { index: 20, term: 2 };
-    let judge = |membership: Membership, commit: u64| {
+    let check = |membership: Membership, commit: u64| {
         membership_is_current(&snapshot_at(position, membership), Some(&ours), commit)
     };
     let refused = |theirs| Err(Reject::OlderMembership { theirs, ours: 8 });
-    assert_eq!(judge(ours.clone(), 19), Ok(()));
-    assert_eq!(judge(Membership { index: 9, next_raft_id: 9, ..ours.clone() }, 19), Ok(()));
-    assert_eq!(judge(Membership { index: 7, ..ours.clone() }, 19), refused(7));
-    assert_eq!(judge(Membership { next_raft_id: 7, ..ours.clone() }, 19), refused(8));
+    assert_eq!(check(ours.clone(), 19), Ok(()));
+    assert_eq!(check(Membership { index: 9, next_raft_id: 9, ..ours.clone() }, 19), Ok(()));
+    assert_eq!(check(Membership { index: 7, ..ours.clone() }, 19), refused(7));
+    assert_eq!(check(Membership { next_raft_id: 7, ..ours.clone() }, 19), refused(8));
     let newer = Membership { protocol: 2, ..ours.clone() };
-    assert_eq!(judge(newer.clone(), 19), Ok(()));
+    assert_eq!(check(newer.clone(), 19), Ok(()));
     let meta = snapshot_at(position, ours.clone());
-    assert_eq!(
-        membership_is_current(&meta, Some(&newer), 19),
-        refused(8),
-        "the version never falls"
-    );
+    assert_eq!(membership_is_current(&meta, Some(&newer), 19), refused(8), "a lower version");
     let other = ClusterId::from_u128(2);
-    assert_eq!(judge(Membership { cluster_id: other, ..ours.clone() }, 19), refused(8));
-    // A snapshot that is not newer is ignored, and the answer tells the leader so. A new member has
-    // no membership to compare with.
-    assert_eq!(judge(Membership { index: 7, ..ours.clone() }, 20), Ok(()));
+    assert_eq!(check(Membership { cluster_id: other, ..ours.clone() }, 19), refused(8));
+    // A snapshot that is not newer is ignored, and the response reports that. A new member has no
+    // membership to compare with.
+    assert_eq!(check(Membership { index: 7, ..ours.clone() }, 20), Ok(()));
     let meta = snapshot_at(position, membership());
     assert_eq!(membership_is_current(&meta, None, 0), Ok(()));
     assert_eq!(Reject::OlderMembership { theirs: 7, ours: 8 }.severity(), Severity::Hostile);

@@ -46,8 +46,8 @@ fn what_cannot_be_an_address_of_a_member_is_refused_by_name() {
     let before = image(&disk, &dir(1));
     for (all, words) in [
         (&[(9, "a:1")][..], "node 9 is no member of its cluster; the members are 1, 2 and 3"),
-        (&[(1, "nowhere")], "\"nowhere\" is no host:port address"),
-        (&[(1, "a b:1")], "is no host:port address"),
+        (&[(1, "nowhere")], "\"nowhere\" is not a host:port address"),
+        (&[(1, "a b:1")], "is not a host:port address"),
         (&[(1, "[::]:7")], "[::]:7 cannot be reached by peers"),
         (&[(1, "a:1"), (1, "b:1")], "node 1 is named twice"),
         (&[(1, "a:1"), (2, "a:1")], "nodes 1 and 2 cannot both be at a:1"),
@@ -65,7 +65,7 @@ fn a_note_that_cannot_be_read_stops_the_start_and_names_the_line() {
     for (text, words) in [
         ("# head\n1 old-1:1\n", "line 2 is not a node id and two addresses"),
         ("x old-1:1 a:1", "line 1: \"x\" is no node id"),
-        ("1 old-1:1 a", "line 1: \"a\" is no host:port address"),
+        ("1 old-1:1 a", "line 1: \"a\" is not a host:port address"),
     ] {
         disk.set_contents(&path, text.as_bytes().to_vec());
         let error = live_addresses(&disk, &dir(1), Some(&m)).unwrap_err().to_string();

@@ -84,7 +84,7 @@ pub(super) struct Engine {
 }
 
 impl Engine {
-    /// A member of {1, 2, 3} right after the founding: a snapshot at (1, 1) and entry 2 of term 1.
+    /// A member of {1, 2, 3} right after the bootstrap: a snapshot at (1, 1) and entry 2 of term 1.
     pub(super) fn founded(id: RaftId) -> Self {
         let storage = MemStorage::new();
         storage.wl().apply_snapshot(snapshot(1, 1, &[1, 2, 3])).unwrap();
@@ -299,7 +299,7 @@ impl Engine {
         }
     }
 
-    /// Draws the election timeout as a node does. Only a tick looks at it.
+    /// Draws the election timeout as a node does. Only a tick reads it.
     fn draw_timeout(&mut self) {
         let now = (self.node.raft.term, self.node.raft.state);
         if now != self.seen || self.node.raft.election_elapsed == 0 || self.timeout == 0 {

@@ -93,7 +93,7 @@ fn entries(rng: &mut Rng, view: &GateView<'_>, m: &Message) -> Vec<Entry> {
         .collect()
 }
 
-/// A message that a correct peer might send, judged by this node's state.
+/// A message that a correct peer might send, given this node's state.
 fn plausible(rng: &mut Rng, view: &GateView<'_>) -> Message {
     let leader = if view.leader == 0 || view.leader == view.id { 2 } else { view.leader };
     let from = if rng.one_in(6) { rng.pick(&[3, 9]) } else { leader };

@@ -44,8 +44,8 @@ fn a_snapshot_of_the_same_entry_is_not_taken_twice() {
     assert!(!c.at(1).fifo.iter().any(asked), "the Store has given it");
 }
 
-/// If a peer refuses snapshots, because it is busy or has no room, the next tries come at growing
-/// intervals. Each try writes a line to two logs.
+/// If a peer refuses snapshots, because it is busy or has no disk space, the retries come at
+/// growing intervals. Each try writes a line to two logs.
 #[test]
 fn a_snapshot_that_does_not_get_through_is_sent_more_and_more_rarely() {
     let mut c = led();
