@@ -1,24 +1,25 @@
-//! Tools for data directories that no node is using: inspect them, recover after the loss of a
-//! majority, restore a backup, and set the members' addresses after all of them have changed.
+//! Tools for data directories that no node is using: inspect them, recover after the loss of the
+//! quorum, restore a backup, and set the members' addresses after all of them have changed.
 //!
 //! | call | what it does |
 //! | --- | --- |
 //! | [`inspect`] | reports what a directory holds, and verifies every checksum; changes nothing |
 //! | [`survey`] | compares several directories: which is most advanced, what may be lost; changes nothing |
 //! | [`plan_recovery`] | reports what [`recover`] would do; changes nothing |
-//! | [`recover`] | founds a new cluster from one directory, if a majority of the old one is lost for good |
-//! | [`plan_recovery_as`], [`recover_as`] | the same if the identity file is lost; a person names the node |
+//! | [`recover`] | bootstraps a new cluster from one directory, if the quorum of the old one is permanently lost |
+//! | [`plan_recovery_as`], [`recover_as`] | the same if the identity file is lost; the caller supplies the node id |
 //! | [`inspect_backup`] | verifies a file that `Mailbox::backup` has written, and reports what it holds |
-//! | [`restore_backup`] | founds a new cluster from such a file |
+//! | [`restore_backup`] | bootstraps a new cluster from such a file |
 //! | [`inspect_backup_from`], [`restore_backup_from`] | the same for a backup that comes from a reader |
-//! | [`set_addresses`] | notes where the members are now, for a cluster in which every address has changed |
+//! | [`set_addresses`] | records the members' new addresses, for a cluster in which every address has changed |
 //!
 //! Each call locks every directory that it reads or writes, and refuses a directory that a node is
 //! using. All calls block on the disk. `raftctl` is a program with these calls, and
-//! `docs/recovery.md` says when to use which.
+//! `docs/recovery.md` explains when to use which.
 //!
 //! Invariants:
-//! - Calls that only read write nothing: they neither count a start nor drop an unfinished write.
+//! - Calls that only read write nothing: they neither increment the boot counter nor drop an
+//!   unfinished write.
 //! - An interrupted recovery leaves either the old cluster or the new one. The two differ in
 //!   cluster id and raft id. The directory keeps its incarnation, because that salts the checksum
 //!   of every record in its log.
@@ -85,25 +86,26 @@ pub fn plan_recovery(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<
     recover::plan(&real(), dir.as_ref(), options)
 }
 
-/// Founds a new cluster from the directory of one member, if the majority of the old cluster is lost for
-/// good. The node becomes the only voter. It keeps its node id, its state and its log. Others join it with
-/// empty directories.
+/// Bootstraps a new cluster from the directory of one member, if the majority of the old cluster is
+/// permanently lost. The node becomes the only voter. It keeps its node id, its state and its log.
+/// Others join it with empty directories.
 ///
-/// **Writes may be lost, and others may take effect late.** Writes that only lost members had are gone,
-/// even if they were acknowledged. Every entry in this directory's log counts as committed from now on. So
-/// a command may take effect although its caller was told that it failed, or got no answer.
+/// **Writes may be lost, and others may take effect late.** Writes that only lost members had are
+/// gone, even if they were acknowledged. Every entry in this directory's log counts as committed
+/// from now on. So a command may take effect although its caller got an error or no response.
 ///
 /// The new cluster has a new random id, so members of the old cluster cannot connect to it. Their
-/// directories must be emptied before they join. The new term is far above the old ones, so fencing tokens
-/// of lost leaders stay lower. Log indices continue behind this directory's log, so those of lost writes are used
-/// again. The call takes two seconds, so that the next recovery or restore gets a higher term.
+/// directories must be emptied before they join. The new term is far above the old ones, so fencing
+/// tokens of lost leaders stay lower. Log indices continue after this directory's log, so those of
+/// lost writes are reused. The call takes two seconds, so that the next recovery or restore gets a
+/// higher term.
 ///
-/// An interrupted recovery leaves either the old cluster or the new one. Another call, or the next start of
-/// the node, completes it. Still, copy the directory first.
+/// An interrupted recovery leaves either the old cluster or the new one. Another call, or the next
+/// start of the node, completes it. Still, copy the directory first.
 ///
 /// # Errors
-/// `DataDir` if recovery from this directory is impossible or unnecessary. The text says what to
-/// do. `Storage` for errors of the file system.
+/// `DataDir` if recovery from this directory is impossible or unnecessary. The message includes a
+/// remedy. `Storage` for errors of the file system.
 pub fn recover(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<Recovered> {
     recover::recover(&real(), dir.as_ref(), options).inspect(|_| numbering::pause())
 }
@@ -153,11 +155,11 @@ fn recover_named(
     recover::recover(vfs, dir, options)
 }
 
-/// Reads a backup that [`Mailbox::backup`](crate::Mailbox::backup) has written, and verifies every checksum. The path
-/// may be that of a pipe.
+/// Reads a backup that [`Mailbox::backup`](crate::Mailbox::backup) has written, and verifies every
+/// checksum. The path may be that of a pipe.
 ///
 /// # Errors
-/// `Storage` if the file is damaged, incomplete, compressed, or no backup.
+/// `Storage` if the file is damaged, incomplete, compressed, or not a backup.
 pub fn inspect_backup(backup: impl AsRef<Path>) -> Result<Backup> {
     backup::inspect(backup.as_ref())
 }
@@ -170,18 +172,18 @@ pub fn inspect_backup_from(backup: impl Read) -> Result<Backup> {
     Ok(Backup::of(&BackupReader::new(backup, Path::new(STREAM))?.verify()?))
 }
 
-/// Founds a new cluster from a backup. `dir` must be empty or missing; it becomes the data directory of the node
-/// `node_id`, which is reached at `addr` and is the only member. Start this node, then the others with empty data
-/// directories: they join it.
+/// Bootstraps a new cluster from a backup. `dir` must be empty or missing; it becomes the data
+/// directory of the node `node_id`, which is reached at `addr` and is the only member. Start this
+/// node, then the others with empty data directories: they join it.
 ///
-/// The new cluster has a new random id, so that members of the old one cannot connect to it. Its first term and log
-/// index come from the clock. They lie above those of the old cluster and of clusters that were restored earlier, so
-/// no fencing token and no index is used twice. For this, the call takes at least two seconds. If it is interrupted,
-/// repeat it.
+/// The new cluster has a new random id, so that members of the old one cannot connect to it. Its
+/// first term and log index come from the clock. They lie above those of the old cluster and of
+/// clusters that were restored earlier, so no fencing token and no index is used twice. For this,
+/// the call takes at least two seconds. If it is interrupted, repeat it.
 ///
 /// # Errors
-/// `Storage` if the backup is damaged, or the directory cannot be written. `DataDir` if the directory is in use or
-/// holds data of a node, or the address is not valid.
+/// `Storage` if the backup is damaged, or the directory cannot be written. `DataDir` if the
+/// directory is in use or holds data of a node, or the address is not valid.
 pub fn restore_backup(
     backup: impl AsRef<Path>,
     dir: impl AsRef<Path>,
@@ -192,8 +194,8 @@ pub fn restore_backup(
     backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(|_| numbering::pause())
 }
 
-/// As [`restore_backup`], for a backup that comes from a reader. If it is damaged or breaks off, no node starts on
-/// `dir` until a repeated call has completed it.
+/// As [`restore_backup`], for a backup that comes from a reader. If it is damaged or truncated, no
+/// node starts on `dir` until a repeated call has completed it.
 ///
 /// # Errors
 /// As [`restore_backup`].
@@ -207,14 +209,14 @@ pub fn restore_backup_from(
     backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(|_| numbering::pause())
 }
 
-/// Tells a data directory at which addresses the members are now. This is for a cluster in which
-/// every address has changed, so that its members cannot find each other. Call this for the
-/// directory of each member, with the same list, then start the nodes at their new addresses. An
-/// empty list removes the notes.
+/// Records the members' new addresses in a data directory. This is for a cluster in which every
+/// address has changed, so that its members cannot find each other. Call this for the directory of
+/// each member, with the same list, then start the nodes at their new addresses. An empty list
+/// removes these overrides.
 ///
-/// The notes are used until the cluster has recorded the new addresses: once there is a leader,
-/// each node announces its own. The replicated membership is not changed. A note counts only while
-/// the membership still has the old address of the member.
+/// The overrides are used until the cluster has recorded the new addresses: once there is a leader,
+/// each node announces its own. The replicated membership is not changed. An override applies only
+/// while the membership still has the old address of the member.
 ///
 /// # Errors
 /// `DataDir` if a node is not a member or an address is not valid. `Storage` if a node is using the

@@ -1,18 +1,19 @@
-//! The log thread: owns the log, takes everything that is queued, writes and syncs it as one, or
-//! in groups when it is much.
+//! The log thread. It owns the log, and writes everything that is queued with one sync (group
+//! commit), or with several if the queue is large.
 //!
-//! A write that nothing else has to wait for is done by the event loop itself, where that is
-//! quick: on a follower, two of the hand-overs between threads that make up the latency of a
-//! lone client. Invariants:
-//! - batches reach the log in the order in which they were queued, and `Persisted` names the last
-//!   one of a synced group, through the inbox, whoever wrote it;
+//! If the disk is fast and nothing else is waiting, the event loop does the write inline. On a
+//! follower this saves two thread switches, which dominate the latency of a single client.
+//! Invariants:
+//! - batches reach the log in the order in which they were queued, and the inbox gets `Persisted`
+//!   with the last number of each synced group, whichever thread wrote it;
 //! - a compaction runs after every batch queued before it (R10: the snapshot's record first), and
 //!   on the log thread;
-//! - after an error nothing is written any more, ever: the node stops (R5). Only a write that found no free
-//!   file descriptor is retried, because it has changed nothing;
-//! - the queue is bounded: proposals by their permits, appends of a leader by `max_apply_lag` (R19).
+//! - after an error nothing more is written, and the node stops (R5). Only a write that found no
+//!   free file descriptor is retried, because it has changed nothing;
+//! - the queue is bounded: proposals by their permits, appends of a leader by `max_apply_lag`
+//!   (R19).
 //!
-//! It also tells the node how much room the disk has left ([`gauge`]).
+//! It also reports the free disk space to the node ([`gauge`]).
 
 mod gauge;
 mod writer;
@@ -48,7 +49,7 @@ enum Job {
     Read(Index),
 }
 
-/// How the log ends.
+/// How the log is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Close {
     /// Writes what is queued, then seals.
@@ -57,14 +58,16 @@ pub(crate) enum Close {
     Abandon,
 }
 
-/// A write that took longer than this is not for the event loop.
+/// After a write that took longer than this, inline writes are suspended.
 const SLOW: Duration = Duration::from_millis(10);
-/// So long after a slow write the log thread does them all; longer each time, up to the second.
+/// How long inline writes are suspended. The time doubles with each further slow write, up to
+/// [`MAX_BACKOFF`].
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
-/// A write that is quicker than this waits for no disk.
+/// A write that is faster than this did not wait for a disk.
 const INSTANT: Duration = Duration::from_micros(20);
-/// Bytes of entries that are not for the event loop: there is load, and it has more to do.
+/// From this many queued bytes on, the log thread writes: under load, the event loop has other
+/// work.
 const MAX_INLINE_BYTES: usize = 64 << 10;
 /// The pause before a write that found no free file descriptor is retried.
 const RETRY: Duration = Duration::from_millis(200);
@@ -73,21 +76,21 @@ const RETRY: Duration = Duration::from_millis(200);
 struct State {
     jobs: Vec<Job>,
     close: Option<Close>,
-    /// Jobs are there, and the thread may be waiting.
+    /// Jobs are queued, but the log thread has not been woken yet.
     asleep: bool,
-    /// Somebody writes what was taken; nothing else may be written before that is done.
+    /// A write is in progress; no other may start before it is done.
     writing: bool,
     /// The last write found no free file descriptor, and the log thread has to retry it.
     retries: bool,
-    /// Since when the event loop does.
+    /// When the event loop began the inline write that is in progress.
     inline_since: Option<Instant>,
-    /// What the jobs cost.
+    /// The total [`cost`] of the queued jobs.
     bytes: usize,
     /// How long the last write took.
     took: Duration,
     slow_until: Option<Instant>,
     backoff: Duration,
-    /// Emptied, for the next jobs.
+    /// An empty buffer that is reused for the next jobs.
     spare: Vec<Job>,
     gauge: Gauge,
 }
@@ -100,7 +103,7 @@ impl State {
         mem::replace(&mut self.jobs, mem::take(&mut self.spare))
     }
 
-    /// Whether the event loop may write what is queued: `idle` when nothing waits for it.
+    /// Whether the event loop may write the queued jobs. `idle` means that it has no other work.
     fn can_write_inline(&self, idle: bool) -> bool {
         let is_busy = self.writing || self.retries;
         if self.jobs.is_empty() || is_busy || self.close.is_some() || self.bytes >= MAX_INLINE_BYTES
@@ -124,7 +127,7 @@ impl State {
     }
 }
 
-/// The way to the log; pushing never blocks.
+/// The queue of the log thread. Pushing never blocks.
 #[derive(Debug)]
 pub(crate) struct LogQueue {
     state: Mutex<State>,
@@ -167,13 +170,14 @@ impl LogQueue {
         }
     }
 
-    /// Tells the node how much room the log has beside this reserve; 0: nothing is reported.
+    /// Enables reports of the log's free space against this reserve. 0 disables them.
     pub(crate) fn with_reserve(self, reserve: u64) -> Self {
         self.lock().gauge = Gauge::new(reserve);
         self
     }
 
-    /// Measures the other resources together with the log. Call it after [`LogQueue::with_reserve`].
+    /// Measures the other resources together with the log. Call it after
+    /// [`LogQueue::with_reserve`].
     pub(crate) fn monitored(self, monitor: Monitor) -> Self {
         if let Some(reserve) = monitor.store_reserve() {
             self.lock().gauge.share_with_store();
@@ -192,8 +196,8 @@ impl LogQueue {
         Self { timing, ..self }
     }
 
-    /// Queues a batch; `Persisted` with its number, or a later one, follows, once
-    /// [`LogQueue::wake`] was called.
+    /// Queues a batch. After [`LogQueue::wake`] and the sync, `Persisted` follows with its number
+    /// or a later one.
     pub(crate) fn append(&self, number: u64, batch: LogBatch) {
         let bytes = cost(&batch);
         let room = self.lock().gauge.queued(volume(&batch, bytes));
@@ -201,7 +205,7 @@ impl LogQueue {
         self.report(room);
     }
 
-    /// What is queued from now on may need this protocol version.
+    /// Declares that batches queued from now on may need this protocol version.
     pub(crate) fn use_protocol(&self, version: u32) {
         // It begins a new file, which the event loop must not wait for.
         self.push(Job::UseProtocol(version), MAX_INLINE_BYTES);
@@ -229,11 +233,11 @@ impl LogQueue {
         }
     }
 
-    /// Writes what is queued on the caller's thread, if that is quick, and if the caller has
-    /// nothing else to do (`idle`) or need not wait at all; whether it did.
+    /// Writes the queued jobs on the caller's thread if the disk is fast and the caller is `idle`,
+    /// or if writes do not block at all. Returns whether it wrote.
     ///
     /// # Errors
-    /// Those of the log, which is not written any more; `Internal` when it panicked.
+    /// Those of the log, after which nothing more is written; `Internal` if the log panicked.
     pub(crate) fn write_here(&self, idle: bool) -> Result<bool, Error> {
         let jobs = {
             let mut state = self.lock();
@@ -247,8 +251,8 @@ impl LogQueue {
         Ok(true)
     }
 
-    /// Whether the event loop has been waiting for a write of its own for longer than this. It
-    /// cannot say so itself.
+    /// Whether the event loop has been blocked in an inline write for longer than this. Another
+    /// thread must check that, because the blocked loop cannot.
     pub(crate) fn holds_up(&self, limit: Duration) -> bool {
         self.lock().inline_since.is_some_and(|since| since.elapsed() > limit)
     }
@@ -295,7 +299,7 @@ impl LogQueue {
         Ok(())
     }
 
-    /// Asks an idle log how much room it has.
+    /// Polls the free space of an idle log.
     fn poll_space(&self) -> Result<(), Error> {
         {
             let mut state = self.lock();
@@ -318,8 +322,9 @@ impl LogQueue {
         Ok(())
     }
 
-    /// Reports the resources besides the log. This goes first: when the node learns that its log lacks space, it
-    /// asks the Store for a sync, unless it knows that the disk of the Store is full.
+    /// Reports the resources besides the log. This must come before the log's own report: when the
+    /// node learns that its log lacks space, it asks the Store for a sync, unless it knows that the
+    /// disk of the Store is full.
     fn measure(&self) {
         let Some(monitor) = &self.monitor else { return };
         // A log in memory needs no descriptors.
@@ -335,12 +340,12 @@ impl LogQueue {
         let Some(room) = room else { return };
         self.inbox.complete(Event::Room(room));
         if room.is_short() {
-            // The log thread looks more often from now on.
+            // The log thread polls more often from now on.
             self.wake.notify_one();
         }
     }
 
-    /// Ends the log thread; the first order counts.
+    /// Stops the log thread. Only the first call has an effect.
     pub(crate) fn close(&self, how: Close) {
         self.lock().close.get_or_insert(how);
         self.wake.notify_one();
@@ -356,8 +361,8 @@ impl LogQueue {
         state.jobs.push(job);
     }
 
-    /// Waits for work; the order to close comes with the last of it. Meanwhile it looks after the room
-    /// on the disk.
+    /// Waits for jobs, and polls the free space meanwhile. A request to close is returned together
+    /// with the last jobs.
     fn wait(&self) -> Result<(Vec<Job>, Option<Close>), Error> {
         let mut state = self.lock();
         while state.jobs.is_empty() && state.close.is_none() && !state.retries {
@@ -390,13 +395,13 @@ impl LogQueue {
     }
 }
 
-/// What a batch counts for; a reset removes files.
+/// The weight of a batch in bytes. A reset counts as large, because it removes files.
 fn cost(batch: &LogBatch) -> usize {
     let entries: usize = batch.entries.iter().map(|e| e.data.len()).sum();
     entries + if batch.reset.is_some() { MAX_INLINE_BYTES } else { 0 }
 }
 
-/// Bytes of a batch on the disk, about: entries and records beside their data.
+/// The approximate size of a batch on disk, including the overhead of entries and records.
 fn volume(batch: &LogBatch, cost: usize) -> u64 {
     let contexts: usize = batch.entries.iter().map(|e| e.context.len()).sum();
     (cost + contexts + 32 * batch.entries.len() + 128) as u64
@@ -405,11 +410,11 @@ fn volume(batch: &LogBatch, cost: usize) -> u64 {
 /// Starts the log thread.
 ///
 /// # Errors
-/// When the operating system gives no thread.
+/// If the thread cannot be spawned.
 pub(crate) fn spawn(queue: Arc<LogQueue>, shared: Arc<Shared>) -> std::io::Result<JoinHandle<()>> {
     tasks::thread("raftline-log", move || {
         let ran = run(&queue);
-        // The directory's lock goes with the log.
+        // Dropping the log releases the directory lock.
         let gone = contained(|| {
             drop(queue.writer().take());
             Ok(())

@@ -1,7 +1,8 @@
-//! Measures what a node needs besides its log: disk space for the Store and for snapshots, and file descriptors.
+//! Monitors what a node needs besides its log: disk space for the Store and for snapshots, and file
+//! descriptors.
 //!
-//! It never decides what is refused: the node does (R19). But the node learns of a full disk up to a second late,
-//! so a Store is also checked right before it writes.
+//! It never decides what is refused: the node does (R19). But the node learns of a full disk up to
+//! a second late, so a Store is also checked right before it writes.
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
@@ -25,7 +26,7 @@ use crate::vfs::{RealVfs, Vfs};
 /// The pause before the Store's task checks again for disk space or a file descriptor.
 pub(super) const RETRY: Duration = Duration::from_millis(200);
 
-/// The disk of a Store that is durable by itself. The default stands for a Store in memory.
+/// The disk of a Store that is durable by itself. The default value represents a Store in memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoreDisk(Option<Arc<Watched>>);
 
@@ -61,7 +62,10 @@ impl StoreDisk {
         let left = Room { free: room.free.saturating_sub(awaited), ..room };
         left.is_exhausted().then(|| {
             let (free, needed) = (room.free >> 10, awaited.saturating_add(room.reserve / 4) >> 10);
-            format!("the disk of the Store has {free} KiB free, and the Store needs {needed} KiB to write")
+            format!(
+                "the disk of the Store has {free} KiB free, and the Store needs {needed} KiB for \
+                 its write"
+            )
         })
     }
 
@@ -77,7 +81,7 @@ impl StoreDisk {
         self.wait(GROWTH.saturating_mul(bytes as u64), stops).await
     }
 
-    /// The same for a snapshot of this size.
+    /// Waits until the Store may restore a snapshot of this size.
     pub(crate) async fn wait_to_restore(
         &self,
         size: u64,
@@ -106,7 +110,7 @@ impl StoreDisk {
     }
 }
 
-/// Reports the resources to the node and in its health.
+/// Reports free space and file descriptors to the node and to its health status.
 #[derive(Debug)]
 pub(crate) struct Monitor {
     shared: Arc<Shared>,
@@ -138,7 +142,8 @@ impl Monitor {
         let (disk_free, store) = (self.snapshots.free_space(), self.store.room());
         let resources = Resources { disk_free, store, out_of_files: files.is_some() };
         let before = std::mem::replace(&mut reported.resources, resources);
-        // For a Store, the same figure is news: the entries that it has applied since took no space.
+        // For a Store, even an unchanged value is reported: it shows that the entries applied since
+        // the last report used no space.
         if resources != before || store.is_some() {
             inbox.complete(Event::Resources(resources));
         }

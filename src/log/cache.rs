@@ -1,5 +1,5 @@
-//! The part of the log that raft-rs reads: every entry above the compaction point, in memory unless it
-//! is [`unloaded`].
+//! The part of the log that raft-rs reads: every entry above the compaction point, in memory unless
+//! it is [`unloaded`].
 //!
 //! raft-rs panics on nearly every error of its storage (H12). This storage never touches a disk, so
 //! it cannot fail. Its size is limited by compaction and by `max_apply_lag`. It changes only
@@ -7,8 +7,8 @@
 //!
 //! Invariants:
 //! - `entries[i].index == unloaded_through() + 1 + i`, and terms never decrease.
-//! - `ends[i]` is the size of all entries up to and including index `compacted.index + 1 + i`, counted since the node
-//!   started. So the size of any range is one subtraction.
+//! - `ends[i]` is the size of all entries up to and including index `compacted.index + 1 + i`,
+//!   counted since the node started. So the size of any range is one subtraction.
 
 mod unloaded;
 
@@ -23,7 +23,7 @@ use crate::types::{
 };
 use crate::zoo::{self, Bug};
 
-/// The storage of the engine. See the module documentation.
+/// The `Storage` of raft-rs: the entries above the compaction point, and the snapshots on offer.
 #[derive(Debug)]
 pub(crate) struct LogCache {
     compacted: Position,
@@ -145,7 +145,8 @@ impl LogCache {
         self.snapshot.as_ref()
     }
 
-    /// Goes on offering the present snapshot to this peer when there is a newer one.
+    /// Pins the current snapshot for this peer, so that it is still offered when there is a newer
+    /// one.
     pub(crate) fn pin_snapshot(&mut self, to: RaftId) {
         if let Some(meta) = &self.snapshot {
             self.pinned.insert(to, meta.clone());
@@ -157,7 +158,7 @@ impl LogCache {
         self.pinned.remove(&to);
     }
 
-    /// The snapshots that a peer can be sent, the better one first. A lost one is not among them.
+    /// The readable snapshots that can be sent to a peer, in order of preference.
     pub(crate) fn snapshots_for(&self, to: RaftId) -> impl Iterator<Item = &SnapshotMeta> {
         let newest = self.snapshot.as_ref();
         let older = |m: &&SnapshotMeta| newest.is_some_and(|n| m.position.index < n.position.index);
@@ -171,12 +172,13 @@ impl LogCache {
         self.snapshot_lost = false;
     }
 
-    /// There is no file any more, because the Store keeps the state (R26).
+    /// Forgets the snapshot file, because the Store keeps the state (R26).
     pub(crate) fn forget_snapshot(&mut self) {
         (self.snapshot, self.snapshot_lost) = (None, false);
     }
 
-    /// The file of the snapshot is unreadable, so no follower gets it until another snapshot replaces it.
+    /// The file of the snapshot is unreadable, so no follower gets it until another snapshot
+    /// replaces it.
     pub(crate) fn lose_snapshot(&mut self) {
         self.snapshot_lost = true;
     }
@@ -192,7 +194,8 @@ impl LogCache {
         self.snapshot_lost
     }
 
-    /// Whether raft-rs has asked for a snapshot that does not exist yet. Calling this clears the flag.
+    /// Whether raft-rs has asked for a snapshot that does not exist yet. Calling this clears the
+    /// flag.
     pub(crate) fn take_wanted(&self) -> bool {
         self.wanted.take()
     }
@@ -207,7 +210,7 @@ impl LogCache {
     }
 }
 
-/// What an entry takes in memory besides its data, in bytes.
+/// The memory overhead of an entry, in bytes.
 pub(crate) const ENTRY_OVERHEAD: u64 = 32;
 
 fn size_of(e: &eraftpb::Entry) -> u64 {
@@ -240,7 +243,7 @@ impl Storage for LogCache {
         let count = fit.max(1).min(to - from);
         Ok(match from.checked_sub(self.unloaded.terms.len()) {
             Some(from) => self.entries.range(from..from + count).cloned().collect(),
-            // Only an append to a peer may ask for these. Any other caller would ask again for ever.
+            // Only an append to a peer may ask for these. Any other caller would retry forever.
             None if !context.can_async() => return Err(StorageError::Compacted.into()),
             // If none was read back, the engine sends an empty append.
             None => self.read_from(low).iter().take(count).cloned().collect(),

@@ -42,7 +42,7 @@ fn check(held: &Recovered, batches: &[LogBatch]) -> Result<(), StorageError> {
     for batch in batches {
         if let Some(position) = batch.reset {
             if position.index < floor {
-                return Err(contract("it was reset to a place that is compacted"));
+                return Err(contract("the reset position is below the compaction point"));
             }
             (floor, last) = (position.index, position.index);
         }
@@ -107,11 +107,11 @@ impl LogStorage for MemoryLog {
             return Ok(());
         }
         if held.snapshot.is_none_or(|s| through.index > s.position.index) {
-            return Err(contract("it was to be compacted above the newest snapshot"));
+            return Err(contract("the compaction point is above the newest snapshot"));
         }
         let dropped = count(held.compacted, through.index);
         if dropped > held.entries.len() {
-            return Err(contract("it was to be compacted above its last entry"));
+            return Err(contract("the compaction point is above the last entry"));
         }
         held.entries.drain(..dropped);
         held.compacted = through;

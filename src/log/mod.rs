@@ -3,7 +3,7 @@
 //! The log writer owns the [`LogStorage`] and calls it on a thread of its own, so every call may
 //! block. It holds the entries above a compaction point, the newest hard state, membership record
 //! and snapshot record, and the identity of the data directory. It makes no decisions: the node
-//! says what to append, truncate and compact.
+//! decides what to append, truncate and compact.
 
 pub(crate) mod cache;
 pub mod memory;
@@ -18,8 +18,8 @@ use crate::types::{Entry, HardState, Identity, Index, Position};
 use crate::vfs;
 use crate::zoo::{self, Bug};
 
-/// A batch takes no more entries once it holds this many bytes, and neither does one write with its
-/// sync. Otherwise later batches would wait for a long write, and the disk would show no progress.
+/// The size in bytes at which a batch, or a group of batches that is synced together, is full.
+/// Without a limit, later batches would wait for one long write, and the disk would seem stalled.
 pub(crate) const MUCH_TO_WRITE: u64 = 4 << 20;
 
 /// How much the log can still write, and how much should stay free, in bytes.
@@ -37,20 +37,21 @@ impl Room {
     }
 
     /// Whether half of the reserve is used. Then a follower accepts no more commands, so that
-    /// votes, snapshot records and a restart still have room.
+    /// votes, snapshot records and a restart still have space.
     pub(crate) fn is_spent(self) -> bool {
         self.free < self.reserve / 2
     }
 
-    /// Whether three quarters of the reserve are used. Then a Store in a database is not asked to write, because an
-    /// error of its disk would stop the node.
+    /// Whether three quarters of the reserve are used. Then a Store in a database is not asked to
+    /// write, because an error of its disk would stop the node.
     pub(crate) fn is_exhausted(self) -> bool {
         self.free < self.reserve / 4
     }
 }
 
 impl StorageError {
-    /// Whether a file could not be opened for lack of a file descriptor. That says nothing about the file.
+    /// Whether a file could not be opened for lack of a file descriptor. The file itself may be
+    /// intact.
     pub(crate) fn is_out_of_files(&self) -> bool {
         matches!(self, Self::Io { source, .. } if vfs::is_out_of_files(source))
     }
@@ -61,14 +62,15 @@ impl StorageError {
 pub struct SnapshotRecord {
     /// The last entry that the snapshot covers.
     pub position: Position,
-    /// True until the Store has finished restoring the snapshot. A start must then restore it again.
+    /// True until the Store has finished restoring the snapshot. A start must then restore it
+    /// again.
     pub installing: bool,
 }
 
 impl SnapshotRecord {
-    /// Whether a start must restore the snapshot into a Store that has applied everything up to `held`: the
-    /// last restore did not finish, or the log begins above what the Store holds. Otherwise the Store goes
-    /// on from where it is, also below the snapshot (R8).
+    /// Whether a start must restore the snapshot into a Store that has applied everything up to
+    /// `held`: the last restore did not finish, or the log begins above what the Store holds.
+    /// Otherwise the Store continues from its applied index, even below the snapshot (R8).
     pub(crate) fn is_needed(&self, held: Index, compacted: Position) -> bool {
         self.installing || (held < compacted.index && !zoo::has(Bug::StoreBelowLog))
     }
@@ -124,7 +126,8 @@ pub struct Recovered {
     pub dropped_tail: Option<String>,
 }
 
-/// A read that [`LogStorage::read_back`] has prepared. It runs on another thread, while the log goes on.
+/// A read that [`LogStorage::read_back`] has prepared. It runs on another thread, concurrently with
+/// writes.
 pub type ReadBack = Box<dyn FnOnce() -> Result<Vec<Entry>, StorageError> + Send>;
 
 /// Durable storage of one node's log. Calls never overlap. Once the node runs, they all come from
@@ -135,9 +138,9 @@ pub type ReadBack = Box<dyn FnOnce() -> Result<Vec<Entry>, StorageError> + Send>
 ///    holds the first batches of the call, possibly none or all, and each of them completely.
 /// 2. After any error of `append`, `identify` or `compact` the log is poisoned: every later call
 ///    fails with [`StorageError::Poisoned`]. A later `load` of the same directory returns
-///    everything that was acknowledged before. One exception is allowed: if `append` or `compact` fails
-///    with the system's `EMFILE` or `ENFILE` and has changed nothing, the log may stay usable. The node
-///    retries such a call.
+///    everything that was acknowledged before. One exception is allowed: if `append` or `compact`
+///    fails with the system's `EMFILE` or `ENFILE` and has changed nothing, the log may stay
+///    usable. The node retries such a call.
 /// 3. `load` after `close` returns exactly what was appended, truncated and compacted.
 /// 4. Entries that were truncated or compacted never come back.
 pub trait LogStorage: fmt::Debug + Send + 'static {
@@ -162,8 +165,8 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError>;
 
     /// From the next `append` on, the log may hold what releases before this protocol version would
-    /// misread. A log that such a release might open must make sure that the release refuses it. The default
-    /// does nothing.
+    /// misread. A log that such a release might open must make sure that the release refuses it.
+    /// The default does nothing.
     fn use_protocol(&mut self, _version: u32) {}
 
     /// Whether `append` may be called on the node's own thread, inside an async runtime, as long as
@@ -180,29 +183,32 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     /// [`StorageError::Io`]. The log is then poisoned.
     fn compact(&mut self, through: Position) -> Result<(), StorageError>;
 
-    /// How many bytes the log can still write before its disk is full: the unused part of its
-    /// files, and the free space on the disk. None, the default, means unknown. The node calls this
-    /// about once a second, so it must not wait for the disk.
+    /// Returns the free space of the log, in bytes: the unused part of its files, and the free
+    /// space on the disk. None, the default, means unknown. The node calls this about once a
+    /// second, so it must not wait for the disk.
     ///
     /// # Errors
     /// If something that was written is no longer durable, for example because the files were
     /// deleted; or if a file that the log has freed cannot be removed. The node then stops.
+    #[doc(alias = "free_space")]
     fn room(&mut self) -> Result<Option<u64>, StorageError> {
         Ok(None)
     }
 
-    /// The Store writes to the disk, too, and needs this many bytes to stay free. A log that allocates space in
-    /// advance should not take them, and should release unused space when the disk gets full. The default does nothing.
+    /// The Store writes to the disk, too, and needs this many bytes to stay free. A log that
+    /// allocates space in advance should not take them, and should release unused space when the
+    /// disk gets full. The default does nothing.
     fn leave_free(&mut self, _bytes: u64) {}
 
-    /// Whether this log implements [`LogStorage::read_back`]. If not, which is the default, the node keeps all
-    /// entries of the log in memory.
+    /// Whether this log implements [`LogStorage::read_back`]. If not, which is the default, the
+    /// node keeps all entries of the log in memory.
     fn reads_back(&self) -> bool {
         false
     }
 
-    /// Prepares to read some megabytes of contiguous entries, beginning at this index. The node asks only for an
-    /// entry that is durable and committed. If the read fails or finds nothing, a peer gets a snapshot instead.
+    /// Prepares to read some megabytes of contiguous entries, beginning at this index. The node
+    /// asks only for an entry that is durable and committed. If the read fails or finds nothing, a
+    /// peer gets a snapshot instead.
     fn read_back(&mut self, _from: Index) -> Option<ReadBack> {
         None
     }

@@ -1,10 +1,10 @@
-//! The file `addresses` of a data directory: new addresses of members, which a person noted while
-//! no node ran.
+//! The file `addresses` of a data directory: overrides for the addresses of members, which an
+//! operator set while no node was running.
 //!
 //! Each line names a member: its node id, the address that the membership records, and the address
-//! where the member really is. Like an address that a peer announces, a note is only a hint. It
-//! never changes the replicated membership. Invariants:
-//! - A line counts only while the membership of the directory has the address in the second column
+//! where the member really is. Like an address that a peer announces, an override is only a hint.
+//! It never changes the replicated membership. Invariants:
+//! - A line applies only while the membership of the directory has the address in the second column
 //!   for that member. Otherwise the cluster has recorded a newer address.
 //! - A line that cannot be read stops the start with an error that names it. If it were skipped
 //!   silently, the members might not find each other.
@@ -58,7 +58,7 @@ fn io(op: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> StorageEr
     move |source| StorageError::Io { op, path, source }
 }
 
-/// All notes in a directory, including those that no longer count.
+/// All overrides in a directory, including obsolete ones.
 pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError> {
     let path = dir.join(FILE);
     let file = match vfs.open(&path, OpenMode::Read) {
@@ -68,13 +68,16 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError
     };
     let length = file.len().map_err(io("read", &path))?;
     if length > MAX_BYTES {
-        return Err(unreadable(path, format!("it has {length} bytes, above {MAX_BYTES}")));
+        return Err(unreadable(
+            path,
+            format!("it has {length} bytes, more than the limit of {MAX_BYTES}"),
+        ));
     }
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
     let n = read_full(&*file, &mut bytes, 0).map_err(io("read", &path))?;
     bytes.truncate(n);
     let Ok(text) = String::from_utf8(bytes) else {
-        return Err(unreadable(path, "it is no text".to_owned()));
+        return Err(unreadable(path, "it is not valid UTF-8".to_owned()));
     };
     parse(&text).map_err(|reason| unreadable(path, reason))
 }
@@ -83,8 +86,8 @@ fn unreadable(path: PathBuf, reason: String) -> StorageError {
     StorageError::Foreign {
         path,
         reason: format!(
-            "{reason}; write it anew with raftline::offline::set_addresses, or remove it if the \
-             members are where the membership has them"
+            "{reason}; rewrite it with raftline::offline::set_addresses, or remove it if the \
+             addresses in the membership are correct"
         ),
     }
 }
@@ -100,7 +103,7 @@ fn parse(text: &str) -> Result<Vec<Moved>, String> {
         let &[id, recorded, current] = words.as_slice() else {
             return Err(format!("line {number} is not a node id and two addresses"));
         };
-        let node_id = id.parse().map_err(|_| format!("line {number}: {id:?} is no node id"))?;
+        let node_id = id.parse().map_err(|_| format!("line {number}: {id:?} is not a node id"))?;
         check_host_and_port(current).map_err(|reason| format!("line {number}: {reason}"))?;
         all.push(Moved { node_id, recorded: recorded.to_owned(), current: current.to_owned() });
     }
@@ -116,7 +119,7 @@ pub(super) fn check_addr(addr: &str) -> Result<(), String> {
     check_host_and_port(addr)
 }
 
-/// The weaker check for stored notes: what earlier releases accepted must not stop a start.
+/// The weaker check for stored overrides: what earlier releases accepted must not stop a start.
 fn check_host_and_port(addr: &str) -> Result<(), String> {
     let port = addr.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port);
     let fits = port.is_some_and(|port| port.parse::<u16>().is_ok_and(|port| port != 0));
@@ -124,12 +127,12 @@ fn check_host_and_port(addr: &str) -> Result<(), String> {
         return Err(format!("{addr:?} is not a host:port address"));
     }
     if addr.parse::<std::net::SocketAddr>().is_ok_and(|a| a.ip().is_unspecified()) {
-        return Err(format!("{addr} cannot be reached by peers; name one of the machine's own"));
+        return Err(format!("{addr} cannot be reached by peers; use a specific address"));
     }
     Ok(())
 }
 
-/// Checks whether the notes of a directory can be read. Changes nothing.
+/// Checks that the file `addresses` can be parsed. Changes nothing.
 ///
 /// # Errors
 /// The same as for [`live`].
@@ -137,7 +140,7 @@ pub(crate) fn check(vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
     read(vfs, dir).map(drop)
 }
 
-/// The notes that still count. If there are none, the file is removed. The caller must hold the
+/// The overrides that still apply. If there are none, the file is removed. The caller must hold the
 /// lock of the directory.
 ///
 /// # Errors
@@ -152,7 +155,7 @@ pub(crate) fn live(
     let Some(membership) = membership.filter(|_| !all.is_empty()) else { return Ok(Vec::new()) };
     all.retain(|m| membership.by_node(m.node_id).is_some_and(|known| known.addr == m.recorded));
     if all.is_empty() {
-        // Errors are ignored: a file without valid notes has no effect.
+        // Errors are ignored: a file without valid overrides has no effect.
         let _ = vfs.remove(&dir.join(FILE));
     }
     Ok(all)
@@ -166,9 +169,10 @@ pub(super) fn set(
 ) -> Result<Vec<Moved>> {
     // This comes before the lock, which would create a directory if the path is mistyped.
     if examine::identity(&**vfs, dir)?.is_none() {
-        return Err(refuse(dir, "it holds no identity of a node; check the path"));
+        return Err(refuse(dir, "it has no identity file; check the path"));
     }
-    // NB: the log is opened only for its lock. It is not loaded, so nothing but the note is written.
+    // The log is opened only for its lock. It is not loaded, so only the file `addresses` is
+    // written.
     let _wal = Wal::open(vfs.clone(), dir, WalOptions::default())?;
     let membership = membership(&**vfs, dir)?;
     let moved = moved(dir, &membership, addresses)?;

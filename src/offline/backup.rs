@@ -1,13 +1,14 @@
-//! Backups: reads and verifies them, and founds a new cluster from one.
+//! Backups: reads and verifies them, and bootstraps a new cluster from one.
 //!
 //! A backup is a snapshot file outside of a data directory; `docs/snapshot-format.md` describes it.
 //!
 //! Invariants:
-//! - A file is verified before anything is written. A stream is verified before the snapshot gets its name.
-//! - The log names the snapshot before its file is there, unlike in a running node (R1). So a node that is started
-//!   after an interrupted restore is refused, because the file is missing, and does not begin an empty cluster. A
-//!   repeated call completes the directory.
-//! - The identity names the cluster last.
+//! - A file is verified before anything is written. A stream is verified before the snapshot gets
+//!   its name.
+//! - The log records the snapshot before its file exists, unlike in a running node (R1). So a node
+//!   that is started after an interrupted restore is refused, because the file is missing, and does
+//!   not bootstrap an empty cluster. A repeated call completes the directory.
+//! - The cluster id is written to the identity last.
 //! - The new cluster begins above every term and index of earlier ones: see [`numbering`].
 
 use std::fmt;
@@ -65,8 +66,8 @@ impl fmt::Display for Backup {
         let members = super::listed(self.members.iter().map(|m| m.node_id));
         write!(
             f,
-            "A backup of cluster {} up to log index {index} of term {term}: {} bytes of the Store. Its members \
-             were {members}.",
+            "A backup of cluster {} up to log index {index} of term {term}: {} bytes of the \
+             Store. Its members were {members}.",
             self.cluster, self.size
         )
     }
@@ -91,8 +92,8 @@ impl fmt::Display for Restored {
         let Self { backup, dir, cluster, node_id } = self;
         write!(
             f,
-            "{} holds the state of log index {} now. Start node {node_id} with it: that is the new cluster \
-             {cluster}. Then start the other nodes with empty data directories.",
+            "{} holds the state of log index {} now. Start node {node_id} with it: that is the \
+             new cluster {cluster}. Then start the other nodes with empty data directories.",
             dir.display(),
             backup.position.index
         )
@@ -115,7 +116,7 @@ pub(super) fn restore<R: Read>(
 ) -> Result<Restored> {
     check_addr(addr).map_err(|reason| refuse(dir, reason))?;
     if node_id == 0 {
-        return Err(refuse(dir, "a node id is a number above 0"));
+        return Err(refuse(dir, "the node id must not be 0"));
     }
     let reader = open()?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
@@ -183,7 +184,8 @@ fn written(found: &Recovered, identity: &Identity) -> Option<ClusterId> {
     (own.raft_id == RAFT_ID && found.snapshot.is_some()).then_some(membership.cluster_id)
 }
 
-/// The membership of a new cluster that holds the state of a backup, with this node alone.
+/// The membership of a new cluster that holds the state of a backup, with this node as its only
+/// member.
 fn alone(
     backup: &SnapshotMeta,
     identity: &Identity,
@@ -210,7 +212,8 @@ fn alone(
     }
 }
 
-/// Verifies the state and copies it into a snapshot of the new cluster, which does not have its name yet.
+/// Verifies the state and copies it into a snapshot of the new cluster, which does not have its
+/// name yet.
 fn copy(
     snapshots: &SnapshotDir,
     mut reader: BackupReader<impl Read>,

@@ -59,7 +59,7 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report) -> Option<Recovered> {
     let mut record = salvaged.membership.clone();
     match examine::identity(vfs, &dir) {
         Ok(identity) => report.identity = identity,
-        // NB: without an identity the log cannot be judged. `examine` returns the same error.
+        // Without an identity the log cannot be validated. `examine` returns the same error.
         Err(_) => report.identity = None,
     }
     let mut log = None;
@@ -75,7 +75,7 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report) -> Option<Recovered> {
             report.log = partial(salvaged);
         }
     }
-    // An empty record means that the node took back its agreement to a founding.
+    // An empty record means that the node withdrew from a bootstrap.
     match record.filter(|r| !r.is_empty()).map(Membership::decode) {
         None => {}
         Some(Ok(agreed)) if agreed.index == 0 => report.agreed = Some(agreed),
@@ -156,7 +156,8 @@ fn changes(entries: &[Entry]) -> Vec<Index> {
     changes.map(|e| e.index).collect()
 }
 
-/// The entries above `commit` that replace the state by a backup. `node::envelope` describes their bytes.
+/// The entries above `commit` that replace the state by a backup. `node::envelope` describes their
+/// bytes.
 fn restores(entries: &[Entry], commit: Index) -> Vec<Index> {
     const REPLACE: u8 = 4;
     let names_a_backup = |entry: &&Entry| match &entry.data[..] {
@@ -170,7 +171,7 @@ fn restores(entries: &[Entry], commit: Index) -> Vec<Index> {
 /// Checks every snapshot, and whether the log continues from one of them.
 fn inspect_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recovered>) {
     let snapshots = SnapshotDir::peek(vfs.clone(), report.dir.join(SnapshotDir::NAME));
-    // The Store cannot be asked here, so it is taken to hold what it has promised.
+    // The Store is not available here, so it is assumed to hold everything up to its last sync.
     let in_store = report.log.snapshot.filter(|record| snapshots.is_in_store(*record));
     report.in_store = in_store.map(|record| record.position.index);
     let reached =

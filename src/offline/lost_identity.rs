@@ -1,9 +1,9 @@
-//! Repairs a data directory whose identity file is lost. A person names the node, and the log
-//! contains the rest.
+//! Repairs a data directory whose identity file is lost. The operator supplies the node id, and the
+//! rest is taken from the log.
 //!
-//! The membership in the log says to which cluster the node belongs, and the random id of its data
-//! directory. That id is needed to read the log, so a wrong node id is detected. To get the bytes
-//! of the new identity file, the log writes one in memory.
+//! The membership in the log records to which cluster the node belongs, and the random id of its
+//! data directory. That id is needed to read the log, so a wrong node id is detected. To get the
+//! bytes of the new identity file, the log writes one in memory.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,10 +18,11 @@ use crate::vfs::{MemVfs, OpenMode, Vfs, VfsFile, VfsLock, read_full};
 
 const FILE: &str = "identity";
 const TEMP: &str = "identity.tmp";
-/// The new start count. It is higher than any that peers have seen.
+/// The new boot counter. It is higher than any that peers have seen.
 const BOOT: u64 = 1 << 32;
 
-/// A file system that shows the directory with an identity file. It does not write that file to disk.
+/// A file system that shows the directory with an identity file. It does not write that file to
+/// disk.
 #[derive(Clone, Debug)]
 pub(super) struct WithIdentity {
     vfs: Arc<dyn Vfs>,
@@ -30,7 +31,8 @@ pub(super) struct WithIdentity {
     memory: MemVfs,
 }
 
-/// Tries to read the directory as that of the node `node_id`. None if the directory has an identity.
+/// Tries to read the directory as that of the node `node_id`. None if the directory has an
+/// identity.
 ///
 /// # Errors
 /// `DataDir` if the directory belongs to another node, or if its log does not name this one.
@@ -66,7 +68,7 @@ pub(super) fn reconstruct(
     match examine::examine(&named, dir) {
         Err(StorageError::Foreign { .. }) => Err(refuse(
             dir,
-            format!("its log was not written by node {node_id}; name the right one of {ids}"),
+            format!("its log was not written by node {node_id}; pass the right id, one of {ids}"),
         )),
         // Other damage is reported by the next step.
         _ => Ok(Some(named)),
@@ -85,7 +87,8 @@ fn write(dir: &Path, identity: &Identity) -> Result<MemVfs, StorageError> {
 }
 
 impl WithIdentity {
-    /// Writes the identity file to the directory. The caller must not hold the lock of the directory.
+    /// Writes the identity file to the directory. The caller must not hold the lock of the
+    /// directory.
     ///
     /// # Errors
     /// `Locked`, `Io`.
@@ -100,7 +103,8 @@ impl WithIdentity {
         let length = file.len().map_err(io("read", &path))?;
         let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
         read_full(&*file, &mut bytes, 0).map_err(io("read", &path))?;
-        // Errors are ignored: usually there is no such file, only sometimes one of an earlier attempt.
+        // Errors are ignored: usually there is no such file, only sometimes one of an earlier
+        // attempt.
         let _ = self.vfs.remove(&temp);
         let mut file = self.vfs.open(&temp, OpenMode::Create).map_err(io("create", &temp))?;
         file.write_all_at(&bytes, 0).map_err(io("write", &temp))?;

@@ -1,24 +1,26 @@
 //! The first log index and term of a cluster that takes over the state of another one.
 //!
-//! Programs pass indices and terms to other systems, as positions of a feed, leases and fencing tokens. A backup does
-//! not show how far its cluster has come since, or how often it was restored before. So the numbers come from the
-//! clock: no cluster appends an entry every microsecond, or holds an election every second.
+//! Programs pass indices and terms to other systems, as positions of a feed, leases and fencing
+//! tokens. A backup does not show how far its cluster has advanced since, or how often it was
+//! restored before. So the numbers come from the clock: no cluster appends an entry every
+//! microsecond, or holds an election every second.
 
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use crate::types::{Index, Term};
 
-/// Clock readings that are used, in seconds since 1970: 2020 to 2096. Within them, an index fits into a JSON number
-/// (2^53), and a term is one that an empty node accepts (2^32).
+/// Clock readings that are used, in seconds since 1970: 2020 to 2096. Within them, an index fits
+/// into a JSON number (2^53), and a term is one that an empty node accepts (2^32).
 const PLAUSIBLE: Range<u64> = 1_577_836_800..4_000_000_000;
-/// The least rise of the term if the clock is wrong: twelve days of one election per second.
+/// The minimum increase of the term if the clock is wrong: twelve days of one election per second.
 const TERM_STEP: Term = 1 << 20;
-/// The least rise of the index if the clock is wrong: twelve days of one entry per microsecond.
+/// The minimum increase of the index if the clock is wrong: twelve days of one entry per
+/// microsecond.
 const INDEX_STEP: Index = 1 << 40;
 
-/// How long a restore or a recovery waits at its end. Terms count seconds, so the next one then begins above the
-/// first elections of this one.
+/// How long a restore or a recovery waits at its end. Terms are derived from seconds, so a later
+/// restore then starts above the first elections after this one.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// Waits for [`PAUSE`].
@@ -41,7 +43,8 @@ pub(super) fn index_above(known: Index, now: Duration) -> Index {
     above(known, now, u64::try_from(now.as_micros()).unwrap_or(0), INDEX_STEP)
 }
 
-/// Whether a cluster with this term has taken over the state of another one. Elections alone do not get there.
+/// Whether a cluster with this term has taken over the state of another one. Elections alone never
+/// reach such a term.
 pub(crate) fn is_raised(term: Term) -> bool {
     term >= TERM_STEP
 }
@@ -50,7 +53,8 @@ fn above(known: u64, now: Duration, ticks: u64, step: u64) -> u64 {
     if PLAUSIBLE.contains(&now.as_secs()) && ticks > known {
         return ticks;
     }
-    // This clock is wrong, or that of an earlier restore was. It still separates two restores of one backup.
+    // This clock is wrong, or that of an earlier restore was. It still separates two restores of
+    // one backup.
     known.saturating_add(step + ticks % step)
 }
 

@@ -1,18 +1,19 @@
-//! Founds a new cluster from the data directory of one member, after the majority of the old cluster was
-//! lost.
+//! Bootstraps a new cluster from the data directory of one member, after the majority of the old
+//! cluster was lost.
 //!
-//! This takes two writes. The first is one atomic batch of the log. It holds the new membership, in which
-//! this node is the only voter, and a hard state that commits the whole log. The second write puts the new
-//! cluster into the identity. The batch decides: before it, the directory belongs to the old cluster. If
-//! the process ends after it, the membership names another cluster than the identity. The next start, or
-//! the next `recover`, then writes the identity.
+//! This takes two writes. The first is one atomic batch of the log. It holds the new membership, in
+//! which this node is the only voter, and a hard state that commits the whole log. The second write
+//! puts the new cluster into the identity. The batch is the commit point: before it, the directory
+//! belongs to the old cluster. If the process ends after it, the membership names another cluster
+//! than the identity. The next start, or the next `recover`, then writes the identity.
 //!
 //! Invariants:
-//! - Nothing is written unless the log is intact and some state of the Store fits it, as at a start.
-//! - The new raft id is higher than any that the directory knows of, so that no member of the old cluster
-//!   is taken for a member of the new one.
-//! - The index of the new membership is that of the last entry, so that no older membership change in the
-//!   log is applied again.
+//! - Nothing is written unless the log is intact and some state of the Store fits it, as at a
+//!   start.
+//! - The new raft id is higher than any that the directory records, so that no member of the old
+//!   cluster is taken for a member of the new one.
+//! - The index of the new membership is that of the last entry, so that no older membership change
+//!   in the log is applied again.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -88,7 +89,8 @@ pub struct Recovered {
 /// cluster, but the identity does not. None if no recovery was interrupted.
 ///
 /// # Errors
-/// A text that says why log and identity name different clusters, if no recovery explains it.
+/// A message that explains why log and identity name different clusters, if no recovery explains
+/// it.
 pub(crate) fn unfinished(
     identity: &Identity,
     membership: Option<&Membership>,
@@ -114,7 +116,7 @@ pub(super) fn plan(vfs: &Arc<dyn Vfs>, dir: &Path, options: &RecoverOptions) -> 
         check_addr(addr).map_err(|reason| refuse(dir, reason))?;
     }
     let mut report = inspect::inspect(vfs, dir)?;
-    // With `force`, the user says that the Store holds the state that the snapshots lack.
+    // With `force`, the user asserts that the Store holds the state that the snapshots lack.
     report.starts |= options.force && report.has_log;
     let (identity, membership) = usable(&report)?;
     let Some((cluster, _)) = identity.cluster else {
@@ -150,7 +152,8 @@ fn usable(report: &Report) -> Result<(&Identity, &Membership)> {
     if let Some(damage) = report.damage.first().filter(|_| !report.starts) {
         let forced = match report.has_log {
             true => format!(
-                ". If its Store keeps its state on disk, and has applied index {} or more, force it",
+                ". If its Store keeps its state on disk, and has applied index {} or more, use \
+                 --force (RecoverOptions::force)",
                 report.log.compacted.index
             ),
             false => String::new(),
@@ -158,13 +161,13 @@ fn usable(report: &Report) -> Result<(&Identity, &Membership)> {
         return Err(refuse(
             dir,
             format!(
-                "put back an intact copy, or recover from another directory if there is one; this one \
-                 is damaged: {damage}{forced}"
+                "put back an intact copy, or recover from another directory if there is one; this \
+                 one is damaged: {damage}{forced}"
             ),
         ));
     }
     let Some(identity) = &report.identity else {
-        return Err(refuse(dir, "it holds no identity of a node; check the path"));
+        return Err(refuse(dir, "it has no identity file; check the path"));
     };
     match &report.membership {
         Some(membership) => Ok((identity, membership)),
@@ -199,8 +202,8 @@ fn check_losses(survey: &Survey, dir: &Path, force: bool) -> Result<()> {
         return Err(refuse(
             dir,
             format!(
-                "{} can elect a leader without anybody else: start {them}, then nothing is lost. To \
-                 recover from this directory alone all the same, force it",
+                "{} can elect a leader without the others: start {them}, and nothing is lost. To \
+                 recover from this directory anyway, use --force (RecoverOptions::force)",
                 nodes(&present)
             ),
         ));
@@ -209,8 +212,8 @@ fn check_losses(survey: &Survey, dir: &Path, force: bool) -> Result<()> {
         return Err(refuse(
             dir,
             format!(
-                "{} is more advanced: its log ends at index {} of term {}. Recover from that one; to \
-                 lose what this one lacks, force it",
+                "{} is more advanced: its log ends at index {} of term {}. Recover from that one, \
+                 or use --force (RecoverOptions::force) and lose the entries that this one lacks",
                 best.dir.display(),
                 best.log.last.index,
                 best.log.last.term
@@ -242,10 +245,10 @@ pub(super) fn recover(
     let plan = plan(vfs, dir, options)?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let log = wal.load()?;
-    // NB: read again, because now the lock is held until the end.
+    // Read again, because now the lock is held until the end.
     let record = log.membership.clone().map(Membership::decode);
     let (Some(identity), Some(Ok(membership))) = (log.identity, record) else {
-        return Err(refuse(dir, "it was changed meanwhile; try again"));
+        return Err(refuse(dir, "it changed during the recovery; retry"));
     };
     let found = unfinished(&identity, Some(&membership)).map_err(|reason| refuse(dir, reason))?;
     // Otherwise the next start would delete the log, which is now the last copy (R25).
@@ -299,16 +302,16 @@ fn write_new_cluster(
     Ok((cluster_id, raft_id))
 }
 
-/// The newest protocol version that something in the log needs. An entry that raised the version may not
-/// have been applied yet.
+/// The newest protocol version that something in the log needs. An entry that raised the version
+/// may not have been applied yet.
 fn newest_protocol(log: &Log, membership: &Membership) -> u32 {
     let entries = log.entries.iter().filter(|e| e.kind == EntryKind::Normal);
     let needed = entries.map(|e| protocol::of_entry(&e.data)).max();
     membership.protocol.max(needed.unwrap_or(protocol::OLDEST))
 }
 
-/// The highest raft id that a directory knows of. Membership changes in the log that were not
-/// applied may have given out more ids than the membership knows.
+/// The highest raft id that a directory records. Membership changes in the log that were not
+/// applied may have allocated more ids than the membership records.
 fn highest_raft_id(log: &Log, membership: &Membership) -> RaftId {
     let changes = log.entries.iter().filter(|e| e.kind != EntryKind::Normal);
     let changes = changes.filter_map(|e| pb::MembershipChange::decode(e.context.clone()).ok());
@@ -334,8 +337,8 @@ impl fmt::Display for Plan {
         }
         writeln!(
             f,
-            "Node {node_id} leaves cluster {cluster} and founds a new one from {}, with its state \
-             and its log up to index {} of term {}.",
+            "Node {node_id} leaves cluster {cluster} and bootstraps a new one from {}, with its \
+             state and its log up to index {} of term {}.",
             dir.display(),
             last.index,
             last.term
@@ -344,19 +347,20 @@ impl fmt::Display for Plan {
             [] => {}
             gone => writeln!(
                 f,
-                "Not part of it: {}. They belong to the old cluster for ever; to join the new one \
-                 each needs an empty data directory.",
+                "Not part of it: {}. They stay in the old cluster; to join the new one, each \
+                 needs an empty data directory.",
                 nodes(gone)
             )?,
         }
         writeln!(
             f,
-            "Log indices above {} are used again: reset programs that keep one, such as readers of a change feed.",
+            "Log indices above {} will be reused: reset programs that keep one, such as readers \
+             of a change feed.",
             last.index
         )?;
         write!(f, "WHAT MAY BE LOST, AND WHAT MAY COME BACK:")?;
         if self.losses.is_empty() {
-            write!(f, "\n  - nothing that is known of")?;
+            write!(f, "\n  - nothing known")?;
         }
         for loss in &self.losses {
             write!(f, "\n  - {loss}")?;
@@ -370,8 +374,8 @@ impl fmt::Display for Recovered {
         writeln!(f, "{}", self.plan)?;
         write!(
             f,
-            "Done: node {} is the only voter of cluster {}, under raft id {}. Start it, then let the \
-             others join with empty data directories.",
+            "Done: node {} is the only voter of cluster {}, under raft id {}. Start it, then let \
+             the others join with empty data directories.",
             self.plan.node_id, self.cluster, self.raft_id
         )
     }

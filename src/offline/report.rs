@@ -26,24 +26,25 @@ pub struct Report {
     pub identity: Option<Identity>,
     /// The newest membership in the directory.
     pub membership: Option<Membership>,
-    /// The membership of a founding to which the node has agreed, if it does not know whether that
-    /// happened.
+    /// The membership of a bootstrap to which the node has agreed, if it does not know whether the
+    /// bootstrap completed.
     pub agreed: Option<Membership>,
     /// The log.
     pub log: LogReport,
     /// The intact snapshots, newest first.
     pub snapshots: Vec<SnapshotFile>,
-    /// The index up to which the Store holds the state in place of a snapshot. Its files are not checked here.
+    /// The index up to which the Store holds the state in place of a snapshot. Its files are not
+    /// checked here.
     pub in_store: Option<Index>,
     /// The addresses that were set with [`super::set_addresses`].
     pub moved: Vec<Moved>,
     /// All damage, each with its file and a remedy. If this is empty, every checksum is correct,
-    /// and a node would start from this directory, beside its Store.
+    /// and a node would start from this directory, given its Store.
     pub damage: Vec<StorageError>,
     /// Whether the identity and the log are intact.
     pub(super) has_log: bool,
     /// Whether a node would start from this directory, even if some snapshots are damaged: identity
-    /// and log are intact, and the log continues from a snapshot or begins at the founding.
+    /// and log are intact, and the log continues from a snapshot or begins at bootstrap.
     pub(super) starts: bool,
 }
 
@@ -121,6 +122,7 @@ impl Report {
     }
 
     /// Whether nothing is damaged.
+    #[doc(alias = "is_intact")]
     pub fn is_sound(&self) -> bool {
         self.damage.is_empty()
     }
@@ -145,12 +147,12 @@ impl Report {
 
     fn write_identity(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(identity) = self.identity else {
-            return writeln!(f, "  no identity that can be read");
+            return writeln!(f, "  no readable identity");
         };
         write!(f, "  node {}", identity.node_id)?;
         match identity.cluster {
             Some((cluster, raft_id)) => writeln!(f, " of cluster {cluster}, raft id {raft_id}")?,
-            None => writeln!(f, ", of no cluster yet")?,
+            None => writeln!(f, ", not in a cluster yet")?,
         }
         let times = if identity.boot == 1 { "once" } else { "times" };
         let count = if identity.boot == 1 { String::new() } else { format!("{} ", identity.boot) };
@@ -169,8 +171,8 @@ impl Report {
         if let Some(m) = &self.agreed {
             writeln!(
                 f,
-                "  it has agreed to found cluster {} with nodes {}, and does not know that it was \
-                 founded: start it, and it finds out",
+                "  it has agreed to bootstrap cluster {} with nodes {}, and does not know whether \
+                 that completed: start it to find out",
                 m.cluster_id,
                 listed(m.members.iter().map(|m| m.node_id))
             )?;
@@ -268,7 +270,7 @@ impl Report {
         let skipped = terms.len().saturating_sub(MAX_TERMS);
         for (i, TermRange { term, first, last }) in terms.iter().enumerate() {
             if skipped > 0 && i == half {
-                writeln!(f, "    .. and {skipped} terms more ..")?;
+                writeln!(f, "    .. {skipped} more terms ..")?;
             }
             if skipped == 0 || i < half || i >= half + skipped {
                 writeln!(f, "    term {term}: {first} to {last}")?;
@@ -296,7 +298,8 @@ impl fmt::Display for Report {
         if let Some(index) = self.in_store {
             writeln!(
                 f,
-                "  the state up to index {index} is in the Store alone: keep its files with this directory"
+                "  the state up to index {index} is in the Store alone: keep its files with this \
+                 directory"
             )?;
         }
         if self.log.snapshot.is_some_and(|record| record.installing) {

@@ -24,7 +24,7 @@ pub struct Survey {
     pub reports: Vec<Report>,
     /// The newest membership in these directories.
     pub membership: Option<Membership>,
-    /// The majorities that the cluster needs: one, or two during a joint configuration.
+    /// The quorums that the cluster needs: one, or two during a joint configuration.
     pub quorums: Vec<Quorum>,
     /// The index in `reports` of the directory with the most advanced log, from which to recover.
     /// None if the directories do not belong together or none is usable.
@@ -49,8 +49,8 @@ pub struct Quorum {
 pub enum Advice {
     /// They are a majority: start these nodes, and nothing is lost.
     Start,
-    /// The majority is missing. If it is lost for good, recover from the directory with this index
-    /// in `reports`.
+    /// The majority is missing. If it is permanently lost, recover from the directory with this
+    /// index in `reports`.
     Recover(usize),
     /// The directories do not belong together, or none is usable.
     Neither,
@@ -135,6 +135,7 @@ impl Survey {
     }
 
     /// Whether the present voters are enough for every majority that the cluster needs.
+    #[doc(alias = "has_quorum")]
     pub fn has_majority(&self) -> bool {
         !self.quorums.is_empty() && self.quorums.iter().all(Quorum::is_met)
     }
@@ -167,7 +168,7 @@ impl Survey {
         for other in self.reports.iter().enumerate().filter(|(at, _)| *at != i).map(|(_, r)| r) {
             let dir = other.dir.display();
             if !other.starts {
-                losses.push(format!("{dir} is damaged; whatever it holds beyond that is lost."));
+                losses.push(format!("{dir} is damaged; any later entries in it are lost."));
             } else if (other.log.last.term, other.log.last.index) > (last.term, last.index) {
                 losses.push(format!(
                     "{dir} is more advanced: its log ends at index {} of term {}. What it holds \
@@ -185,23 +186,24 @@ impl Survey {
         if commit < last.index {
             losses.push(format!(
                 "Entries {} to {} of this directory are not known to be committed. They count as \
-                 committed from now on: commands whose proposers were told nothing, or that they \
-                 failed, may take effect.",
+                 committed from now on: commands that got an error or no response may take \
+                 effect.",
                 commit + 1,
                 last.index
             ));
         }
         for index in &report.log.pending_restores {
             losses.push(format!(
-                "Entry {index} restores a backup, and takes effect even if that restore was reported to have failed: \
-                 THE WHOLE STATE GOES BACK to the backup, and every write between the backup and this entry is undone. \
-                 To keep the state, list {index} in Config::skip_apply before the node starts."
+                "Entry {index} restores a backup, and takes effect even if that restore was \
+                 reported to have failed: THE WHOLE STATE GOES BACK to the backup, and every \
+                 write between the backup and this entry is undone. To keep the state, list \
+                 {index} in Config::skip_apply before the node starts."
             ));
         }
         if let Some(index) = report.in_store {
             losses.push(format!(
-                "The state up to index {index} is only in the Store of this node, which was not checked. If its \
-                 files are lost, recover from another directory."
+                "The state up to index {index} is only in the Store of this node, which was not \
+                 checked. If its files are lost, recover from another directory."
             ));
         }
         if let Some(tail) = &report.log.dropped_tail {
@@ -227,7 +229,7 @@ fn conflicts(reports: &[Report]) -> Vec<String> {
             let incarnation = |r: &Report| r.identity.map(|identity| identity.incarnation);
             if a.identity.is_some() && incarnation(a) == incarnation(b) {
                 found.push(format!(
-                    "{dir} and {other} are copies of one directory: name the newer one only"
+                    "{dir} and {other} are copies of one directory: pass only the newer one"
                 ));
             }
             if let (Some((ours, _)), Some((theirs, _))) = (b.place(), a.place())
@@ -258,7 +260,7 @@ impl fmt::Display for Survey {
         for quorum in &self.quorums {
             write!(
                 f,
-                "At hand are {} of {} voters, {} are needed",
+                "Found {} of {} voters, {} are needed",
                 quorum.present.len(),
                 quorum.present.len() + quorum.missing.len(),
                 quorum.needed()
@@ -278,9 +280,9 @@ impl fmt::Display for Survey {
                 let Some(report) = self.reports.get(best) else { return Ok(()) };
                 writeln!(
                     f,
-                    "They are no majority. If the missing ones can come back, wait for them: then \
-                     nothing is lost.\nIf they are lost for good, recover from {}, the most \
-                     advanced (its log ends at index {} of term {}). Then:",
+                    "They are not a majority. If the missing ones can come back, wait for them: \
+                     then nothing is lost.\nIf they are permanently lost, recover from {}, the \
+                     most advanced (its log ends at index {} of term {}). Then:",
                     report.dir.display(),
                     report.log.last.index,
                     report.log.last.term

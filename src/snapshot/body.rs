@@ -17,7 +17,7 @@ pub(crate) struct Body {
 }
 
 impl SnapshotReader {
-    /// The body, from where it was read to.
+    /// The unread rest of the body.
     pub(crate) fn into_body(self) -> Body {
         Body { reader: self, chunk: Bytes::new() }
     }

@@ -42,7 +42,7 @@ impl SnapshotReader {
     /// Writes a copy of the whole file.
     ///
     /// # Errors
-    /// `Corrupt`, `Io`. What was written until then is no copy, and its reader can tell.
+    /// `Corrupt`, `Io`. The output is then incomplete, which its reader detects.
     pub(crate) fn copy_to(mut self, out: &mut dyn Write) -> Result<SnapshotMeta, StorageError> {
         let path = self.path.clone();
         let lost = |e: io::Error| io_error("write a copy of", &path, e);

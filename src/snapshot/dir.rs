@@ -1,11 +1,12 @@
 //! The directory of snapshot files. Each file is written completely or not at all.
 //!
-//! A snapshot is written to a temporary file: first its body, then its head. Then come fdatasync,
-//! the rename to `snapshot-<index>-<term>.snap`, and the sync of the directory (R1). An unfinished
-//! file is removed when its writer is dropped, or at the next start.
+//! A snapshot is written to a temporary file: first its body, then its head (metadata and
+//! checksums). Then come fdatasync, the rename to `snapshot-<index>-<term>.snap`, and the sync of
+//! the directory (R1). An unfinished file is removed when its writer is dropped, or at the next
+//! start.
 //!
-//! Every call blocks on the disk, so it must not come from the event loop or from a task of a
-//! runtime. This code never decides which snapshot is the right one: the record in the log does.
+//! Every call blocks on the disk, so it must not run on the event loop or in an async task. This
+//! code never decides which snapshot is the right one: the record in the log does.
 //!
 //! Invariants:
 //! - A file with a final name was complete and synced before it got that name.
@@ -35,8 +36,8 @@ const SUFFIX: &str = ".snap";
 const TEMP_SUFFIX: &str = ".snap.tmp";
 const PREFIX: &str = "snapshot-";
 
-/// At most this many bytes are written without a sync. The log is on the same disk, and each of its writes may wait
-/// for one such sync.
+/// At most this many bytes are written without a sync. The log is on the same disk, and each of its
+/// writes may wait for one such sync.
 const SYNC_EVERY: usize = 1 << 20;
 
 const RECEIVED_REMEDY: &str = "nothing was kept; the sender will send it again";
@@ -84,7 +85,7 @@ impl SnapshotDir {
         Self { shared: Arc::new(Shared { vfs, dir, temps, reserve, numbers, removals }) }
     }
 
-    /// The same directory, whose snapshots leave so many bytes free for the log on the same disk.
+    /// The same directory, with this many bytes reserved for the log on the same disk.
     #[must_use]
     pub(crate) fn with_reserve(self, reserve: u64) -> Self {
         Self::new(self.shared.vfs.clone(), self.shared.dir.clone(), reserve)
@@ -106,14 +107,15 @@ impl SnapshotDir {
         Ok(opened)
     }
 
-    /// Creates the directory if necessary and removes unfinished files, so that snapshots can be written.
+    /// Creates the directory if necessary and removes unfinished files, so that snapshots can be
+    /// written.
     ///
     /// # Errors
     /// `Io`.
     pub(crate) fn prepare(&self) -> Result<(), StorageError> {
         let Shared { vfs, dir, .. } = &*self.shared;
         vfs.create_dir_all(dir).map_err(|e| io_error("create directory", dir, e))?;
-        // NB: this is not synced. If a crash brings a file back, the next start removes it again.
+        // This is not synced. If a crash brings a file back, the next start removes it again.
         for name in self.names()?.iter().filter(|n| n.ends_with(TEMP_SUFFIX)) {
             self.shared.remove(&dir.join(name))?;
         }
@@ -174,7 +176,8 @@ impl SnapshotDir {
         Ok(writer)
     }
 
-    /// Opens the snapshot at this position and checks its head. The body is checked when it is read.
+    /// Opens the snapshot at this position and checks its head. The body is checked when it is
+    /// read.
     ///
     /// # Errors
     /// `Io`, also if there is no such snapshot; `Corrupt`; `Foreign`.
@@ -187,7 +190,7 @@ impl SnapshotDir {
             return Err(StorageError::Foreign {
                 path,
                 reason: format!(
-                    "it holds the snapshot at index {} of term {}; give it back its own name",
+                    "it holds the snapshot at index {} of term {}; rename it accordingly",
                     found.index, found.term
                 ),
             });
@@ -317,25 +320,25 @@ pub(crate) struct SnapshotWriter {
 }
 
 impl SnapshotWriter {
-    /// Refuses a body of this size if it does not fit on the disk. If it does, the log keeps its reserve, or
-    /// half of what is left over, if that is less: on a disk that is nearly full a snapshot can still help,
+    /// Checks that a body of this size fits on the disk. The log then keeps its reserve, or half of
+    /// the remaining space if that is less. On a nearly full disk a snapshot can still help,
     /// because the log is compacted after it.
     ///
     /// # Errors
-    /// `Io` that says that the disk is full.
+    /// `Io` of the kind `StorageFull`.
     pub(crate) fn require_room(&mut self, size: u64) -> Result<(), StorageError> {
         let Some(free) = self.shared.vfs.free_space(&self.shared.dir) else { return Ok(()) };
         let Some(rest) = free.checked_sub(size) else {
-            let reason = format!(
-                "the snapshot has {size} bytes and the disk has room for {free}: free some space"
-            );
+            let reason =
+                format!("the snapshot has {size} bytes, but only {free} are free: free some space");
             return Err(full(&self.temp, reason));
         };
         self.keep = (rest / 2).min(self.shared.reserve);
         Ok(())
     }
 
-    /// Refuses to go on when the disk has become too full: the log on it must never fail for want of room.
+    /// Aborts the snapshot when the disk has become too full, so that the log never runs out of
+    /// space.
     fn check_space(&mut self, part: usize) -> Result<(), StorageError> {
         let Some(free) = self.shared.vfs.free_space(&self.shared.dir) else { return Ok(()) };
         if free >= self.keep + part as u64 {
@@ -343,8 +346,8 @@ impl SnapshotWriter {
         }
         self.file = None;
         let reason = format!(
-            "after {} bytes of the snapshot, the disk has room for {free}, of which the log keeps {} \
-             (Config::disk_reserve): free some space",
+            "after {} bytes of the snapshot, the disk has {free} bytes free, of which the log \
+             keeps {} (Config::disk_reserve): free some space",
             self.size, self.keep
         );
         Err(full(&self.temp, reason))
@@ -386,8 +389,9 @@ impl SnapshotWriter {
     /// snapshot of the same state has that name and cannot be replaced, that one is kept.
     ///
     /// # Errors
-    /// `Io`; `Corrupt` if a received body does not match its metadata. There is then no file with the final
-    /// name, unless only the last sync of the directory failed. In that case the file is complete.
+    /// `Io`; `Corrupt` if a received body does not match its metadata. There is then no file with
+    /// the final name, unless only the last sync of the directory failed. In that case the file is
+    /// complete.
     pub(crate) fn finish(self) -> Result<SnapshotMeta, StorageError> {
         self.finish_as(None)
     }
@@ -446,7 +450,7 @@ impl SnapshotWriter {
 
     fn live(&mut self) -> Result<&mut Box<dyn VfsFile>, StorageError> {
         self.file.as_mut().ok_or_else(|| {
-            StorageError::Contract("a snapshot is written on after it failed".to_owned())
+            StorageError::Contract("a snapshot was written to after an error".to_owned())
         })
     }
 

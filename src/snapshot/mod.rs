@@ -1,11 +1,12 @@
 //! The format of a snapshot file, and how it is read and checked.
 //!
-//! A file holds the data of the Store, and the position and the membership that belong to it. All three are
-//! from the same moment. `docs/snapshot-format.md` describes the bytes. [`dir`] manages the files.
+//! A file holds the data of the Store, and the position and the membership that belong to it. All
+//! three are from the same moment. `docs/snapshot-format.md` describes the bytes. [`dir`] manages
+//! the files.
 //!
 //! Invariants:
-//! - Nothing in a file is used before its checksum is verified. The last bytes of a body are only given
-//!   out if all bytes before them were right.
+//! - Nothing in a file is used before its checksum is verified. The last bytes of a body are
+//!   returned only if the checksum of the whole body matches.
 //! - A length is compared with the size of the file before memory is allocated for it.
 //! - The checksums cover every byte, so a flipped bit is always detected.
 
@@ -36,7 +37,8 @@ const MAGIC: [u8; 8] = *b"RAFTSNAP";
 const PREFIX: usize = 20;
 /// The size of the checksum at the end of the head, in bytes.
 const CRC: usize = 4;
-/// The largest head, in bytes. That is many times the size of a membership with thousands of members.
+/// The largest head, in bytes. That is many times the size of a membership with thousands of
+/// members.
 const MAX_HEAD: usize = 16 << 20;
 /// How much [`SnapshotReader::verify`] reads at a time, in bytes.
 const VERIFY_CHUNK: usize = 256 << 10;
@@ -61,7 +63,7 @@ fn corrupt(path: &Path, offset: u64, reason: impl Into<String>) -> StorageError 
 fn head_len(position: Position, membership: &Membership) -> Result<usize, StorageError> {
     if membership.index > position.index {
         return Err(StorageError::Contract(format!(
-            "a snapshot at index {} with the membership of index {} would not be one cut",
+            "a snapshot at index {} cannot contain the later membership of index {}",
             position.index, membership.index
         )));
     }
@@ -70,7 +72,7 @@ fn head_len(position: Position, membership: &Membership) -> Result<usize, Storag
     let len = PREFIX + longest.to_pb().encoded_len() + CRC;
     if len > MAX_HEAD {
         return Err(StorageError::Contract(format!(
-            "a membership that takes {len} bytes is over the {MAX_HEAD} of a snapshot's head"
+            "the membership takes {len} bytes, but a snapshot header is limited to {MAX_HEAD}"
         )));
     }
     Ok(len)
@@ -150,8 +152,8 @@ impl SnapshotReader {
         Ok(Some(chunk.into()))
     }
 
-    /// Goes on behind the first bytes of the body, which have this checksum. So the checksum of the
-    /// whole body is still verified at its end.
+    /// Skips the first bytes of the body, which have this checksum. The checksum of the whole body
+    /// is still verified at its end.
     pub(crate) fn skip(&mut self, bytes: u64, crc32: u32) {
         self.at = bytes.min(self.meta.size);
         let crc32 = if zoo::has(Bug::ResumedUnchecked) { 0 } else { crc32 };
@@ -218,11 +220,11 @@ fn read_head(file: &dyn VfsFile, path: &Path, len: u64) -> Result<Vec<u8>, Stora
     let mut prefix = [0; PREFIX];
     let n = read_full(file, &mut prefix, 0).map_err(|e| io_error("read", path, e))?;
     if n < PREFIX || !prefix.starts_with(&MAGIC) {
-        return Err(corrupt(path, 0, "it does not begin as a snapshot does"));
+        return Err(corrupt(path, 0, "it is not a snapshot: the signature is missing"));
     }
     let head_len = u32_at(&prefix, 12).unwrap_or(0) as usize;
     if !(PREFIX + CRC..=MAX_HEAD).contains(&head_len) || head_len as u64 > len {
-        let reason = format!("a head of {head_len} bytes in a file of {len}");
+        let reason = format!("invalid header length {head_len} in a file of {len} bytes");
         return Err(corrupt(path, 12, reason));
     }
     let mut head = vec![0; head_len];

@@ -1,16 +1,18 @@
-//! Drops a large snapshot from the system's cache while it is written or read.
+//! Evicts a large snapshot from the page cache while it is written or read.
 //!
 //! Otherwise its gigabytes would push the log and the Store's database out of that cache.
 
 use std::ops::Range;
 
-/// The first bytes of a file stay in the cache. So a small snapshot is sent and restored without a read of the disk.
+/// The first bytes of a file stay in the cache. So a small snapshot is sent and restored without a
+/// read of the disk.
 const KEPT: u64 = 256 << 20;
-/// Bytes that are dropped at a time. The system keeps a large page that is only partly in a range, so steps are aligned.
+/// Bytes that are evicted at a time. The system keeps a large page that is only partly in a range,
+/// so steps are aligned.
 const STEP: u64 = 4 << 20;
 
-/// What to drop when the reader or writer of a file has passed these bytes. It stays a step behind, because
-/// the last bytes may not be synced yet.
+/// The range to evict when the reader or writer of a file has passed these bytes. It stays a step
+/// behind, because the last bytes may not be synced yet.
 pub(super) fn evictable(passed: Range<u64>) -> Option<Range<u64>> {
     let [start, end] =
         [passed.start, passed.end].map(|at| (at - at % STEP).saturating_sub(STEP).max(KEPT));

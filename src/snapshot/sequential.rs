@@ -1,6 +1,8 @@
-//! Reads a backup once from beginning to end, so that it can come through a pipe or from the network.
+//! Reads a backup once from beginning to end, so that it can come through a pipe or from the
+//! network.
 //!
-//! Invariant: the last bytes of the body are returned only if the checksum is right and the input ends there.
+//! Invariant: the last bytes of the body are returned only if the checksum is right and the input
+//! ends there.
 
 use std::fs::File;
 use std::io::{Read, Seek};
@@ -12,15 +14,15 @@ use super::{CRC, MAGIC, MAX_HEAD, PREFIX, decode_head, io_error, u32_at};
 use crate::error::StorageError;
 use crate::types::SnapshotMeta;
 
-/// The most bytes of a chunk.
+/// The maximum size of a chunk, in bytes.
 const CHUNK: u64 = 256 << 10;
 /// How many bytes are enough to recognise the [`WRAPPERS`].
 const SAMPLE: u64 = 512;
 
 const REMEDY: &str = "Use another copy of this backup, or another backup";
 
-/// Formats in which a backup is often kept: the offset and the bytes of the signature, the name, and a command that
-/// writes the content to standard output.
+/// Formats in which a backup is often kept: the offset and the bytes of the signature, the name,
+/// and a command that writes the content to standard output.
 const WRAPPERS: [(usize, &[u8], &str, &str); 7] = [
     (0, b"\x1f\x8b", "compressed with gzip", "gzip -dc"),
     (0, b"\x28\xb5\x2f\xfd", "compressed with zstd", "zstd -dc"),
@@ -31,7 +33,7 @@ const WRAPPERS: [(usize, &[u8], &str, &str); 7] = [
     (257, b"ustar", "a tar archive", "tar -xOf"),
 ];
 
-/// See the module documentation.
+/// Reads and verifies a backup from any reader, without seeking.
 #[derive(Debug)]
 pub(crate) struct BackupReader<R> {
     input: Input<R>,
@@ -42,7 +44,8 @@ pub(crate) struct BackupReader<R> {
 }
 
 impl BackupReader<File> {
-    /// Opens a file or a pipe. A regular file is verified first, so that damage is found before any of it is used.
+    /// Opens a file or a pipe. A regular file is verified first, so that damage is found before any
+    /// of it is used.
     ///
     /// # Errors
     /// As [`BackupReader::new`] and [`BackupReader::next_chunk`].
@@ -70,7 +73,7 @@ impl<R: Read> BackupReader<R> {
         }
         let len = u32_at(&head, 12).unwrap_or(0) as usize;
         if !(PREFIX + CRC..=MAX_HEAD).contains(&len) {
-            return Err(input.corrupt(12, format!("a head of {len} bytes")));
+            return Err(input.corrupt(12, format!("invalid header length {len}")));
         }
         head.extend(input.read((len - PREFIX) as u64)?);
         if head.len() < len {
@@ -161,10 +164,11 @@ impl<R: Read> Input<R> {
         });
         let reason = match wrapper {
             Some((.., format, command)) => format!(
-                "it is {format}: unpack it first, or pass it through a pipe, as in `{command} FILE | raftctl verify -` or `restore -`"
+                "it is {format}: unpack it first, or pass it through a pipe, as in `{command} \
+                 FILE | raftctl verify -` or `restore -`"
             ),
             None if sample.is_empty() => return self.corrupt(0, "it is empty"),
-            None => return self.corrupt(0, "it does not begin as a backup does"),
+            None => return self.corrupt(0, "it is not a backup: the signature is missing"),
         };
         StorageError::Foreign { path: self.name.clone(), reason }
     }

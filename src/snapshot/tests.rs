@@ -250,8 +250,8 @@ fn a_received_snapshot_must_be_what_was_announced() {
     assert_eq!(dir.metas().unwrap().len(), 1);
 }
 
-/// The log is on the same disk: it needs room to go on. If there is less than its reserve, a snapshot may take
-/// half of it, because the log is compacted after it.
+/// The log is on the same disk: it needs space to continue. If there is less than its reserve, a
+/// snapshot may take half of it, because the log is compacted after it.
 #[test]
 fn a_snapshot_leaves_the_log_its_reserve_or_half_of_what_is_there() {
     for (reserve, left) in [(20_000, 20_000), (80_000, 50_000)] {
@@ -284,7 +284,8 @@ fn a_membership_from_after_the_snapshot_is_refused() {
     assert!(disk.names().is_empty());
 }
 
-/// For a fault at each kind of file operation: the error names the file, and nothing is left behind.
+/// For a fault at each kind of file operation: the error names the file, and nothing is left
+/// behind.
 #[test]
 fn a_failing_disk_leaves_nothing_and_says_where() {
     for failing in [Failing::Open, Failing::Write, Failing::Sync, Failing::Rename] {

@@ -39,7 +39,7 @@ impl Default for Options {
 /// ```
 ///
 /// # Panics
-/// If the log breaks its contract. The message says how, and names the seed.
+/// If the log breaks its contract. The message describes the violation and includes the seed.
 pub fn run(open: impl FnMut() -> Box<dyn LogStorage>) {
     run_with(Options::default(), open);
 }
@@ -47,7 +47,7 @@ pub fn run(open: impl FnMut() -> Box<dyn LogStorage>) {
 /// Runs the suite with these options. See [`run`].
 ///
 /// # Panics
-/// If the log breaks its contract. The message says how, and names the seed.
+/// If the log breaks its contract. The message describes the violation and includes the seed.
 pub fn run_with(options: Options, open: impl FnMut() -> Box<dyn LogStorage>) {
     let mut suite = Suite { open, log: None, model: Recovered::default(), step: String::new() };
     suite.reopen(false);

@@ -59,7 +59,7 @@ impl Tree {
 }
 
 impl MemVfs {
-    /// An independent copy of all present files, without locks.
+    /// An independent copy of all current files, without locks.
     #[must_use]
     pub fn fork(&self) -> Self {
         let tree = held(&self.tree);

@@ -1,7 +1,8 @@
-//! The file layer. Everything durable goes through it, so that tests can replace it and make it fail.
+//! The file layer. Everything durable goes through it, so that tests can replace it and make it
+//! fail.
 //!
-//! A [`Vfs`] finds files by path and returns [`VfsFile`]s. Nothing is durable by itself: the bytes of a
-//! file are durable after `sync_data`, and its creation, rename or removal after `sync_dir`.
+//! A [`Vfs`] finds files by path and returns [`VfsFile`]s. Nothing is durable by itself: the bytes
+//! of a file are durable after `sync_data`, and its creation, rename or removal after `sync_dir`.
 //!
 //! An open file can always be renamed and removed, and its handles keep working. Beyond that, an
 //! implementation may behave like Unix or like Windows, and the crate works with both:
@@ -118,7 +119,8 @@ pub trait VfsLock: fmt::Debug + Send + Sync {}
 /// An open file.
 #[expect(clippy::len_without_is_empty, reason = "an empty file is of no interest")]
 pub trait VfsFile: fmt::Debug + Send {
-    /// Reads at most `buf.len()` bytes at an offset and returns how many. 0 means the end of the file.
+    /// Reads at most `buf.len()` bytes at an offset and returns how many. 0 means the end of the
+    /// file.
     ///
     /// # Errors
     /// Those of the file system.
@@ -133,7 +135,8 @@ pub trait VfsFile: fmt::Debug + Send {
     /// Makes the file's bytes and length durable (`fdatasync`).
     ///
     /// # Errors
-    /// Those of the file system. It is then unknown what was written, and the file must not be used again.
+    /// Those of the file system. It is then unknown what was written, and the file must not be used
+    /// again.
     fn sync_data(&mut self) -> io::Result<()>;
 
     /// The length of the file in bytes.
@@ -142,7 +145,7 @@ pub trait VfsFile: fmt::Debug + Send {
     /// Those of the file system.
     fn len(&self) -> io::Result<u64>;
 
-    /// Cuts the file, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     ///
     /// # Errors
     /// Those of the file system.
@@ -150,22 +153,26 @@ pub trait VfsFile: fmt::Debug + Send {
 
     /// How much of its disk space the file can overwrite without needing new space, in bytes. None,
     /// the default, means its whole length.
+    #[doc(alias = "allocated")]
     fn held(&self) -> Option<u64> {
         None
     }
 
-    /// Whether the file has been deleted and will vanish when it is closed. The default returns false.
+    /// Whether the file has been deleted and will disappear when it is closed. The default returns
+    /// false.
     fn is_deleted(&self) -> bool {
         false
     }
 
-    /// A hint to read these bytes into memory in the background, because small writes will replace them soon. Otherwise
-    /// each write that ends within a page may wait for a read of that page. The default does nothing.
+    /// A hint to read these bytes into memory in the background, because small writes will replace
+    /// them soon. Otherwise each write that ends within a page may wait for a read of that page.
+    /// The default does nothing.
     fn prefetch(&self, bytes: Range<u64>) {
         let _ = bytes;
     }
 
-    /// A hint that these bytes need not stay in memory. It must not undo a write. The default does nothing.
+    /// A hint that these bytes need not stay in memory. It must not undo a write. The default does
+    /// nothing.
     fn evict(&self, bytes: Range<u64>) {
         let _ = bytes;
     }

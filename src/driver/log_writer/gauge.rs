@@ -1,27 +1,29 @@
-//! How much the log can still write: asked now and then, counted in between.
+//! Estimates the free space of the log: polls it periodically, and subtracts queued bytes in
+//! between.
 //!
-//! What is queued counts as written, so that a leader does not accept more than there is room for
-//! while its disk works, however fast it is. Who else writes to the disk is noticed at the next look.
+//! Queued bytes count as written, so that a fast leader never accepts more than fits while a write
+//! is in progress. Writes of other programs are noticed at the next poll.
 
 use std::time::{Duration, Instant};
 
 use crate::log::{MUCH_TO_WRITE, Room};
 
-/// A log that writes is asked so often.
+/// The polling interval of a busy log.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
-/// An idle one: what others write to its disk shows in the health of the node all the same.
+/// The polling interval of an idle log. Other programs can fill the disk, and the node's health
+/// must show that.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Gauge {
-    /// `Config::disk_reserve`; 0: nobody wants to know.
+    /// `Config::disk_reserve`; 0 disables polling.
     reserve: u64,
     polled_at: Option<Instant>,
-    /// What the log said then; None: it does not know.
+    /// The result of the last successful poll. None: unknown.
     found: Option<u64>,
-    /// Bytes queued since that are not in it.
+    /// Queued bytes that `found` does not include.
     since: u64,
-    /// Bytes taken for the write that is under way, which the next look will have counted.
+    /// The bytes of the write in progress, which the next poll will include.
     taken: u64,
     reported: Room,
     /// Whether a Store writes to the disk, too.
@@ -34,7 +36,7 @@ impl Gauge {
         Self { reserve, ..Self::default() }
     }
 
-    /// A Store has no space of its own to fall back on, so an idle log is asked as often as a busy one.
+    /// A Store has no preallocated space, so an idle log is polled as often as a busy one.
     pub(super) fn share_with_store(&mut self) {
         self.shared = true;
     }
@@ -49,7 +51,7 @@ impl Gauge {
         self.found.is_some()
     }
 
-    /// Counts what was queued. What to tell, if it makes a difference to the node.
+    /// Counts queued bytes. Returns a report if a threshold of the reserve was crossed.
     pub(super) fn queued(&mut self, bytes: u64) -> Option<Room> {
         self.since = self.since.saturating_add(bytes);
         let room = self.room()?;
@@ -58,20 +60,20 @@ impl Gauge {
         changed.then(|| self.report(room))
     }
 
-    /// All that was queued is being written.
+    /// Records that all queued bytes are being written.
     pub(super) fn taken(&mut self) {
         self.taken = self.since;
     }
 
-    /// Whether to ask the log now that it has written something.
+    /// Whether to poll the log after the current write.
     pub(super) fn is_due(&self) -> bool {
-        // Others may have filled the disk meanwhile: the reserve must outlast several looks.
+        // Other programs may fill the disk, too, so the reserve must last for several polls.
         let much = MUCH_TO_WRITE.min(self.reserve / 4);
         let lately = |at: Instant| at.elapsed() < BUSY_INTERVAL && self.since < much;
         self.reserve > 0 && !self.polled_at.is_some_and(lately)
     }
 
-    /// How long an idle log is left alone; None: for ever.
+    /// The time until the next poll of an idle log. None: never.
     pub(super) fn pause(&self) -> Option<Duration> {
         if self.reserve == 0 {
             return None;
@@ -84,12 +86,13 @@ impl Gauge {
         Some(self.polled_at.map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed())))
     }
 
-    /// The log is busy: it is asked behind its next write.
+    /// Skips a poll because the log is busy. It is polled after a later write.
     pub(super) fn postpone(&mut self) {
         self.polled_at = Some(Instant::now());
     }
 
-    /// What the log said, once it had written what was taken. What to tell, if that is new.
+    /// Records a poll that followed the write of the taken bytes. Returns a report if the value
+    /// changed.
     pub(super) fn record_poll(&mut self, found: Option<u64>) -> Option<Room> {
         self.polled_at = Some(Instant::now());
         if found.is_some() {
@@ -116,7 +119,7 @@ impl Gauge {
 mod tests {
     use super::*;
 
-    /// A leader at full speed must not run through its reserve between two looks.
+    /// A leader at full speed must not run through its reserve between two polls.
     #[test]
     fn what_is_queued_counts_until_the_next_poll_has_counted_it() {
         let mut gauge = Gauge::new(100);

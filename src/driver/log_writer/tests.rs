@@ -9,7 +9,7 @@ use crate::log::memory::MemoryLog;
 use crate::log::{MUCH_TO_WRITE, Recovered, SnapshotRecord};
 use crate::types::{Entry, Identity};
 
-/// Tells what was done, in order.
+/// A log that records its calls in order.
 #[derive(Debug)]
 struct Told {
     log: MemoryLog,
@@ -162,8 +162,8 @@ fn the_loop_writes_itself_what_nothing_waits_for() {
     assert!(matches!(told[..], [Event::Persisted { number: 4 }]));
 }
 
-/// A disk that was slow once is left to the log thread for a while; and what it has taken is
-/// written before anything else.
+/// After a slow write, the log thread does all writes for a while. Jobs that it has taken are
+/// written before any others.
 #[test]
 fn the_loop_waits_for_no_slow_disk_and_overtakes_nobody() {
     let world = World::new();
@@ -217,7 +217,7 @@ fn an_abandoned_log_is_neither_written_nor_sealed() {
     assert!(calls.is_empty() && told.is_empty(), "{calls:?} {told:?}");
 }
 
-/// Waits until the node is told of a room that this takes.
+/// Waits for a report of free space that satisfies the predicate.
 fn wait_for_room(world: &World, wanted: impl Fn(Room) -> bool) {
     let mut classes = Classes::default();
     let start = Instant::now();
@@ -236,7 +236,7 @@ fn wait_for_room(world: &World, wanted: impl Fn(Room) -> bool) {
     panic!("the node was told nothing of it");
 }
 
-/// Nobody writes: so a leader that refuses proposals takes them again by itself.
+/// Free space is polled without writes, so a leader that rejects proposals recovers by itself.
 #[test]
 fn an_idle_log_tells_of_the_room_on_its_disk() {
     let mut world = World::new();

@@ -1,4 +1,4 @@
-//! Carries out the jobs of the log in order, with as few syncs as possible.
+//! Runs the jobs of the log in order, with as few syncs as possible.
 //!
 //! Invariant: a job that fails stays the next one, so that a retry skips and repeats nothing.
 
@@ -30,7 +30,8 @@ impl Writer {
         Self { log, inbox, jobs: VecDeque::new(), batches: Vec::new(), bytes: 0, last: None }
     }
 
-    /// Does what an error has left over, then these jobs. Returns how long the disk took, if it had to do anything.
+    /// Runs the jobs left over from a failed write, then these. Returns how long the disk took, if
+    /// it had to do anything.
     pub(super) fn write(&mut self, jobs: &mut Vec<Job>) -> Result<Option<Duration>, StorageError> {
         let start = Instant::now();
         let mut wrote = false;
@@ -73,7 +74,7 @@ impl Writer {
         }
     }
 
-    /// Whether there was anything to write.
+    /// Writes the collected batches. Returns whether there were any.
     fn flush(&mut self) -> Result<bool, StorageError> {
         let Some(number) = self.last else { return Ok(false) };
         let wrote = !self.batches.is_empty();

@@ -1,7 +1,8 @@
-//! The oldest entries of the cache, of which only term and size stay in memory (R28).
+//! Evicted entries: the oldest ones of the cache, of which only term and size stay in memory (R28).
 //!
-//! Invariant: an entry that was read back is used only if its index, term and size are the ones noted here. Then it
-//! is the same entry (Raft paper, section 5.3), whatever has happened to the files meanwhile.
+//! Invariant: an entry that was read back is used only if its index, term and size match the ones
+//! kept here. Then it is the same entry (Raft paper, section 5.3), whatever has happened to the
+//! files meanwhile.
 
 use std::collections::VecDeque;
 
@@ -10,7 +11,7 @@ use litemap::LiteMap;
 use super::{LogCache, size_of};
 use crate::types::{Entry, Index, RaftId, Term, eraftpb};
 
-/// See the module documentation.
+/// The terms of the evicted entries, and the entries that were read back from disk for peers.
 #[derive(Debug, Default)]
 pub(super) struct Unloaded {
     /// The terms of the entries above the compaction point.
@@ -32,7 +33,7 @@ impl LogCache {
         self.compacted.index.max(self.unloaded.lost)
     }
 
-    /// Frees the entries up to `through`, except the newest `kept` bytes of them.
+    /// Evicts the entries up to `through`, except the newest `kept` bytes of them.
     pub(crate) fn unload(&mut self, through: Index, kept: u64) {
         while self.bytes_between(self.unloaded_through(), through) > kept
             && let Some(entry) = self.entries.pop_front()
@@ -48,8 +49,8 @@ impl LogCache {
             && self.read_from(index).is_empty()
     }
 
-    /// Keeps entries for a peer, in place of earlier ones. They begin at `from`, and those up to `commit` count.
-    /// Returns whether the first one is right.
+    /// Caches entries that were read back for a peer, replacing earlier ones. They begin at `from`;
+    /// those above `commit` are ignored. Returns whether the first one matches the log.
     pub(crate) fn reload(
         &mut self,
         peer: RaftId,
@@ -70,7 +71,7 @@ impl LogCache {
         !self.read_from(from).is_empty()
     }
 
-    /// The entries that are unloaded now are not sent any more.
+    /// Marks all evicted entries as unreadable, so that peers get a snapshot instead.
     pub(crate) fn lose_unloaded(&mut self) {
         self.unloaded.lost = self.unloaded_through();
     }

@@ -1,7 +1,7 @@
-//! Opening a data directory: its lock, and removing what a failed start has created.
+//! Locks a data directory, and removes what a failed start has created.
 //!
 //! Invariant: until the log writes something, a process that opened the directory leaves it as it
-//! was. So a supervisor may restart a refused node as often as it likes.
+//! was. So a supervisor can restart a failing node any number of times.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -60,7 +60,7 @@ impl NewDirs {
         let new_dirs = Self { vfs: vfs.clone(), directories: missing };
         let mut created = vfs.create_dir_all(dir);
         for _ in 0..TRIES {
-            // Another refused node may just have removed a directory that both need.
+            // Another node whose start failed may just have removed a directory that both need.
             if created.as_ref().is_err_and(|e| e.kind() == ErrorKind::NotFound) {
                 created = vfs.create_dir_all(dir);
             }
@@ -95,7 +95,7 @@ impl DirLock {
         Ok(Self { new_file: is_new.then_some(path), _lock: lock, new_dirs })
     }
 
-    /// Keeps the lock file and the new directories, because the log has written something here.
+    /// Keeps the lock file and the new directories, because the log has written to them.
     pub(super) fn keep_files(&mut self) {
         self.new_file = None;
         self.new_dirs.directories.clear();

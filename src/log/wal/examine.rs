@@ -1,7 +1,7 @@
 //! Reads a log without changing anything: for a start, and for tools that inspect a directory.
 //!
 //! [`read`] returns the log as recovery sees it, or the reason why it is refused. [`files`] reads
-//! each file on its own and judges nothing, so that a tool can describe a damaged log.
+//! each file on its own without validating the log, so that a tool can describe a damaged log.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -24,7 +24,8 @@ use crate::vfs::{OpenMode, Vfs, VfsLock, read_full};
 #[derive(Debug)]
 pub(super) struct Read {
     pub(super) recovered: Recovered,
-    /// What the next segment continues from. Its entries and its dropped tail have moved to `recovered`.
+    /// What the next segment continues from. Its entries and its dropped tail have moved to
+    /// `recovered`.
     pub(super) found: Found,
     pub(super) next_slot: u64,
     pub(super) has_files: bool,
@@ -47,8 +48,8 @@ pub struct SegmentFile {
     pub path: PathBuf,
     /// The length of the file in bytes.
     pub length: u64,
-    /// The position of the segment in the log. None if the file is kept for later use or its header
-    /// is damaged.
+    /// The position of the segment in the log. None if the file is a spare or its header is
+    /// damaged.
     pub generation: Option<u64>,
     /// The offset at which its valid records end.
     pub end: u64,
@@ -70,8 +71,8 @@ pub(crate) struct Salvaged {
 
 /// Reads the segments of a directory.
 ///
-/// `low_space` means that the disk has no room for another segment, `speaks` is the newest protocol version
-/// that the program reads.
+/// `low_space` means that the disk has no space for another segment, `speaks` is the newest
+/// protocol version that the program reads.
 pub(super) fn read(
     vfs: &dyn Vfs,
     dir: &Path,
@@ -97,7 +98,7 @@ pub(super) fn read(
     let (state, entries) = recovery::complete(&found.state, entries, &found.pending, dir)?;
     // The next write uses higher numbers, which must stay readable.
     if found.next_generation.max(found.next_write) > frame::MAX_NUMBER / 2 {
-        let reason = "it counts its segments or its writes to where no log has ever come";
+        let reason = "its segment or write numbers are implausibly high";
         return Err(recovery::corrupt(dir, 0, reason));
     }
     let recovered = Recovered {
@@ -129,8 +130,7 @@ pub(crate) fn lock(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Box<dyn VfsLock>>
         Ok(None) => Err(StorageError::Locked(dir.to_path_buf())),
         Err(e) if e.kind() == ErrorKind::ReadOnlyFilesystem => Ok(None),
         Err(e) if e.kind() == ErrorKind::PermissionDenied => {
-            let advice =
-                format!("{e}; look as the user that runs the node, or at a copy of your own");
+            let advice = format!("{e}; run this as the user that runs the node, or on a copy");
             Err(io_error("lock", &path)(io::Error::new(e.kind(), advice)))
         }
         Err(e) => Err(io_error("lock", &path)(e)),

@@ -1,12 +1,13 @@
 //! Frames: the format of one record within a segment.
 //!
-//! Every frame starts on an 8-byte boundary. Its header has its own checksum, salted with the incarnation
-//! of the directory. So a valid header can be recognised without its payload and without the frames before
-//! it, and cannot be confused with old data, data of another directory, or a user's command.
+//! Every frame starts on an 8-byte boundary. Its header has its own checksum, salted with the
+//! incarnation of the directory. So a valid header can be recognised without its payload and
+//! without the frames before it, and cannot be confused with old data, data of another directory,
+//! or a user's command.
 //!
 //! Invariants:
-//! - The checksum of a header covers the checksum of the payload and that of the previous frame, so the
-//!   frames form a chain.
+//! - The checksum of a header covers the checksum of the payload and that of the previous frame, so
+//!   the frames form a chain.
 //! - The number of the write never decreases, and is the same for all frames of one write.
 
 use super::record::Frame;
@@ -24,8 +25,8 @@ const MAGIC: u16 = 0x4652;
 /// The flag of frames in the first write of a segment. No other flag exists.
 const BEGINS: u8 = 1;
 
-/// The start value of a directory's checksums. Because of it, neither a user's command nor a frame
-/// of another directory is ever taken for a frame of this directory.
+/// The initial value of a directory's checksums. Because of it, neither a user's command nor a
+/// frame of another directory is ever taken for a frame of this directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Salt(pub(super) u32);
 
@@ -121,7 +122,7 @@ impl FrameHeader {
     }
 
     /// Whether an invalid header is probably a damaged one of this place in the log, and not a
-    /// remainder of an earlier use of the file: at least two of its four marks are correct.
+    /// remainder of an earlier use of the file: at least two of four known fields are correct.
     pub(super) fn resembles(bytes: &[u8], generation: u64, write: u64, previous: u32) -> bool {
         let marks = [
             bytes.get(6..8) == Some(&MAGIC.to_le_bytes()),
@@ -137,7 +138,8 @@ impl FrameHeader {
     }
 }
 
-/// Appends the frames of one write to a buffer. Each frame contains the checksum of the previous one.
+/// Appends the frames of one write to a buffer. Each frame contains the checksum of the previous
+/// one.
 #[derive(Debug)]
 pub(super) struct Encoder<'a> {
     pub(super) buf: &'a mut Vec<u8>,

@@ -1,11 +1,12 @@
-//! The identity of a data directory: one small file that is always replaced as a whole, and the checks
-//! before a directory is used (R18).
+//! The identity of a data directory: one small file that is always replaced as a whole, and the
+//! checks before a directory is used (R18).
 //!
-//! The file contains nothing that changes with the log. A directory without it is empty or belongs to
-//! another program.
+//! The file contains nothing that changes with the log. A directory without it is empty or belongs
+//! to another program.
 //!
-//! A second file of the same size exists beside it. A new identity is written to that file, and then the
-//! two files exchange their names. So the identity is replaced as a whole, even on a full disk.
+//! A second file of the same size exists beside it. A new identity is written to that file, and
+//! then the two files exchange their names. So the identity is replaced as a whole, even on a full
+//! disk.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,8 @@ use crate::vfs::{OpenMode, Vfs, VfsFile, read_full};
 use crate::zoo::{self, Bug};
 
 const MAGIC: &[u8; 8] = b"RAFTLID\0";
-/// The version of the file. The protocol version has nothing to do with it: the log says that one.
+/// The version of this file's format. It is independent of the protocol version, which the segments
+/// record.
 const FORMAT_VERSION: u32 = 1;
 const LENGTH: usize = 80;
 pub(super) const FILE: &str = "identity";
@@ -89,9 +91,9 @@ impl Stored {
         };
         if bytes.get(..8) != Some(MAGIC) {
             return Err(foreign(
-                "is no identity of a raftline node: choose another data directory, or, if this \
-                 node ran here before, remove it from the cluster and let it join again with an \
-                 empty one"
+                "is not the identity file of a raftline node: choose another data directory, or, \
+                 if this node ran here before, remove it from the cluster and let it join again \
+                 with an empty one"
                     .to_owned(),
             ));
         }
@@ -102,12 +104,15 @@ impl Stored {
             return Err(foreign(protocol::too_new(version, FORMAT_VERSION, release)));
         }
         let Ok(whole) = <&[u8; LENGTH]>::try_from(bytes) else {
-            return Err(corrupt(bytes.len().min(LENGTH), "its length is not that of an identity"));
+            return Err(corrupt(
+                bytes.len().min(LENGTH),
+                "it has the wrong length for an identity file",
+            ));
         };
         if crc32fast::hash(&whole[..76]).to_le_bytes() != whole[76..] {
             return Err(corrupt(0, "its checksum is wrong"));
         }
-        Self::decode(whole).ok_or_else(|| corrupt(12, "it holds flags that are not known"))
+        Self::decode(whole).ok_or_else(|| corrupt(12, "it has unknown flags"))
     }
 }
 
@@ -129,8 +134,9 @@ pub(super) fn read_file(vfs: &dyn Vfs, path: &Path) -> Result<Option<Stored>, St
     Stored::parse(path, &bytes[..n]).map(Some)
 }
 
-/// Replaces the identity file. This needs no disk space if there was an identity before. The directory must
-/// have been synced since the last call, because this overwrites the file that held the identity before.
+/// Replaces the identity file. This needs no disk space if there was an identity before. The
+/// directory must have been synced since the last call, because this overwrites the file that held
+/// the identity before.
 pub(super) fn write(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), StorageError> {
     let (path, temp) = (dir.join(FILE), dir.join(TEMP));
     write_spare(vfs, dir, stored)?;
@@ -138,7 +144,7 @@ pub(super) fn write(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), St
     let cannot = [ErrorKind::NotFound, ErrorKind::Unsupported];
     if exchanged.as_ref().is_err_and(|e| cannot.contains(&e.kind())) {
         exchanged = vfs.rename(&temp, &path);
-        // If there is no room for another spare file, the next start must find some.
+        // If the disk is too full for a new spare file, the next write creates it.
         match exchanged.is_ok().then(|| create(vfs, &temp, stored)) {
             Some(Err(e)) if !is_full(&e) => return Err(e),
             Some(_) | None => {}

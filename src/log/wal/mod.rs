@@ -9,7 +9,8 @@
 //! - Every segment begins with the newest hard state, membership record, snapshot record and
 //!   compaction point, so that any number of older segments can be dropped.
 //! - After an error of a write or a sync, nothing more is written (R5).
-//! - An append or a compaction that finds no free file descriptor changes nothing, and can be retried.
+//! - An append or a compaction that finds no free file descriptor changes nothing, and can be
+//!   retried.
 //! - Reading changes nothing. A directory stays as it was until the first change.
 //! - The log never decides what to append, truncate or compact.
 
@@ -47,12 +48,12 @@ use crate::types::{Identity, Index, Position};
 use crate::vfs::{self, Vfs};
 use crate::zoo::{self, Bug};
 
-/// A new node is refused if its disk has less free space than this, in bytes.
+/// A new node does not start if its disk has less free space than this, in bytes.
 const MIN_FREE_SPACE: u64 = 1 << 20;
 
 /// The remedy for damaged data that was acknowledged.
-const REMEDY: &str = "Nothing was changed. Restore the file if there is a good copy of its latest \
-                      state; otherwise remove this node from the cluster, empty its data \
+const REMEDY: &str = "Nothing was changed. Restore the file if there is an intact copy of its \
+                      latest state; otherwise remove this node from the cluster, empty its data \
                       directory and let it join again";
 
 /// The remedy for a full disk.
@@ -103,7 +104,7 @@ pub struct WalOptions {
 }
 
 impl WalOptions {
-    /// A read takes a whole segment into memory, so with large segments it would save none.
+    /// Reading entries back loads a whole segment, so it would save no memory with large segments.
     pub(crate) fn reads_back(self) -> bool {
         self.segment_size <= 64 << 20
     }
@@ -128,8 +129,8 @@ enum Phase {
 /// The durable log of one data directory. It keeps the directory locked until it is dropped.
 #[derive(Debug)]
 pub struct Wal {
-    // First, because its drop waits for the threads that prepare and remove segments, and the lock must be
-    // held until then.
+    // First, because its drop waits for the threads that prepare and remove segments, and the lock
+    // must be held until then.
     phase: Phase,
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
@@ -146,7 +147,8 @@ pub struct Wal {
 
 impl Wal {
     /// Opens a data directory, creates it if necessary, and locks it. If nothing is changed in it
-    /// afterwards, dropping this leaves the directory as it was, and removes it if it did not exist before.
+    /// afterwards, dropping this leaves the directory as it was, and removes it if it did not exist
+    /// before.
     ///
     /// # Errors
     /// [`StorageError::Locked`]; [`StorageError::Foreign`] if another program or another format
@@ -166,13 +168,14 @@ impl Wal {
         Ok(Self { phase, vfs, dir, options, stored, lock, speaks, protocol, leave: 0 })
     }
 
-    /// Makes this the log of a program that reads protocol versions up to `speaks`.
+    /// Simulates a release that reads only protocol versions up to `speaks`.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn speaking(self, speaks: u32) -> Self {
         Self { speaks, ..self }
     }
 
-    /// Reads the identity of a directory without locking it. None if the directory is empty or missing.
+    /// Reads the identity of a directory without locking it. None if the directory is empty or
+    /// missing.
     ///
     /// # Errors
     /// [`StorageError::Foreign`], [`StorageError::Corrupt`], [`StorageError::Io`].
@@ -206,7 +209,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Writes the identity. If the disk is full, the log gives up some of its space for it.
+    /// Writes the identity. If the disk is full, the log releases preallocated space for it.
     fn write_identity(&mut self, stored: &Stored) -> Result<(), StorageError> {
         let mut written = identity::write(&*self.vfs, &self.dir, stored);
         if written.as_ref().is_err_and(is_full)
@@ -221,15 +224,15 @@ impl Wal {
         Ok(())
     }
 
-    /// Refuses to create a node if its log would have no room.
+    /// Checks that the disk has enough free space for a new log.
     ///
     /// # Errors
-    /// [`StorageError::Io`] that says that the disk is full.
+    /// [`StorageError::Io`] of the kind `StorageFull`.
     pub(crate) fn require_space(&self) -> Result<(), StorageError> {
         let least = MIN_FREE_SPACE.min(self.options.segment_size);
         match self.vfs.free_space(&self.dir) {
             Some(free) if free < least => {
-                Err(io_error("begin a log in", &self.dir)(io::ErrorKind::StorageFull.into()))
+                Err(io_error("create a log in", &self.dir)(io::ErrorKind::StorageFull.into()))
             }
             Some(_) | None => Ok(()),
         }
@@ -271,7 +274,8 @@ impl Wal {
         result
     }
 
-    /// The same for a change that has no effect if it cannot open a file. That error leaves the log usable.
+    /// Like [`Wal::change`], for a change that has no effect if it cannot open a file. That error
+    /// leaves the log usable.
     fn retryable_change(
         &mut self,
         run: impl FnOnce(&mut Self) -> Result<(), StorageError>,
@@ -288,7 +292,7 @@ impl Wal {
     fn record_has_log(&mut self) -> Result<(), StorageError> {
         let Some(stored) = self.stored.filter(|stored| !stored.has_log) else { return Ok(()) };
         if self.writer()?.first.is_some() {
-            // An earlier try may have exchanged the identity files without a sync.
+            // An earlier attempt may have exchanged the identity files without a sync.
             self.vfs.sync_dir(&self.dir).map_err(io_error("sync directory", &self.dir))?;
         }
         self.writer()?.ready_file()?;

@@ -1,13 +1,14 @@
-//! Provides the files for segments, and takes them back.
+//! Allocates and recycles the files of segments.
 //!
-//! While the disk has room, a segment is a new file of the configured size, or a used one. On a full disk
-//! it is any file that is available: a spare one of any length, or a short new one. If a Store writes to the
-//! same disk, new files get shorter as the disk fills, and spare ones are removed.
+//! While the disk has free space, a segment is a new or recycled file of the configured size. On a
+//! full disk it is any file that is available: a spare one of any length, or a short new one. If a
+//! Store writes to the same disk, new files get shorter as the disk fills, and spare ones are
+//! removed.
 //!
 //! Invariants:
-//! - A new file is filled with zeros, synced and listed in its directory before the first frame is written
-//!   to it.
-//! - A file is used again or removed only after the record that makes it unnecessary is durable (R10).
+//! - A new file is filled with zeros, synced and listed in its directory before the first frame is
+//!   written to it.
+//! - A file is reused or removed only after the record that makes it unnecessary is durable (R10).
 //! - If a file cannot be created, nothing of it is left behind.
 
 use std::path::{Path, PathBuf};
@@ -19,15 +20,15 @@ use crate::tasks;
 use crate::vfs::{self, OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
 
-/// The most files that are kept for later use; others are removed. With the default sizes, a
-/// compaction frees that many, so a steady load never has to fill new files with zeros.
+/// The maximum number of spare files; others are removed. With the default sizes, a compaction
+/// frees that many, so a steady load never has to fill new files with zeros.
 const MAX_SPARES: usize = 4;
-/// If a compaction frees more files, as after a long transfer, a thread removes them. Each takes milliseconds, and
-/// no write must wait for all of them.
+/// If a compaction frees more files, as after a long transfer, a thread removes them. Each takes
+/// milliseconds, and a write must not wait for all of them.
 const MAX_AT_ONCE: usize = 2 * MAX_SPARES;
 const ZEROS: usize = 1 << 20;
-/// The length of a file that a write has to wait for although the disk has free space. A whole segment can take
-/// seconds to fill.
+/// The length of a new file that a write is waiting for. Filling a whole segment with zeros can
+/// take seconds.
 const QUICK_SIZE: u64 = 1 << 20;
 
 /// A file that is ready to become a segment.
@@ -44,11 +45,11 @@ pub(super) struct Fresh {
 #[derive(Clone, Copy, Debug)]
 struct Size {
     wanted: u64,
-    /// If the disk has less room than `wanted`: the least length, and the share of the remaining
-    /// space to take, which is one part in `parts`.
+    /// If less than `wanted` is free: the minimum length, and the share of the free space to take,
+    /// which is one part in `parts`.
     least: u64,
     parts: u64,
-    /// Whether the log is written meanwhile.
+    /// Whether to sync in steps, because the log is being written at the same time.
     paced: bool,
 }
 
@@ -64,14 +65,15 @@ pub(super) struct Pool {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     segment_size: u64,
-    /// Whether threads prepare the next file, and remove many.
+    /// Whether background threads prepare the next file and do bulk removals.
     ahead: bool,
     /// Files that the log does not need, with their lengths.
     spares: Vec<(PathBuf, u64)>,
     next_slot: u64,
     /// The bytes that must stay free for the Store. 0: it does not write to the disk.
     pub(super) leave: u64,
-    /// Whether the last file was one of [`QUICK_SIZE`] bytes. The thread then had little time to prepare the next.
+    /// Whether the last file was one of [`QUICK_SIZE`] bytes. The thread then had little time to
+    /// prepare the next.
     hurried: bool,
     preparing: Option<JoinHandle<Result<Fresh, StorageError>>>,
     removing: Option<JoinHandle<Result<(), StorageError>>>,
@@ -102,13 +104,13 @@ impl Pool {
 
     fn next_path(&mut self) -> PathBuf {
         let path = self.dir.join(format!("wal-{:08}.seg", self.next_slot));
-        // NB: at the largest number this name already exists, and creating the file fails.
+        // At the largest number this name already exists, and creating the file fails.
         self.next_slot = self.next_slot.saturating_add(1);
         path
     }
 
-    /// Whether the disk has no room for another file. Then a file that is removed may be impossible
-    /// to replace.
+    /// Whether the disk has no space for another file. Then a file that is removed may be
+    /// impossible to replace.
     fn is_low(&self) -> bool {
         self.vfs.free_space(&self.dir).is_some_and(|free| free < self.segment_size)
     }
@@ -122,12 +124,13 @@ impl Pool {
         Some(self.vfs.free_space(&self.dir)?.saturating_sub(self.leave.saturating_mul(2)))
     }
 
-    /// The unused bytes that the log keeps on a crowded disk, for votes and records.
+    /// The preallocated bytes that the log keeps for votes and records while the Store needs space.
     pub(super) fn least_unused(&self) -> u64 {
         self.leave / 8
     }
 
-    /// The length of a new file of at least `least` bytes. Beside a Store it must not fill the disk, even briefly.
+    /// The length of a new file of at least `least` bytes. If a Store shares the disk, the file
+    /// must not fill it, even briefly.
     fn affordable(&self, least: u64) -> u64 {
         let share = self.surplus().filter(|_| self.leave > 0).map_or(u64::MAX, |free| free / 2);
         share.max(self.least_unused()).max(least).min(self.segment_size)
@@ -138,7 +141,8 @@ impl Pool {
         self.is_low() || self.affordable(0) < self.segment_size
     }
 
-    /// Removes spare files while the disk is crowded. A short one stays, because it may be impossible to replace.
+    /// Removes spare files while the Store needs space. A short one stays, because it may be
+    /// impossible to replace.
     pub(super) fn release_spares(&mut self) -> Result<(), StorageError> {
         if !self.is_preparing() {
             self.finish_preparing();
@@ -158,18 +162,20 @@ impl Pool {
         self.preparing.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    /// Returns a file with room for `need` bytes. If the disk has no room for a whole segment, the
+    /// Returns a file of at least `need` bytes. If the disk has no space for a whole segment, the
     /// file takes half of the remaining space and leaves the rest to other users of the disk.
     pub(super) fn take(&mut self, need: u64) -> Result<Fresh, StorageError> {
         self.take_part(need, 2, self.hurried && self.is_preparing())
     }
 
-    /// The same, but does not wait until a whole segment is filled. If no file is ready, the new one is short.
+    /// Like [`Pool::take`], but does not wait until a whole segment is filled. If no file is ready,
+    /// the new one is short.
     pub(super) fn take_quickly(&mut self, need: u64) -> Result<Fresh, StorageError> {
         self.take_part(need, 2, true)
     }
 
-    /// The same, but takes all of the remaining space, because the log itself has just freed it.
+    /// Like [`Pool::take`], but takes all of the remaining space, because the log itself has just
+    /// freed it.
     pub(super) fn take_all(&mut self, need: u64) -> Result<Fresh, StorageError> {
         self.take_part(need, 1, false)
     }
@@ -214,7 +220,7 @@ impl Pool {
     }
 
     fn reuse(&mut self, at: usize) -> Result<Fresh, StorageError> {
-        // If the file cannot be opened, it stays a spare one for the retry.
+        // If the file cannot be opened, it remains a spare file for the retry.
         let path = &self.spares[at].0;
         let file = self.vfs.open(path, OpenMode::Write).map_err(io_error("open segment", path))?;
         let (path, capacity) = self.spares.remove(at);
@@ -229,7 +235,7 @@ impl Pool {
 
     /// Begins to prepare a file for the next `take`, unless a spare one exists.
     pub(super) fn prepare(&mut self) {
-        // A short file will do while the disk has no room for a whole one.
+        // A short file will do while the disk has no space for a whole one.
         let is_whole = |length: u64| length == self.segment_size;
         let has_one = self.spares.iter().any(|(_, length)| is_whole(*length))
             || (!self.spares.is_empty() && self.is_size_limited());
@@ -240,16 +246,16 @@ impl Pool {
         let path = self.next_path();
         let size = Size { wanted: size, least: size / 16, parts: 2, paced: true };
         let work = move || create(&*vfs, &dir, path, size);
-        // NB: if the thread cannot be started, the file is created when it is needed.
+        // If the thread cannot be started, the file is created when it is needed.
         self.preparing = tasks::thread("raftline-segment", work).ok();
     }
 
-    /// Adds files that the log does not need, of any number and length, for the next `take`.
+    /// Sets the spare files for the next `take`, without a limit on their number or length.
     pub(super) fn set_spares(&mut self, files: Vec<(PathBuf, u64)>) {
         self.spares = files;
     }
 
-    /// Takes back a file that the log no longer needs, and keeps or removes it.
+    /// Keeps a file that the log no longer needs as a spare, or removes it.
     pub(super) fn recycle(&mut self, path: PathBuf, length: u64) -> Result<(), StorageError> {
         let is_low = self.is_low();
         if !is_low {
@@ -263,7 +269,8 @@ impl Pool {
         remove(&*self.vfs, &path)
     }
 
-    /// The same for all files that a compaction has freed. If the disk needs their room, they are gone on return.
+    /// Recycles all files that a compaction has freed. If the disk is low on space, the removals
+    /// are complete on return.
     pub(super) fn recycle_all(
         &mut self,
         mut files: Vec<(PathBuf, u64)>,
@@ -274,7 +281,7 @@ impl Pool {
         if self.ahead && self.removing.is_none() && files.len() > MAX_AT_ONCE && has_space() {
             let (vfs, rest) = (self.vfs.clone(), files[MAX_SPARES..].to_vec());
             let work = move || rest.iter().try_for_each(|(path, _)| remove(&*vfs, path));
-            // NB: if the thread cannot be started, the files are removed here.
+            // If the thread cannot be started, the files are removed here.
             if let Ok(thread) = tasks::thread("raftline-remove", work) {
                 self.removing = Some(thread);
                 files.truncate(MAX_SPARES);
@@ -315,7 +322,7 @@ impl Pool {
         Ok(())
     }
 
-    /// Removes the added files that exceed the limit for spare files.
+    /// Removes the files of [`Pool::set_spares`] that exceed the limit for spare files.
     pub(super) fn trim(&mut self) -> Result<(), StorageError> {
         let lent = std::mem::take(&mut self.spares);
         lent.into_iter().try_for_each(|(path, length)| self.recycle(path, length))

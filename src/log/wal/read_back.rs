@@ -13,7 +13,7 @@ use crate::error::StorageError;
 use crate::types::{Entry, Index};
 use crate::vfs::Vfs;
 
-/// The entries with indices in `wanted`, as the last write to this segment has left them.
+/// The entries with indices in `wanted`, as of the last write to this segment.
 pub(super) fn entries(
     vfs: &dyn Vfs,
     path: PathBuf,

@@ -35,13 +35,14 @@ impl State {
         self.snapshot = snapshot.or(self.snapshot);
     }
 
-    /// The state after these batches are appended. Refuses batches that break the contract of the log.
+    /// The state after these batches are appended. Refuses batches that break the contract of the
+    /// log.
     pub(super) fn after(&self, batches: &[LogBatch]) -> Result<Self, StorageError> {
         let mut state = self.clone();
         for batch in batches {
             if let Some(position) = batch.reset {
                 if position.index < state.compacted.index {
-                    return Err(contract("it was reset to a place that is compacted"));
+                    return Err(contract("the reset position is below the compaction point"));
                 }
                 state.compacted = position;
                 state.last = position.index;
@@ -278,7 +279,8 @@ impl Reader {
 
     fn blob(&mut self) -> Option<Bytes> {
         let length = usize::try_from(self.u64()?).ok()?;
-        // The record lives much longer than its segment is in memory, so it gets a copy of its bytes.
+        // The record lives much longer than its segment is in memory, so it gets a copy of its
+        // bytes.
         self.take(length).map(|b| Bytes::copy_from_slice(&b))
     }
 

@@ -1,13 +1,13 @@
 //! Recovery: reads the segments, and decides what an unclean shutdown has left behind.
 //!
-//! It only reads. The rule (see `docs/wal-format.md`) rests on the fact that a write begins only after the
-//! previous one is synced. If write N is damaged and no valid frame of a later write exists, N was never
-//! synced, and its rest is dropped. If there is such a frame, acknowledged data is damaged, and the log is
-//! refused.
+//! It only reads. The rule (see `docs/wal-format.md`) relies on this: a write begins only after the
+//! previous one is synced. If write N is damaged and no valid frame of a later write exists, N was
+//! never synced, and its rest is dropped. If there is such a frame, acknowledged data is damaged,
+//! and the log is refused.
 //!
 //! Invariants:
-//! - No later write proves that the last write was synced. So the last write is returned separately, as
-//!   `pending`, and must be written again elsewhere. It is not part of `state` and `entries`.
+//! - Only a later write proves that a write was synced. So the last write is returned separately,
+//!   as `pending`, and must be written again elsewhere. It is not part of `state` and `entries`.
 //! - The same files always give the same result.
 
 use std::path::{Path, PathBuf};
@@ -37,7 +37,8 @@ pub(super) struct Closed {
     pub(super) generation: u64,
     pub(super) path: PathBuf,
     pub(super) length: u64,
-    /// The highest index among the entries of this segment that no later write replaced; 0: all were replaced.
+    /// The highest index among the entries of this segment that no later write replaced; 0: all
+    /// were replaced.
     pub(super) max: Index,
 }
 
@@ -56,7 +57,7 @@ pub(super) struct Found {
     pub(super) state: State,
     /// The entries after the same writes.
     pub(super) entries: Vec<Entry>,
-    /// The batches of the last write, or of all writes if the segment holds little.
+    /// The batches of the last write, or of all writes if the segment is nearly empty.
     pub(super) pending: Vec<LogBatch>,
     /// The segments that the log needs, oldest first.
     pub(super) closed: Vec<Closed>,
@@ -74,7 +75,7 @@ pub(super) struct Found {
     /// The newest segment and the offset at which it will end, if it stays part of the log.
     pub(super) cut: Option<(PathBuf, u64)>,
     pub(super) dropped_tail: Option<String>,
-    /// Whether the disk has no room for another segment.
+    /// Whether the disk has no space for another segment.
     pub(super) low_space: bool,
     /// The newest protocol version among the segments.
     pub(super) protocol: u32,
@@ -100,8 +101,8 @@ pub(super) struct Recovery<'a> {
     pub(super) vfs: &'a dyn Vfs,
     pub(super) incarnation: Incarnation,
     pub(super) salt: Salt,
-    /// Whether the disk has no room for another segment. Then the next segment repeats the contents
-    /// of a small one and goes into a file that the log does not need.
+    /// Whether the disk has no space for another segment. Then the next segment repeats the
+    /// contents of a small one and goes into a file that the log does not need.
     pub(super) low_space: bool,
     /// The newest protocol version that this program reads.
     pub(super) speaks: u32,
@@ -157,7 +158,7 @@ impl Recovery<'_> {
                 return Err(foreign(protocol::too_new(header.protocol, self.speaks, release)));
             }
             Start::Header(header) => {
-                let reason = "it says that it needs segments that are no older than itself";
+                let reason = "its header refers to earlier segments that are no older than itself";
                 if header.oldest > header.generation {
                     return Err(corrupt(path, 48, reason));
                 }
@@ -209,15 +210,14 @@ impl Recovery<'_> {
             Some(later) => Err(corrupt(
                 path,
                 scan.end as u64,
-                format!(
-                    "a record is damaged that was acknowledged: at {later} a later one follows"
-                ),
+                format!("an acknowledged record is damaged: a later one follows at offset {later}"),
             )),
             None => Ok(found),
         }
     }
 
-    /// Takes the segments below the newest one that are still needed out of `generations`. Oldest first.
+    /// Takes the segments below the newest one that are still needed out of `generations`. Oldest
+    /// first.
     fn chain(
         &self,
         newest: &Scan,
@@ -229,7 +229,7 @@ impl Recovery<'_> {
         for frame in &newest.frames {
             let Record::Compact(c) = &frame.record else { continue };
             if c.oldest > newest.header.generation {
-                let reason = "it says that not even its own segment is needed";
+                let reason = "a compaction record claims that not even its own segment is needed";
                 return Err(corrupt(&newest.path, frame.offset as u64, reason));
             }
             oldest = oldest.max(c.oldest);
@@ -277,7 +277,7 @@ impl Recovery<'_> {
         bytes.truncate(usize::try_from(link.end).unwrap_or(usize::MAX));
         let scan = Scan::read(file.path.clone(), &bytes, header, checksum, self.salt)?;
         if (scan.end as u64, scan.chain) != (link.end, link.chain) {
-            let reason = "a record is damaged that was acknowledged: later segments follow";
+            let reason = "an acknowledged record is damaged: later segments follow";
             return Err(corrupt(&file.path, scan.end as u64, reason));
         }
         replay.closed.push(Closed {
@@ -333,8 +333,10 @@ impl Recovery<'_> {
         for file in torn {
             found.drop_tail(&file.path, 0);
             if let Some((header, _)) = file.header.filter(|(h, _)| h.write > damaged) {
-                let reason =
-                    format!("write {} stands there, write {} is gone", header.write, damaged);
+                let reason = format!(
+                    "the segment begins with write {}, but write {} is missing",
+                    header.write, damaged
+                );
                 return Err(corrupt(&file.path, SEGMENT_HEADER as u64, reason));
             }
         }
@@ -350,7 +352,8 @@ impl Recovery<'_> {
         Ok(found)
     }
 
-    /// Checks a file that is not part of the log. It must not hold anything newer than the end of the log.
+    /// Checks a file that is not part of the log. It must not hold anything newer than the end of
+    /// the log.
     fn check_off_chain(
         &self,
         file: &Listed,
@@ -362,8 +365,8 @@ impl Recovery<'_> {
         let rest = strays(&bytes, 0, self.salt, newest, damaged);
         if let Some(later) = rest.later {
             let reason = format!(
-                "the header of the segment, or the end of the one before it, is damaged: a record \
-                 that was acknowledged later stands at {later}"
+                "the header of the segment, or the end of the one before it, is damaged: a later \
+                 acknowledged record is at offset {later}"
             );
             return Err(corrupt(&file.path, 0, reason));
         }

@@ -1,10 +1,11 @@
-//! Hands the data directory of a removed member over to the new member that the node has become (R25).
+//! Reassigns the data directory of a removed member to the new member that the node has become by
+//! rejoining (R25).
 //!
-//! The file `identity.next` decides: before it is durable, the directory is that of the removed member, and
-//! whole. From then on, each start finishes the change. Invariants:
-//! - the directory belongs to its cluster at every moment, so it never founds another one;
-//! - no identity ever stands beside a part of the old log;
-//! - `identity.first` is the identity that the directory had first. A durable Store knows it by that one.
+//! The file `identity.next` is the commit point. Until it is durable, the directory is intact and
+//! belongs to the removed member. After that, any start completes the change. Invariants:
+//! - the directory belongs to its cluster at every moment, so it never bootstraps another one;
+//! - the file `identity` never exists together with only a part of the old log;
+//! - `identity.first` is the directory's original identity, by which a durable Store recognises it.
 
 use std::path::Path;
 
@@ -17,7 +18,7 @@ use crate::vfs::{self, Vfs};
 const NEXT: &str = "identity.next";
 const FIRST: &str = "identity.first";
 
-/// Decides that the directory gets the identity `new`. [`finish`] carries it out.
+/// Commits the directory to the identity `new`. [`finish`] completes the change.
 ///
 /// # Errors
 /// `Locked` if another process runs there, or has run there since `old` was read; `Io`.
@@ -35,7 +36,8 @@ pub(crate) fn begin(
     rename(vfs, dir, TEMP, NEXT)
 }
 
-/// If [`begin`] was called, removes the old log and the files in `snapshots`, and puts the new identity in force.
+/// If [`begin`] was called, removes the old log and the files in `snapshots`, and installs the new
+/// identity.
 ///
 /// # Errors
 /// `Foreign` if the directory is another node's; `Locked`; `Io`.
@@ -45,7 +47,7 @@ pub(crate) fn finish(
     snapshots: &Path,
     node_id: NodeId,
 ) -> Result<(), StorageError> {
-    // If the directory cannot be listed, the log says why.
+    // If the directory cannot be listed, opening the log reports the error.
     if !vfs.list(dir).is_ok_and(|names| names.iter().any(|name| name == NEXT)) {
         return Ok(());
     }
@@ -67,7 +69,7 @@ pub(crate) fn finish(
     rename(vfs, dir, NEXT, FILE)
 }
 
-/// Takes [`begin`] back, because the old log is needed after all. The caller holds the lock.
+/// Undoes [`begin`], because the old log is needed after all. The caller holds the lock.
 ///
 /// # Errors
 /// `Io`.
@@ -75,7 +77,7 @@ pub(crate) fn cancel(vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
     remove(vfs, dir, |name| name == NEXT)
 }
 
-/// The incarnation that the directory had first. None if it has never had another one.
+/// The directory's original incarnation. None if it has never rejoined.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.

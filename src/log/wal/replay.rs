@@ -1,7 +1,7 @@
 //! Replays the records of the segments, one after the other, to rebuild the state.
 //!
-//! This code knows no files; `recovery` reads and judges those. A record that does not continue the
-//! previous ones is refused with a reason. The replay must not be used after that.
+//! This code does no IO; `recovery` reads and validates the files. A record that does not continue
+//! the previous ones is refused with a reason. The replay must not be used after that.
 
 use super::record::{Compaction, Record, State};
 use super::recovery::Closed;
@@ -48,7 +48,7 @@ impl Replay {
 
     pub(super) fn compact(&mut self, through: Position) -> Result<(), &'static str> {
         if !(self.state.compacted.index..=self.state.last).contains(&through.index) {
-            return Err("it is compacted to a place that is not in the log");
+            return Err("its compaction point is not in the log");
         }
         if zoo::has(Bug::ReplayUncompacted) {
             return Ok(());

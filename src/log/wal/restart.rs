@@ -2,12 +2,12 @@
 //!
 //! The new segment repeats the last write under the same number, because nothing proves that this
 //! write was synced, and an earlier sync of its file may have failed. So it does not matter what a
-//! power loss leaves of the old copy. The header of the new segment says where the previous one
+//! power loss leaves of the old copy. The header of the new segment records where the previous one
 //! ends, so anything that recovery dropped can never come back.
 //!
-//! If the disk is full, the segment is_surplus into a file that the log does not need, or into space that
-//! other files do not use. Invariant: a start gives back the space that it uses, so that the next
-//! start has as much.
+//! If the disk is full, the segment is_surplus into a file that the log does not need, or into
+//! space that other files do not use. Invariant: a start frees as much space as it uses, so that
+//! the next start succeeds, too.
 
 use std::mem;
 use std::path::Path;
@@ -73,8 +73,8 @@ impl Writer {
         Ok(writer)
     }
 
-    /// Takes a file for the next segment. If the disk is full, the files of the log give up their
-    /// unused space, but only if that is enough. A start that is refused leaves them unchanged.
+    /// Takes a file for the next segment. If the disk is full, the files of the log are truncated,
+    /// but only if that frees enough space. A start that fails leaves them unchanged.
     fn allocate_first(
         &mut self,
         pending: &[LogBatch],
@@ -90,7 +90,8 @@ impl Writer {
         }
         let mut taken = taken?;
         if !taken.is_new {
-            // If the first write is torn, the old header must not be taken for the header of this segment.
+            // If the first write is torn, the old header must not be taken for the header of this
+            // segment.
             let path = &taken.path;
             taken
                 .file
@@ -102,8 +103,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Cuts the unused space off the files. A file that the log will no longer need keeps half of
-    /// its unused space, if the rest is enough. The next start can then use that file.
+    /// Truncates the files to their used length. A file that the log will no longer need keeps half
+    /// of its unused space, if the rest is enough. The next start can then use that file.
     fn truncate_slack(&mut self, found: &mut Found, need: u64) -> Result<(), StorageError> {
         let is_surplus = |slack: &Slack| found.surplus.iter().any(|(path, _)| *path == slack.path);
         let kept =
@@ -140,7 +141,7 @@ impl Writer {
 
 fn shorten(vfs: &dyn Vfs, path: &Path, end: u64) -> Result<(), StorageError> {
     let mut file = vfs.open(path, OpenMode::Write).map_err(io_error("open segment", path))?;
-    file.set_len(end).map_err(io_error("cut segment", path))
+    file.set_len(end).map_err(io_error("truncate segment", path))
 }
 
 /// Merges batches into one, without what later batches replace. Each start repeats these batches,

@@ -13,8 +13,8 @@ use super::segment::{SEGMENT_HEADER, SegmentHeader};
 use super::{REMEDY, StorageError};
 use crate::zoo::{self, Bug};
 
-const UNKNOWN: &str = "holds a record of a kind that this release does not know: start this node with the \
-                       newer release that wrote it. Nothing was changed";
+const UNKNOWN: &str = "holds a record of a kind that this release does not know: start this node \
+                       with the newer release that wrote it. Nothing was changed";
 
 /// A file in the directory that may be a segment.
 #[derive(Clone, Debug)]
@@ -48,7 +48,8 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// Reads frames from `bytes`, which end at the known end of the segment or at the end of the file.
+    /// Reads frames from `bytes`, which end at the known end of the segment or at the end of the
+    /// file.
     pub(super) fn read(
         path: PathBuf,
         bytes: &Bytes,
@@ -134,7 +135,8 @@ pub(super) struct Strays {
     pub(super) generation: u64,
 }
 
-/// Searches every 8-byte boundary for valid frames of the segment `newest` (0: none) or a newer one.
+/// Searches every 8-byte boundary for valid frames of the segment `newest` (0: none) or a newer
+/// one.
 pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: u64) -> Strays {
     let mut found = Strays::default();
     for at in (from.next_multiple_of(8)..bytes.len()).step_by(8) {
@@ -145,8 +147,8 @@ pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: 
             continue;
         }
         found.generation = found.generation.max(frame.generation);
-        // NB: after an unclean shutdown, a new segment may repeat the number of the last write
-        // before it. The second write of that segment then proves that its first one was synced.
+        // After an unclean shutdown, a new segment may repeat the number of the last write before
+        // it. The second write of that segment then proves that its first one was synced.
         let proves = frame.write > write || (frame.generation > newest && !frame.begins);
         if proves && found.later.is_none() {
             found.later = Some(at as u64);

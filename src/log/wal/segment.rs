@@ -1,8 +1,8 @@
 //! Segments: the files that hold the frames, and their header.
 //!
 //! The header contains the generation of the segment, a link to the previous segment, and the exact
-//! offset at which that one ends. The header is written together with the first frames. So a change
-//! to a prepared file costs nothing extra. A file that is no longer needed can be used again
+//! offset at which that one ends. The header is written together with the first frames. So
+//! switching to a prepared file costs no extra write. A file that is no longer needed can be reused
 //! without clearing it, because its old frames have an older generation.
 
 use super::frame::MAX_NUMBER;
@@ -13,7 +13,7 @@ use crate::types::Incarnation;
 pub(super) const SEGMENT_HEADER: usize = 80;
 const MAGIC: &[u8; 8] = b"RAFTLOG\0";
 
-/// The final end of a segment.
+/// The end of a closed segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Link {
     /// Its generation; 0: there is no previous segment.
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(SegmentHeader::parse(&bytes), Start::Newer(9, Release(0x0007_0000)));
     }
 
-    /// Release 0.1 wrote zeros there, and reads version 1 alone.
+    /// Release 0.1 wrote zeros there, and reads only version 1.
     #[test]
     fn the_oldest_version_is_written_as_release_0_1_wrote_it() {
         let (bytes, _) = SegmentHeader { protocol: OLDEST, ..header() }.encode();

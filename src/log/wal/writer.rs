@@ -5,8 +5,8 @@
 //!
 //! Invariants:
 //! - A write never spans two segments.
-//! - Every segment keeps room for two sealing frames. So sealing a vote is one short write, and a
-//!   clean shutdown works on a full disk.
+//! - Every segment reserves space for two sealing frames. So sealing a vote is one short write, and
+//!   a clean shutdown works on a full disk.
 //! - A segment is freed only after the record that makes it unnecessary is synced (R10).
 
 use std::collections::VecDeque;
@@ -33,14 +33,15 @@ const MAX_KEPT_BUFFER: usize = 8 << 20;
 /// The space that every write except a seal leaves free for seals.
 pub(super) const SEALS: usize = 2 * SEAL_FRAME;
 
-/// The most space that the log gives up for a small file, in bytes. A file system may need that
-/// much for it.
+/// The most preallocated space that the log releases for a small file, in bytes. A file system may
+/// need that much for it.
 const MAX_RELEASED: u64 = 64 << 10;
 
-/// At least so many bytes of a segment are fetched before small writes replace them. A large snapshot pushes segments
-/// out of the system's cache, and then nearly every write would wait for a read.
+/// At least this many bytes of a segment are prefetched before small writes replace them. A large
+/// snapshot evicts segments from the page cache, and then nearly every write would wait for a read.
 const PREFETCH: u64 = 256 << 10;
-/// A larger write fetches nothing, in bytes. It replaces most of its pages as a whole, and needs no read for them.
+/// A write of more bytes than this prefetches nothing. It replaces most of its pages as a whole,
+/// and needs no read for them.
 const SMALL_WRITE: usize = 64 << 10;
 
 /// The segment that is being written.
@@ -107,7 +108,8 @@ impl Writer {
         }
     }
 
-    /// The next write may need this protocol version. It then begins a segment that says so.
+    /// The next write may need this protocol version. It then begins a segment with that version in
+    /// its header.
     pub(super) fn raise(&mut self, protocol: u32) {
         self.protocol = self.protocol.max(protocol);
     }
@@ -121,8 +123,9 @@ impl Writer {
     /// start needs to repeat the last write.
     pub(super) fn room(&mut self) -> Result<Option<u64>, StorageError> {
         if let Some(current) = self.current.as_ref().filter(|current| current.file.is_deleted()) {
-            let reason = "the file was deleted while the node ran, and what is written to it is lost when \
-                the node ends. If its data directory is gone, start it again with an empty one";
+            let reason = "the file was deleted while the node ran, and what is written to it is \
+                          lost when the node ends. If its data directory is gone, start it again \
+                          with an empty one";
             let error = io::Error::new(io::ErrorKind::NotFound, reason);
             return Err(io_error("write segment", &current.path)(error));
         }
@@ -131,14 +134,15 @@ impl Writer {
         Ok(self.writable_bytes())
     }
 
-    /// If the Store is about to lack disk space, frees what the log has allocated and does not need yet.
+    /// If the Store is about to lack disk space, frees what the log has allocated and does not need
+    /// yet.
     fn release_unused(&mut self) -> Result<(), StorageError> {
         let Some(current) = self.current.as_mut().filter(|_| self.pool.store_needs_space()) else {
             return Ok(());
         };
         let kept = current.offset + SEALS as u64 + self.pool.least_unused();
         if kept < current.length {
-            current.file.set_len(kept).map_err(io_error("cut segment", &current.path))?;
+            current.file.set_len(kept).map_err(io_error("truncate segment", &current.path))?;
             current.length = kept;
         }
         self.pool.release_spares()
@@ -154,14 +158,14 @@ impl Writer {
         Some(free.saturating_add(files).saturating_sub(self.last))
     }
 
-    /// Cuts some unused space off the current segment. Returns whether there was any.
+    /// Truncates the current segment to release some unused space. Returns whether there was any.
     pub(super) fn release_space(&mut self) -> Result<bool, StorageError> {
         let Some(current) = &mut self.current else { return Ok(false) };
         let unused = current.length.saturating_sub(current.offset + SEALS as u64);
         let given = MAX_RELEASED.min(unused / 2);
         if given > 0 {
             let length = current.length - given;
-            current.file.set_len(length).map_err(io_error("cut segment", &current.path))?;
+            current.file.set_len(length).map_err(io_error("truncate segment", &current.path))?;
             current.length = length;
         }
         Ok(given > 0)
@@ -200,7 +204,8 @@ impl Writer {
         }
         if batches.iter().any(|b| b.reset.is_some()) {
             match self.release(false) {
-                // The batches are durable and must not be retried. The next compaction frees the segments.
+                // The batches are durable and must not be retried. The next compaction frees the
+                // segments.
                 Err(error) if error.is_out_of_files() => {}
                 released => released?,
             }
@@ -216,10 +221,10 @@ impl Writer {
             return Ok(());
         }
         if self.state.snapshot.is_none_or(|s| through.index > s.position.index) {
-            return Err(contract("it was to be compacted above the newest snapshot"));
+            return Err(contract("the compaction point is above the newest snapshot"));
         }
         if through.index > self.state.last {
-            return Err(contract("it was to be compacted above its last entry"));
+            return Err(contract("the compaction point is above the last entry"));
         }
         let before = std::mem::replace(&mut self.state.compacted, through);
         self.release(true).inspect_err(|_| self.state.compacted = before)
@@ -265,7 +270,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes one write and one sync. Begins a new segment if the current one has no room for the
+    /// Makes one write and one sync. Begins a new segment if the current one has no space for the
     /// frames and `reserve` more bytes.
     pub(super) fn write(
         &mut self,
@@ -274,7 +279,8 @@ impl Writer {
     ) -> Result<(), StorageError> {
         let size: usize = frames.iter().map(Frame::size).sum();
         self.buf.clear();
-        // Reserved at once, because a buffer that grows in steps would copy a large write several times.
+        // Reserved at once, because a buffer that grows in steps would copy a large write several
+        // times.
         self.buf.reserve(size);
         match &self.current {
             Some(c) if c.has_space(size + reserve) && c.protocol == self.protocol => {
@@ -309,7 +315,7 @@ impl Writer {
         current.write(&self.buf)
     }
 
-    /// Begins a segment: its header, the present state and these frames are one write.
+    /// Begins a segment: its header, the current state and these frames are one write.
     fn begin(&mut self, frames: &[Frame<'_>], size: usize) -> Result<(), StorageError> {
         let state = Frame::State(&self.state);
         let need = self.need(size);

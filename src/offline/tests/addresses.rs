@@ -64,7 +64,7 @@ fn a_note_that_cannot_be_read_stops_the_start_and_names_the_line() {
     let path = dir(1).join("addresses");
     for (text, words) in [
         ("# head\n1 old-1:1\n", "line 2 is not a node id and two addresses"),
-        ("x old-1:1 a:1", "line 1: \"x\" is no node id"),
+        ("x old-1:1 a:1", "line 1: \"x\" is not a node id"),
         ("1 old-1:1 a", "line 1: \"a\" is not a host:port address"),
     ] {
         disk.set_contents(&path, text.as_bytes().to_vec());

@@ -1,4 +1,5 @@
-//! A recovery that is interrupted at any point leaves the old cluster or the new one, and can be repeated.
+//! A recovery that is interrupted at any point leaves the old cluster or the new one, and can be
+//! repeated.
 
 use super::*;
 use crate::config::Config;

@@ -98,7 +98,7 @@ fn copies_and_other_clusters_are_told_apart() {
         disk.create_dir_all(&dir(9).join(SnapshotDir::NAME)).unwrap();
         disk.set_contents(&dir(9).join(inside), bytes);
     }
-    has(&refused(&disk, 2, &[9]), &["copies of one directory", "newer one only"]);
+    has(&refused(&disk, 2, &[9]), &["copies of one directory", "only the newer one"]);
     recover_alone(&disk, 3).unwrap();
     let text = refused(&disk, 1, &[3]);
     has(&text, &["/data/n1 belongs to cluster", "directories of one cluster only"]);

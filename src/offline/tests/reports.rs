@@ -148,7 +148,7 @@ fn the_longest_log_of_the_highest_term_is_the_one_to_recover_from() {
     assert_eq!(survey.quorums[0].missing, [1, 5, 6, 7]);
     let text = survey.to_string();
     for words in [
-        "At hand are 3 of 7 voters, 4 are needed; nodes 1, 5, 6 and 7 are missing.",
+        "Found 3 of 7 voters, 4 are needed; nodes 1, 5, 6 and 7 are missing.",
         "recover from /data/n2, the most advanced (its log ends at index 14 of term 2)",
         "What only nodes 1, 5, 6 and 7 had beyond index 14 (term 2) is lost for good",
         "Entries 13 to 14 of this directory are not known to be committed",
@@ -169,7 +169,7 @@ fn in_the_middle_of_a_change_both_majorities_count() {
     let half = survey_of(&disk, &[1, 2]);
     assert_eq!(half.advice(), Advice::Recover(0), "{half}");
     assert!(half.quorums[0].is_met() && !half.quorums[1].is_met());
-    assert!(half.to_string().contains("At hand are 0 of 3 voters, 2 are needed"), "{half}");
+    assert!(half.to_string().contains("Found 0 of 3 voters, 2 are needed"), "{half}");
     assert!(
         report_of(&disk, 1).to_string().contains("majorities both of node 3, node 4 and node 5")
     );

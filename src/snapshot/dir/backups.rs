@@ -1,4 +1,5 @@
-//! Backups that wait in the directory of the snapshots for the entry that names them (R27).
+//! Backups that are staged in the snapshot directory until the entry that restores them is applied
+//! (R27).
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -10,8 +11,9 @@ use crate::types::{BackupId, Index, SnapshotMeta};
 
 const PREFIX: &str = "backup-";
 
-const REMEDY: &str = "Copy the backup that was restored to this path, and start the node again. If other members \
-    run, the node can also join again with an empty data directory and an empty Store";
+const REMEDY: &str = "Copy the backup that was restored to this path, and start the node again. \
+                      If other members run, the node can also join again with an empty data \
+                      directory and an empty Store";
 
 impl SnapshotDir {
     fn backup_path(&self, BackupId { membership, number }: BackupId) -> PathBuf {
@@ -55,8 +57,8 @@ impl SnapshotDir {
         self.shared.remove(&self.backup_path(backup))
     }
 
-    /// Removes the backups that were sent to memberships below this index. If a crash brings one back, the next
-    /// start removes it again.
+    /// Removes the backups that were staged under a membership below this index. If a crash brings
+    /// one back, the next start removes it again.
     ///
     /// # Errors
     /// `Io`.

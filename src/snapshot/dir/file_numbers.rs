@@ -1,8 +1,9 @@
-//! Tells snapshot files apart, so that a transfer is resumed only from the file with which it began (R24).
+//! Gives snapshot files unique numbers, so that a transfer is resumed only from the file with which
+//! it began (R24).
 //!
-//! Position, size and checksum do not identify a file. A Store may write its records in any order, and if each
-//! record ends with its own CRC-32, every order has the same checksum. So a file gets a random number when
-//! it is first sent. The numbers are never written to disk.
+//! Position, size and checksum do not identify a file. A Store may write its records in any order,
+//! and if each record ends with its own CRC-32, every order has the same checksum. So a file gets a
+//! random number when it is first sent. The numbers are never written to disk.
 
 use std::sync::Mutex;
 
@@ -29,8 +30,8 @@ impl Numbers {
 }
 
 impl SnapshotDir {
-    /// Opens a snapshot, and returns the number of its file. If the system has no random numbers, that
-    /// is 0, and no transfer of the file is resumed.
+    /// Opens a snapshot, and returns the number of its file. If the system has no random numbers,
+    /// that is 0, and no transfer of the file is resumed.
     ///
     /// # Errors
     /// Those of [`SnapshotDir::open_snapshot`].

@@ -1,6 +1,8 @@
-//! The note which says that the Store keeps the state, so that a snapshot record needs no file (R26).
+//! The marker file which records that the Store keeps the state, so that a snapshot record needs no
+//! snapshot file (R26).
 //!
-//! It is an empty file. It is durable before the first such record is written, and it is never removed.
+//! It is an empty file. It is durable before the first such record is written, and it is never
+//! removed.
 
 use super::SnapshotDir;
 use crate::error::StorageError;
@@ -10,10 +12,10 @@ use crate::vfs::OpenMode;
 use crate::zoo::{self, Bug};
 
 impl SnapshotDir {
-    /// The name of the note.
+    /// The name of the marker file.
     pub(crate) const IN_STORE: &str = "state-is-in-the-store";
 
-    /// Makes the note durable.
+    /// Creates the marker file durably.
     ///
     /// # Errors
     /// `Io`.
@@ -26,7 +28,7 @@ impl SnapshotDir {
         if zoo::has(Bug::NoteUnlisted) {
             return Ok(());
         }
-        // Also if the note is there: the process that made it may have ended before this sync.
+        // Even if the file exists: the process that created it may have ended before this sync.
         self.shared.sync_dir()
     }
 

@@ -1,4 +1,5 @@
-//! Reads the body of an unfinished snapshot, so that the Store can check it before the file gets its final name.
+//! Reads the body of an unfinished snapshot, so that the Store can check it before the file gets
+//! its final name.
 
 use super::SnapshotWriter;
 use crate::error::StorageError;

@@ -1,15 +1,16 @@
-//! Decides from which state the Store starts, and what to do if no state fits the log.
+//! Finds the recovery point: the state from which the Store starts. If no state fits the log, it
+//! chooses a remedy.
 //!
 //! The log continues from some state. That is the Store's own state, if it is durable and recent
-//! enough, or a snapshot, or the empty state at the founding. The snapshot that the log names is
-//! the first choice. This code does not change the disk.
+//! enough, or a snapshot, or the empty state at bootstrap. The snapshot that the log names is the
+//! first choice. This code does not change the disk.
 //!
 //! Invariants:
 //! - A snapshot that will be restored has been read completely and is intact.
 //! - Another snapshot may replace the one that the log names only if the log holds the entry at its
 //!   index with the same term, or begins right above it. Then both belong to the same history.
-//! - While a snapshot is being installed, the Store may be half restored. Its applied index counts
-//!   again only when it is above that snapshot.
+//! - While a snapshot is being installed, the Store may be half restored. Its applied index is
+//!   trusted again only when it is above that snapshot.
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -19,7 +20,7 @@ use crate::error::StorageError;
 use crate::log::{Recovered, SnapshotRecord};
 use crate::types::{Index, Membership, Position, RaftId, SnapshotMeta, Term};
 
-/// The index of the founding entry. It holds no commands.
+/// The index of the bootstrap entry. It holds no commands.
 const BOOTSTRAP_INDEX: Index = 1;
 
 /// What to do about damaged data. An empty directory is right if other members can replace the
@@ -40,15 +41,15 @@ impl From<Remedy> for &'static str {
     fn from(remedy: Remedy) -> Self {
         match remedy {
             Remedy::Alone => {
-                "Do NOT empty the data directory: this node is the only member, and nobody else \
-                 has its data. Put back an intact copy of the file, or of the whole directory, \
-                 from a backup"
+                "Do NOT empty the data directory: this node is the only member, so no other copy \
+                 of its data exists. Put back an intact copy of the file, or of the whole \
+                 directory, from a backup"
             }
             Remedy::Needed => {
                 "Do NOT empty the data directory yet: the others cannot elect a leader without \
-                 this node. Put back an intact copy of the file. If there is none, found the \
-                 cluster anew from the directory of another member, with \
-                 raftline::offline::recover, and let this node join it with an empty directory"
+                 this node. Put back an intact copy of the file. If there is none, recreate the \
+                 cluster from the directory of another member, with raftline::offline::recover, \
+                 and let this node join it with an empty directory"
             }
             Remedy::Replaceable => {
                 "Put back an intact copy of the file, or start with an empty data directory, and \
@@ -69,7 +70,7 @@ impl fmt::Display for Remedy {
     }
 }
 
-/// The state from which the Store starts, below the log.
+/// The state from which the Store starts before the log is replayed.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryPoint {
     /// The intact snapshot that the node starts from. None: the node starts without a snapshot.
@@ -102,14 +103,15 @@ impl fmt::Display for Fallback {
         match self {
             Self::Snapshot(index) => write!(f, "the older snapshot at index {index}, then the log"),
             Self::Store(index) => {
-                write!(f, "what the Store holds itself, up to index {index}, then the log")
+                write!(f, "the Store's own state up to index {index}, then the log")
             }
-            Self::Bootstrap => f.write_str("the whole log, from the founding on"),
+            Self::Bootstrap => f.write_str("the whole log, from its first entry"),
         }
     }
 }
 
-/// Finds the state from which the Store starts. `held` is the index that the Store reports as applied.
+/// Finds the state from which the Store starts. `held` is the index that the Store reports as
+/// applied.
 ///
 /// # Errors
 /// The error of the snapshot that the log names, if no other state fits the log.
@@ -157,7 +159,7 @@ pub(crate) fn find(
     Err(lost.unwrap_or_else(|| StorageError::Corrupt {
         path: snapshots.shared.dir.clone(),
         offset: 0,
-        reason: format!("the log begins above index {from}, and no snapshot reaches it"),
+        reason: format!("the log begins above index {from}, and no snapshot covers that index"),
         remedy: Remedy::Unknown.into(),
     }))
 }

@@ -1,7 +1,7 @@
 //! Removes old snapshots.
 //!
-//! Invariant: a new snapshot begins only after the removals that were ordered before it, because it may need
-//! their disk space.
+//! Invariant: a new snapshot begins only after the removals that were scheduled before it, because
+//! it may need their disk space.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 
@@ -10,7 +10,7 @@ use crate::error::StorageError;
 use crate::lock::lock;
 use crate::types::Index;
 
-/// Counts the removals that were ordered and have not ended.
+/// Counts the removals that are scheduled or running.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
     pending: Mutex<usize>,
@@ -25,13 +25,13 @@ impl Removals {
     }
 }
 
-/// A removal that was ordered. New snapshots wait until it is dropped.
+/// A scheduled removal. New snapshots wait until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Removal(SnapshotDir);
 
 impl Removal {
-    /// Removes the snapshots below `keep_from`, except those that are in use. If `spare` is set, the newest of
-    /// them stays.
+    /// Removes the snapshots below `keep_from`, except those that are in use. If `spare` is set,
+    /// the newest of them stays.
     ///
     /// # Errors
     /// As [`SnapshotDir::retain`].
@@ -56,7 +56,7 @@ impl Drop for Removal {
 }
 
 impl SnapshotDir {
-    /// Orders a removal. It does not block, unlike [`Removal::run`].
+    /// Schedules a removal. It does not block, unlike [`Removal::run`].
     pub(crate) fn order_removal(&self) -> Removal {
         *lock(&self.shared.removals.pending) += 1;
         Removal(self.clone())

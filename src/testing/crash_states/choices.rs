@@ -54,7 +54,8 @@ impl Loose {
     fn within(&self, sector: usize, rng: &mut Rng) -> Fate {
         let length = self.sectors.get(sector).copied().unwrap_or(0) as u64;
         let at = rng.below(length + 1) as u16;
-        // Records begin at multiples of eight bytes. A tear at such a place is the hardest to detect.
+        // Records begin at multiples of eight bytes. A tear at such a place is the hardest to
+        // detect.
         let at = if rng.one_in(2) { at & !7 } else { at };
         match rng.below(3) {
             0 => Fate::Torn(at),
@@ -69,7 +70,7 @@ impl Loose {
         for (pick, n) in choice.lengths.iter_mut().zip(&self.lengths) {
             *pick = rng.below(*n as u64) as usize;
         }
-        // Often nearly all parts are kept, because such states are the hardest to judge.
+        // Often nearly all parts are kept, because such states are the hardest to recover.
         let kept = 1 + rng.below(6);
         for sector in 0..self.sectors.len() {
             choice.fates[sector] = match rng.below(4 + kept) {

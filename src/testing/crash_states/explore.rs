@@ -1,5 +1,5 @@
 //! Tries the crash states of one workload. After every change it loses power in different ways,
-//! recovers, and goes on from some of the results to crash again.
+//! recovers, and continues from some of the results to crash again.
 
 use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,9 +18,9 @@ use crate::testing::vfs::disk::{Choice, Disk, Fate, Op};
 pub(super) struct Effort {
     /// About how many states are tried after each change of the first process.
     pub(super) first: usize,
-    /// The same for later processes.
+    /// The same number for later processes.
     pub(super) later: usize,
-    /// One state in this many is used to go on and crash again.
+    /// One state in this many is used to continue and crash again.
     pub(super) dig: u64,
     /// At one change in this many, only the process ends, and the page cache stays.
     pub(super) kill: u64,
@@ -105,7 +105,7 @@ impl Explorer {
         let marks = std::mem::take(&mut life.marks);
         let [started, refused] = life.full;
         self.counts.add("starts on a full disk", started);
-        self.counts.add("starts refused for want of room", refused);
+        self.counts.add("starts refused for lack of space", refused);
         drop(life);
         lived.map_err(|e| format!("life {life_number}: {e}"))?;
         self.crash_everywhere(disk, &vfs.take_ops(), &marks, life_number)
@@ -148,8 +148,8 @@ impl Explorer {
             let told = |choice: &Choice, error: String| {
                 let from = at.saturating_sub(4);
                 format!(
-                    "{error}\n  after a loss of power in life {life_number} behind change {at} \
-                     of {}: {choice:?}\n  the last changes: {:?}",
+                    "{error}\n  after a loss of power in life {life_number} after change {at} of \
+                     {}: {choice:?}\n  the last changes: {:?}",
                     ops.len(),
                     ops.get(from..at).unwrap_or_default().iter().map(Op::kind).collect::<Vec<_>>()
                 )
@@ -177,7 +177,7 @@ impl Explorer {
         Ok(())
     }
 
-    /// Recovers a crash state, and then the result of that again. Sometimes goes on from there.
+    /// Recovers a crash state, and then the result of that again. Sometimes continues from there.
     fn check(&mut self, state: Disk, allowed: &Allowed, life_number: usize) -> Result<(), String> {
         if let Some(count) = self.by_life.get_mut(life_number) {
             *count += 1;

@@ -106,7 +106,7 @@ impl Image {
                 "log: refused as foreign"
             }),
             Err(other) => Err(format!("unexpected: {other}")),
-            Ok(_) if is_identity => Err("a damaged identity was believed".to_owned()),
+            Ok(_) if is_identity => Err("a damaged identity was accepted".to_owned()),
             Ok((found, tail)) => {
                 if (found.hard_state.term, found.hard_state.vote)
                     != (end.hard_state.term, end.hard_state.vote)
@@ -121,12 +121,13 @@ impl Image {
                 }
                 self.allowed.check(&found)?;
                 tail.map(|_| "log: last write dropped, reported")
-                    .ok_or_else(|| "the last write was dropped in silence".to_owned())
+                    .ok_or_else(|| "the last write was dropped silently".to_owned())
             }
         }
     }
 
-    /// Makes the last record of each segment one of a newer release. A log that needs the record is refused.
+    /// Makes the last record of each segment one of a newer release. A log that needs the record is
+    /// refused.
     fn meet_newer_release(&self, counts: &mut Counts) -> Result<(), String> {
         for path in self.files() {
             let Some(bytes) = self.disk.contents(&path).and_then(with_unknown_record) else {
@@ -184,7 +185,7 @@ impl Image {
                 Err(other) => return Err(format!("unexpected: {other}")),
             }
         }
-        Err("a damaged snapshot was believed".to_owned())
+        Err("a damaged snapshot was accepted".to_owned())
     }
 }
 

@@ -86,8 +86,8 @@ impl Rig<'_> {
         Ok(life.allowed.clone())
     }
 
-    /// The next process must find an allowed state and go on. After a power loss, everything must
-    /// still be there.
+    /// The next process must find an allowed state and continue. After a power loss, everything
+    /// must still be there.
     fn check(&self, vfs: &FaultyVfs, allowed: &Allowed) -> Result<(), String> {
         let mut life = Life::new(vfs, self.segment, allowed.clone());
         life.open().map_err(End::describe)?;
@@ -102,7 +102,7 @@ impl Rig<'_> {
         drop(life);
         let vfs = vfs.crash(CrashStyle::LoseAll);
         let mut life = Life::new(&vfs, self.segment, found);
-        life.open().map_err(|end| format!("after going on: {}", end.describe()))
+        life.open().map_err(|end| format!("after continuing: {}", end.describe()))
     }
 
     /// Lets one call fail. Returns whether the workload made that call.
@@ -149,7 +149,8 @@ pub fn io_faults(options: &Options) -> Report {
                 Ok(false) => break,
                 Err(e) => {
                     outcome.failure = Some(format!(
-                        "{name}, {system}, segments of {segment} bytes, {fault_name} at call {call}: {e}"
+                        "{name}, {system}, segments of {segment} bytes, {fault_name} at call \
+                         {call}: {e}"
                     ));
                     break;
                 }

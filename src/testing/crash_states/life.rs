@@ -31,7 +31,7 @@ pub(super) struct Allowed {
     pub(super) kept: Vec<Position>,
     /// The snapshots that may exist. If they do, they must be intact.
     pub(super) written: Vec<Position>,
-    /// Whether the note must exist which says that the Store keeps the state.
+    /// Whether the marker file must exist which records that the Store keeps the state.
     pub(super) noted: bool,
     /// Whether [`BACKUP`] must exist. If it does, it must be intact.
     pub(super) backup: bool,
@@ -58,7 +58,7 @@ impl Allowed {
         self.logs.len() == 1
     }
 
-    /// The same after recovery has found this log.
+    /// The allowed states after recovery has found this log.
     pub(super) fn with_log(&self, found: Recovered) -> Self {
         Self { logs: vec![found], kept: self.kept.clone(), written: self.written.clone(), ..*self }
     }
@@ -78,7 +78,7 @@ impl Allowed {
         } else if found.hard_state.term < acknowledged.hard_state.term {
             "the term regressed"
         } else if !votes.contains(&vote(found)) {
-            "the vote is another"
+            "the vote changed"
         } else if found.compacted.index < acknowledged.compacted.index {
             "what was compacted came back"
         } else if reached(found) > newest {
@@ -86,7 +86,7 @@ impl Allowed {
         } else if self.is_idle() && reached(found) < reached(acknowledged) {
             "what was acknowledged is lost"
         } else {
-            "it is no prefix of what was written"
+            "it is not a prefix of what was written"
         };
         Err(format!("{verdict}: found {found:?}, allowed {:?}", self.logs))
     }
@@ -371,7 +371,7 @@ impl Life {
         Ok(())
     }
 
-    /// Starts the next process. If it finds no room, it must leave everything unchanged.
+    /// Starts the next process. If it finds no free space, it must leave everything unchanged.
     fn open_again(&mut self) -> Result<Result<(), End>, String> {
         self.exit();
         let disk = |life: &Self| life.vfs.disk().fingerprint();
@@ -383,7 +383,9 @@ impl Life {
                 self.wal = None;
                 self.full[1] += 1;
                 if disk(self) != before {
-                    return Err(format!("a start without room left something behind: {source}"));
+                    return Err(format!(
+                        "a start without free space left something behind: {source}"
+                    ));
                 }
             }
             Ok(()) => self.full[0] += u64::from(is_full),
@@ -401,7 +403,7 @@ impl Life {
             Err(End::Failed(error @ StorageError::Io { .. })) if hostile => error,
             Err(end) => return Err(format!("{step:?}: {}", end.describe())),
         };
-        // First while the trouble lasts, then without it.
+        // First with the fault, then without it.
         let first = self.open_again()?;
         self.vfs.leave_room(None);
         self.vfs.state().fail_next_sync = false;

@@ -1,15 +1,16 @@
-//! Everything that a power loss, a failing disk or a flipped bit can do to the files of a node. The real
-//! code recovers each result, and a check judges it.
+//! Everything that a power loss, a failing disk or a flipped bit can do to the files of a node. The
+//! real code recovers each result, and a check validates it.
 //!
-//! - `crash_states` runs workloads on a file layer that records every change. After each change, it tries
-//!   what a power loss may leave of the unsynced ones. It recovers, recovers again, and sometimes goes on
-//!   and crashes again.
+//! - `crash_states` runs workloads on a file layer that records every change. After each change, it
+//!   tries what a power loss may leave of the unsynced ones. It recovers, recovers again, and
+//!   sometimes continues and crashes again.
 //! - `flips` flips every single bit of logs, identities and snapshots.
 //! - `io_faults` lets every single call of the file layer fail.
 //!
-//! These rules must hold: recovery finds every acknowledged write; it finds the writes up to some point, and
-//! none after it; votes and terms never go back; nothing that was truncated or compacted comes back; no state
-//! that can really occur is refused; and a second recovery gives the same result as the first.
+//! These rules must hold: recovery finds every acknowledged write; it finds the writes up to some
+//! point, and none after it; votes and terms never go back; nothing that was truncated or compacted
+//! comes back; no state that can really occur is refused; and a second recovery gives the same
+//! result as the first.
 //!
 //! With the same options, a case is always the same. So the number of a failed case reruns it.
 

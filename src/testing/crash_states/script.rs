@@ -28,7 +28,7 @@ pub(super) enum Step {
     Receive(Position),
     /// Opens a snapshot for reading, as a slow transfer does, until the process ends.
     Send(Position),
-    /// The Store was synced: the note, then a record without a file.
+    /// The Store was synced: the marker file, then a record without a file.
     Synced(Position),
     /// Receives a backup, which an entry may name from then on.
     Backup,

@@ -84,7 +84,8 @@ fn a_sample_of_failing_calls_stops_the_log_and_loses_nothing() {
     }
 }
 
-/// The check must be able to fail: it must notice a disk that forgets data after reporting it as durable.
+/// The check must be able to fail: it must notice a disk that forgets data after reporting it as
+/// durable.
 #[test]
 fn a_disk_that_lies_is_caught() {
     let effort = Effort { first: 24, later: 2, dig: 200, kill: 50, lives: 2, steps: 10 };
@@ -123,7 +124,7 @@ fn every_verdict_is_given() {
     let after_compaction = allowed.with_log(compacted);
     for (allowed, found, verdict) in [
         (&allowed, log(2, 2, 5), "the term regressed"),
-        (&allowed, log(3, 1, 5), "the vote is another"),
+        (&allowed, log(3, 1, 5), "the vote changed"),
         (&allowed, log(3, 2, 6), "what was truncated came back"),
         (&allowed, log(3, 2, 4), "what was acknowledged is lost"),
         (&after_compaction, log(3, 2, 5), "what was compacted came back"),

@@ -67,7 +67,8 @@ fn write(vfs: &MemVfs, files: &BTreeMap<String, Vec<u8>>) {
     }
 }
 
-/// See the module documentation. The first byte chooses the initial files, and the others change them.
+/// Fuzzes the recovery of a log. The first byte chooses the initial files, and the others change
+/// them.
 pub fn log_open(data: &[u8]) {
     let mut input = Input::new(data);
     let mut image = Image::choose(&mut input);
@@ -117,7 +118,7 @@ fn reopen(vfs: &MemVfs, expected: &Recovered, what: &str) {
     let found = match load(vfs) {
         Ok((_, found)) => found,
         // The numbers were just below the limit. So this refusal is correct, and nothing is lost.
-        Err(e) if e.to_string().contains("no log has ever come") => return,
+        Err(e) if e.to_string().contains("implausibly high") => return,
         Err(e) => panic!("{what}: refused: {e}"),
     };
     let found = Recovered { dropped_tail: None, ..found };

@@ -28,7 +28,7 @@ const POSITION: Position = Position { index: 9, term: 2 };
 /// The most chunks of one transfer, and the most changes of one file.
 const MAX_STEPS: usize = 64;
 
-/// See the module documentation. The first byte selects a transfer or a file.
+/// Fuzzes snapshots. The first byte selects a transfer or a file.
 pub fn snapshot_stream(data: &[u8]) {
     let mut input = Input::new(data);
     match input.below(4) {

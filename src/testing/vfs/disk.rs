@@ -1,8 +1,8 @@
 //! The model of a disk: what a process reads, what is durable, and every state in between that a
 //! power loss may leave.
 //!
-//! A [`Disk`] is a value that is cheap to clone, and each [`Op`] changes it. The state after a crash
-//! depends only on the disk and a [`Choice`].
+//! A [`Disk`] is a value that is cheap to clone, and each [`Op`] changes it. The state after a
+//! crash depends only on the disk and a [`Choice`].
 //!
 //! Invariants:
 //! - Bytes next to an unsynced write stay unchanged, even in the same sector (power-safe overwrite,

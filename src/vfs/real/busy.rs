@@ -15,7 +15,8 @@ const RETRIES: u32 = 11;
 /// `ERROR_SHARING_VIOLATION`, `ERROR_LOCK_VIOLATION`, `ERROR_DELETE_PENDING`. The first also means
 /// a missing permission, which is therefore reported late.
 pub(super) const BY_NAME: &[i32] = &[5, 32, 33, 303];
-/// The transient errors of a call on an open file: `ERROR_LOCK_VIOLATION`, `ERROR_USER_MAPPED_FILE`.
+/// The transient errors of a call on an open file: `ERROR_LOCK_VIOLATION`,
+/// `ERROR_USER_MAPPED_FILE`.
 pub(super) const BY_HANDLE: &[i32] = &[33, 1224];
 
 /// Repeats `call` while it fails with one of the `transient` error codes.

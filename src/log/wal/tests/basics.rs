@@ -63,7 +63,7 @@ fn an_append_is_one_write_and_one_sync() {
     assert_eq!(vfs.calls() - before, 8);
 }
 
-/// A change to a file that was used before opens it, and does not fill it with zeros again.
+/// Switching to a recycled file opens it, and does not fill it with zeros again.
 #[test]
 fn freed_segments_are_used_again_or_given_back() {
     let vfs = MemVfs::default();
@@ -203,7 +203,7 @@ fn calls_out_of_order_are_refused() {
     wal.close().unwrap();
 }
 
-/// Even in a segment that is full to the last byte, there is room for the seal.
+/// Even in a segment that is full to the last byte, there is space for the seal.
 #[test]
 fn every_fill_of_a_segment_leaves_room_for_the_seal() {
     for size in (SEGMENT as usize - 3 * SEAL_FRAME - 300)..(SEGMENT as usize - 100) {

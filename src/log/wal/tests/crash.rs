@@ -79,8 +79,9 @@ fn every_loss_of_power_leaves_what_was_acknowledged_and_at_most_what_was_issued(
     assert!(states > 3000, "{states} states");
 }
 
-/// After a long transfer, a compaction frees so many segments that a thread removes them, while the log fills the
-/// spare ones again. The order of the calls differs from run to run, and every order must pass.
+/// After a long transfer, a compaction frees so many segments that a thread removes them, while the
+/// log fills the spare ones again. The order of the calls differs from run to run, and every order
+/// must pass.
 #[test]
 fn a_loss_of_power_while_a_thread_removes_segments_loses_nothing() {
     const FREED: u64 = 14;
@@ -183,7 +184,8 @@ fn random_fault(rng: &mut Rng) -> Fault {
     }
 }
 
-/// The disk that the next process finds. If the process was only killed, the page cache is still there.
+/// The disk that the next process finds. If the process was only killed, the page cache is still
+/// there.
 fn restart(vfs: FaultyVfs, fault: Fault, rng: &mut Rng) -> FaultyVfs {
     vfs.disarm();
     if fault == Fault::PowerOff || rng.one_in(2) {
@@ -221,8 +223,9 @@ fn live(wal: &mut Wal, mut model: Recovered, rng: &mut Rng) -> Vec<Recovered> {
     vec![model]
 }
 
-/// A sync fails and the process ends. The next process recovers a write from the page cache that is not on
-/// disk, and the power fails while it writes that again. This must not be reported as damage.
+/// A sync fails and the process ends. The next process recovers a write from the page cache that is
+/// not on disk, and the power fails while it writes that again. This must not be reported as
+/// damage.
 #[test]
 fn a_loss_of_power_while_an_unproven_write_is_taken_over_is_no_damage() {
     let mut found = [0, 0];
@@ -266,7 +269,7 @@ fn a_long_life_on_a_full_disk_loses_nothing() {
             let some = [0, rng.below(400), rng.below(SEGMENT), rng.below(4 * SEGMENT)];
             vfs.leave_room(if rng.one_in(5) { None } else { Some(rng.pick(&some)) });
             let loaded = match load(&vfs) {
-                Err(e) if e.to_string().contains("full") => {
+                Err(e) if super::super::is_full(&e) => {
                     refused += 1;
                     vfs.leave_room(None);
                     load(&vfs)

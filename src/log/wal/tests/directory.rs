@@ -176,8 +176,8 @@ fn a_record_of_an_unknown_kind_is_refused_and_not_taken_for_the_end() {
     assert!(error.contains("a kind that this release does not know"), "{error}");
 }
 
-/// A program that speaks the oldest version alone opens the log until something newer may stand in it. Then
-/// it is refused, and changes nothing.
+/// A program that reads only the oldest version opens the log until it may contain newer records.
+/// Then it is refused, and changes nothing.
 #[test]
 fn an_older_program_is_refused_once_the_log_may_hold_something_newer() {
     let vfs = with_log();
@@ -263,7 +263,7 @@ fn with_segment(generation: u64) -> FaultyVfs {
 #[test]
 fn numbers_that_leave_no_room_to_count_on_are_refused() {
     let error = refusal(&with_segment(MAX_NUMBER / 2));
-    assert!(error.contains("no log has ever come"), "{error}");
+    assert!(error.contains("implausibly high"), "{error}");
     // With a lower number, later appends can be read again.
     let vfs = with_segment(MAX_NUMBER / 2 - 9);
     let (mut wal, found, _) = load(&vfs).unwrap();
@@ -361,7 +361,7 @@ fn files_of_somebody_else_are_not_looked_at_without_their_lock() {
     let forbidden = Foreign(with_log(), ErrorKind::PermissionDenied);
     let text = examine::lock(&forbidden, dir()).map(|_| ()).unwrap_err().to_string();
     assert!(text.contains(dir().join("LOCK").to_str().unwrap()), "{text}");
-    assert!(text.contains("look as the user that runs the node"), "{text}");
+    assert!(text.contains("run this as the user that runs the node"), "{text}");
     // On a read-only file system no node can be running.
     let read_only = Foreign(with_log(), ErrorKind::ReadOnlyFilesystem);
     assert!(examine::lock(&read_only, dir()).unwrap().is_none());

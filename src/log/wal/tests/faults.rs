@@ -1,4 +1,5 @@
-//! Each call of the file layer fails in turn. The log then stops, and nothing acknowledged is lost (R5).
+//! Each call of the file layer fails in turn. The log then stops, and nothing acknowledged is lost
+//! (R5).
 
 use super::*;
 use crate::testing::vfs::Fault;
@@ -64,7 +65,8 @@ fn require_poisoned(wal: &mut Wal, vfs: &FaultyVfs, error: &StorageError, what: 
     assert_eq!(vfs.calls(), calls, "{what}: the files were touched after the failure");
 }
 
-/// If the thread cannot prepare a segment, the log creates another file. It fails only if that fails, too.
+/// If the thread cannot prepare a segment, the log creates another file. It fails only if that
+/// fails, too.
 #[test]
 fn a_failed_preparation_is_tried_again_with_another_file() {
     let vfs = FaultyVfs::new();

@@ -77,7 +77,8 @@ fn steps(last: Vec<Step>) -> Vec<Step> {
     first.into_iter().chain(last).collect()
 }
 
-/// Only the last write of an unsealed log may be dropped. That is reported, and never affects a vote.
+/// Only the last write of an unsealed log may be dropped. That is reported, and never affects a
+/// vote.
 #[test]
 fn a_flipped_bit_of_an_unsealed_log_is_refused_or_costs_the_last_write_alone() {
     let image = image(&steps(vec![Step::Append(vec![entries(6, 6, 3, 30)])]));

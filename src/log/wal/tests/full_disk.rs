@@ -30,7 +30,8 @@ fn image(vfs: &FaultyVfs) -> Option<BTreeMap<String, Vec<u8>>> {
     Some(names.into_iter().map(|n| (n.clone(), vfs.contents(&dir().join(n)).unwrap())).collect())
 }
 
-/// Logs with one mostly empty segment, and with several segments whose last write is small or large.
+/// Logs with one mostly empty segment, and with several segments whose last write is small or
+/// large.
 fn logs() -> Vec<(&'static str, Vec<LogBatch>, bool)> {
     let many: Vec<LogBatch> = (1..=13).map(|i| entries(i, i, 1, 20_000)).collect();
     vec![
@@ -104,8 +105,9 @@ fn a_log_on_a_full_disk_starts_again_and_again_and_keeps_its_room() {
                 if greedy {
                     vfs.leave_room(Some(0));
                 }
-                // The first starts may have to divide the unused space of one file. After that, only the
-                // new entries take space, and as much again for the start that repeats them.
+                // The first starts may have to divide the unused space of one file. After that,
+                // only the new entries take space, and as much again for the start that repeats
+                // them.
                 if number > 6 {
                     let first = *first.get_or_insert(room);
                     let taken = 300 + 50 * (number - 6);
@@ -252,7 +254,8 @@ fn a_segment_that_could_not_be_begun_leaves_nothing_behind() {
     }
 }
 
-/// A compaction was written but not synced. After a power loss, the files that it freed are needed again.
+/// A compaction was written but not synced. After a power loss, the files that it freed are needed
+/// again.
 #[test]
 fn a_file_that_the_last_write_alone_gives_up_is_not_written_over() {
     let batches: Vec<LogBatch> = (1..=13).map(|i| entries(i, i, 1, 20_000)).collect();
@@ -308,8 +311,8 @@ fn a_start_that_finds_the_directory_locked_removes_nothing() {
     assert_eq!(image(&vfs), None);
 }
 
-/// The room is the unused space in the files and on the disk. Each write uses some of it, and the
-/// log can use it to the end.
+/// The free space of the log is the unused space in the files and on the disk. Each write uses some
+/// of it, and the log can use it to the end.
 #[test]
 fn the_room_is_told_and_used() {
     let vfs = filled(&[entries(1, 2, 1, 10)], false);
@@ -332,7 +335,7 @@ fn the_room_is_told_and_used() {
     load(&vfs).unwrap();
 }
 
-/// Files that were kept because the disk was full must not be a problem once it has room.
+/// Files that were kept because the disk was full must not be a problem once it has space.
 #[test]
 fn a_log_that_was_short_of_room_uses_its_files_again_afterwards() {
     let made = |was_full: bool| {

@@ -1,4 +1,5 @@
-//! The log in a process without free file descriptors, beside a Store, and when the protocol version rises.
+//! The log in a process without free file descriptors, beside a Store, and when the protocol
+//! version rises.
 
 use super::*;
 use crate::protocol::NEWEST;
@@ -40,7 +41,8 @@ fn a_change_that_finds_no_file_descriptor_can_be_retried() {
     }
 }
 
-/// The record of a compaction or of a reset is the write that needs the next segment, for some of these sizes.
+/// The record of a compaction or of a reset is the write that needs the next segment, for some of
+/// these sizes.
 #[test]
 fn freeing_segments_needs_no_free_file_descriptor_or_can_be_retried() {
     for size in (1200..1900).step_by(10) {

@@ -3,7 +3,7 @@ use std::sync::mpsc::{Sender, channel};
 
 use super::*;
 
-/// A file that only tells its hints.
+/// A file that only records its hints.
 #[derive(Debug)]
 struct Hints(Sender<Range<u64>>);
 
