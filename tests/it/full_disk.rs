@@ -86,6 +86,8 @@ async fn a_node_on_a_full_disk_refuses_in_time_starts_again_and_goes_on_once_the
 }
 
 /// What is written to a deleted file is gone when the node ends: it must not be acknowledged for long.
+// Not every file system of Windows can delete a directory with open files.
+#[cfg(unix)]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_directory_was_deleted_ends_and_says_so() {
     let root = tempfile::tempdir().unwrap();
@@ -95,11 +97,7 @@ async fn a_node_whose_directory_was_deleted_ends_and_says_so() {
     let mailbox = raft.mailbox();
     let node = tokio::spawn(raft.lead(1));
     mailbox.put("kept").await;
-    // Where a removed file keeps its name until it is closed, the directory itself stays.
-    let removed = std::fs::remove_dir_all(&dir).map_err(|e| e.kind());
-    assert!(
-        removed.is_ok() || cfg!(windows) && removed == Err(std::io::ErrorKind::DirectoryNotEmpty)
-    );
+    std::fs::remove_dir_all(&dir).unwrap();
     while mailbox.propose("lost").await.is_ok() {}
     let error = node.await.unwrap().unwrap_err().to_string();
     assert!(error.contains("was deleted while the node ran"), "{error}");
