@@ -8,6 +8,7 @@ mod scan;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use scan::{Source, sources};
 
@@ -94,7 +95,7 @@ fn layer_faults(source: &Source, modules: &BTreeSet<Vec<String>>) -> Vec<String>
     };
     let row = row_of(&unit).unwrap_or(0);
     let mut faults = Vec::new();
-    for path in source.imports(modules) {
+    for path in source.product.imports(modules) {
         let text = path.join("::");
         let Some(target) = unit_of(&path) else {
             faults.push(format!("{}: imports crate::{text}, which no row has", source.name));
@@ -117,7 +118,7 @@ fn layer_faults(source: &Source, modules: &BTreeSet<Vec<String>>) -> Vec<String>
 fn naming_faults(source: &Source, word: &str, homes: &[&str]) -> Vec<String> {
     let module = source.module.join("::");
     let home = homes.iter().any(|h| module == *h || module.starts_with(&format!("{h}::")));
-    if home || !source.names(word) {
+    if home || !source.product.names(word) {
         return Vec::new();
     }
     vec![format!("{}: names {word}; only {homes:?} may", source.name)]
@@ -127,7 +128,7 @@ fn purity_faults(source: &Source) -> Vec<String> {
     if source.module.first().is_none_or(|m| m != "node") {
         return Vec::new();
     }
-    let impure = IMPURE.iter().filter(|word| source.names(word));
+    let impure = IMPURE.iter().filter(|word| source.product.names(word));
     impure.map(|word| format!("{}: node is pure and must not name {word}", source.name)).collect()
 }
 
@@ -135,15 +136,15 @@ fn word_faults(source: &Source) -> Vec<String> {
     let mut faults = Vec::new();
     // Suites for tests fail the way tests do.
     let suite = source.module.first().is_some_and(|m| m == "testing");
-    for word in FORBIDDEN.iter().filter(|word| !suite && source.names(word)) {
+    for word in FORBIDDEN.iter().filter(|word| !suite && source.product.names(word)) {
         faults.push(format!("{}: says {word}", source.name));
     }
-    for name in source.declared_types() {
+    for name in &source.product.types {
         if EMPTY_NAMES.iter().any(|empty| name.contains(empty)) {
             faults.push(format!("{}: the name {name} says nothing", source.name));
         }
     }
-    for name in source.functions().into_iter().map(|f| f.name) {
+    for name in source.product.functions.iter().map(|f| &f.name) {
         if name.starts_with("get_") {
             faults.push(format!("{}: {name}: a getter is named after what it gives", source.name));
         }
@@ -153,10 +154,10 @@ fn word_faults(source: &Source) -> Vec<String> {
 
 fn length_faults(source: &Source) -> Vec<String> {
     let mut faults = Vec::new();
-    if source.lines() > MAX_FILE_LINES {
-        faults.push(format!("{}: {} lines", source.name, source.lines()));
+    if source.lines > MAX_FILE_LINES {
+        faults.push(format!("{}: {} lines", source.name, source.lines));
     }
-    for f in source.all_functions().into_iter().filter(|f| f.lines > MAX_FUNCTION_LINES) {
+    for f in source.all.functions.iter().filter(|f| f.lines > MAX_FUNCTION_LINES) {
         faults.push(format!("{}:{}: fn {} has {} lines", source.name, f.line, f.name, f.lines));
     }
     faults
@@ -166,10 +167,14 @@ fn assert_clean(faults: Vec<String>) {
     assert!(faults.is_empty(), "\n{}", faults.join("\n"));
 }
 
-fn library() -> Vec<Source> {
-    let found = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
-    assert!(found.len() > 20, "the sources were not found");
-    found
+fn sources_in(dir: &str) -> Vec<Source> {
+    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir))
+}
+
+fn library() -> &'static [Source] {
+    static LIBRARY: LazyLock<Vec<Source>> = LazyLock::new(|| sources_in("src"));
+    assert!(LIBRARY.len() > 20, "the sources were not found");
+    &LIBRARY
 }
 
 #[test]
@@ -224,22 +229,20 @@ fn no_forbidden_word_is_said() {
 
 #[test]
 fn files_and_functions_are_short() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let all = ["src", "tests", "examples", "benches"].map(|dir| sources(&root.join(dir)));
-    assert_clean(all.iter().flatten().flat_map(length_faults).collect());
+    let all = ["tests", "examples", "benches"].map(sources_in);
+    assert_clean(all.iter().flatten().chain(library()).flat_map(length_faults).collect());
 }
 
 #[test]
 fn no_test_waits_by_the_clock_or_is_skipped() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut faults = Vec::new();
-    for source in sources(&root.join("tests")).into_iter().chain(library()) {
-        for word in ["thread::sleep", "#[ignore"] {
+    for source in sources_in("tests").iter().chain(library()) {
+        for word in ["thread::sleep", "#[ignore]"] {
             // A restore waits for the clock that numbers terms, and Windows for a virus scanner.
             let waits = ["offline/numbering.rs", "vfs/real/busy.rs"];
             let is_exempt =
                 word == "thread::sleep" && waits.iter().any(|w| source.name.ends_with(w));
-            if source.all_code().contains(word) && !is_exempt {
+            if source.all.names(word) && !is_exempt {
                 faults.push(format!("{}: {word}", source.name));
             }
         }
@@ -273,6 +276,12 @@ mod rules_can_fail {
             "use super::raft::Raft;",
             "use crate::store::Store;",
             "use crate::Error;",
+            "use crate::driver::*;",
+            "use crate::driver as d;",
+            "mod inline { use super::super::raft::Raft; }",
+            "fn f() { info!(logger, [crate::mailbox::open::<u8>()]) }",
+            "macro_rules! m { () => { use $crate::{types::Index, driver}; } }",
+            "#[derive(crate::driver::X)] struct S;",
         ] {
             assert_eq!(layers("node", text).len().min(1), 1, "{text}");
         }
@@ -296,21 +305,37 @@ mod rules_can_fail {
     }
 
     #[test]
+    fn sleeps_and_skipped_tests_are_found_in_test_code() {
+        let source =
+            file("raft", "#[cfg(test)] #[ignore = \"x\"] fn f() { std::thread::sleep(d) }");
+        for word in ["thread::sleep", "#[ignore]"] {
+            assert!(source.all.names(word) && !source.product.names(word), "{word}");
+        }
+    }
+
+    #[test]
     fn impurity_words_and_lengths_are_found() {
         assert_eq!(
-            purity_faults(&file("node::reads", "let t = std::time::Instant::now();")).len(),
+            purity_faults(&file("node::reads", "fn f() { std::time::Instant::now(); }")).len(),
             1
         );
         assert_eq!(purity_faults(&file("node", "use std::fs;")).len(), 1);
-        assert!(purity_faults(&file("node", "let instant = brand;")).is_empty());
-        assert_eq!(naming_faults(&file("driver", "raft_rs::RawNode"), "raft_rs", ENGINE).len(), 1);
-        assert!(naming_faults(&file("node::gate", "raft_rs::X"), "raft_rs", ENGINE).is_empty());
+        assert!(purity_faults(&file("node", "fn instant(brand: u8) {}")).is_empty());
+        assert_eq!(
+            naming_faults(&file("driver", "use raft_rs::RawNode;"), "raft_rs", ENGINE).len(),
+            1
+        );
+        assert!(
+            naming_faults(&file("node::gate", "use raft_rs::X;"), "raft_rs", ENGINE).is_empty()
+        );
         assert_eq!(
             word_faults(&file("raft", "struct PeerManager; fn get_x() { panic!() }")).len(),
             3
         );
         let body = "x;\n".repeat(MAX_FUNCTION_LINES);
         assert_eq!(length_faults(&file("raft", &format!("fn f() {{\n{body}}}"))).len(), 1);
+        let in_macro = format!("proptest! {{ fn f(a in b()) {{\n{body}}} }}");
+        assert_eq!(length_faults(&file("raft", &in_macro)).len(), 1);
         assert_eq!(length_faults(&file("raft", &"\n".repeat(MAX_FILE_LINES + 2))).len(), 1);
     }
 }
