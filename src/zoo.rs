@@ -21,13 +21,13 @@ macro_rules! bugs {
         }
 
         /// Every defect, with what must catch it.
-        #[cfg(any(test, feature = "testing"))]
+        #[cfg(any(test, feature = "internal"))]
         pub const ENTRIES: &[Entry] =
             &[$(Entry { name: $name, rule: $rule, layer: $layer, what: $what },)*];
     };
 }
 
-#[cfg(any(test, feature = "testing"))]
+#[cfg(any(test, feature = "internal"))]
 use Layer::{CrashStates, Flips, IoFaults, Lean, Sim};
 
 bugs! {
@@ -151,7 +151,7 @@ bugs! {
 }
 
 /// The layer of checks that must catch a defect, and what it may cost.
-#[cfg(any(test, feature = "testing"))]
+#[cfg(any(test, feature = "internal"))]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layer {
     /// The simulator, within so many seeds.
@@ -167,7 +167,7 @@ pub enum Layer {
 }
 
 /// An entry of the zoo.
-#[cfg(any(test, feature = "testing"))]
+#[cfg(any(test, feature = "internal"))]
 #[derive(Clone, Copy, Debug)]
 pub struct Entry {
     /// What `RAFTLINE_BUG` calls it.
@@ -181,7 +181,7 @@ pub struct Entry {
 }
 
 /// Whether this build has the defects.
-#[cfg(any(test, feature = "testing"))]
+#[cfg(any(test, feature = "internal"))]
 pub const BUILT: bool = cfg!(raftline_zoo);
 
 /// Whether this defect was chosen.

@@ -179,7 +179,7 @@ fn backup_id(body: &[u8]) -> Option<BackupId> {
 ///
 /// # Errors
 /// If a newer release wrote the payload, or it is malformed.
-#[cfg(any(test, feature = "testing"))]
+#[cfg(any(test, feature = "internal"))]
 pub(crate) fn open(data: &Bytes) -> Result<Envelope, String> {
     read(data, protocol::NEWEST)
 }

@@ -202,7 +202,7 @@ impl SnapshotDir {
     ///
     /// # Errors
     /// `Io`, also if there is no such snapshot; `Corrupt`; `Foreign`.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "internal"))]
     pub(crate) fn meta(&self, position: Position) -> Result<SnapshotMeta, StorageError> {
         Ok(self.open_snapshot(position)?.meta().clone())
     }

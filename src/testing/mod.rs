@@ -58,8 +58,10 @@
 mod again;
 pub mod cluster;
 mod contain;
+#[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub mod crash_states;
+#[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub mod fuzz;
 pub mod linearizability;
@@ -75,6 +77,7 @@ pub mod rng {
     pub use crate::rng::Rng;
 }
 /// Deliberate defects that the checks must catch.
+#[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub mod zoo {
     pub use crate::zoo::{BUILT, ENTRIES, Entry, Layer};

@@ -18,7 +18,7 @@ mod dir_lock;
 pub(crate) mod examine;
 mod frame;
 mod identity;
-#[cfg(any(test, feature = "testing"))]
+#[cfg(any(test, feature = "internal"))]
 pub(crate) mod newer;
 mod pool;
 mod read_back;

@@ -53,6 +53,7 @@ impl Op {
 
 /// The outcome of a write for the part of one sector that it covered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(any(test, feature = "internal")), expect(dead_code, reason = "for crash states"))]
 pub(crate) enum Fate {
     Kept,
     /// The old data remains: zeros, or data from an earlier use of the file.
@@ -336,16 +337,19 @@ impl Disk {
     }
 
     /// How many creations, renames and removals are not durable.
+    #[cfg(any(test, feature = "internal"))]
     pub(crate) fn loose_names(&self) -> usize {
         self.unsynced.len()
     }
 
     /// For each file whose length is not durable: how many lengths it may have.
+    #[cfg(any(test, feature = "internal"))]
     pub(crate) fn loose_lengths(&self) -> Vec<usize> {
         self.files.iter().map(|f| f.lengths.len()).filter(|n| *n > 1).collect()
     }
 
     /// The lengths of the parts of sectors that are not durable.
+    #[cfg(any(test, feature = "internal"))]
     pub(crate) fn loose_sectors(&self) -> Vec<usize> {
         self.files.iter().flat_map(|f| f.units.iter().map(|u| u.data.len())).collect()
     }
