@@ -63,7 +63,8 @@ fn install() {
         panic::set_hook(Box::new(move |info| {
             // NB: a thread that is ending no longer has this value, and then counts as loud.
             if QUIET.try_with(Cell::get).unwrap_or(false) {
-                let place = info.location().map(ToString::to_string);
+                // With `/` on Windows, too, because the simulator compares the path.
+                let place = info.location().map(|at| at.to_string().replace('\\', "/"));
                 _ = PLACE.try_with(|last| last.replace(place));
             } else {
                 others(info);

@@ -51,6 +51,10 @@ mod imp {
 
     /// Whether the path leads to the standard output, as `/dev/stdout` does.
     pub(crate) fn is_stdout(path: &Path) -> bool {
+        // On macOS, these names report another device than the descriptor that they stand for.
+        if ["/dev/stdout", "/dev/fd/1"].iter().any(|name| path == Path::new(name)) {
+            return true;
+        }
         let id = |found: std::fs::Metadata| (found.dev(), found.ino());
         let stdout = stdout().and_then(|stdout| stdout.metadata());
         path.metadata().is_ok_and(|found| stdout.is_ok_and(|stdout| id(stdout) == id(found)))
