@@ -6,6 +6,13 @@ pub(crate) use crate::testing::vfs::FaultyVfs as FakeDisk;
 pub(crate) use crate::testing::vfs::state::Failing;
 
 impl FakeDisk {
+    /// An empty disk whose reads are short, so that no caller relies on long ones.
+    pub(crate) fn with_short_reads() -> Self {
+        let disk = Self::new();
+        disk.state().max_read = Some(1000);
+        disk
+    }
+
     /// Limits the size of all files together, in bytes.
     pub(crate) fn set_capacity(&self, bytes: Option<usize>) {
         self.state().capacity = bytes.map(|bytes| bytes as u64);

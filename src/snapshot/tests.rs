@@ -40,8 +40,6 @@ fn at(index: Index) -> Position {
 }
 
 fn open(disk: &FakeDisk) -> SnapshotDir {
-    // Reads are short, so that no caller relies on long ones.
-    disk.state().max_read = Some(1000);
     SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap()
 }
 
@@ -55,7 +53,7 @@ const NAME_9: &str = "snapshot-00000000000000000009-3.snap";
 
 #[test]
 fn what_is_written_is_read_back_in_chunks_and_whole() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     let body: Vec<u8> = (0..10_000u32).map(|i| (i * 7) as u8).collect();
     let mut writer = dir.create(at(9), membership(5)).unwrap();
@@ -108,7 +106,7 @@ fn a_large_state_is_synced_on_its_way() {
 
 #[test]
 fn a_large_file_leaves_the_cache_behind_its_writer_and_its_reader() {
-    let (disk, piece) = (FakeDisk::default(), vec![7; 1 << 20]);
+    let (disk, piece) = (FakeDisk::with_short_reads(), vec![7; 1 << 20]);
     let mut writer = open(&disk).create(at(9), membership(5)).unwrap();
     (0..265).for_each(|_| writer.write(&piece).unwrap());
     writer.finish().unwrap();
@@ -121,7 +119,7 @@ fn a_large_file_leaves_the_cache_behind_its_writer_and_its_reader() {
 
 #[test]
 fn an_empty_state_is_a_snapshot_too() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     let meta = write(&dir, 2, b"");
     assert_eq!(meta.size, 0);
@@ -131,7 +129,7 @@ fn an_empty_state_is_a_snapshot_too() {
 /// The format of release 1. These bytes must stay readable for ever.
 #[test]
 fn the_format_is_fixed() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     write(&open(&disk), 9, b"hello");
     let mut expected = b"RAFTSNAP".to_vec();
     expected.extend_from_slice(&[1, 0, 0, 0, 103, 0, 0, 0, 70, 0, 0, 0]);
@@ -150,7 +148,7 @@ fn the_format_is_fixed() {
 
 #[test]
 fn every_flipped_bit_every_cut_and_every_added_byte_is_detected() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     write(&dir, 9, b"some state");
     let path = format!("/snap/{NAME_9}");
@@ -176,7 +174,7 @@ fn every_flipped_bit_every_cut_and_every_added_byte_is_detected() {
 
 #[test]
 fn a_newer_format_is_refused_in_words() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     write(&dir, 9, b"some state");
     let mut image = disk.bytes(NAME_9);
@@ -192,7 +190,7 @@ fn a_newer_format_is_refused_in_words() {
 
 #[test]
 fn snapshots_are_listed_newest_first_and_damage_is_told() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     for index in [5, 20, 9] {
         write(&dir, index, b"state");
@@ -211,7 +209,7 @@ fn snapshots_are_listed_newest_first_and_damage_is_told() {
 
 #[test]
 fn a_file_under_another_ones_name_is_refused() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     write(&dir, 9, b"state");
     disk.put("/snap/snapshot-00000000000000000010-3.snap", disk.bytes(NAME_9));
@@ -224,7 +222,7 @@ fn a_file_under_another_ones_name_is_refused() {
 
 #[test]
 fn a_received_snapshot_must_be_what_was_announced() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     let meta = SnapshotMeta {
         position: at(9),
@@ -255,7 +253,7 @@ fn a_received_snapshot_must_be_what_was_announced() {
 #[test]
 fn a_snapshot_leaves_the_log_its_reserve_or_half_of_what_is_there() {
     for (reserve, left) in [(20_000, 20_000), (80_000, 50_000)] {
-        let disk = FakeDisk::default();
+        let disk = FakeDisk::with_short_reads();
         disk.set_capacity(Some(100_000));
         let dir = open(&disk).with_reserve(reserve);
         let mut writer = dir.create(at(9), membership(1)).unwrap();
@@ -278,7 +276,7 @@ fn a_snapshot_leaves_the_log_its_reserve_or_half_of_what_is_there() {
 
 #[test]
 fn a_membership_from_after_the_snapshot_is_refused() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let error = open(&disk).create(at(9), membership(10)).unwrap_err();
     assert!(matches!(error, StorageError::Contract(_)), "{error}");
     assert!(disk.names().is_empty());
@@ -289,7 +287,7 @@ fn a_membership_from_after_the_snapshot_is_refused() {
 #[test]
 fn a_failing_disk_leaves_nothing_and_says_where() {
     for failing in [Failing::Open, Failing::Write, Failing::Sync, Failing::Rename] {
-        let disk = FakeDisk::default();
+        let disk = FakeDisk::with_short_reads();
         let dir = open(&disk);
         write(&dir, 5, b"older");
         disk.fail(Some(failing));
@@ -304,7 +302,7 @@ fn a_failing_disk_leaves_nothing_and_says_where() {
         assert_eq!(dir.latest().unwrap().map(|m| m.position), Some(at(5)), "{failing:?}");
         assert_eq!(disk.names().len(), 1, "{failing:?} left something: {:?}", disk.names());
     }
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     disk.fail(Some(Failing::SyncDir));
     let result = dir.create(at(9), membership(1)).and_then(super::dir::SnapshotWriter::finish);
@@ -313,7 +311,7 @@ fn a_failing_disk_leaves_nothing_and_says_where() {
 
 #[test]
 fn an_unfinished_file_is_removed_by_its_writer_or_at_the_next_open() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     let mut writer = dir.create(at(9), membership(1)).unwrap();
     writer.write(b"half").unwrap();
@@ -328,7 +326,7 @@ fn an_unfinished_file_is_removed_by_its_writer_or_at_the_next_open() {
 
 #[test]
 fn retain_removes_older_ones_but_for_those_in_use() {
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let dir = open(&disk);
     for index in [5, 9, 20, 30] {
         write(&dir, index, b"state");

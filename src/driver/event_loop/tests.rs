@@ -83,7 +83,7 @@ fn asks_for_a_vote(message: &Message) -> bool {
 fn boot(log: &MemoryLog) -> (Boot, Storage) {
     let storage = Storage {
         log: Box::new(log.clone()),
-        snapshots: SnapshotDir::open(Arc::new(FakeDisk::default()), "/snap").unwrap(),
+        snapshots: SnapshotDir::open(Arc::new(FakeDisk::with_short_reads()), "/snap").unwrap(),
         dir: PathBuf::from("/data"),
     };
     let mut opened = Opened::open(storage, 1).unwrap();

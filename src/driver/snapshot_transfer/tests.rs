@@ -110,7 +110,7 @@ impl Rig {
     }
 
     fn with(wire: Wire, waits: bool, adjust: impl FnOnce(Snapshotter) -> Snapshotter) -> Self {
-        let disk = FakeDisk::default();
+        let disk = FakeDisk::with_short_reads();
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
         let transport = Arc::new(FakeTransport {
             wire,

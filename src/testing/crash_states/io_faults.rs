@@ -6,7 +6,7 @@
 use super::life::{Allowed, End, LOG_DIR, Life, SNAPSHOT_DIR};
 use super::report::{Counts, Outcome, run_cases};
 use super::script::{Step, identity, scripts};
-use super::{Options, Report, SEGMENTS, system_of};
+use super::{Options, Report, SEGMENTS, split_case};
 use crate::error::StorageError;
 use crate::log::{LogBatch, LogStorage};
 use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
@@ -130,18 +130,18 @@ impl Rig<'_> {
 }
 
 /// Each call of each workload, or one in `stride`, fails in each way. A case is one workload with
-/// one segment size and one kind of failure.
+/// one segment size, one kind of failure and one system.
 pub fn io_faults(options: &Options) -> Report {
     let workloads = workloads();
-    let total = workloads.len() * SEGMENTS.len() * FAULTS.len();
+    let total = workloads.len() * SEGMENTS.len() * FAULTS.len() * 2;
     run_cases(options.jobs, options.cases(total as u64), u64::MAX, |case| {
         let mut outcome = Outcome::default();
+        let (case, system, empty) = split_case(case);
         let case = usize::try_from(case).unwrap_or(usize::MAX);
         let (fault, fault_name) = FAULTS[case % FAULTS.len()];
         let segment = SEGMENTS[case / FAULTS.len() % SEGMENTS.len()];
         let workload = workloads.get(case / FAULTS.len() / SEGMENTS.len());
         let Some((name, steps)) = workload else { return outcome };
-        let (system, empty) = system_of((case / FAULTS.len()) as u64);
         let rig = Rig { steps, segment, empty };
         for call in (1u64..).step_by(options.stride.max(1)) {
             match rig.fail(call, fault, &mut outcome.counts) {

@@ -64,12 +64,12 @@ impl Options {
 /// Segment sizes in bytes. They are so small that every workload needs several segments.
 const SEGMENTS: [u64; 3] = [1024, 1536, 2048];
 
-/// The name of the system whose rules a case follows, and its empty file system. Any three cases in
-/// a row have both systems, and so have the cases with the same remainder modulo four.
-fn system_of(case: u64) -> (&'static str, FaultyVfs) {
-    match (case ^ (case >> 2)) & 1 {
-        0 => ("Unix", FaultyVfs::new()),
-        _ => ("Windows", FaultyVfs::windows()),
+/// Each workload runs as two cases, with the rules of Unix and of Windows. Returns the number of
+/// the workload, the name of the system, and its empty file system.
+fn split_case(case: u64) -> (u64, &'static str, FaultyVfs) {
+    match case % 2 {
+        0 => (case / 2, "Unix", FaultyVfs::new()),
+        _ => (case / 2, "Windows", FaultyVfs::windows()),
     }
 }
 
@@ -81,19 +81,22 @@ pub fn crash_states(options: &Options) -> Report {
     let deep = Effort { first: 8, later: 2, dig: 30, kill: 30, lives: 7, steps: 14 };
     // The scripts come first.
     let scripted = (script::scripts().len() * SEGMENTS.len()) as u64;
-    explore(options, |case| if case >= scripted && case % 4 == 3 { deep } else { broad })
+    explore(
+        options,
+        |workload| if workload >= scripted && workload % 4 == 3 { deep } else { broad },
+    )
 }
 
 fn explore(options: &Options, effort: impl Fn(u64) -> Effort + Sync) -> Report {
     let scripts = script::scripts();
     run_cases(options.jobs, options.cases(u64::MAX), options.states, |case| {
-        let segment = SEGMENTS[(case % SEGMENTS.len() as u64) as usize];
-        let number = usize::try_from(case / SEGMENTS.len() as u64).unwrap_or(usize::MAX);
+        let (workload, system, empty) = split_case(case);
+        let segment = SEGMENTS[(workload % SEGMENTS.len() as u64) as usize];
+        let number = usize::try_from(workload / SEGMENTS.len() as u64).unwrap_or(usize::MAX);
         let script = scripts.get(number);
         let seed = options.seed.wrapping_mul(0x9e37_79b9).wrapping_add(case);
-        let mut explorer = Explorer::new(seed, segment, effort(case));
+        let mut explorer = Explorer::new(seed, segment, effort(workload));
         let name = script.map_or("random steps", |(name, _)| name);
-        let (system, empty) = system_of(case);
         explorer.counts.add(system, 1);
         let result = explorer.explore(empty.disk(), script.map(|(_, steps)| steps.as_slice()));
         let failure =

@@ -104,24 +104,30 @@ impl File {
         Self { seen: bytes.clone(), durable: bytes, units: Vec::new(), lengths }
     }
 
-    fn note_length(&mut self) {
-        if self.lengths.last() != Some(&self.seen.len()) {
-            self.lengths.push(self.seen.len());
-        }
-    }
-
     fn write(&mut self, offset: usize, data: &Bytes) {
         let end = offset + data.len();
-        // If a page is written again, the whole page goes to disk again.
-        for unit in &mut self.units {
-            let (first, last) = (unit.start / SECTOR, (unit.start + unit.data.len()) / SECTOR);
-            unit.skipped &= last < offset / SECTOR || first > end / SECTOR;
-        }
         let seen = Arc::make_mut(&mut self.seen);
         if seen.len() < end {
             resize(seen, end);
         }
         seen[offset..end].copy_from_slice(data);
+        self.mark_dirty(offset, data);
+    }
+
+    /// Until the next sync, a crash may leave anything between the old and the new end.
+    fn set_len(&mut self, len: usize) {
+        let old = self.seen.len();
+        resize(Arc::make_mut(&mut self.seen), len);
+        self.mark_dirty(old.min(len), &vec![0; old.abs_diff(len)].into());
+    }
+
+    fn mark_dirty(&mut self, offset: usize, data: &Bytes) {
+        let end = offset + data.len();
+        // A sector that is written again goes to disk as a whole, even after a failed sync.
+        let sectors = offset / SECTOR..end.div_ceil(SECTOR);
+        for unit in &mut self.units {
+            unit.skipped &= data.is_empty() || !sectors.contains(&(unit.start / SECTOR));
+        }
         let mut at = offset;
         while at < end {
             let next = end.min((at / SECTOR + 1) * SECTOR);
@@ -129,12 +135,9 @@ impl File {
             self.units.push(Unit { start: at, data, skipped: false });
             at = next;
         }
-        self.note_length();
-    }
-
-    fn set_len(&mut self, len: usize) {
-        resize(Arc::make_mut(&mut self.seen), len);
-        self.note_length();
+        if self.lengths.last() != Some(&self.seen.len()) {
+            self.lengths.push(self.seen.len());
+        }
     }
 
     fn sync(&mut self) {

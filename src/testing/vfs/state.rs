@@ -66,7 +66,7 @@ pub(super) fn denied(reason: &str) -> io::Error {
 }
 
 /// The operating system's error for a failed device or a full disk.
-pub(super) fn os_error(fault: Fault) -> io::Error {
+pub(crate) fn os_error(fault: Fault) -> io::Error {
     let (io, full) = if cfg!(windows) { (1117, 112) } else { (5, 28) };
     io::Error::from_raw_os_error(if fault == Fault::Full { full } else { io })
 }

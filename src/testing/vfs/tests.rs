@@ -102,6 +102,33 @@ fn a_failed_sync_is_never_made_good() {
 }
 
 #[test]
+fn a_write_to_an_adjacent_sector_does_not_repair_a_failed_sync() {
+    let (vfs, path) = with_file(&[1; 1536]);
+    vfs.sync_dir(Path::new(DIR)).unwrap();
+    let mut file = vfs.open(&path, OpenMode::Write).unwrap();
+    file.sync_data().unwrap();
+    file.write_all_at(&[2; 512], 512).unwrap();
+    vfs.fail_at(1, Fault::Short);
+    file.sync_data().unwrap_err();
+    [0, 1024].into_iter().for_each(|at| file.write_all_at(&[3; 512], at).unwrap());
+    file.sync_data().unwrap();
+    let durable = vfs.crash(CrashStyle::LoseAll).contents(&path).unwrap();
+    assert_eq!(durable, [[3; 512], [1; 512], [3; 512]].concat());
+}
+
+#[test]
+fn an_unsynced_change_of_length_may_leave_garbage_in_its_range() {
+    for len in [100, 300] {
+        let (vfs, path) = with_file(&[0; 200]);
+        let vfs = vfs.fork();
+        vfs.open(&path, OpenMode::Write).unwrap().set_len(len).unwrap();
+        let crashed = |seed| vfs.crash(CrashStyle::Seeded(seed)).contents(&path).unwrap();
+        let garbage = (0..100).filter_map(|seed| crashed(seed).iter().position(|byte| *byte != 0));
+        assert_eq!(garbage.min(), Some(200.min(len as usize)));
+    }
+}
+
+#[test]
 fn a_disk_with_an_end_takes_what_fits_and_has_room_again_after_a_removal() {
     let (vfs, path) = with_file(&[7; 100]);
     let dir = Path::new(DIR);

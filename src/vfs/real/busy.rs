@@ -22,7 +22,12 @@ pub(super) const BY_HANDLE: &[i32] = &[33, 1224];
 /// Repeats `call` while it fails with one of the `transient` error codes.
 #[cfg(windows)]
 pub(super) fn retry<T>(transient: &[i32], call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    retry_with(std::thread::sleep, transient, call)
+    let sleep = |pause| {
+        #[cfg(test)]
+        drop(super::tests::SCANNER.take());
+        std::thread::sleep(pause);
+    };
+    retry_with(sleep, transient, call)
 }
 
 fn retry_with<T>(

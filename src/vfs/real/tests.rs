@@ -2,8 +2,15 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use std::cell::Cell;
+
 use super::*;
 use crate::vfs::conformance;
+
+thread_local! {
+    /// A file that is closed when a call on this thread has failed and pauses before its retry.
+    pub(super) static SCANNER: Cell<Option<File>> = const { Cell::new(None) };
+}
 
 #[test]
 fn behaves_as_every_vfs() {
@@ -72,15 +79,13 @@ fn a_file_that_a_scanner_holds_for_a_moment_is_renamed_and_removed() {
         let mut options = File::options();
         #[cfg(windows)]
         std::os::windows::fs::OpenOptionsExt::share_mode(&mut options, 0);
-        let file = options.read(true).open(path).unwrap();
-        // The thread takes longer to start than the first attempt takes to fail.
-        std::thread::spawn(move || drop(file))
+        SCANNER.set(Some(options.read(true).open(path).unwrap()));
     };
-    let scanner = scan(&from);
+    scan(&from);
     RealVfs.rename(&from, &to).unwrap();
-    scanner.join().unwrap();
-    let scanner = scan(&to);
+    assert_eq!(SCANNER.take().is_none(), cfg!(windows), "whether the rename was retried");
+    scan(&to);
     RealVfs.remove(&to).unwrap();
-    scanner.join().unwrap();
+    assert_eq!(SCANNER.take().is_none(), cfg!(windows), "whether the removal was retried");
     assert_eq!(RealVfs.list(dir.path()).unwrap(), [""; 0]);
 }

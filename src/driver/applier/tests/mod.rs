@@ -175,7 +175,7 @@ impl<S: Store> Rig<S> {
     }
 
     fn from(origin: Origin, store: S, config: &Config, logger: Logger) -> Self {
-        let disk = FakeDisk::default();
+        let disk = FakeDisk::with_short_reads();
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
         let (fatal, holds) = (FatalSink::default(), mpsc::channel().0);
         let parts = Parts {

@@ -324,7 +324,7 @@ fn a_store_that_blocks_outlives_no_node_whose_runtime_was_dropped() {
     let users = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let store = Viewed { blocks: true, ..Viewed::default() };
     let dropped = store.places.dropped.clone();
-    let disk = FakeDisk::default();
+    let disk = FakeDisk::with_short_reads();
     let (holds, gone) = mpsc::channel();
     let (inbox, fatal) = (Arc::default(), FatalSink::default());
     let snapshots = SnapshotDir::open(Arc::new(disk), "/snap").unwrap();

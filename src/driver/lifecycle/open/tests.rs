@@ -16,7 +16,7 @@ fn an_agreement_is_durable_and_is_no_membership() {
     let opened = || {
         let storage = Storage {
             log: Box::new(log.clone()),
-            snapshots: SnapshotDir::open(Arc::new(FakeDisk::default()), "/snap").unwrap(),
+            snapshots: SnapshotDir::open(Arc::new(FakeDisk::with_short_reads()), "/snap").unwrap(),
             dir: PathBuf::from("/data"),
         };
         Opened::open(storage, 2).unwrap()
@@ -56,7 +56,7 @@ struct World {
 impl World {
     /// So many voters, this node among them; entries 2 to 10.
     fn new(voters: u64) -> Self {
-        let disk = FakeDisk::default();
+        let disk = FakeDisk::with_short_reads();
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
         let world = Self { log: MemoryLog::new(), disk, snapshots };
         let mut first = world.opened();
