@@ -61,6 +61,7 @@ bugs! {
     ReadTooEarly "read-too-early" "R15" Sim(500), "a read that is to see an index is served below it";
     CountUncommitted "count-uncommitted" "R15" Sim(100), "what is in the log counts as given to the Store";
     ReadAskedOnce "read-asked-once" "H4" Sim(500), "a read whose round was lost is not asked again";
+    ReadBeforeInstall "read-before-install" "R15" Lean(1500, "nodes=3 reads=70 store_hang=2000 cut=3000 snapshot_entries=4 trailing=0"), "a read stays ahead of the snapshot that replaces the entries before it";
     ReadOvertakes "read-overtakes" "R7" Sim(500), "a read overtakes the entries that wait for a membership record";
 
     // Outcomes.
@@ -71,6 +72,7 @@ bugs! {
     TimeoutMeansNever "timeout-means-never" "R14" Sim(500), "a deadline after the append is told as not applied";
     ProposeAbandoned "propose-abandoned" "R14" Sim(500), "a proposal is appended whose caller was told that it is not";
     RetryUnknown "retry-unknown" "R14" Sim(500), "a forwarded proposal of unknown outcome is sent again";
+    OrderIgnored "order-ignored" "R14" Lean(500, "nodes=3 burst=2000 message_bytes=1 reorder=100"), "ordered commands are forwarded in concurrent requests";
     UnknownMeansNever "unknown-means-never" "R14" Lean(500, "kill=4000 burst=4000"), "an unknown outcome becomes certain on the wire";
     LoserUntold "loser-untold" "I14" Sim(500), "whoever waits for an entry that another one took the place of is told nothing";
     StaleHint "stale-hint" "I15" Sim(100), "a node names the first leader that it heard of for ever";

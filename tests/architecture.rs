@@ -125,11 +125,11 @@ fn naming_faults(source: &Source, word: &str, homes: &[&str]) -> Vec<String> {
 }
 
 fn purity_faults(source: &Source) -> Vec<String> {
-    if source.module.first().is_none_or(|m| m != "node") {
+    if source.module.first().is_none_or(|m| m != "node" && m != "replica") {
         return Vec::new();
     }
     let impure = IMPURE.iter().filter(|word| source.product.names(word));
-    impure.map(|word| format!("{}: node is pure and must not name {word}", source.name)).collect()
+    impure.map(|word| format!("{}: it is pure and must not name {word}", source.name)).collect()
 }
 
 fn word_faults(source: &Source) -> Vec<String> {

@@ -286,7 +286,7 @@ async fn tell(
 mod tests {
     use super::*;
     use crate::config::Config;
-    use crate::driver::inbox::Classes;
+    use crate::replica::input::Input;
     use crate::types::{ConfState, Member};
     use tokio::time::{interval, timeout};
 
@@ -355,7 +355,7 @@ mod tests {
 
     /// The address that it asks to have recorded within a minute.
     async fn tells(shared: &Arc<Shared>) -> Option<String> {
-        let mut taken = Classes::default();
+        let mut taken = Input::default();
         let asked = async {
             loop {
                 shared.inbox.turn(tokio::time::sleep(Duration::from_secs(3600)), false).await;

@@ -271,8 +271,8 @@ impl Knowing {
 mod tests {
     use super::*;
     use crate::config::Config;
-    use crate::driver::inbox::Classes;
     use crate::driver::shared::View;
+    use crate::replica::input::Input;
     use crate::transport::Peer;
     use crate::types::{ClusterId, ConfState, Incarnation};
 
@@ -305,7 +305,7 @@ mod tests {
     /// Answers what is asked for: the first with `first`, the rest with `NoLeader`.
     async fn answer(shared: Arc<Shared>, first: Error) {
         let mut first = Some(first);
-        let mut taken = Classes::default();
+        let mut taken = Input::default();
         loop {
             shared.inbox.turn(sleep(Duration::from_secs(3600)), false).await;
             shared.inbox.take(&mut taken);

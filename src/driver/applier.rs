@@ -48,8 +48,9 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::logger::Throttle;
 use crate::node::effect::{Committed, Job};
-use crate::node::event::{Applied, Event, Read};
+use crate::node::event::{Applied, Read};
 use crate::replica::batch::{Batch, Panic, answer, examine, panicked};
+use crate::replica::job_queue::skip_covered;
 use crate::replica::suspects::Suspects;
 use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
@@ -172,14 +173,10 @@ impl Applier {
         (applier, handle)
     }
 
-    /// Queues jobs. After the task has ended they are dropped, which answers their callers. True when
-    /// one took the place of a snapshot that the Store was to restore.
-    pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> bool {
-        let replaced = self.queue.push(jobs);
-        for _ in 0..replaced.captures {
-            self.inbox.complete(Event::CaptureReplaced);
-        }
-        replaced.installs > 0
+    /// Queues jobs. After the task has ended they are dropped, which answers their callers. Returns
+    /// the index below which snapshot files can be deleted, if a job has replaced a restore.
+    pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Option<Index> {
+        self.queue.push(jobs).finish(|event| self.inbox.complete(event))
     }
 
     /// Warns when the Store, or the runtime that it runs in, has been busy for too long, and gives up a
@@ -187,12 +184,6 @@ impl Applier {
     pub(crate) fn look(&self) {
         self.patience.look(self.queue.waits_since());
         self.desk.look();
-    }
-
-    #[cfg(test)]
-    /// Entries and bytes of proposals that the Store has not applied yet.
-    pub(crate) fn lag(&self) -> (u64, u64) {
-        self.queue.lag()
     }
 
     /// The stop mark: what was pushed before is done, then the task ends; what comes later is
@@ -315,12 +306,11 @@ impl<S: Store> Task<S> {
         while let Some(first) = entries.get(done) {
             // A snapshot that came meanwhile holds the rest.
             if self.queue.covers(first.index) {
-                self.queue.cover(entries.drain(done..));
+                skip_covered(entries.drain(done..));
                 break;
             }
-            let end = self.suspects.batch_end(first.index);
             let rest = entries.get_mut(done..).unwrap_or_default();
-            let count = rest.partition_point(|entry| entry.index <= end).max(1);
+            let count = self.suspects.batch_len(rest);
             done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;
         }
         self.note_success().await;
@@ -357,7 +347,6 @@ impl<S: Store> Task<S> {
             return Err(failed.into_error(remedy));
         }
         self.applied = last;
-        self.queue.done(counts.len(), bytes);
         self.parts.inbox.applied(last);
         self.breathe().await;
         Ok(counts.len())

@@ -1,10 +1,5 @@
-//! The event loop's only door: a vector per class, swapped out whole, woken once (R13).
-//!
-//! Invariants:
-//! - posting never blocks and never awaits;
-//! - completions are never dropped: they free resources;
-//! - messages of peers are bounded by bytes; above the bound they are dropped, raft sends again;
-//! - requests are bounded by the permits that they carry.
+//! Collects the [`Input`] of the event loop from other tasks and threads, and wakes the loop once
+//! for all of it (R13). Posting never blocks.
 
 use std::mem;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,6 +10,8 @@ use tokio::sync::Notify;
 
 use crate::lock::lock;
 use crate::node::event::Event;
+use crate::replica::forward::Retry;
+use crate::replica::input::{Input, Stop};
 use crate::types::{Index, Message, RaftId};
 
 /// Bytes of peers' messages that may wait for the loop.
@@ -27,37 +24,23 @@ const GATHER_FOR: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
-    classes: Mutex<Classes>,
+    state: Mutex<State>,
     wake: Notify,
     replayed: AtomicBool,
 }
 
-/// How the loop is told to end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Stop {
-    /// Once nothing is in flight, or a deadline has passed.
-    Drain,
-    /// At once.
-    Now,
-}
-
-/// Everything that was posted since the last turn, by class.
 #[derive(Debug, Default)]
-pub(crate) struct Classes {
-    pub(crate) stop: Option<Stop>,
-    pub(crate) completions: Vec<Event>,
-    pub(crate) messages: Vec<(RaftId, Message)>,
-    pub(crate) requests: Vec<Event>,
-    message_bytes: usize,
+struct State {
+    input: Input,
     closed: bool,
-    /// Something is there that the loop must be awake for.
+    /// The loop must wake up for something in `input`.
     news: bool,
 }
 
 impl Inbox {
     /// Posts something that was done.
     pub(crate) fn complete(&self, event: Event) {
-        self.post(|c| c.completions.push(event));
+        self.post(|c| c.input.completions.push(event));
     }
 
     /// Tells what the Store has applied. Does not wake the loop, which learns of it on its next
@@ -65,7 +48,7 @@ impl Inbox {
     /// During the replay after a start it does wake the loop, because commands wait for that.
     pub(crate) fn applied(&self, index: Index) {
         match self.replayed.load(Ordering::Relaxed) {
-            true => self.lock().completions.push(Event::Applied { index }),
+            true => self.lock().input.completions.push(Event::Applied { index }),
             false => self.complete(Event::Applied { index }),
         }
     }
@@ -79,41 +62,42 @@ impl Inbox {
 
     /// Posts messages of an admitted peer; false when the bound dropped them.
     pub(crate) fn deliver(&self, from: RaftId, messages: Vec<Message>) -> bool {
-        let bytes: usize = messages.iter().map(Message::size).sum();
-        self.post(|c| {
-            let fits = c.messages.is_empty() || c.message_bytes + bytes <= MAX_MESSAGE_BYTES;
-            if fits {
-                c.message_bytes += bytes;
-                c.messages.extend(messages.into_iter().map(|m| (from, m)));
-            }
-            fits
-        })
+        self.post(|c| c.input.deliver(from, messages, MAX_MESSAGE_BYTES))
     }
 
     /// Posts a caller's request. After [`Inbox::close`] it is dropped, which answers its caller.
     pub(crate) fn request(&self, event: Event) {
+        self.post_unless_closed(event, |input| &mut input.requests);
+    }
+
+    /// As [`Inbox::request`], for requests that were forwarded in vain.
+    pub(crate) fn retry(&self, retry: Retry) {
+        self.post_unless_closed(retry, |input| &mut input.retries);
+    }
+
+    fn post_unless_closed<T>(&self, item: T, class: impl FnOnce(&mut Input) -> &mut Vec<T>) {
         let refused = self.post(|c| {
             if c.closed {
-                return Some(event);
+                return Some(item);
             }
-            c.requests.push(event);
+            class(&mut c.input).push(item);
             None
         });
         drop(refused);
     }
 
-    /// Refuses further requests; those that wait are dropped, which answers their callers.
+    /// Refuses further requests. Those that wait are dropped, which answers their callers.
     pub(crate) fn close(&self) {
         let dropped = self.post(|c| {
             c.closed = true;
-            mem::take(&mut c.requests)
+            (mem::take(&mut c.input.requests), mem::take(&mut c.input.retries))
         });
         drop(dropped);
     }
 
     /// Tells the loop to end; the more urgent order wins.
     pub(crate) fn stop(&self, how: Stop) {
-        self.post(|c| c.stop = c.stop.max(Some(how)));
+        self.post(|c| c.input.stop = c.input.stop.max(Some(how)));
     }
 
     /// The loop's only await: until something is there or the deadline has come. When there is work
@@ -136,7 +120,7 @@ impl Inbox {
     pub(crate) async fn gather(&self) {
         let (mut seen, began) = (0, Instant::now());
         for _ in 0..GATHERINGS {
-            let count = self.lock().requests.len();
+            let count = self.lock().input.requests.len();
             if mem::replace(&mut seen, count) == count || began.elapsed() > GATHER_FOR {
                 return;
             }
@@ -154,18 +138,14 @@ impl Inbox {
         }
     }
 
-    /// Takes everything, leaving the emptied vectors of `into` behind for the next round.
-    pub(crate) fn take(&self, into: &mut Classes) {
-        let mut c = self.lock();
-        into.stop = c.stop.take();
-        mem::swap(&mut c.completions, &mut into.completions);
-        mem::swap(&mut c.messages, &mut into.messages);
-        mem::swap(&mut c.requests, &mut into.requests);
-        c.message_bytes = 0;
-        c.news = false;
+    /// Exchanges everything that was posted for an empty input, whose vectors are reused.
+    pub(crate) fn take(&self, empty: &mut Input) {
+        let mut state = self.lock();
+        mem::swap(&mut state.input, empty);
+        state.news = false;
     }
 
-    fn post<R>(&self, put: impl FnOnce(&mut Classes) -> R) -> R {
+    fn post<R>(&self, put: impl FnOnce(&mut State) -> R) -> R {
         let mut c = self.lock();
         let result = put(&mut c);
         let asleep = !mem::replace(&mut c.news, true);
@@ -176,7 +156,7 @@ impl Inbox {
         result
     }
 
-    fn lock(&self) -> MutexGuard<'_, Classes> {
-        lock(&self.classes)
+    fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
     }
 }

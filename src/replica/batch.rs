@@ -136,20 +136,6 @@ pub(crate) fn examine(
     (answers, None)
 }
 
-/// [`examine`] for a node without earlier runs: the entry that failed, and the error that ends the node.
-#[cfg(any(test, feature = "testing"))]
-pub(crate) fn judge(
-    proposals: &[store::Command<'_>],
-    answers: Result<Answers, Panic>,
-) -> (Answers, Option<(Index, Error)>) {
-    let (answers, failed) = examine(proposals, answers);
-    let ended = |failed: Failed| {
-        let failure = failed.failure;
-        (failure.first, failed.into_error(failure.own_remedy()))
-    };
-    (answers, failed.map(ended))
-}
-
 /// What an error of the Store and its sources reveal about the cause.
 pub(crate) fn cause_of(error: &Error) -> Cause {
     let mut chain = iter::successors(Some(error as &(dyn StdError + 'static)), |&e| e.source());

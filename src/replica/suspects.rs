@@ -9,6 +9,7 @@
 
 use std::ops::RangeInclusive;
 
+use crate::node::effect::Committed;
 use crate::types::Index;
 
 /// So many entries at the end of the log are replayed one at a time. If an earlier entry aborts the process, it takes
@@ -57,7 +58,7 @@ pub(crate) struct Failure {
 
 impl Failure {
     /// The remedy, if this failure alone rules out skipping.
-    pub(crate) fn own_remedy(self) -> Option<&'static str> {
+    fn own_remedy(self) -> Option<&'static str> {
         match self.cause {
             Cause::Resource => Some(RESOURCE_REMEDY),
             Cause::Bug | Cause::Other => (self.first < self.last).then_some(BATCH_REMEDY),
@@ -98,8 +99,14 @@ impl Suspects {
         new
     }
 
+    /// How many of these entries, from the first on, may be in one batch.
+    pub(crate) fn batch_len(&self, entries: &[Committed]) -> usize {
+        let end = entries.first().map_or(0, |first| self.batch_end(first.index));
+        entries.partition_point(|entry| entry.index <= end)
+    }
+
     /// The last index that may be in one batch with the entry at `first`.
-    pub(crate) fn batch_end(&self, first: Index) -> Index {
+    fn batch_end(&self, first: Index) -> Index {
         let tail = self.replay_end.saturating_sub(TAIL - 1)..=self.replay_end;
         let end = |single: &RangeInclusive<Index>| match first > *single.end() {
             true => Index::MAX,

@@ -11,8 +11,9 @@ use super::{Task, still_shared};
 use crate::driver::resources;
 use crate::error::{Error, Result, StorageError};
 use crate::node::event::Event;
-use crate::replica::batch::{cause_of, panicked, reason_of};
-use crate::replica::suspects::{Cause, Failure};
+use crate::replica::batch::{panicked, reason_of};
+use crate::replica::suspects::Failure;
+use crate::replica::whole_state::{RestoreFailed, check_backup_index, check_restore, check_sync};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;
@@ -20,21 +21,13 @@ use crate::store::stream::Snapshot;
 use crate::tasks;
 use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
-const RESTORE_REMEDY: &str =
-    "Fix the Store and restart: the snapshot is kept and will be restored again";
-
-const REPLACE_REMEDY: &str = "This entry restores a backup. Fix the Store and restart. Only if the backup itself is \
-    the cause, and no replica has restored it: list this index in Config::skip_apply on every node, and the old state stays";
-
-const SYNC_REMEDY: &str = "Fix the Store and restart: the log still holds what the Store lacks";
-
 /// How a restore ended.
 enum Restored {
     /// The Store has taken so many bytes.
     Whole(u64),
     /// The file is gone, because a newer snapshot is restored next.
     Superseded,
-    Failed(String, Cause),
+    Failed(RestoreFailed),
 }
 
 impl<S: Store> Task<S> {
@@ -60,7 +53,6 @@ impl<S: Store> Task<S> {
         self.writes.spawn_blocking(tasks::boxed(write));
     }
 
-    /// A sync that fails stops the node: a later one may succeed although the data is lost (R5).
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
         self.drain_queries().await;
         // If the sync waited for disk space, so would the queries behind it.
@@ -73,22 +65,11 @@ impl<S: Store> Task<S> {
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = async { Ok((store.sync_through(index).await?, store.applied())) };
         let call = AssertUnwindSafe(call).catch_unwind();
-        let reason = match self.patience.watch("sync_through", index, 0, call).await {
-            Ok(Ok((false, _))) => {
-                self.parts.inbox.complete(Event::SyncDeclined);
-                return Ok(());
-            }
-            Ok(Ok((true, applied))) if applied == Some(index) => {
-                self.report_sync(position);
-                return Ok(());
-            }
-            Ok(Ok((true, _))) => {
-                "sync_through returned true, but has not written its mark or index".to_owned()
-            }
-            Ok(Err(error)) => format!("sync_through failed: {}", reason_of(error)),
-            Err(panic) => panicked("sync_through", &*panic),
-        };
-        Err(Error::StoreFailed { index, reason, remedy: SYNC_REMEDY })
+        match check_sync(index, self.patience.watch("sync_through", index, 0, call).await)? {
+            true => self.report_sync(position),
+            false => self.parts.inbox.complete(Event::SyncDeclined),
+        }
+        Ok(())
     }
 
     fn report_sync(&mut self, position: Position) {
@@ -132,9 +113,7 @@ impl<S: Store> Task<S> {
                 self.parts.inbox.complete(Event::Installed { index });
             }
             Restored::Superseded => {}
-            Restored::Failed(reason, _) => {
-                return Err(Error::StoreFailed { index, reason, remedy: RESTORE_REMEDY });
-            }
+            Restored::Failed(failed) => return Err(failed.of_snapshot()),
         }
         Ok(())
     }
@@ -149,19 +128,12 @@ impl<S: Store> Task<S> {
             let size = match self.restore(index, open).await? {
                 Restored::Whole(size) => size,
                 Restored::Superseded => return Ok(()),
-                Restored::Failed(reason, cause) => {
-                    let remedy = self.note_failure(Failure { first: index, last: index, cause });
-                    let remedy = remedy.await.unwrap_or(REPLACE_REMEDY);
-                    return Err(Error::StoreFailed { index, reason, remedy });
+                Restored::Failed(failed) => {
+                    let failure = Failure { first: index, last: index, cause: failed.cause };
+                    return Err(failed.of_backup(self.note_failure(failure).await));
                 }
             };
-            if let Some(applied) = self.store.applied().filter(|applied| *applied != index) {
-                let reason =
-                    format!("after the restore of a backup, Store::applied says {applied}");
-                let remedy =
-                    "Let the Store take its index from Snapshot::index, empty it, and restart";
-                return Err(Error::StoreFailed { index, reason, remedy });
-            }
+            check_backup_index(index, self.store.applied())?;
             info!(self.parts.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
         }
         self.applied = index;
@@ -200,22 +172,11 @@ impl<S: Store> Task<S> {
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
         let restored = self.patience.watch("restore", index, 0, call.catch_unwind()).await;
-        let (reason, cause) = match (restored, snapshot.failure()) {
-            (Ok(Ok(())), None) => {
-                self.applied = index;
-                return Ok(Restored::Whole(size));
-            }
-            (Ok(Ok(())), Some(reason)) => {
-                (format!("restore went on without the rest: {reason}"), Cause::Resource)
-            }
-            (Ok(Err(error)), _) => {
-                let cause = cause_of(&error);
-                (format!("restore failed: {}", reason_of(error)), cause)
-            }
-            (Err(panic), _) => (panicked("restore", &*panic), Cause::Bug),
-        };
-        let is_unread = snapshot.failure().is_some();
-        Ok(Restored::Failed(reason, if is_unread { Cause::Resource } else { cause }))
+        if let Err(failed) = check_restore(&snapshot, restored) {
+            return Ok(Restored::Failed(failed));
+        }
+        self.applied = index;
+        Ok(Restored::Whole(size))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::runtime::Handle;
@@ -16,6 +17,7 @@ use crate::config::Config;
 use crate::driver::lifecycle::open::{FOUNDING, Opened, Storage};
 use crate::log::memory::MemoryLog;
 use crate::node::Boot;
+use crate::node::event::Event;
 use crate::pb;
 use crate::snapshot::dir::SnapshotDir;
 use crate::snapshot::fake_disk::FakeDisk;
@@ -26,15 +28,6 @@ use crate::types::{ClusterId, Incarnation, Message};
 const MS: Duration = Duration::from_millis(1);
 const SEED: u64 = 7;
 const HEARTBEATS: u32 = 10;
-
-#[test]
-fn an_entry_that_somebody_waits_for_is_not_kept_from_the_store() {
-    let entry =
-        |replies| Committed { index: 1, term: 1, time: 0, protocol: 3, data: "ab".into(), replies };
-    assert_eq!(weight(&entry(Vec::new())), 2);
-    let (reply, _waiter) = crate::reply::reply(None);
-    assert_eq!(weight(&entry(vec![reply])), MUCH);
-}
 
 /// Notes when somebody is asked for a vote.
 #[derive(Debug, Default)]

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::config::Config;
-use crate::driver::inbox::Classes;
 use crate::log::memory::MemoryLog;
 use crate::log::{MUCH_TO_WRITE, Recovered, SnapshotRecord};
+use crate::replica::input::Input;
 use crate::types::{Entry, Identity};
 
 /// A log that records its calls in order.
@@ -87,7 +87,7 @@ impl World {
     fn run_to_the_end(self) -> (Vec<String>, Vec<Event>) {
         spawn(self.queue, self.shared.clone()).unwrap().join().unwrap();
         assert!(!self.shared.fatal.is_reported());
-        let mut classes = Classes::default();
+        let mut classes = Input::default();
         self.shared.inbox.take(&mut classes);
         let calls = self.calls.lock().unwrap().clone();
         (calls, classes.completions)
@@ -128,7 +128,7 @@ fn what_is_much_is_written_and_told_in_groups() {
 }
 
 fn told(world: &World) -> Vec<u64> {
-    let mut classes = Classes::default();
+    let mut classes = Input::default();
     world.shared.inbox.take(&mut classes);
     let numbers = classes.completions.into_iter().map(|event| match event {
         Event::Persisted { number } => number,
@@ -219,7 +219,7 @@ fn an_abandoned_log_is_neither_written_nor_sealed() {
 
 /// Waits for a report of free space that satisfies the predicate.
 fn wait_for_room(world: &World, wanted: impl Fn(Room) -> bool) {
-    let mut classes = Classes::default();
+    let mut classes = Input::default();
     let start = Instant::now();
     while start.elapsed() < Duration::from_secs(60) {
         classes.completions.clear();

@@ -11,9 +11,9 @@ use slog::{Discard, o};
 use tokio::sync::Notify;
 
 use super::*;
-use crate::driver::inbox::Classes;
 use crate::driver::wait_for::wait_for;
 use crate::pb;
+use crate::replica::input::Input;
 use crate::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::transport::{Handler, Peers, TransportError};
 use crate::types::{ClusterId, ConfState, Membership, Position, eraftpb};
@@ -135,8 +135,8 @@ impl Rig {
         writer.finish().unwrap()
     }
 
-    fn take(&self) -> Classes {
-        let mut classes = Classes::default();
+    fn take(&self) -> Input {
+        let mut classes = Input::default();
         self.inbox.take(&mut classes);
         classes
     }
@@ -342,7 +342,7 @@ async fn a_received_snapshot_is_durable_before_the_node_hears_of_it() {
         .await
         .unwrap();
     assert_eq!(rig.snapshots.open_snapshot(at(9)).unwrap().read_all().unwrap(), b"some state");
-    let Classes { messages, completions, .. } = rig.take();
+    let Input { messages, completions, .. } = rig.take();
     assert_eq!(messages, [(2, message(meta))]);
     let told = completions.iter().filter_map(|event| match event {
         Event::SnapshotComes { from: 2, percent } => Some(*percent),

@@ -7,10 +7,10 @@ use futures::FutureExt;
 
 use super::*;
 use crate::config::Config;
-use crate::driver::inbox::Classes;
 use crate::driver::shared::Shared;
 use crate::error::Outcome;
 use crate::node::event::Applied;
+use crate::replica::input::Input;
 use crate::types::{ClusterId, ConfState, Member, Membership};
 
 /// Nothing here takes so long.
@@ -21,7 +21,7 @@ type Says = fn() -> Result<Progress>;
 
 /// A leader that gives these answers, one after the other; for ever the last.
 async fn answer(shared: Arc<Shared>, mut answers: VecDeque<Says>) {
-    let mut taken = Classes::default();
+    let mut taken = Input::default();
     let mut added = false;
     loop {
         shared.inbox.turn(tokio::time::sleep(LONG), false).await;

@@ -1,33 +1,37 @@
-//! Backups that replace the state of the running cluster (R27), through the real files.
-//!
-//! The checks of a run need a history that never goes back. So a backup here holds one command, which changes only
-//! the digest of the state, and a Store applies it in place of a restore. If a node misses the entry, takes it twice or
-//! lacks its file, the run fails.
+//! Backups that replace the state of the running cluster (R27). Each is the state of a running
+//! Store, and goes through the real files.
 
-use std::time::UNIX_EPOCH;
-
-use bytes::Bytes;
+use std::io::Cursor;
 
 use super::marks::Mark;
 use super::schedule::SECOND;
 use super::stopping::Cause;
-use super::subject::{Act, Op};
 use super::world::{What, World};
-use crate::node::effect::Committed;
+use crate::error::Error;
 use crate::node::event::Event;
+use crate::replica::whole_state::{check_backup_index, check_restore};
 use crate::reply::reply;
+use crate::store::stream::Snapshot;
 use crate::types::{BackupId, Index, Membership, NodeId, Position};
 
 impl World {
-    /// Gives a backup to every member. If all have it, asks for its entry twice, each time a while later.
+    /// Takes a backup and gives it to every member. Asks for its entry twice, each time a while
+    /// later, so that the state goes back.
     pub(super) fn send_backup(&mut self, number: u64) {
         let Some(members) = self.churn.newest().filter(|_| self.subject.mixed) else { return };
+        let Some(id) = self.any_up() else { return };
+        let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { return };
+        let capture = async {
+            let mut body = Vec::new();
+            r.store.capture().await?.for_protocol(members.protocol).write_to(&mut body)?;
+            Ok::<_, Error>(body)
+        };
+        let body = self.caller.must(id, "capture", None, capture).expect("it is in memory");
         let mut backup = BackupId { membership: members.index, number };
-        let body = Bytes::from(Op { id: !number, key: 0, act: Act::Add(0) }.encode());
         if self.stage(&members, backup, &body).is_none() {
             backup.number = 0;
         }
-        self.oracle.backups.push(body);
+        self.oracle.backups.insert(number, body);
         for latest in [SECOND / 2, 4 * SECOND] {
             let delay = self.chance.fault.below(latest);
             self.schedule.after(delay, What::Replace(backup));
@@ -51,27 +55,30 @@ impl World {
         }
     }
 
-    /// The Store of a node reaches the entry.
-    pub(super) fn reach_backup(
+    /// The Store of a node restores the backup that the entry at `index` names.
+    pub(super) fn restore_backup(
         &mut self,
         id: NodeId,
         epoch: u64,
         index: Index,
         backup: BackupId,
     ) -> Result<(), Cause> {
-        let Some(r) = self.alive(id, epoch) else { return Ok(()) };
-        let body = r.snapshots.open_backup(backup).and_then(|reader| reader.read_all());
-        let body = body.map_err(|e| Cause::Files(e.into()))?;
-        let data = [&(body.len() as u32).to_le_bytes(), &*body].concat().into();
-        let term = self.oracle.committed.get(&index).map_or(0, |entry| entry.term);
-        let before = self.oracle.contexts.range(..index).next_back();
-        let time = before.and_then(|(_, context)| context.time.duration_since(UNIX_EPOCH).ok());
-        let time = time.unwrap_or_default().as_millis() as u64;
+        let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { return Ok(()) };
+        let body = match r.snapshots.open_backup(backup).and_then(|reader| reader.read_all()) {
+            Err(_) if r.jobs.covers(index) => return Ok(()),
+            body => body.map_err(|e| Cause::Files(e.into()))?,
+        };
+        self.oracle.restores_backup(id, index, backup.number, &body);
+        self.clients.first_restore.get_or_insert(self.stats.events);
+        let mut snapshot = Snapshot::new(index, body.len() as u64, Cursor::new(body));
+        let restored = self.caller.must(id, "restore", None, r.store.restore_from(&mut snapshot));
+        let failed = |error| Cause::Store(error, None);
+        check_restore(&snapshot, Ok(restored)).map_err(|e| failed(e.of_backup(None)))?;
+        check_backup_index(index, r.store.applied()).map_err(failed)?;
+        r.applied = index;
+        self.note(|| format!("the Store of node {id} restores a backup at {index}"));
         self.hit(Mark::StateReplaced);
-        self.apply(
-            id,
-            epoch,
-            vec![Committed { index, term, time, protocol: 1, data, replies: Vec::new() }],
-        )
+        self.complete(id, epoch, Event::Applied { index });
+        Ok(())
     }
 }

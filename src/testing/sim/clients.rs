@@ -96,6 +96,10 @@ pub(super) struct Clients {
     pub(super) done: Vec<Record>,
     /// The commands with a key so far.
     pub(super) keyed: BTreeSet<Bytes>,
+    /// Each group of commands that was proposed together.
+    pub(super) ordered: Vec<Vec<Bytes>>,
+    /// The number of the event at which a Store first restored a backup.
+    pub(super) first_restore: Option<u64>,
     /// How many calls had ended when the faults ended.
     pub(super) before_healing: usize,
 }
@@ -108,6 +112,8 @@ impl Clients {
             seen: vec![0; count],
             done: Vec::new(),
             keyed: BTreeSet::new(),
+            ordered: Vec::new(),
+            first_restore: None,
             before_healing: 0,
         }
     }
@@ -128,23 +134,29 @@ impl Clients {
 
     /// The calls that have ended, with one call for all those of one key, and without the key. The command took
     /// effect after the first of them began, and before the first answer.
+    ///
+    /// A restore takes the state back, so this history ends at the first one.
     pub(super) fn without_repeats(&self) -> Vec<Record> {
         let is_answer = |r: &Record| matches!(r.came, Came::Ok(_) | Came::Rejected(_));
         let (mut calls, mut by_key) = (Vec::new(), BTreeMap::new());
-        for record in &self.done {
+        let end = self.first_restore.unwrap_or(u64::MAX);
+        for record in self.done.iter().filter(|record| record.began <= end) {
+            let is_cut = record.ended >= end && !matches!(record.came, Came::NotApplied(_));
+            let cut = || Record { came: Came::Unknown(String::new()), ..record.clone() };
+            let recorded = if is_cut { cut() } else { record.clone() };
             let keyed = match &record.ask {
                 Ask::Write(data) if self.keyed.contains(data) => envelope::split_key(data),
                 Ask::Write(_) | Ask::Read { .. } => None,
             };
             match keyed {
-                None => calls.push(record.clone()),
+                None => calls.push(recorded),
                 Some(_) if matches!(record.came, Came::NotApplied(_)) => {}
                 Some((key, command)) => {
                     let ask = Ask::Write(Bytes::copy_from_slice(command));
-                    let call = by_key.entry(key).or_insert(Record { ask, ..record.clone() });
+                    let call = by_key.entry(key).or_insert(Record { ask, ..recorded.clone() });
                     call.began = call.began.min(record.began);
                     if !is_answer(call) {
-                        (call.came, call.ended) = (record.came.clone(), record.ended);
+                        (call.came, call.ended) = (recorded.came, record.ended);
                     }
                 }
             }
@@ -225,11 +237,23 @@ impl World {
         members.is_some_and(|m| m.protocol >= envelope::V2)
     }
 
-    /// Many proposals at once to one node.
+    /// Many proposals at once to one node: each by itself, or together, so that they keep their order.
     pub(super) fn burst(&mut self, node: NodeId, count: u64) {
+        let is_ordered = self.chance.client.one_in(2);
+        let mut together = Vec::new();
         for _ in 0..count {
             let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
-            self.ask(0, node, Ask::Write(command.into()), true);
+            let timeout = self.deadline();
+            match self.begin_call(0, node, Ask::Write(command.into()), true, timeout) {
+                Event::Propose(p) if is_ordered => {
+                    together.push(Proposal { again: Again::Never, ..p })
+                }
+                event => self.request(node, event),
+            }
+        }
+        if is_ordered {
+            self.clients.ordered.push(together.iter().map(|p| p.data.clone()).collect());
+            self.request(node, Event::ProposeAll(together));
         }
     }
 
@@ -256,6 +280,19 @@ impl World {
     }
 
     fn ask_until(&mut self, client: usize, node: NodeId, ask: Ask, burst: bool, timeout: Time) {
+        let event = self.begin_call(client, node, ask, burst, timeout);
+        self.request(node, event);
+    }
+
+    /// Records a call, and returns the event for its node.
+    fn begin_call(
+        &mut self,
+        client: usize,
+        node: NodeId,
+        ask: Ask,
+        burst: bool,
+        timeout: Time,
+    ) -> Event {
         let (reply, waiter) = reply(None);
         // One half of the writes is sent once, as those of an older release are.
         let again =
@@ -278,8 +315,8 @@ impl World {
         let asked = Asked { client, burst, node, knew_keys, ask, invoked, began };
         self.clients.open.insert(number, Op { asked, waiter });
         self.stats.operations += 1;
-        self.request(node, event);
         self.schedule.after(timeout, What::ClientDeadline(number));
+        event
     }
 
     /// How long a client waits. Some wait so long that only the node itself can end the call.

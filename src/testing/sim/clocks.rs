@@ -1,8 +1,11 @@
-//! The wall clocks of the machines. They differ by up to three seconds, and one of them may jump (R29).
+//! The clocks of the machines. Monotonic clocks run fast or slow. Wall clocks differ by up to three
+//! seconds, and one of them may jump (R29).
 
 use super::marks::Mark;
 use super::plan::Knob;
+use super::schedule::Time;
 use super::world::World;
+use crate::replica::Uptime;
 use crate::types::NodeId;
 
 /// How far the wrong clock is ahead or behind, in milliseconds. Keys last longer than this.
@@ -11,6 +14,29 @@ const JUMP: u64 = 3_600_000;
 const SPELL: u64 = 7000;
 /// No right clock, and no stamp that a quorum allows, is further ahead of the true time, in milliseconds.
 const MAX_AHEAD: u64 = 8000;
+
+/// The monotonic clock of a process.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Clock {
+    pub(super) started: Time,
+    /// The clock begins at this time, so that nodes that start together tick at different moments.
+    pub(super) phase: Time,
+    /// The clock counts `nominal` microseconds in `real` ones.
+    pub(super) nominal: Time,
+    pub(super) real: Time,
+}
+
+impl Clock {
+    pub(super) fn uptime(self, now: Time) -> Uptime {
+        Uptime::from_micros((now - self.started + self.phase) * self.nominal / self.real)
+    }
+
+    /// The first moment at which the clock has reached this uptime.
+    pub(super) fn reaches(self, uptime: Uptime) -> Time {
+        let real = (uptime.as_micros() as Time * self.real).div_ceil(self.nominal);
+        self.started + real.saturating_sub(self.phase)
+    }
+}
 
 impl World {
     /// The true time, in milliseconds since 1970.

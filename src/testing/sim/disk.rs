@@ -94,11 +94,13 @@ impl World {
         let Some(r) = self.alive(id, epoch) else { return };
         let read = r.log.read_back(from).map_or(Ok(Vec::new()), |read| read());
         // The file layer may have been told to fail.
-        if from > r.node.probe().compacted && !matches!(read, Err(StorageError::Io { .. })) {
+        if from > r.replica.node().probe().compacted
+            && !matches!(read, Err(StorageError::Io { .. }))
+        {
             let first = read.iter().flatten().next().map(|entry| (entry.index, Some(entry.term)));
             assert_eq!(
                 first,
-                Some((from, r.node.term_at(from))),
+                Some((from, r.replica.node().term_at(from))),
                 "R28: node {id} reads another entry back"
             );
             self.hit(Mark::ReadBack);

@@ -1,5 +1,6 @@
 //! How nodes begin and end: founding, starts from any disk, and crashes.
 
+use super::clocks::Clock;
 use super::disk_model::Contents;
 use super::machine::{Life, LogJob, Machine, Running, addr, config_of, incarnation};
 use super::marks::Mark;
@@ -8,6 +9,7 @@ use super::schedule::{MS, SECOND, Time};
 use super::stopping::Refusal;
 use super::world::{What, World};
 use crate::cluster::discovery::Search;
+use crate::driver::addresses::boot_counters::BootCounters;
 use crate::driver::addresses::known::KnownAddresses;
 use crate::driver::lifecycle::open::Opened;
 use crate::error::{Error, Result, StorageError};
@@ -15,6 +17,10 @@ use crate::log::LogBatch;
 use crate::node::effect::Job;
 use crate::node::{Boot, Node};
 use crate::protocol::OLDEST;
+use crate::replica::Replica;
+use crate::replica::input::Input;
+use crate::replica::job_queue::JobQueue;
+use crate::replica::suspects::Suspects;
 use crate::store::Store;
 use crate::testing::vfs::{CrashStyle, FaultyVfs};
 use crate::types::{
@@ -56,7 +62,7 @@ impl World {
                 raft_id: id,
                 incarnation: incarnation(id, 0),
                 addr: addr(id, 0),
-                metadata: bytes::Bytes::new(),
+                metadata: self.founding_metadata(id),
                 learner_only: false,
             })
             .collect();
@@ -85,6 +91,13 @@ impl World {
         self.oracle.membership(&membership, &mut self.marks);
         self.churn.learn(&membership);
         (1..=n).for_each(|id| self.boot(id));
+    }
+
+    fn founding_metadata(&self, id: NodeId) -> bytes::Bytes {
+        match self.plan.get(Knob::Weights) {
+            0 => bytes::Bytes::new(),
+            _ => format!("{}{}", Member::WEIGHT, id % 3).into(),
+        }
     }
 
     fn clock_of_a_machine(&mut self) -> Time {
@@ -148,9 +161,6 @@ impl World {
         match self.try_boot(id) {
             Ok(()) => {
                 let epoch = self.at(id).epoch;
-                let tick = self.at(id).tick;
-                let phase = self.chance.fault.below(tick);
-                self.schedule.after(phase, What::Tick(id, epoch));
                 self.stats.starts += 1;
                 self.note(|| format!("node {id} starts"));
                 // A node without a membership record gets the membership from the one that admitted it.
@@ -158,7 +168,7 @@ impl World {
                 if let Some(r) = self.at(id).running() {
                     r.view = told;
                 }
-                self.dispatch(id, epoch);
+                self.step(id, epoch);
             }
             Err(refusal) => self.refused_start(id, &refusal),
         }
@@ -218,6 +228,9 @@ impl World {
 
     fn assemble(&mut self, id: NodeId, opened: Opened) -> Result<Running> {
         let wiped = std::mem::take(&mut self.at(id).wiped);
+        if wiped {
+            (self.at(id).notes, self.at(id).ever_applied) = (Vec::new(), 0);
+        }
         let mut store = self.caller.make(&self.subject, id, wiped);
         let applied = store.applied();
         self.belongs(id, &mut *store, opened.identity.incarnation)?;
@@ -233,6 +246,8 @@ impl World {
         // No two processes of a machine have the same epoch.
         let boot = Boot { speaks: self.at(id).speaks, token: seed ^ self.at(id).epoch, ..boot };
         let applied = boot.store_applied;
+        let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
+        let suspects = Suspects::new(&self.at(id).notes, last);
         self.marks.hit_if(Mark::StartsWithout, boot.snapshot_lost);
         let other = boot.snapshot.as_ref().filter(|_| boot.snapshot_lost);
         let starts_from = other.map(|(record, _)| record.position);
@@ -242,25 +257,27 @@ impl World {
         let node =
             node.with_window([None, Some(0), Some(500)][id as usize % 3].filter(|_| unloads));
         let seeds = self.churn.seeds(id);
+        let (nominal, real) = (self.config.heartbeat.as_micros() as Time, self.at(id).tick);
+        let clock =
+            Clock { started: self.now(), phase: self.chance.fault.below(real), nominal, real };
         Ok(Running {
-            node,
+            replica: Replica::new(node, &self.config),
+            input: Input::default(),
+            clock,
+            timer: None,
             starts_from,
             raft_id,
             snapshots: storage.snapshots,
-            completions: Vec::new(),
-            messages: Vec::new(),
-            message_bytes: 0,
-            seen_boots: std::collections::BTreeMap::new(),
-            requests: Vec::new(),
-            tick_due: false,
+            boot_counters: BootCounters::default(),
             woken: false,
             log: storage.log,
             log_queue: Vec::new(),
             writing: Vec::new(),
             writing_since: 0,
             store,
-            jobs: std::collections::VecDeque::new(),
-            store_busy: false,
+            jobs: JobQueue::default(),
+            job: None,
+            suspects,
             applied: applied.unwrap_or(0),
             captures: 0,
             mischief: None,
@@ -272,7 +289,7 @@ impl World {
             next_look: 0,
             removed: None,
             status: crate::status::Status::default(),
-            drain: None,
+            stopping: false,
         })
     }
 
@@ -372,22 +389,22 @@ impl World {
             LogJob::Compact(_) => false,
         };
         let queued = r.writing.iter().chain(&r.log_queue).any(installing);
-        let arrived = r.messages.iter().any(|(_, m)| m.snapshot.is_some());
+        let arrived = r.input.messages.iter().any(|(_, m)| m.snapshot.is_some());
         marks.hit_if(Mark::CrashBeforeRecord, queued || arrived);
-        let front = r.jobs.front();
+        let front = r.job.as_ref();
         marks.hit_if(Mark::CrashInSync, matches!(front, Some(Job::Sync { .. })));
-        let replaces = r.jobs.iter().any(|j| matches!(j, Job::Replace { .. }));
+        let replaces = r.pending_jobs().any(|j| matches!(j, Job::Replace { .. }));
         marks.hit_if(Mark::CrashInReplacement, replaces);
         let restores = matches!(front, Some(Job::Install { .. }));
-        marks.hit_if(Mark::CrashInRestore, restores && r.store_busy);
-        let waits = r.jobs.iter().any(|j| matches!(j, Job::Install { .. }));
+        marks.hit_if(Mark::CrashInRestore, restores);
+        let waits = r.pending_jobs().any(|j| matches!(j, Job::Install { .. }));
         let snapshot = durable.snapshot.map_or(0, |s| s.position.index);
         let restored = r.applied >= snapshot;
         marks.hit_if(Mark::CrashBeforeRestore, noted && !waits && !restored);
         marks.hit_if(Mark::CrashAfterRestore, noted && !waits && restored);
         let applies = matches!(front, Some(Job::Apply(_)));
-        marks.hit_if(Mark::CrashInApply, applies && r.store_busy);
-        let behind = membership > r.applied.max(1) && !r.jobs.is_empty();
+        marks.hit_if(Mark::CrashInApply, applies);
+        let behind = membership > r.applied.max(1) && r.pending_jobs().next().is_some();
         marks.hit_if(Mark::CrashBeforeApply, behind);
     }
 
@@ -398,7 +415,7 @@ impl World {
             return;
         }
         let Some(r) = self.alive(id, epoch) else { return };
-        let commit = r.node.probe().commit;
+        let commit = r.replica.node().probe().commit;
         if self.oracle.is_between_commit_and_apply(id, commit) && self.chance.fault.one_in(2) {
             self.nemesis.crashed_in_change();
             let how = [Crash::Kill, Crash::Power][self.chance.fault.below(2) as usize];

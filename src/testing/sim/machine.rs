@@ -1,14 +1,16 @@
 //! One machine: its disk, and the node that runs on it, if any.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::clocks::Clock;
 use super::plan::{Knob, Plan};
 use super::schedule::Time;
 use crate::cluster::discovery::Search;
 use crate::config::Config;
+use crate::driver::addresses::boot_counters::BootCounters;
 use crate::driver::addresses::known::KnownAddresses;
 use crate::driver::lifecycle::open::{Opened, Storage};
 use crate::error::Error;
@@ -16,12 +18,15 @@ use crate::log::LogStorage;
 use crate::log::wal::{Wal, WalOptions};
 use crate::node::Node;
 use crate::node::effect::Job;
-use crate::node::event::Event;
+use crate::replica::Replica;
+use crate::replica::input::Input;
+use crate::replica::job_queue::JobQueue;
+use crate::replica::suspects::{Note, Suspects};
 use crate::snapshot::dir::SnapshotDir;
 use crate::status::Status;
 use crate::store::Store;
 use crate::testing::vfs::FaultyVfs;
-use crate::types::{Incarnation, Index, Membership, Message, NodeId, Position, RaftId};
+use crate::types::{Incarnation, Index, Membership, NodeId, Position, RaftId};
 
 pub(super) const DATA: &str = "/data";
 const SNAPSHOTS: &str = "/data/snapshots";
@@ -35,18 +40,16 @@ pub(super) enum LogJob {
 
 /// A running node, with everything that a crash ends.
 pub(super) struct Running {
-    pub(super) node: Node,
+    pub(super) replica: Replica,
+    pub(super) input: Input,
+    pub(super) clock: Clock,
+    /// When the timer of the event loop fires next.
+    pub(super) timer: Option<Time>,
     /// The snapshot from which the node started instead of the one that its log names.
     pub(super) starts_from: Option<Position>,
     pub(super) raft_id: RaftId,
     pub(super) snapshots: SnapshotDir,
-    pub(super) completions: Vec<Event>,
-    pub(super) messages: Vec<(RaftId, Message)>,
-    pub(super) message_bytes: u64,
-    /// The highest start counter that this process has seen from each peer.
-    pub(super) seen_boots: BTreeMap<RaftId, u64>,
-    pub(super) requests: Vec<Event>,
-    pub(super) tick_due: bool,
+    pub(super) boot_counters: BootCounters,
     /// Whether a turn of the event loop is scheduled.
     pub(super) woken: bool,
     pub(super) log: Box<dyn LogStorage>,
@@ -56,8 +59,10 @@ pub(super) struct Running {
     /// When the log thread began with them.
     pub(super) writing_since: Time,
     pub(super) store: Box<dyn Store>,
-    pub(super) jobs: VecDeque<Job>,
-    pub(super) store_busy: bool,
+    pub(super) jobs: JobQueue,
+    /// The job that the Store is working on.
+    pub(super) job: Option<Job>,
+    pub(super) suspects: Suspects,
     /// The index that the Store has applied since the process started.
     pub(super) applied: Index,
     /// How many captured snapshots are being written to disk.
@@ -79,16 +84,15 @@ pub(super) struct Running {
     pub(super) removed: Option<Time>,
     /// The last status that the node has published.
     pub(super) status: Status,
-    /// A clean shutdown, if one has begun.
-    pub(super) drain: Option<Drain>,
+    /// Whether a clean shutdown has begun.
+    pub(super) stopping: bool,
 }
 
-/// A clean shutdown that is running.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Drain {
-    pub(super) until: Time,
-    /// Whether the node knows of the shutdown.
-    pub(super) told: bool,
+impl Running {
+    /// Every job that the node has emitted and the Store has not finished.
+    pub(super) fn pending_jobs(&self) -> impl Iterator<Item = &Job> {
+        self.job.iter().chain(self.jobs.iter()).chain(self.replica.held_jobs())
+    }
 }
 
 /// What a Store does wrong.
@@ -136,6 +140,10 @@ pub(super) struct Machine {
     pub(super) rotten: bool,
     /// The disk is lost, and the machine should become a member again with another one.
     pub(super) lost: bool,
+    /// What the last failure of the Store has left on the disk.
+    pub(super) notes: Vec<Note>,
+    /// The highest index of a command that any Store has applied from this disk.
+    pub(super) ever_applied: Index,
     /// When the last process ended.
     pub(super) ended: Time,
     pub(super) paused_until: Time,
@@ -207,6 +215,8 @@ impl Machine {
             full: false,
             rotten: false,
             lost: false,
+            notes: Vec::new(),
+            ever_applied: 0,
             ended: 0,
             paused_until: 0,
             stalled_until: 0,
@@ -226,7 +236,7 @@ impl Machine {
 
     pub(super) fn node(&self) -> Option<&Node> {
         match &self.life {
-            Life::Running(r) => Some(&r.node),
+            Life::Running(r) => Some(r.replica.node()),
             Life::Down | Life::Joining | Life::Out => None,
         }
     }

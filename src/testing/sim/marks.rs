@@ -137,6 +137,12 @@ marks! {
     MixedAtTwo "a healed cluster of different releases works with protocol version 2";
     ThreeReleases "a healed cluster of three different releases works";
     FastClockLeads "a node whose clock is an hour ahead leads other voters";
+    HandedToHeavier "a leader hands over to a voter with a higher weight";
+    ForwardAbandoned "a follower stops waiting for a leader that was replaced";
+    OrderedInParts "ordered commands are forwarded in several requests";
+    JobsSuperseded "a snapshot from a peer replaces jobs that the Store has not begun";
+    RestoreSuperseded "a snapshot from a peer replaces the restore of an older one";
+    SkipAdvised "a failure of a Store names an entry that may be skipped";
 }
 
 /// How often each situation occurred.

@@ -205,7 +205,7 @@ impl World {
         let over = |s: &&(NodeId, u64, u64)| s.2 == fault;
         let stalled: Vec<_> = self.nemesis.stalled.iter().filter(over).copied().collect();
         for (id, epoch, _) in stalled {
-            let deposed = self.alive(id, epoch).is_some_and(|r| !r.node.probe().leads);
+            let deposed = self.alive(id, epoch).is_some_and(|r| !r.replica.node().probe().leads);
             self.marks.hit_if(Mark::StallDeposes, deposed);
         }
         self.nemesis.stalled.retain(|s| s.2 != fault);
@@ -447,11 +447,14 @@ impl World {
         };
         let disk = &self.machines[&id];
         let remembers = |leader: NodeId| match &self.machines[&leader].life {
-            Life::Running(r) => disk.raft_id.and_then(|r_id| r.seen_boots.get(&r_id)).copied(),
-            Life::Down | Life::Joining | Life::Out => None,
+            Life::Running(r) => disk.raft_id.is_some_and(|raft_id| {
+                let accepts = |boot| r.boot_counters.judge(raft_id, boot, "").is_ok();
+                accepts(disk.boots) && !accepts(disk.boots.saturating_sub(1))
+            }),
+            Life::Down | Life::Joining | Life::Out => false,
         };
         let leader = self.leader().filter(|leader| *leader != id);
-        leader.and_then(remembers) == Some(disk.boots)
+        leader.is_some_and(remembers)
             && self.net.is_calm(now)
             && self.nemesis.armed.is_empty()
             && self.machines.values().all(fine)

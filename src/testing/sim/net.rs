@@ -13,7 +13,7 @@ use super::world::{What, World};
 use crate::driver::requests::handler::check_sender;
 use crate::node::event::Event;
 use crate::transport::{Peer, Refusal};
-use crate::types::{Member, Message, NodeId, RaftId};
+use crate::types::{Member, Message, MessageType, NodeId, RaftId};
 
 /// A message that is being sent.
 #[derive(Debug)]
@@ -98,6 +98,7 @@ impl World {
         let term = node.and_then(|n| n.term_at(message.inner.index));
         self.oracle.leaves(id, &message, self.is_stalled(id), term);
         self.stats.messages += 1;
+        self.mark_handover(id, &message);
         let Some(from) = self.at(id).raft_id else { return };
         let Some(to) = self.route(id, message.to()) else {
             return self.unreachable(id, message.to());
@@ -112,6 +113,15 @@ impl World {
         }
         let bulk = message.is_bulk();
         self.post(id, to, Load::Raft { from, message: Box::new(message) }, bulk, 0);
+    }
+
+    fn mark_handover(&mut self, id: NodeId, message: &Message) {
+        if message.inner.get_msg_type() == MessageType::MsgTimeoutNow {
+            let members = self.machines[&id].node().and_then(|node| node.members());
+            let weight = |raft_id| members?.by_raft(raft_id).map(Member::leader_weight);
+            let is_heavier = weight(message.to()) > weight(message.inner.from).or(Some(0));
+            self.marks.hit_if(Mark::HandedToHeavier, is_heavier);
+        }
     }
 
     /// The machine that gets a node's message to a member: the one that listens at the address that
@@ -280,19 +290,15 @@ impl World {
         })
     }
 
-    /// Sends a request or an answer. Returns it if there is no connection.
-    pub(super) fn send_call(
-        &mut self,
-        from: NodeId,
-        to: NodeId,
-        envelope: Envelope,
-    ) -> Result<(), Envelope> {
+    /// Whether a node can open a connection to another one.
+    pub(super) fn connects(&self, from: NodeId, to: NodeId) -> bool {
         let there = self.machines.get(&to).is_some_and(Machine::is_up);
-        if !there || self.net.is_cut(from, to) || self.net.is_cut(to, from) {
-            return Err(envelope);
-        }
+        there && !self.net.is_cut(from, to) && !self.net.is_cut(to, from)
+    }
+
+    /// Sends a request or a response.
+    pub(super) fn send_call(&mut self, from: NodeId, to: NodeId, envelope: Envelope) {
         self.post(from, to, Load::Call(envelope), false, 0);
-        Ok(())
     }
 
     fn post(&mut self, from: NodeId, to: NodeId, load: Load, bulk: bool, extra: Time) {
@@ -354,7 +360,8 @@ impl World {
         match load {
             Load::Raft { from, message } => {
                 self.says_where(to, sender, from);
-                let (bound, size) = (self.plan.get(Knob::InboxBytes), message.size() as u64);
+                let bound =
+                    Some(self.plan.get(Knob::InboxBytes) as usize).filter(|bound| *bound > 0);
                 let stray = self.plan.get(Knob::Duplicate) > 0;
                 let Some(m) = self.machines.get_mut(&to) else { return };
                 // The handshake names the raft ids of both ends.
@@ -362,14 +369,10 @@ impl World {
                 let Some(r) = m.running().filter(|_| fits) else {
                     return self.nobody_there(sender, to, message.to());
                 };
-                // The inbox drops messages in the same way, and raft sends them again.
-                let fits = r.messages.is_empty() || r.message_bytes + size <= bound;
-                if bound > 0 && !fits {
-                    return self.hit(Mark::InboxFull);
+                match r.input.deliver(from, vec![*message], bound.unwrap_or(usize::MAX)) {
+                    true => self.wake(to),
+                    false => self.hit(Mark::InboxFull),
                 }
-                r.message_bytes += size;
-                r.messages.push((from, *message));
-                self.wake(to);
             }
             Load::Call(envelope) => {
                 if self.alive(to, to_epoch).is_some() {
@@ -414,12 +417,9 @@ impl World {
             let now = |m: &Machine| m.boots == boot && m.raft_id == Some(raft_id);
             let current = self.machines.get(&who).is_some_and(now);
             let Some(r) = self.machines.get_mut(&by).and_then(Machine::running) else { continue };
-            let seen = r.seen_boots.entry(raft_id).or_insert(boot);
-            if *seen > boot && current {
+            if r.boot_counters.take_in(r.view.as_ref(), raft_id, boot, "").is_err() && current {
                 refused = true;
                 self.refused_boot(who);
-            } else {
-                *seen = (*seen).max(boot);
             }
         }
         refused

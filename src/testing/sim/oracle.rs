@@ -42,8 +42,10 @@ pub(super) struct Oracle {
     known_in: BTreeMap<Index, Term>,
     /// The commands of each committed entry that a Store was given.
     pub(super) log: BTreeMap<Index, Vec<Bytes>>,
-    /// The commands that stand for backups.
-    pub(super) backups: Vec<Bytes>,
+    /// The state in each backup, by its number.
+    pub(super) backups: BTreeMap<u64, Vec<u8>>,
+    /// The number of the backup that was restored at an index.
+    pub(super) restores: BTreeMap<Index, u64>,
     /// No command may have a later time, in milliseconds since 1970.
     pub(super) latest_time: u64,
     /// The context of each entry with commands.
@@ -54,6 +56,9 @@ pub(super) struct Oracle {
     answers: BTreeMap<Index, (NodeId, Vec<Answer>)>,
     /// For each index, a digest of the state of a Store that has applied everything up to it.
     states: BTreeMap<Index, u64>,
+    /// Type and data of every entry that was given to a log. A node may evict an entry from memory
+    /// in the step that commits it.
+    appended: BTreeMap<(Index, Term), (u8, Bytes)>,
     /// Every entry that any disk has ever held.
     written: BTreeMap<(Index, Term), u64>,
     pub(super) memberships: BTreeMap<Index, Membership>,
@@ -208,10 +213,10 @@ impl Oracle {
         // An entry that changes the configuration is committed by the configuration before it.
         let confs = [self.confs.get(&id).cloned().unwrap_or_default(), node.conf()];
         for index in before + 1..=p.commit {
-            let (Some(term), Some((kind, data))) = (node.term_at(index), node.entry_at(index))
-            else {
-                continue;
-            };
+            let Some(term) = node.term_at(index) else { continue };
+            let evicted =
+                || self.appended.get(&(index, term)).filter(|_| index > p.compacted).cloned();
+            let Some((kind, data)) = node.entry_at(index).or_else(evicted) else { continue };
             let entry = Entry { term, digest: mix(DIGEST ^ u64::from(kind), &data) };
             match self.committed.get(&index) {
                 Some(known) => {
@@ -287,6 +292,11 @@ impl Oracle {
         {
             let (last, fits) = (disk.durable.last_index(), disk.durable.holds(to.index, to.term));
             marks.hit_if(Mark::SnapshotOverTail, last > to.index || (last == to.index && !fits));
+        }
+        if let LogJob::Append { batch, .. } = job {
+            let entries = batch.entries.iter();
+            self.appended
+                .extend(entries.map(|e| ((e.index, e.term), (e.kind as u8, e.data.clone()))));
         }
         self.disks.entry(id).or_default().begin(job.into());
     }
@@ -368,6 +378,10 @@ impl Oracle {
             assert!(time <= latest, "R29: a wrong clock has moved the agreed time at {index}");
         }
         for index in indices {
+            assert!(
+                !self.restores.contains_key(&index),
+                "I5: node {id} misses the backup at {index}"
+            );
             let empty = batch.proposals.iter().all(|p| p.context.index != index);
             let known = *self.empty.entry(index).or_insert(empty);
             assert_eq!(known, empty, "I5: not all nodes apply commands at {index}, as node {id}");
@@ -392,6 +406,26 @@ impl Oracle {
             let known = self.log.entry(index).or_insert_with(|| commands.clone());
             assert_eq!(*known, commands, "I5: node {id} applies something else at {index}");
         }
+    }
+
+    /// R27: every Store restores the same backup at an index, and no backup is restored twice.
+    pub(super) fn restores_backup(&mut self, id: NodeId, index: Index, number: u64, body: &[u8]) {
+        assert!(
+            self.committed.contains_key(&index),
+            "I6: node {id} restores at uncommitted {index}"
+        );
+        assert!(!self.empty.contains_key(&index), "I5: not all nodes restore a backup at {index}");
+        let taken = self.backups.get(&number);
+        assert!(taken.is_some_and(|taken| taken == body), "R27: node {id} restores another backup");
+        let known = *self.restores.entry(index).or_insert(number);
+        assert_eq!(known, number, "I5: node {id} restores another backup at {index}");
+        let times = self.restores.values().filter(|restored| **restored == number).count();
+        assert_eq!(times, 1, "R27: a backup has replaced the state twice");
+    }
+
+    /// The highest index at which any Store has applied commands or restored a backup.
+    pub(super) fn last_applied(&self) -> Index {
+        self.log.keys().last().max(self.restores.keys().last()).copied().unwrap_or(0)
     }
 
     /// I5: checks the answers of a Store.

@@ -66,7 +66,7 @@ impl World {
             self.empty_the_disk(id, epoch);
             if let Some(r) = self.at(id).running() {
                 r.mischief = None;
-                let stops = r.drain.is_some();
+                let stops = r.stopping;
                 self.wake(id);
                 if stops {
                     self.seal(id);
@@ -265,13 +265,13 @@ impl World {
         if !settled || (self.whole && !self.is_whole(members)) {
             return false;
         }
-        let commands = self.oracle.log.last_key_value().map_or(0, |(index, _)| *index);
+        let commands = self.oracle.last_applied();
         let member = |m: &&Machine| m.raft_id.is_some_and(|r| members.by_raft(r).is_some());
         self.machines.values().filter(member).all(|m| match &m.life {
             Life::Running(r) => {
-                let p = r.node.probe();
+                let p = r.replica.node().probe();
                 let emitted = p.commit == last && p.emitted == last && !p.installing;
-                emitted && r.jobs.is_empty() && r.applied >= commands
+                emitted && r.pending_jobs().next().is_none() && r.applied >= commands
             }
             Life::Down | Life::Joining | Life::Out => true,
         })
@@ -310,7 +310,9 @@ impl World {
     pub(super) fn picture(&self) -> String {
         let lines = self.machines.values().map(|m| {
             let state = match &m.life {
-                Life::Running(r) => format!("{:?} jobs {}", r.node.probe(), r.jobs.len()),
+                Life::Running(r) => {
+                    format!("{:?} jobs {}", r.replica.node().probe(), r.pending_jobs().count())
+                }
                 Life::Down => "down".to_owned(),
                 Life::Joining => "joining".to_owned(),
                 Life::Out => "out".to_owned(),

@@ -106,6 +106,7 @@ knobs! {
     Oldest "oldest" 1 "The protocol version of the earliest release, if `old` is not 0.";
     StayMixed "stay_mixed" 0 "1: every second machine is never upgraded; 0: all are, at the latest when the faults end.";
     WrongClock "wrong_clock" 0 "0: all clocks are right; n: the clock of node n jumps an hour ahead and behind.";
+    Weights "weights" 0 "1: the founding members have different leader weights; 0: none has one.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -204,6 +205,7 @@ impl Plan {
         if !plan.faults().is_empty() && rng.one_in(3) {
             plan.set(Knob::WrongClock, 1 + rng.below(plan.get(Knob::Nodes)));
         }
+        plan.set(Knob::Weights, (!plan.faults().is_empty() && rng.one_in(4)).into());
         plan
     }
 

@@ -52,6 +52,7 @@ pub(super) struct Refused {
 impl World {
     /// Takes the status that a node publishes to its driver.
     pub(super) fn publish(&mut self, id: NodeId, status: Status) {
+        self.abandon_calls(id, status.leader_id);
         if let Some(r) = self.at(id).running() {
             r.status = status;
         }

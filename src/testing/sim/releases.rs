@@ -72,7 +72,7 @@ impl World {
         if self.healed || self.plan.get(Knob::Upgrade) == 0 {
             return;
         }
-        let members = self.alive(id, epoch).and_then(|r| r.node.members());
+        let members = self.alive(id, epoch).and_then(|r| r.replica.node().members());
         let Some((index, used)) = members.map(|m| (m.index, m.protocol)) else { return };
         let before = self.oracle.memberships.range(..index).next_back();
         let before = before.map_or(used, |(_, m)| m.protocol);
@@ -130,7 +130,7 @@ impl World {
     pub(super) fn is_too_old(&mut self, a: NodeId, b: NodeId) -> bool {
         for (old, by) in [(a, b), (b, a)] {
             let raft_id = self.at(old).raft_id;
-            let members = self.at(by).running().and_then(|r| r.node.members());
+            let members = self.at(by).running().and_then(|r| r.replica.node().members());
             // One that was removed is told that, and nothing else.
             let members = members.filter(|m| raft_id.is_some_and(|id| !m.was_removed(id)));
             let used = members.map_or(OLDEST, |m| m.protocol);

@@ -3,19 +3,20 @@
 
 use super::disk::run;
 use super::life::Crash;
-use super::machine::{Drain, Life, Mischief};
+use super::machine::{Life, Mischief};
 use super::marks::Mark;
 use super::plan::Knob;
-use super::schedule::Time;
+use super::schedule::{MS, Time};
 use super::world::{What, World};
 use crate::cluster::leave::Inquiry;
 use crate::error::{Error, StorageError};
-use crate::testing::vfs::CrashStyle;
+use crate::node::event::Event;
+use crate::replica::input::Stop;
+use crate::reply::reply;
+use crate::testing::vfs::state::os_error;
+use crate::testing::vfs::{CrashStyle, Fault};
 use crate::types::NodeId;
 use crate::vfs::is_full;
-
-/// EIO, the error of a failing disk.
-const IO_ERROR: i32 = 5;
 
 /// Why a node stops.
 pub(super) enum Cause {
@@ -64,9 +65,8 @@ impl Cause {
         match self {
             Self::Files(Error::Storage(StorageError::Io { source, .. })) => match armed? {
                 Knob::DiskFull => is_full(source).then_some(Mark::DiskFullStops),
-                Knob::DiskError => {
-                    (source.raw_os_error() == Some(IO_ERROR)).then_some(Mark::DiskErrorStops)
-                }
+                Knob::DiskError => (source.raw_os_error() == os_error(Fault::Io).raw_os_error())
+                    .then_some(Mark::DiskErrorStops),
                 _ => None,
             },
             Self::Store(Error::StoreFailed { reason, .. }, Some(told)) => {
@@ -160,9 +160,20 @@ impl World {
     pub(super) fn shut_down(&mut self) {
         let leader = self.leader().filter(|_| self.chance.fault.one_in(2));
         let Some(id) = leader.or_else(|| self.any_up()) else { return };
-        let until = self.now() + self.config.request_timeout.as_micros() as Time;
-        if let Some(r) = self.at(id).running() {
-            r.drain.get_or_insert(Drain { until, told: false });
+        let epoch = self.at(id).epoch;
+        if self.chance.fault.one_in(2) {
+            return self.drain(id, epoch);
+        }
+        // The handover may be complete by then, or not.
+        let delay = self.chance.fault.below(100 * MS);
+        self.complete(id, epoch, Event::HandOver { reply: reply(None).0 });
+        self.schedule.after(delay, What::Drain(id, epoch));
+    }
+
+    pub(super) fn drain(&mut self, id: NodeId, epoch: u64) {
+        let healed = self.healed;
+        if let Some(r) = self.alive(id, epoch).filter(|_| !healed) {
+            (r.stopping, r.input.stop) = (true, Some(Stop::Drain));
             self.wake(id);
         }
     }
@@ -170,9 +181,11 @@ impl World {
     /// Ends a node that is shutting down when every call is answered or its time is over.
     pub(super) fn end_drained(&mut self, id: NodeId, epoch: u64) {
         let now = self.now();
-        let Some(drain) = self.alive(id, epoch).and_then(|r| r.drain) else { return };
+        if !self.alive(id, epoch).is_some_and(|r| r.stopping) {
+            return;
+        }
         let busy = self.clients.asks(id) || self.churn.asks(id) || self.serves_calls(id);
-        if busy && now < drain.until {
+        if !self.alive(id, epoch).is_some_and(|r| r.replica.is_drained(r.clock.uptime(now), busy)) {
             return;
         }
         self.marks.hit_if(Mark::ShutDownBusy, busy);

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::io::Cursor;
 
-use super::machine::Mischief;
+use super::machine::{Life, Mischief};
 use super::marks::Mark;
 use super::plan::Knob;
-use super::schedule::Time;
+use super::schedule::{MS, Time};
 use super::stopping::Cause;
 use super::subject::{DIGEST, mix};
 use super::world::{What, World};
@@ -15,7 +15,9 @@ use crate::driver::applier::capture::write_snapshot;
 use crate::error::Error;
 use crate::node::effect::{Committed, Job};
 use crate::node::event::{Applied, Event, Read};
-use crate::replica::batch::{Answers, Batch, Panic, answer, judge};
+use crate::replica::batch::{Answers, Batch, Panic, answer, examine};
+use crate::replica::job_queue::skip_covered;
+use crate::replica::whole_state::{check_restore, check_sync};
 use crate::rng::Rng;
 use crate::store::stream::{Capture, Snapshot};
 use crate::testing::contain::last_place;
@@ -26,9 +28,18 @@ use crate::types::{Membership, NodeId, Position, SnapshotMeta};
 type Ended = Result<(), Cause>;
 
 impl World {
-    pub(super) fn store_job(&mut self, id: NodeId, job: Job) {
-        let Some(r) = self.at(id).running() else { return };
-        r.jobs.push_back(job);
+    pub(super) fn queue_jobs(&mut self, id: NodeId, epoch: u64, jobs: Vec<Job>) {
+        let Some(r) = self.alive(id, epoch).filter(|_| !jobs.is_empty()) else { return };
+        let expected = r.jobs.iter().count() + jobs.len();
+        let mut events = Vec::new();
+        let keep_from = r.jobs.push(jobs).finish(|event| events.push(event));
+        let is_shorter = r.jobs.iter().count() < expected;
+        self.marks.hit_if(Mark::JobsSuperseded, is_shorter);
+        events.into_iter().for_each(|event| self.complete(id, epoch, event));
+        if let Some(keep_from) = keep_from {
+            self.hit(Mark::RestoreSuperseded);
+            self.schedule.after(MS, What::Retain(id, epoch, keep_from));
+        }
         self.start_store(id);
     }
 
@@ -38,8 +49,8 @@ impl World {
         let m = self.at(id);
         let at = (now + delay).max(m.store_hangs_until).max(m.paused_until);
         let epoch = m.epoch;
-        let Some(r) = m.running().filter(|r| !r.store_busy && !r.jobs.is_empty()) else { return };
-        r.store_busy = true;
+        let Some(r) = m.running().filter(|r| r.job.is_none() && !r.jobs.is_empty()) else { return };
+        r.job = r.jobs.pop();
         self.schedule.at(at, What::Stored(id, epoch));
     }
 
@@ -52,8 +63,7 @@ impl World {
             self.schedule.at(until, What::Stored(id, epoch));
             return;
         }
-        r.store_busy = false;
-        let ended = match r.jobs.pop_front() {
+        let ended = match r.job.take() {
             Some(Job::Apply(entries)) => self.apply(id, epoch, entries),
             Some(Job::Query(reads)) => self.query(id, reads),
             Some(Job::Capture { position, membership }) => {
@@ -61,7 +71,7 @@ impl World {
             }
             Some(Job::Install { meta }) => self.install(id, epoch, &meta),
             Some(Job::Sync { position }) => self.sync_store(id, epoch, position),
-            Some(Job::Replace { index, backup }) => self.reach_backup(id, epoch, index, backup),
+            Some(Job::Replace { index, backup }) => self.restore_backup(id, epoch, index, backup),
             Some(Job::DropBackups { below }) => {
                 // NB: if a file cannot be removed, the next start tries again.
                 let _ = r.snapshots.drop_backups(below);
@@ -76,12 +86,22 @@ impl World {
         self.collect(id);
     }
 
-    pub(super) fn apply(&mut self, id: NodeId, epoch: u64, mut entries: Vec<Committed>) -> Ended {
+    fn apply(&mut self, id: NodeId, epoch: u64, mut entries: Vec<Committed>) -> Ended {
         let skip = BTreeSet::new();
         let mut rest = entries.as_mut_slice();
-        while !rest.is_empty() {
-            let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { break };
-            let batch = Batch::new(rest, &skip, r.applied).map_err(Cause::Node)?;
+        while let Some(first) = rest.first().map(|entry| entry.index) {
+            let Some(m) = self.machines.get_mut(&id) else { break };
+            let Life::Running(r) = &mut m.life else { break };
+            if r.jobs.covers(first) {
+                let left = rest.len();
+                skip_covered(entries.drain(entries.len() - left..));
+                break;
+            }
+            let allowed = rest.get(..r.suspects.batch_len(rest)).unwrap_or_default();
+            let batch = Batch::new(allowed, &skip, r.applied).map_err(Cause::Node)?;
+            if let Some(notes) = r.suspects.during(first, batch.last) {
+                (m.notes, r.suspects.notes) = (notes.clone(), notes);
+            }
             // A call without commands cannot make the Store fail.
             let given = !batch.proposals.is_empty();
             let mischief = if given { r.mischief.take() } else { None };
@@ -99,17 +119,25 @@ impl World {
                 }
             };
             let blame = blame(&batch, &answers);
-            let (answers, failure) = judge(&batch.proposals, answers);
+            let (answers, failure) = examine(&batch.proposals, answers);
             if failure.is_none() {
                 self.oracle.answered(id, &batch, &answers, &mut self.marks);
             }
             drop(batch);
-            let failed = failure.as_ref().map(|(index, _)| *index);
+            let failed = failure.as_ref().map(|failed| failed.failure.first);
             answer(rest, &counts, answers, &skip, failed);
-            if let Some((_, error)) = failure {
-                return Err(Cause::Store(blamed(error, &blame), mischief));
+            if let Some(failed) = failure {
+                let (note, remedy) = r.suspects.failed(failed.failure, r.store.applied().is_some());
+                let is_new = failed.failure.first > m.ever_applied;
+                assert!(remedy.is_some() || is_new, "node {id} advises to skip an applied entry");
+                self.marks.hit_if(Mark::SkipAdvised, remedy.is_none());
+                m.notes = vec![note];
+                return Err(Cause::Store(blamed(failed.into_error(remedy), &blame), mischief));
             }
-            r.applied = last;
+            (r.applied, m.ever_applied) = (last, last.max(m.ever_applied));
+            if r.suspects.is_cleared_at(last) {
+                (m.notes, r.suspects.notes) = (Vec::new(), Vec::new());
+            }
             self.complete(id, epoch, Event::Applied { index: last });
             rest = rest.get_mut(counts.len()..).unwrap_or_default();
         }
@@ -159,6 +187,7 @@ impl World {
         r.applied = r.applied.max(position.index);
         let synced =
             self.caller.must(id, "sync_through", None, r.store.sync_through(position.index));
+        let synced = check_sync(position.index, Ok(synced.map(|done| (done, r.store.applied()))));
         let noted = synced.map_err(|e| Cause::Store(e, None))?.then(|| r.snapshots.note_in_store());
         let event = match noted {
             None => Event::SyncDeclined,
@@ -230,11 +259,14 @@ impl World {
             self.oracle.installs(id, meta);
         }
         let reader = r.snapshots.open_snapshot(meta.position);
-        let data = reader.and_then(|r| r.read_all()).map_err(|e| Cause::Files(e.into()))?;
+        let data = match reader.and_then(|r| r.read_all()) {
+            Err(_) if r.jobs.covers(index) => return Ok(()),
+            data => data.map_err(|e| Cause::Files(e.into()))?,
+        };
         let mut snapshot = Snapshot::new(index, data.len() as u64, Cursor::new(data.clone()));
         let call = r.store.restore_from(&mut snapshot);
         let restored = self.caller.must(id, "restore", Some(&data), call);
-        restored.map_err(|e| Cause::Store(e, None))?;
+        check_restore(&snapshot, Ok(restored)).map_err(|e| Cause::Store(e.of_snapshot(), None))?;
         r.applied = index;
         if self.subject.mixed {
             let again = async {

@@ -198,7 +198,7 @@ impl World {
             return Some(true);
         }
         t.writer.take()?.finish().ok()?;
-        to.messages.push((t.sender, t.message.clone()));
+        to.input.deliver(t.sender, vec![t.message.clone()], usize::MAX);
         self.wake(t.to);
         Some(false)
     }

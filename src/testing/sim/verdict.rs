@@ -7,7 +7,8 @@
 //!   that applies the log entry by entry.
 //! - I5: every node answers queries like that replica.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::io::Cursor;
 
 use bytes::Bytes;
 
@@ -17,6 +18,7 @@ use super::world::World;
 use crate::error::Error;
 use crate::node::envelope;
 use crate::node::event::Freshness;
+use crate::store::stream::Snapshot;
 use crate::store::{Command, Context, Store};
 use crate::testing::text::{Answer, shown, shown_all};
 use crate::types::{Index, NodeId};
@@ -36,6 +38,7 @@ struct Tally {
 impl World {
     pub(super) fn verdict(&mut self) {
         self.check_outcomes();
+        self.check_order();
         if self.plan.faults().is_empty() {
             check_calm(self.clients.done.get(..self.clients.before_healing).unwrap_or_default());
         }
@@ -71,12 +74,7 @@ impl World {
                 Came::NotApplied(_) => tally.never += 1,
             }
         }
-        let mut restored = BTreeSet::new();
         for command in self.oracle.log.values().flatten() {
-            if self.oracle.backups.contains(command) {
-                assert!(restored.insert(command), "R27: a backup has replaced the state twice");
-                continue;
-            }
             let tally = tallies.get_mut(command);
             let tally =
                 tally.unwrap_or_else(|| panic!("I10: {} was never proposed", shown(command)));
@@ -95,6 +93,18 @@ impl World {
         self.stats.succeeded = self.clients.done.iter().filter(ok).count() as u64;
     }
 
+    /// Commands that were proposed together are in the log in their order, if they are there.
+    fn check_order(&self) {
+        let places: BTreeMap<&Bytes, usize> = self.oracle.log.values().flatten().zip(0..).collect();
+        for commands in self.clients.ordered.iter().filter(|_| self.subject.mixed) {
+            let found: Vec<_> = commands.iter().filter_map(|command| places.get(command)).collect();
+            assert!(
+                found.is_sorted(),
+                "R14: commands that were proposed together are at {found:?}"
+            );
+        }
+    }
+
     /// I12, second half: the answers are those of one replica.
     fn replay(&self, replica: &mut dyn Store) {
         let mut writes: BTreeMap<Index, Vec<&Record>> = BTreeMap::new();
@@ -109,10 +119,21 @@ impl World {
             }
         }
         let mut reads = reads.into_iter().peekable();
-        for (index, commands) in &self.oracle.log {
+        let mut changes: Vec<&Index> =
+            self.oracle.log.keys().chain(self.oracle.restores.keys()).collect();
+        changes.sort();
+        for index in changes {
             while let Some((_, asked)) = reads.next_if(|(at, _)| at < index) {
                 asked.iter().for_each(|r| self.check_read(replica, r));
             }
+            let Some(commands) = self.oracle.log.get(index) else {
+                let body = self.oracle.backups[&self.oracle.restores[index]].clone();
+                let mut backup = Snapshot::new(*index, body.len() as u64, Cursor::new(body));
+                let restored =
+                    self.caller.must(0, "restore", None, replica.restore_from(&mut backup));
+                restored.expect("the nodes have restored it");
+                continue;
+            };
             let answers = self.apply_to(replica, *index, commands);
             let asked = writes.remove(index).unwrap_or_default();
             check_writes(*index, commands, answers, &asked);
@@ -178,7 +199,7 @@ impl World {
         for n in 0..FINAL_QUERIES {
             let query = (self.subject.query)(&mut self.chance.client, n);
             let expected = self.answer(0, replica, &query);
-            let last = self.oracle.log.last_key_value().map_or(0, |(i, _)| *i);
+            let last = self.oracle.last_applied();
             for m in self.machines.values() {
                 let super::machine::Life::Running(r) = &m.life else { continue };
                 if r.applied < last {

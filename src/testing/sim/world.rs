@@ -25,6 +25,7 @@ use super::transfers::Transfers;
 use crate::config::Config;
 use crate::node::effect::{Effect, Job};
 use crate::node::event::Event;
+use crate::replica::Now;
 use crate::rng::Rng;
 use crate::store::stream::Capture;
 use crate::testing::watch;
@@ -35,7 +36,10 @@ use crate::types::{BackupId, Index, Membership, NodeId, Position, RaftId};
 pub(super) enum What {
     /// A turn of a node's event loop.
     Turn(NodeId, u64),
-    Tick(NodeId, u64),
+    /// The timer of a node's event loop.
+    Timer(NodeId, u64),
+    /// A node that shuts down has had its time to hand over leadership.
+    Drain(NodeId, u64),
     /// The log thread has finished its jobs.
     Written(NodeId, u64),
     /// Entries of the log are read back from this index on.
@@ -51,8 +55,6 @@ pub(super) enum What {
     Packet(Packet),
     /// The next chunk of a snapshot.
     Chunk(u64),
-    /// A forwarded request is returned to its node.
-    GiveBack(u64),
     /// The deadline for the answer to a forwarded request.
     CallDeadline(u64),
     Client(usize),
@@ -162,7 +164,8 @@ impl World {
     fn happen(&mut self, what: What) {
         match what {
             What::Turn(id, epoch) => self.turn(id, epoch),
-            What::Tick(id, epoch) => self.tick(id, epoch),
+            What::Timer(id, epoch) => self.timer_fires(id, epoch),
+            What::Drain(id, epoch) => self.drain(id, epoch),
             What::Written(id, epoch) => self.written(id, epoch),
             What::Stored(id, epoch) => self.stored(id, epoch),
             What::Captured(id, epoch, position, membership, capture) => {
@@ -173,7 +176,6 @@ impl World {
             What::Replace(backup) => self.ask_to_replace(backup),
             What::Packet(packet) => self.arrive(packet),
             What::Chunk(transfer) => self.chunk(transfer),
-            What::GiveBack(call) => self.give_back(call),
             What::CallDeadline(call) => self.call_is_lost(call, "no answer in time"),
             What::Client(client) => self.client_acts(client),
             What::ClientDeadline(op) => self.client_gives_up(op),
@@ -196,14 +198,14 @@ impl World {
     /// Reports to a node that something was completed.
     pub(super) fn complete(&mut self, id: NodeId, epoch: u64, event: Event) {
         if let Some(r) = self.alive(id, epoch) {
-            r.completions.push(event);
+            r.input.completions.push(event);
             self.wake(id);
         }
     }
 
     pub(super) fn request(&mut self, id: NodeId, event: Event) {
         let Some(r) = self.machines.get_mut(&id).and_then(Machine::running) else { return };
-        r.requests.push(event);
+        r.input.requests.push(event);
         self.wake(id);
     }
 
@@ -218,24 +220,30 @@ impl World {
         self.schedule.at(at, What::Turn(id, epoch));
     }
 
-    fn tick(&mut self, id: NodeId, epoch: u64) {
+    /// Sets the timer to the replica's deadline, unless it fires earlier anyway.
+    fn set_timer(&mut self, id: NodeId, epoch: u64) {
         let now = self.now();
-        let m = self.at(id);
-        let (period, paused_until) = (m.tick, m.paused_until);
         let Some(r) = self.alive(id, epoch) else { return };
-        if paused_until > now {
-            // A pause counts as one tick, however long it was (H15).
-            self.schedule.at(paused_until, What::Tick(id, epoch));
-            return;
+        let at = r.clock.reaches(r.replica.deadline()).max(now);
+        if r.timer.is_none_or(|set| at < set) {
+            r.timer = Some(at);
+            self.schedule.at(at, What::Timer(id, epoch));
         }
-        r.tick_due = true;
-        self.wake(id);
-        self.schedule.after(period, What::Tick(id, epoch));
     }
 
-    /// One turn of the event loop: completions, messages, requests, then at most one tick.
+    fn timer_fires(&mut self, id: NodeId, epoch: u64) {
+        let now = self.now();
+        let Some(r) = self.alive(id, epoch).filter(|r| r.timer == Some(now)) else { return };
+        r.timer = None;
+        match r.replica.deadline() <= r.clock.uptime(now) {
+            true => self.wake(id),
+            false => self.set_timer(id, epoch),
+        }
+    }
+
+    /// One turn of the event loop.
     fn turn(&mut self, id: NodeId, epoch: u64) {
-        let (now, clock) = (self.now(), self.wall_clock(id));
+        let now = self.now();
         self.bound_agreed_time(id);
         let paused_until = self.at(id).paused_until;
         let Some(r) = self.alive(id, epoch) else { return };
@@ -244,27 +252,7 @@ impl World {
             return;
         }
         r.woken = false;
-        r.node.set_clock(clock);
-        if let Some(drain) = r.drain.as_mut().filter(|d| !d.told) {
-            drain.told = true;
-            r.node.handle(Event::Stop);
-        }
-        let tick = std::mem::take(&mut r.tick_due);
-        for event in std::mem::take(&mut r.completions) {
-            r.node.handle(event);
-        }
-        r.message_bytes = 0;
-        for (from, message) in std::mem::take(&mut r.messages) {
-            r.node.handle(Event::Message { from, message });
-        }
-        for event in std::mem::take(&mut r.requests) {
-            r.node.handle(event);
-        }
-        self.dispatch(id, epoch);
-        if tick && let Some(r) = self.alive(id, epoch) {
-            r.node.handle(Event::Tick);
-            self.dispatch(id, epoch);
-        }
+        self.step(id, epoch);
         self.bound_agreed_time(id);
         self.crash_after_send(id, epoch);
         self.crash_in_change(id, epoch);
@@ -279,15 +267,21 @@ impl World {
         self.collect_admin(id);
     }
 
-    /// Carries out the effects of a node, then checks the node.
-    pub(super) fn dispatch(&mut self, id: NodeId, epoch: u64) {
+    /// Steps a replica and carries out its effects, then checks the node.
+    pub(super) fn step(&mut self, id: NodeId, epoch: u64) {
+        let (now, wall_millis) = (self.now(), self.wall_clock(id));
         let Some(r) = self.alive(id, epoch) else { return };
-        let mut effects = Vec::new();
-        r.node.poll(&mut effects);
+        let (mut effects, mut jobs) = (Vec::new(), Vec::new());
+        r.replica.step(
+            Now { uptime: r.clock.uptime(now), wall_millis },
+            &mut r.input,
+            &mut effects,
+        );
         for effect in effects {
-            self.carry_out(id, epoch, effect);
+            self.carry_out(id, epoch, effect, &mut jobs);
         }
-        let now = self.now();
+        self.queue_jobs(id, epoch, jobs);
+        self.set_timer(id, epoch);
         let Some(m) = self.machines.get(&id).filter(|m| m.epoch == epoch) else { return };
         if let Some(node) = m.node() {
             self.oracle.look(now, id, epoch, node, &mut self.marks);
@@ -317,10 +311,10 @@ impl World {
     fn is_to_be_told(&self, id: NodeId, peer: RaftId) -> bool {
         let Life::Running(r) = &self.machines[&id].life else { return false };
         let ended = |e: &Event| matches!(e, Event::SnapshotSent { to, .. } if *to == peer);
-        r.completions.iter().any(ended)
+        r.input.completions.iter().any(ended)
     }
 
-    fn carry_out(&mut self, id: NodeId, epoch: u64, effect: Effect) {
+    fn carry_out(&mut self, id: NodeId, epoch: u64, effect: Effect, jobs: &mut Vec<Job>) {
         if self.alive(id, epoch).is_none() {
             return;
         }
@@ -346,9 +340,9 @@ impl World {
                 self.schedule.after(MS, What::Retain(id, epoch, keep));
             }
             Effect::Store(Job::DropBackups { .. }) if self.oracle.backups.is_empty() => {}
-            Effect::Store(job) => self.store_job(id, job),
+            Effect::Store(job) => jobs.push(job),
             Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, message),
-            Effect::Forward { leader, work } => self.forward(id, &leader, work),
+            Effect::Forward { leader, work } => self.forward(id, leader, work),
             Effect::SetPeers(membership) => self.set_peers(id, epoch, membership),
             Effect::Publish(status) => self.publish(id, *status),
             Effect::Fatal(error) => self.stopped(id, &Cause::Node(error)),

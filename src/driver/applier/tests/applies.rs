@@ -8,13 +8,11 @@ async fn waiting_entries_become_one_batch_and_are_answered_in_order() {
     let batches = store.batches.clone();
     let mut rig = Rig::new(store);
     let (a, b, c) = (rig.apply(2, &["a", "", "b"]), rig.apply(4, &["c"]), rig.apply(5, &["d"]));
-    assert_eq!(rig.applier.lag(), (3, 24));
     assert_eq!(answers(a).await, [(2, "a=1".into()), (2, "=2".into()), (2, "b=3".into())]);
     assert_eq!(answers(b).await, [(4, "c=4".into())]);
     assert_eq!(answers(c).await, [(5, "d=5".into())]);
     assert_eq!(applied(rig.event().await), 5, "one event for the batch");
     assert_eq!(*batches.lock().unwrap(), [[2, 2, 2, 4, 5]]);
-    assert_eq!(rig.applier.lag(), (0, 0));
     assert_eq!(rig.finish().await.unwrap().state, ["a", "", "b", "c", "d"]);
 }
 
@@ -88,7 +86,7 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
             assert_unknown(waiter).await;
         }
         assert!(matches!(read.wait(LONG).await.unwrap_err(), Error::ShuttingDown));
-        let mut classes = Classes::default();
+        let mut classes = Input::default();
         rig.parts.inbox.take(&mut classes);
         assert!(classes.completions.is_empty(), "the batch does not count as applied");
         let error = rig.fatal().await;

@@ -19,13 +19,14 @@ use tokio::sync::{Barrier, Semaphore};
 
 use super::*;
 use crate::driver::applier::capture::write_snapshot;
-use crate::driver::inbox::Classes;
 use crate::driver::wait_for::wait_for;
 use crate::error::StorageError;
 use crate::node::envelope::{Envelope, Packer, open};
+use crate::node::event::Event;
 use crate::node::event::Freshness;
 use crate::pb;
 use crate::replica::batch::MAX_BATCH;
+use crate::replica::input::Input;
 use crate::reply::{Waiter, reply};
 use crate::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::store::Committed as Proposal;
@@ -229,7 +230,7 @@ impl<S: Store> Rig<S> {
         if self.events.is_empty() {
             let inbox = &self.parts.inbox;
             self.events = wait_for("a completion", || {
-                let mut classes = Classes::default();
+                let mut classes = Input::default();
                 inbox.take(&mut classes);
                 Some(classes.completions).filter(|c| !c.is_empty())
             })

@@ -20,14 +20,12 @@ async fn a_newer_snapshot_takes_the_place_of_what_the_store_has_not_begun() {
     let waiting = [rig.apply(3, &[&large]), rig.apply(4, &["b", "c"])];
     rig.capture(4);
     let read = rig.query(Some("state"));
-    assert!(!rig.applier.push([job(&rig, 9)]), "no other snapshot waited");
+    assert_eq!(rig.applier.push([job(&rig, 9)]), None, "no other snapshot waited");
     for waiter in waiting.into_iter().flatten() {
         assert_reply_lost(waiter).await;
     }
-    let (entries, bytes) = rig.applier.lag();
-    assert!((entries, bytes < 100) == (1, true), "{entries} entries, {bytes} bytes");
     let above = rig.apply(10, &["d"]);
-    assert!(rig.applier.push([job(&rig, 12)]), "it takes the place of the one at 9");
+    assert_eq!(rig.applier.push([job(&rig, 12)]), Some(12), "it takes the place of the one at 9");
     assert_reply_lost(above.into_iter().next().unwrap()).await;
     assert!(matches!(rig.event().await, Event::CaptureReplaced));
     gate.add_permits(1);
@@ -49,7 +47,7 @@ async fn a_snapshot_covers_the_rest_of_what_was_taken_at_once() {
     while rig.applier.queue.waits_since().is_some() {
         tokio::task::yield_now().await;
     }
-    let _: bool = rig.applier.push([job(&rig, 9)]);
+    rig.applier.push([job(&rig, 9)]);
     gate.add_permits(1);
     assert_eq!(answers(first).await.len(), 1);
     let [begun, covered] = rest;
@@ -71,11 +69,11 @@ fn a_snapshot_whose_file_went_for_a_newer_one_is_passed_over() {
         let holds = tokio::task::spawn_blocking(move || held.recv());
         let (old, new) = (job(&rig, 9), job(&rig, 12));
         rig.parts.snapshots.retain(12, |_| false).unwrap();
-        assert!(!rig.applier.push([old]));
+        assert_eq!(rig.applier.push([old]), None);
         while rig.applier.queue.waits_since().is_some() {
             tokio::task::yield_now().await;
         }
-        assert!(!rig.applier.push([new]), "the other was begun");
+        assert_eq!(rig.applier.push([new]), None, "the other was begun");
         drop(release);
         assert!(holds.await.unwrap().is_err());
         assert!(matches!(rig.event().await, Event::Installed { index: 12 }));
@@ -89,10 +87,9 @@ async fn of_several_snapshots_at_once_the_newest_is_restored() {
     let mut rig = Rig::new(Scripted::default());
     let (between, waiters) = entry(10, &["a"]);
     let jobs = [job(&rig, 9), Job::Apply(vec![between]), job(&rig, 12)];
-    assert!(rig.applier.push(jobs));
+    assert_eq!(rig.applier.push(jobs), Some(12));
     assert_reply_lost(waiters.into_iter().next().unwrap()).await;
     assert!(matches!(rig.event().await, Event::Installed { index: 12 }));
-    assert_eq!(rig.applier.lag(), (0, 0));
 }
 
 /// The snapshot holds the effect of the command.

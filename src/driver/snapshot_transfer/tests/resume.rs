@@ -134,7 +134,7 @@ async fn r24_a_transfer_and_its_progress_go_on_where_it_broke_off() {
     pair.send(cut(2)).await;
     assert_eq!(pair.finish(b"abcd").await, [0, 1, 3]);
     assert_eq!(pair.sender.progress, [25, 50, 75, 100].map(|percent| (3, percent)));
-    let Classes { messages, completions, .. } = pair.receiver.take();
+    let Input { messages, completions, .. } = pair.receiver.take();
     let told = completions.iter().filter_map(|event| match event {
         Event::SnapshotComes { percent, .. } => *percent,
         _ => None,

@@ -22,6 +22,8 @@ use crate::testing::sim::stopping::{Cause, Refusal};
 use crate::testing::sim::subject::{Act, Op, Subject, mixed};
 use crate::testing::sim::trace::Trace;
 use crate::testing::sim::world::World;
+use crate::testing::vfs::Fault;
+use crate::testing::vfs::state::os_error;
 use crate::testing::watch::Calls;
 use crate::types::NodeId;
 
@@ -214,7 +216,8 @@ fn running() -> World {
 #[test]
 fn a_node_stops_for_the_fault_that_its_disk_was_to_show_and_for_no_other() {
     let unexplained = "node 1 stops without a fault that explains it";
-    let full = io::Error::from_raw_os_error(28).raw_os_error().unwrap_or(0);
+    let [full, broken] =
+        [Fault::Full, Fault::Io].map(|fault| os_error(fault).raw_os_error().unwrap_or(0));
     let stop = |armed: bool, cause: Cause| {
         let mut world = running();
         if armed {
@@ -225,7 +228,7 @@ fn a_node_stops_for_the_fault_that_its_disk_was_to_show_and_for_no_other() {
     stop(true, Cause::Files(io_error(full)));
     fires(unexplained, || stop(false, Cause::Files(io_error(full))));
     // A full disk is not a failing disk.
-    fires(unexplained, || stop(true, Cause::Files(io_error(5))));
+    fires(unexplained, || stop(true, Cause::Files(io_error(broken))));
     // It does not excuse other errors either.
     fires(unexplained, || stop(true, Cause::Node(io_error(full))));
     let lost = || Error::Storage(StorageError::Contract("no".to_owned()));

@@ -1,39 +1,41 @@
-//! When the node's next tick is due.
+//! Decides when the node ticks.
 //!
-//! Ticks keep the pace and the phase that they had from the start, which differ from node to node:
-//! who lost its leader campaigns at a moment of its own. After a pause there is one tick: those
-//! that were missed are not made up for, or every node would campaign (H15).
+//! Ticks keep the period and the phase that they had at the start. The phase differs between nodes,
+//! so followers that lose their leader do not campaign at the same moment. A pause counts as one
+//! tick: if missed ticks were made up for, every node would campaign (H15).
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use super::Uptime;
 
-/// The ticks of one node. Those of a leader are on time, its heartbeats depend on them. Any other
-/// node takes a tick that is overdue with the next message that wakes it, before that message, and
-/// its timer waits one and a half periods for one: so an idle follower wakes up once per heartbeat,
-/// and counts what it would have counted. Once its timer has given a tick, nobody speaks to it: the
-/// one that it let go by comes at once, and the next ones on time.
+/// The tick schedule of one node.
+///
+/// A leader ticks on time, because its heartbeats depend on it. Any other node handles an overdue
+/// tick with the next message, before that message, and its timer waits one and a half periods
+/// longer for one. So an idle follower wakes up once per heartbeat, and counts the same ticks. Once
+/// the timer fires, the leader is silent: the skipped tick follows at once, and later ones are on
+/// time.
 #[derive(Debug)]
 pub(super) struct Ticks {
     period: Duration,
-    next: Instant,
-    /// No message has come since the timer gave a tick.
+    next: Uptime,
+    /// No message has arrived since the timer last fired.
     silence: bool,
 }
 
 impl Ticks {
-    pub(super) fn new(period: Duration, now: Instant) -> Self {
+    pub(super) fn new(period: Duration, now: Uptime) -> Self {
         Self { period, next: now + period, silence: true }
     }
 
     /// When the timer wakes a node that nothing else has woken.
-    pub(super) fn timer(&self, leads: bool) -> Instant {
+    pub(super) fn timer(&self, leads: bool) -> Uptime {
         if leads || self.silence { self.next } else { self.next + self.period * 3 / 2 }
     }
 
-    /// How many ticks belong before the messages of this turn, two at most; asked once per turn that
-    /// has some. After a pause none does: what the leader has sent meanwhile counts first.
-    pub(super) fn overdue(&mut self, now: Instant, leads: bool) -> u32 {
+    /// How many ticks come before the messages of this step, two at most. Called once for each step
+    /// with messages. After a pause it is 0, so that the leader's messages count first.
+    pub(super) fn overdue(&mut self, now: Uptime, leads: bool) -> u32 {
         let mut count = 0;
         if !leads && !self.silence && now < self.next + self.period * 2 {
             while self.next <= now {
@@ -45,20 +47,20 @@ impl Ticks {
         count
     }
 
-    /// Whether a tick is due at the end of a turn; asked once per turn.
-    pub(super) fn is_due(&mut self, now: Instant, leads: bool) -> bool {
+    /// Whether a tick is due at the end of a step. Called once for each step.
+    pub(super) fn is_due(&mut self, now: Uptime, leads: bool) -> bool {
         if now < self.timer(leads) {
             return false;
         }
-        let let_go = !leads && !self.silence && now < self.next + self.period * 2;
-        self.next = if let_go { self.next + self.period } else { self.on_time(now) };
+        let skipped = !leads && !self.silence && now < self.next + self.period * 2;
+        self.next = if skipped { self.next + self.period } else { self.on_time(now) };
         self.silence = true;
         true
     }
 
-    /// The first of its own times that is not too near.
-    fn on_time(&self, now: Instant) -> Instant {
-        let late = now.saturating_duration_since(self.next).as_nanos() % self.period.as_nanos();
+    /// The next time in phase that is at least a quarter period away.
+    fn on_time(&self, now: Uptime) -> Uptime {
+        let late = now.saturating_sub(self.next).as_nanos() % self.period.as_nanos();
         let left = self.period - Duration::from_nanos(u64::try_from(late).unwrap_or(0));
         now + left + if left < self.period / 4 { self.period } else { Duration::ZERO }
     }
@@ -74,7 +76,7 @@ mod tests {
 
     #[test]
     fn a_leaders_ticks_keep_their_pace_and_a_pause_is_one_tick() {
-        let start = Instant::now();
+        let start = Uptime::ZERO;
         let mut ticks = Ticks::new(MS * 50, start);
         let mut is_due = |at: Duration| {
             assert_eq!(ticks.overdue(start + at, true), 0);
@@ -101,7 +103,7 @@ mod tests {
 
     /// What happens until `end` to a node that has its timer, and hears messages half a millisecond
     /// after these times.
-    fn live(ticks: &mut Ticks, start: Instant, messages: &[u32], end: u32) -> Life {
+    fn live(ticks: &mut Ticks, start: Uptime, messages: &[u32], end: u32) -> Life {
         let mut life = Life::default();
         let mut messages = messages.iter().map(|ms| start + MS * *ms + MS / 2).peekable();
         let mut now = start;
@@ -143,7 +145,7 @@ mod tests {
     #[test]
     fn an_idle_follower_wakes_up_once_per_heartbeat() {
         for phase in 0..100 {
-            let start = Instant::now();
+            let start = Uptime::ZERO;
             let mut ticks = Ticks::new(MS * 100, start + MS * phase);
             let [heartbeats, ..] = messages();
             let life = live(&mut ticks, start, &heartbeats, 4_040);
@@ -157,7 +159,7 @@ mod tests {
     #[test]
     fn silence_is_measured_in_ticks_at_its_own_times() {
         for phase in 0..100 {
-            let start = Instant::now();
+            let start = Uptime::ZERO;
             let begin = || Ticks::new(MS * 100, start + MS * phase);
             for (i, messages) in messages().into_iter().enumerate() {
                 let at = format!("phase {phase}, messages {i}");
@@ -177,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_pause_of_a_follower_is_one_tick_and_keeps_its_times() {
-        let start = Instant::now();
+        let start = Uptime::ZERO;
         let mut ticks = Ticks::new(MS * 100, start + MS * 10);
         assert_eq!(ticks.overdue(start + MS * 50, false), 0, "not yet");
         assert_eq!(ticks.overdue(start + MS * 150, false), 1, "before the message");

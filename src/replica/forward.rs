@@ -1,0 +1,247 @@
+//! Forwards requests to the leader: what is sent, and what its response means for each caller.
+//!
+//! A [`Forwarding`] is a state machine for one connection attempt and one request at a time. The
+//! host connects, sends [`Forwarding::request`], and passes the result to [`Forwarding::finish`].
+//!
+//! Invariants:
+//! - a request takes effect at most once. It is claimed before it is sent, and retried only if it
+//!   certainly had no effect (R14), or if every replica recognises a duplicate (R23). Otherwise
+//!   its outcome is unknown;
+//! - ordered commands are sent in one request after the other, and none is sent or retried once a
+//!   later one may have been applied.
+
+pub(crate) mod commands;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+
+use super::{changes, outcomes};
+use crate::error::{Error, Leader, Outcome, Result};
+use crate::node::effect::Forward;
+use crate::node::event::{Again, Applied, Change, Changed, Event, Proposal};
+use crate::pb::response::Kind as Answer;
+use crate::pb::{self, request::Kind};
+use crate::reply::Reply;
+use crate::transport::TransportError;
+use crate::types::{Membership, NodeId};
+use crate::zoo::{self, Bug};
+
+/// Requests on their way to a leader.
+#[derive(Debug)]
+pub(crate) struct Forwarding {
+    pub(crate) leader: Leader,
+    work: Work,
+}
+
+#[derive(Debug)]
+enum Work {
+    Commands(Vec<Proposal>),
+    /// The commands of the current request, and those of the later ones.
+    Ordered(Vec<Proposal>, VecDeque<Vec<Proposal>>),
+    Change(Change, Reply<Changed>),
+    Transfer(Option<NodeId>, Reply<()>),
+}
+
+/// What the host does after a response.
+#[derive(Debug)]
+pub(crate) enum Next {
+    /// Every caller has its answer.
+    Done,
+    /// Connect again, and send the next request.
+    Send(Forwarding),
+    /// Add this to the input of the replica.
+    Retry(Retry),
+}
+
+/// Requests that the node routes again.
+#[derive(Debug)]
+pub(crate) struct Retry {
+    /// The leader that did not take them.
+    pub(super) tried: NodeId,
+    pub(crate) events: Vec<Event>,
+}
+
+impl Forwarding {
+    /// Splits work into forwardings that run concurrently, with requests below `message_size`.
+    pub(crate) fn plan(leader: &Leader, work: Forward, message_size: u64) -> Vec<Self> {
+        let new = |work| Self { leader: leader.clone(), work };
+        let proposals = match work {
+            Forward::Change { change, reply } => return vec![new(Work::Change(change, reply))],
+            Forward::Transfer { to, reply } => return vec![new(Work::Transfer(to, reply))],
+            Forward::Propose(proposals) => proposals,
+        };
+        let split = |proposals| commands::split(proposals, message_size);
+        let (ordered, free): (Vec<_>, Vec<_>) = proposals
+            .into_iter()
+            .partition(|p| p.again == Again::Never && !zoo::has(Bug::OrderIgnored));
+        let (numbered, others) = free.into_iter().partition(is_numbered);
+        let mut ordered = VecDeque::from(split(ordered));
+        let ordered = ordered.pop_front().map(|first| Work::Ordered(first, ordered));
+        let free = split(numbered).into_iter().chain(split(others)).map(Work::Commands);
+        free.chain(ordered).map(new).collect()
+    }
+
+    /// Claims the next request. None if all callers have given up.
+    ///
+    /// The host connects first, so that a caller that times out while the leader is unreachable
+    /// learns that nothing was done.
+    pub(crate) fn request(&mut self) -> Option<Kind> {
+        let claim = |proposals: &mut Vec<Proposal>| {
+            proposals.retain(|p| p.reply.begin());
+            (!proposals.is_empty()).then(|| Kind::Propose(commands::pack(proposals)))
+        };
+        match &mut self.work {
+            Work::Commands(proposals) => claim(proposals),
+            Work::Ordered(current, later) => loop {
+                if let Some(request) = claim(current) {
+                    return Some(request);
+                }
+                *current = later.pop_front()?;
+            },
+            Work::Change(change, reply) => reply.begin().then(|| changes::to_request(change)),
+            Work::Transfer(to, reply) => {
+                reply.begin().then(|| Kind::Transfer(pb::Transfer { to: to.unwrap_or(0) }))
+            }
+        }
+    }
+
+    /// Whether the host stops waiting for a response once another node leads. A leader that hangs
+    /// or has lost power closes no connection. Only numbered commands can be sent again (R23).
+    pub(crate) fn is_repeatable(&self) -> bool {
+        matches!(&self.work, Work::Commands(proposals) if proposals.iter().all(is_numbered))
+    }
+
+    /// Takes the response, or the reason why there is none, and answers the callers that it decides.
+    /// `membership` is the local one.
+    pub(crate) fn finish(
+        self,
+        response: Result<Answer>,
+        membership: Option<&Membership>,
+        max_entry_size: u64,
+    ) -> Next {
+        let Self { leader, work } = self;
+        let events = match work {
+            Work::Commands(proposals) => {
+                let answered = commands::answers(proposals, response, max_entry_size).into_iter();
+                answered.filter_map(|(p, a)| outcomes::settle(p, a)).map(Event::Propose).collect()
+            }
+            Work::Ordered(current, mut later) => {
+                let (mut again, in_doubt) =
+                    finish_ordered(commands::answers(current, response, max_entry_size));
+                if again.is_empty()
+                    && !in_doubt
+                    && let Some(next) = later.pop_front()
+                {
+                    return Next::Send(Self { leader, work: Work::Ordered(next, later) });
+                }
+                again.extend(later.into_iter().flatten());
+                if in_doubt {
+                    again.drain(..).for_each(|p| p.reply.send(Err(Error::Dropped)));
+                }
+                Vec::from_iter((!again.is_empty()).then(|| Event::ProposeAll(again)))
+            }
+            Work::Change(change, reply) => {
+                let answer = response.and_then(|answer| changed(answer, membership));
+                Vec::from_iter(retried(reply, answer).map(|reply| Event::Change { change, reply }))
+            }
+            Work::Transfer(to, reply) => {
+                let answer = response.and_then(|answer| match answer {
+                    Answer::Done(_) => Ok(()),
+                    other => Err(unexpected(other, 0)),
+                });
+                Vec::from_iter(retried(reply, answer).map(|reply| Event::Transfer { to, reply }))
+            }
+        };
+        if events.is_empty() { Next::Done } else { Next::Retry(Retry { tried: leader.id, events }) }
+    }
+}
+
+/// Whether `leader` was replaced, by the leader id in the local status. 0: none is known.
+pub(crate) fn is_replaced(leader: &Leader, leader_id: NodeId) -> bool {
+    leader_id != 0 && leader_id != leader.id
+}
+
+/// What the host reports if it stops waiting for a leader that was replaced.
+pub(crate) fn abandoned() -> Error {
+    Error::unknown("another leader was elected before the old one answered")
+}
+
+/// Converts the result of `Transport::call`.
+///
+/// # Errors
+/// `Unreachable` if the request certainly had no effect, otherwise `Unknown`.
+pub(crate) fn response(
+    leader: &Leader,
+    result: Result<pb::Response, TransportError>,
+) -> Result<Answer> {
+    match result {
+        Ok(response) => response.kind.ok_or_else(|| Error::unknown("the leader's answer is empty")),
+        Err(TransportError::Unreachable { addr, reason }) => {
+            Err(Error::Unreachable { addr, reason })
+        }
+        Err(error @ TransportError::Lost { .. }) => Err(Error::unknown(error.to_string())),
+        // A peer refuses before it reads the request.
+        Err(TransportError::Refused(refusal)) => {
+            Err(Error::Unreachable { addr: leader.addr.clone(), reason: refusal.to_string() })
+        }
+    }
+}
+
+/// Answers ordered commands up to the last one that may have been applied. Returns those after it
+/// that can be retried, and whether any outcome is unknown.
+fn finish_ordered(mut answered: Vec<(Proposal, Result<Applied>)>) -> (Vec<Proposal>, bool) {
+    let had_no_effect = |error: &Error| error.outcome() == Outcome::NotApplied;
+    let last = answered.iter().rposition(|(_, answer)| !answer.as_ref().is_err_and(had_no_effect));
+    let refused = answered.split_off(last.map_or(0, |last| last + 1));
+    let mut in_doubt = false;
+    for (proposal, answer) in answered {
+        in_doubt |= answer.as_ref().is_err_and(Error::outcome_unknown);
+        proposal.reply.send(answer);
+    }
+    (refused.into_iter().filter_map(|(p, answer)| outcomes::settle(p, answer)).collect(), in_doubt)
+}
+
+/// Answers the caller, or returns its reply, unclaimed, if the request can be retried.
+fn retried<T>(reply: Reply<T>, answer: Result<T>) -> Option<Reply<T>> {
+    if answer.as_ref().is_err_and(outcomes::may_retry) {
+        reply.retract();
+        return Some(reply);
+    }
+    reply.send(answer);
+    None
+}
+
+fn changed(answer: Answer, local: Option<&Membership>) -> Result<Changed> {
+    match answer {
+        // The answer holds only the index. The local membership may lag behind it.
+        Answer::Done(done) => {
+            let mut membership = local.cloned().ok_or_else(|| {
+                Error::unknown("the change took effect, but this node has no membership")
+            })?;
+            membership.index = membership.index.max(done.index);
+            Ok(Changed { membership, progress: changes::progress(&done) })
+        }
+        Answer::Joined(joined) => joined
+            .membership
+            .ok_or_else(|| "the answer holds no membership".to_owned())
+            .and_then(Membership::from_pb)
+            .map(|membership| Changed::done(&membership))
+            .map_err(Error::unknown),
+        other => Err(unexpected(other, 0)),
+    }
+}
+
+/// The error for a refusal, or for an answer to another kind of request.
+fn unexpected(answer: Answer, limit: u64) -> Error {
+    match answer {
+        Answer::Refused(refused) => outcomes::error(&refused, limit.saturating_add(1), limit),
+        Answer::Info(_) | Answer::Joined(_) | Answer::Proposed(_) | Answer::Done(_) => {
+            Error::unknown("the leader's answer does not fit")
+        }
+    }
+}
+
+fn is_numbered(proposal: &Proposal) -> bool {
+    matches!(proposal.again, Again::Of(..))
+}

@@ -1,0 +1,108 @@
+//! Decides when the Store gets the jobs that the node has emitted.
+//!
+//! A leader passes them on at once. A follower collects small ones for a moment, because waking
+//! the Store's runtime costs more than the rest of a small write. After a start, the restore of
+//! the local snapshot waits while the leader may send a newer one. Jobs keep their order.
+
+use std::time::Duration;
+use std::vec::Drain;
+
+use super::Uptime;
+use crate::node::Node;
+use crate::node::effect::{Committed, Job};
+use crate::reply::Reply;
+
+/// How long a follower holds jobs for which no caller waits.
+const MAX_DELAY: Duration = Duration::from_millis(2);
+/// Entries of this many bytes are not held. The Store applies fewer while the leader answers its
+/// callers; more would delay the next acknowledgement.
+const MAX_BYTES: usize = 4 << 10;
+
+/// Jobs that the Store does not have yet.
+#[derive(Debug)]
+pub(super) struct HeldJobs {
+    jobs: Vec<Job>,
+    /// The sum of their weights.
+    weight: usize,
+    deadline: Option<Uptime>,
+    /// The Store has not been given any job since the start.
+    is_first: bool,
+}
+
+impl HeldJobs {
+    pub(super) fn new() -> Self {
+        Self { jobs: Vec::new(), weight: 0, deadline: None, is_first: true }
+    }
+
+    pub(super) fn push(&mut self, job: Job) {
+        self.weight += match &job {
+            Job::Apply(entries) => entries.iter().map(weight).sum(),
+            Job::DropBackups { .. } => 0,
+            Job::Query(_)
+            | Job::Capture { .. }
+            | Job::Install { .. }
+            | Job::Sync { .. }
+            | Job::Replace { .. } => MAX_BYTES,
+        };
+        self.jobs.push(job);
+    }
+
+    /// Whether to release the jobs now. If not, it may set a deadline.
+    pub(super) fn is_due(&mut self, now: Uptime, node: &Node) -> bool {
+        if self.jobs.is_empty() || self.awaits_snapshot(node) {
+            return false;
+        }
+        node.is_leader()
+            || self.weight >= MAX_BYTES
+            || now >= *self.deadline.get_or_insert(now + MAX_DELAY)
+    }
+
+    /// Whether the first restore is held because a newer snapshot may arrive. A read ends the wait.
+    pub(super) fn awaits_snapshot(&mut self, node: &Node) -> bool {
+        self.is_first = self.is_first
+            && self.jobs.iter().filter(|job| matches!(job, Job::Install { .. })).count() == 1
+            && !self.jobs.iter().any(|job| matches!(job, Job::Query(_)))
+            && node.may_get_snapshot();
+        self.is_first
+    }
+
+    pub(super) fn release(&mut self) -> Drain<'_, Job> {
+        (self.weight, self.deadline) = (0, None);
+        self.jobs.drain(..)
+    }
+
+    pub(super) fn deadline(&self) -> Option<Uptime> {
+        self.deadline
+    }
+
+    #[cfg(any(test, feature = "testing"))]
+    pub(super) fn jobs(&self) -> &[Job] {
+        &self.jobs
+    }
+}
+
+/// The size of an entry, or [`MAX_BYTES`] if a caller waits for it. A caller whose command was
+/// forwarded usually gets its reply from the leader.
+fn weight(entry: &Committed) -> usize {
+    if entry.replies.iter().all(Reply::is_twin) { entry.data.len() } else { MAX_BYTES }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_that_a_caller_waits_for_is_not_held() {
+        let entry = |replies| Committed {
+            index: 1,
+            term: 1,
+            time: 0,
+            protocol: 3,
+            data: "ab".into(),
+            replies,
+        };
+        assert_eq!(weight(&entry(Vec::new())), 2);
+        let (reply, _waiter) = crate::reply::reply(None);
+        assert_eq!(weight(&entry(vec![reply])), MAX_BYTES);
+    }
+}

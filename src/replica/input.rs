@@ -1,0 +1,52 @@
+//! The events that wait for the next step, by class (R13).
+//!
+//! Completions are never dropped, because they free resources. Messages of peers are bounded by
+//! bytes. Requests and retries are bounded by the permits that they hold.
+
+use super::forward::Retry;
+use crate::node::event::Event;
+use crate::types::{Message, RaftId};
+
+/// How a replica stops. The more urgent way is the greater one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stop {
+    /// When no request is in flight, or after `Config::request_timeout`.
+    Drain,
+    /// At once, without another step.
+    Now,
+}
+
+/// Everything that has happened since the last step.
+#[derive(Debug, Default)]
+pub(crate) struct Input {
+    pub(crate) stop: Option<Stop>,
+    pub(crate) completions: Vec<Event>,
+    pub(crate) messages: Vec<(RaftId, Message)>,
+    pub(crate) requests: Vec<Event>,
+    pub(crate) retries: Vec<Retry>,
+    message_bytes: usize,
+}
+
+impl Input {
+    /// Adds messages of a peer, unless more than `max_bytes` would wait then. Returns false if
+    /// they were dropped; Raft sends them again.
+    pub(crate) fn deliver(
+        &mut self,
+        from: RaftId,
+        messages: Vec<Message>,
+        max_bytes: usize,
+    ) -> bool {
+        let bytes: usize = messages.iter().map(Message::size).sum();
+        let fits = self.messages.is_empty() || self.message_bytes + bytes <= max_bytes;
+        if fits {
+            self.message_bytes += bytes;
+            self.messages.extend(messages.into_iter().map(|message| (from, message)));
+        }
+        fits
+    }
+
+    pub(super) fn take_messages(&mut self) -> impl Iterator<Item = (RaftId, Message)> {
+        self.message_bytes = 0;
+        self.messages.drain(..)
+    }
+}

@@ -1,0 +1,187 @@
+//! One replica: a [`Node`], and every decision about when it sees an event and when its work starts.
+//!
+//! [`Replica::step`] takes the time and the pending [`Input`], and returns effects. The event loop
+//! and the simulator both call it, and only carry the effects out. Like `node`, this module has no
+//! clock, task, file or socket.
+//!
+//! Invariants:
+//! - a step handles completions, then messages, then requests, and last at most one tick (R13, H15).
+//!   Only ticks that were overdue before the messages arrived come earlier ([`Ticks`]);
+//! - requests beyond the budget of a step wait in order, bounded by their permits;
+//! - no effect follows `Effect::Fatal`.
+
+pub(crate) mod batch;
+pub(crate) mod changes;
+pub(crate) mod forward;
+mod held_jobs;
+pub(crate) mod input;
+pub(crate) mod job_queue;
+pub(crate) mod outcomes;
+pub(crate) mod suspects;
+mod ticks;
+pub(crate) mod whole_state;
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::node::Node;
+use crate::node::effect::{Effect, Job};
+use crate::node::event::Event;
+use forward::Retry;
+use held_jobs::HeldJobs;
+use input::{Input, Stop};
+use ticks::Ticks;
+
+/// The most requests that one step handles. The rest waits for the next step.
+const REQUESTS_PER_STEP: usize = 8192;
+
+/// Monotonic time since the replica was created.
+pub(crate) type Uptime = Duration;
+
+/// The two clocks of the machine, read before a step.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Now {
+    pub(crate) uptime: Uptime,
+    /// Milliseconds since 1970. This clock may be wrong and may jump (R29).
+    pub(crate) wall_millis: u64,
+}
+
+/// A node with its ticks and queues.
+#[derive(Debug)]
+pub(crate) struct Replica {
+    node: Node,
+    ticks: Ticks,
+    backlog: VecDeque<Event>,
+    /// Forwarded requests that had no effect. They wait for the next tick or the next leader, so
+    /// that a leader that is down is not called in a tight loop.
+    retries: Vec<Retry>,
+    held: HeldJobs,
+    request_timeout: Duration,
+    /// When a graceful stop gives up on the requests in flight.
+    drain_deadline: Option<Uptime>,
+    /// The effects of one poll. Kept for its capacity.
+    polled: Vec<Effect>,
+    failed: bool,
+}
+
+impl Replica {
+    pub(crate) fn new(node: Node, config: &Config) -> Self {
+        Self {
+            node,
+            ticks: Ticks::new(config.heartbeat, Uptime::ZERO),
+            backlog: VecDeque::new(),
+            retries: Vec::new(),
+            held: HeldJobs::new(),
+            request_timeout: config.request_timeout,
+            drain_deadline: None,
+            polled: Vec::new(),
+            failed: false,
+        }
+    }
+
+    pub(crate) fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// Empties `input`, and appends the resulting effects to `out`, in the order in which the host
+    /// must carry them out. Returns whether the node has ticked.
+    pub(crate) fn step(&mut self, now: Now, input: &mut Input, out: &mut Vec<Effect>) -> bool {
+        if input.stop.take() == Some(Stop::Drain) {
+            self.node.handle(Event::Stop);
+            self.retries.clear();
+            self.drain_deadline.get_or_insert(now.uptime + self.request_timeout);
+        }
+        self.node.set_clock(now.wall_millis);
+        self.retries.append(&mut input.retries);
+        input.completions.drain(..).for_each(|event| self.node.handle(event));
+        let overdue = match input.messages.is_empty() {
+            true => 0,
+            false => self.ticks.overdue(now.uptime, self.node.is_leader()),
+        };
+        for _ in 0..overdue {
+            self.poll(out);
+            self.tick(out);
+        }
+        for (from, message) in input.take_messages() {
+            self.node.handle(Event::Message { from, message });
+        }
+        self.retry_at_new_leader();
+        self.handle_requests(&mut input.requests);
+        self.poll(out);
+        let is_due = self.ticks.is_due(now.uptime, self.node.is_leader());
+        if is_due {
+            self.tick(out);
+        }
+        if !self.failed && self.held.is_due(now.uptime, &self.node) {
+            out.extend(self.held.release().map(Effect::Store));
+        }
+        is_due || overdue > 0
+    }
+
+    /// When the host must call [`Replica::step`] although there is no input. It may be in the past.
+    pub(crate) fn deadline(&self) -> Uptime {
+        if !self.backlog.is_empty() {
+            return Uptime::ZERO;
+        }
+        let tick = self.ticks.timer(self.node.is_leader());
+        self.held.deadline().into_iter().chain(self.drain_deadline).fold(tick, Uptime::min)
+    }
+
+    /// Whether a graceful stop is complete: no request is in flight, or they have had their time.
+    pub(crate) fn is_drained(&self, now: Uptime, has_requests: bool) -> bool {
+        self.drain_deadline.is_some_and(|deadline| !has_requests || now >= deadline)
+    }
+
+    /// The jobs that the Store still gets when the replica stops.
+    pub(crate) fn last_jobs(&mut self) -> Vec<Job> {
+        match self.held.awaits_snapshot(&self.node) {
+            true => Vec::new(),
+            false => self.held.release().collect(),
+        }
+    }
+
+    /// The jobs that were not returned by a step yet.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn held_jobs(&self) -> &[Job] {
+        self.held.jobs()
+    }
+
+    fn tick(&mut self, out: &mut Vec<Effect>) {
+        self.node.handle(Event::Tick);
+        let events = self.retries.drain(..).flat_map(|retry| retry.events);
+        events.for_each(|event| self.node.handle(event));
+        self.poll(out);
+    }
+
+    fn retry_at_new_leader(&mut self) {
+        if self.retries.is_empty() {
+            return;
+        }
+        let Some(leader) = self.node.leader() else { return };
+        let due = self.retries.extract_if(.., |retry| retry.tried != leader.id);
+        due.flat_map(|retry| retry.events).for_each(|event| self.node.handle(event));
+    }
+
+    fn handle_requests(&mut self, requests: &mut Vec<Event>) {
+        let older = self.backlog.len().min(REQUESTS_PER_STEP);
+        self.backlog.drain(..older).for_each(|event| self.node.handle(event));
+        let budget = requests.len().min(REQUESTS_PER_STEP - older);
+        self.backlog.extend(requests.drain(budget..));
+        requests.drain(..).for_each(|event| self.node.handle(event));
+    }
+
+    fn poll(&mut self, out: &mut Vec<Effect>) {
+        self.node.poll(&mut self.polled);
+        for effect in self.polled.drain(..) {
+            match effect {
+                _ if self.failed => {}
+                Effect::Store(job) => self.held.push(job),
+                effect => {
+                    self.failed = matches!(effect, Effect::Fatal(_));
+                    out.push(effect);
+                }
+            }
+        }
+    }
+}

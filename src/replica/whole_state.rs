@@ -1,0 +1,85 @@
+//! Interprets what the Store returns from a sync or a restore.
+
+use super::batch::{Panic, cause_of, panicked, reason_of};
+use super::suspects::Cause;
+use crate::error::{Error, Result};
+use crate::store::stream::Snapshot;
+use crate::types::Index;
+
+const SYNC_REMEDY: &str = "Fix the Store and restart: the log still holds what the Store lacks";
+const INSTALL_REMEDY: &str =
+    "Fix the Store and restart: the snapshot is kept and will be restored again";
+const REPLACE_REMEDY: &str = "This entry restores a backup. Fix the Store and restart. Only if the \
+    backup itself is the cause, and no replica has restored it: list this index in \
+    Config::skip_apply on every node, and the old state stays";
+const INDEX_REMEDY: &str =
+    "Let the Store take its index from Snapshot::index, empty it, and restart";
+
+/// Whether the Store is durable up to `index`, given the results of `Store::sync_through` and
+/// then `Store::applied`. False: it declines to sync.
+///
+/// # Errors
+/// `StoreFailed`. It stops the node: a later sync may succeed although the data is lost (R5).
+pub(crate) fn check_sync(
+    index: Index,
+    result: Result<Result<(bool, Option<Index>)>, Panic>,
+) -> Result<bool> {
+    let reason = match result {
+        Ok(Ok((synced, applied))) if !synced || applied == Some(index) => return Ok(synced),
+        Ok(Ok(_)) => "sync_through returned true, but has not written its mark or index".to_owned(),
+        Ok(Err(error)) => format!("sync_through failed: {}", reason_of(error)),
+        Err(panic) => panicked("sync_through", &*panic),
+    };
+    Err(Error::StoreFailed { index, reason, remedy: SYNC_REMEDY })
+}
+
+/// A call of `Store::restore_from` that has failed.
+#[derive(Debug)]
+pub(crate) struct RestoreFailed {
+    index: Index,
+    reason: String,
+    pub(crate) cause: Cause,
+}
+
+impl RestoreFailed {
+    /// The error that stops the node, for a snapshot.
+    pub(crate) fn of_snapshot(self) -> Error {
+        Error::StoreFailed { index: self.index, reason: self.reason, remedy: INSTALL_REMEDY }
+    }
+
+    /// The error that stops the node, for a backup. Without a remedy, it advises to skip the entry.
+    pub(crate) fn of_backup(self, remedy: Option<&'static str>) -> Error {
+        let remedy = remedy.unwrap_or(REPLACE_REMEDY);
+        Error::StoreFailed { index: self.index, reason: self.reason, remedy }
+    }
+}
+
+/// Checks the result of `Store::restore_from`. A Store that ignored a read error has failed, too.
+pub(crate) fn check_restore(
+    snapshot: &Snapshot,
+    result: Result<Result<()>, Panic>,
+) -> Result<(), RestoreFailed> {
+    let (reason, cause) = match (result, snapshot.failure()) {
+        (Ok(Ok(())), None) => return Ok(()),
+        (Ok(Ok(())), Some(reason)) => {
+            (format!("restore went on without the rest: {reason}"), Cause::Resource)
+        }
+        (Ok(Err(error)), _) => {
+            let cause = cause_of(&error);
+            (format!("restore failed: {}", reason_of(error)), cause)
+        }
+        (Err(panic), _) => (panicked("restore", &*panic), Cause::Bug),
+    };
+    let cause = if snapshot.failure().is_some() { Cause::Resource } else { cause };
+    Err(RestoreFailed { index: snapshot.index(), reason, cause })
+}
+
+/// Checks `Store::applied` after the restore of a backup at `index` (R27).
+///
+/// # Errors
+/// `StoreFailed` if the Store has kept the index that the backup holds.
+pub(crate) fn check_backup_index(index: Index, applied: Option<Index>) -> Result<()> {
+    let Some(applied) = applied.filter(|applied| *applied != index) else { return Ok(()) };
+    let reason = format!("after the restore of a backup, Store::applied says {applied}");
+    Err(Error::StoreFailed { index, reason, remedy: INDEX_REMEDY })
+}
