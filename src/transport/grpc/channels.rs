@@ -315,7 +315,8 @@ mod tests {
         // One listener under many names: macOS allows a process only 256 files by default.
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = |n: usize| format!("n{n}@{}", listener.local_addr().unwrap());
-        let (channels, options) = (Channels::default(), Arc::default());
+        let options = GrpcOptions { keepalive_interval: MAX_IDLE, ..GrpcOptions::default() };
+        let (channels, options) = (Channels::default(), Arc::new(options));
         for n in 0..MAX_CHANNELS {
             channels.get(&addr(n), &options, later()).await.unwrap();
         }

@@ -65,7 +65,7 @@ impl Far {
 /// the connection, but starts serving only after the requests were sent.
 #[tokio::test]
 async fn more_requests_than_a_fresh_connection_takes_are_all_answered() {
-    let one = node(1);
+    let one = node_with(1, GrpcOptions { keepalive_interval: LONG, ..patient() }, |_| {});
     let options = GrpcOptions { max_streams: 4, ..GrpcOptions::default() };
     let two = GrpcTransport::bind("127.0.0.1:0".parse().unwrap(), options).unwrap();
     let addr = two.local_addr().unwrap().to_string();

@@ -118,7 +118,8 @@ async fn a_program_that_only_asks_needs_no_certificate_of_a_node() {
 fn no_message_shows_a_part_of_the_key() {
     let ca = Ca::new();
     let fine = ca.node();
-    let key = text(&fine.key);
+    // On Windows, rcgen ends lines with CRLF.
+    let key = text(&fine.key).replace('\r', "");
     let body: String = key.lines().filter(|line| !line.starts_with('-')).collect();
     let secret = &body[70..90];
     let mut said = Vec::new();
