@@ -110,6 +110,7 @@ static PROPOSED: Shape = of(0, &[(1, &OUTCOME)]);
 static RESPONSE: Shape = of(0, &[(1, &INFO), (2, &JOINED), (3, &PROPOSED), (5, &REFUSED)]);
 static RECEIVED: Shape = leaf(0);
 static ENVELOPE: Shape = of(size_of::<encoded::Envelope>(), &[(4, &MESSAGE)]);
+static OPENING: Shape = of(0, &[(1, &HELLO), (8, &REQUEST)]);
 static MESSAGES: Shape = of(0, &[(1, &ENVELOPE)]);
 static FRAME: Shape =
     of(0, &[(1, &HELLO), (2, &MESSAGES), (3, &ENVELOPE), (8, &REQUEST), (9, &RESPONSE)]);
@@ -130,6 +131,7 @@ shaped! {
     pb::Response = RESPONSE,
     encoded::Envelope = ENVELOPE,
     encoded::Frame = FRAME,
+    encoded::Opening = OPENING,
 }
 
 /// Checks that the decoded message would stay within the memory limit.

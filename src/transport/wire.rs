@@ -48,8 +48,33 @@ use crate::types::{Message, Resume};
 pub use connection::{Connection, MAX_FRAME, serve};
 use encoded::Kind;
 
+/// The bytes are truncated, invalid, or above the [memory limit](self#limits).
+///
+/// It does not convert into a `TransportError`, because the outcome depends on the direction. If a
+/// request cannot be decoded, nothing was executed, and the receiver may answer with
+/// `Refusal::from(error)`. If a *response* cannot be decoded, the request may have been executed,
+/// and the sender must return [`Lost`](super::TransportError::Lost).
+///
+/// ```compile_fail,E0277
+/// use raftline::transport::{TransportError, wire::Frame};
+///
+/// fn response(body: Vec<u8>) -> Result<Frame, TransportError> {
+///     Ok(Frame::decode(body)?)
+/// }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct DecodeError(Refusal);
+
+impl From<DecodeError> for Refusal {
+    fn from(error: DecodeError) -> Self {
+        error.0
+    }
+}
+
 /// A unit of the exchange between two nodes.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "a frame is short-lived; boxes hinder matching")]
 #[non_exhaustive]
 pub enum Frame {
     /// The identity of the sender, for [`Handler::admit`](super::Handler::admit), or its answer.
@@ -100,11 +125,14 @@ impl Frame {
     /// Decodes exactly one frame. It is safe to call with untrusted bytes.
     ///
     /// # Errors
-    /// [`Refusal::Malformed`] if the bytes are truncated, invalid or above the
-    /// [memory limit](self#limits).
-    pub fn decode(bytes: impl Into<Bytes>) -> Result<Self, Refusal> {
+    /// The bytes are not a valid frame. For a response, see [`DecodeError`].
+    pub fn decode(bytes: impl Into<Bytes>) -> Result<Self, DecodeError> {
+        Self::parse(bytes.into()).map_err(DecodeError)
+    }
+
+    fn parse(bytes: Bytes) -> Result<Self, Refusal> {
         let unknown = || malformed("not a raftline frame, or one of a newer release");
-        let frame: encoded::Frame = shape::decode(bytes.into())?;
+        let frame: encoded::Frame = shape::decode(bytes)?;
         Ok(match frame.kind.ok_or_else(unknown)? {
             Kind::Hello(hello) => Self::Hello(hello),
             Kind::Messages(all) => {
@@ -135,10 +163,9 @@ impl Message {
     /// Decodes what [`Message::encode`] wrote. It is safe to call with untrusted bytes.
     ///
     /// # Errors
-    /// [`Refusal::Malformed`] if the bytes are truncated, invalid or above the
-    /// [memory limit](crate::transport::wire#limits).
-    pub fn decode(bytes: impl Into<Bytes>) -> Result<Self, Refusal> {
-        unwrap(shape::decode(bytes.into())?)
+    /// The bytes are not a valid message.
+    pub fn decode(bytes: impl Into<Bytes>) -> Result<Self, DecodeError> {
+        shape::decode(bytes.into()).and_then(unwrap).map_err(DecodeError)
     }
 }
 
@@ -168,6 +195,15 @@ pub(super) mod encoded {
     pub(crate) struct Frame {
         #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
         pub(super) kind: Option<Kind>,
+    }
+
+    /// A frame from a sender that is not admitted yet. The other kinds are skipped, not decoded.
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub(crate) struct Opening {
+        #[prost(message, optional, tag = "1")]
+        pub(super) hello: Option<pb::Hello>,
+        #[prost(message, optional, tag = "8")]
+        pub(super) request: Option<pb::Request>,
     }
 
     #[derive(Clone, PartialEq, prost::Oneof)]

@@ -59,7 +59,7 @@ fn public_encoding(bytes: &Bytes) {
     }
     let _context = runtime().enter();
     let io = tokio::io::join(std::io::Cursor::new(bytes.clone()), tokio::io::sink());
-    let _ = serve(io, &recorder(1).0).now_or_never();
+    let _ = serve(io, &recorder(1).0, 1 << 20).now_or_never();
 }
 
 /// Decodes like the codec of a connection. The result must stay the same after encoding.

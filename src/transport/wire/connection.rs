@@ -1,7 +1,8 @@
 //! Both ends of the exchange of frames over a byte stream.
 //!
 //! Each frame follows its length (u32, little endian). Invariants:
-//! - Only requests reach the handler before it has admitted the sender's hello.
+//! - Only requests reach the handler before it has admitted the sender's hello. Until then,
+//!   the caller's size limit applies, and no other kind of frame is decoded.
 //! - The hello is checked again before each batch, so a removed member learns of its removal.
 //! - An end that has nothing to send pings, and an end that receives nothing gives up. So no call
 //!   waits forever for a peer that has disappeared.
@@ -18,9 +19,12 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Frame;
+use super::encoded::Opening;
 use crate::pb;
 use crate::transport::convert::malformed;
-use crate::transport::{Handler, Held, Refusal, SnapshotStream, TransportError, check_welcome};
+use crate::transport::{
+    Handler, Held, Refusal, SnapshotStream, TransportError, check_welcome, shape,
+};
 use crate::types::Message;
 
 /// The largest frame that [`Connection`] and [`serve`] send or accept, in bytes. It is enough for a
@@ -169,17 +173,21 @@ impl Connection {
 ///
 /// Run it in a task of its own, and abort the task to close the connection.
 ///
+/// `max_request` limits the first frame in bytes, and so the memory that an unknown client can take.
+/// Pass the node's `Config::message_size()`. An admitted member may send up to [`MAX_FRAME`].
+///
 /// # Errors
-/// The connection failed, was silent for 10 s, or delivered bytes that are not frames. The peer
+/// The connection failed, was silent for 10 s, or a member sent an invalid frame. The peer
 /// reports the failure too, so logging the error is optional. A refusal is not an error here.
 pub async fn serve(
     io: impl AsyncRead + AsyncWrite + Send + 'static,
     handler: &dyn Handler,
+    max_request: u64,
 ) -> io::Result<()> {
     let (mut reader, mut writer) = split(io);
     let (answers, mut queue) = mpsc::channel(1);
     let receiving = async move {
-        let answer = receive(&mut reader, &answers, handler).await?;
+        let answer = receive(&mut reader, &answers, handler, max_request).await?;
         answers.send(answer.unwrap_or_else(Frame::Refused)).await.map_err(io::Error::other)?;
         drop(answers);
         // Closing a socket with unread bytes resets it, and the peer could lose the answer.
@@ -195,11 +203,20 @@ async fn receive(
     reader: &mut Reader,
     answers: &mpsc::Sender<Frame>,
     handler: &dyn Handler,
+    max_request: u64,
 ) -> io::Result<Result<Frame, Refusal>> {
-    let hello = match read(reader).await? {
-        Frame::Request(request) => return Ok(Ok(Frame::Response(handler.call(request).await))),
-        Frame::Hello(hello) => hello,
-        _ => return Ok(Err(malformed("a connection must begin with a hello or a request"))),
+    let length = in_time(reader.read_u32_le()).await?;
+    if u64::from(length) > max_request {
+        let reason = format!("a request of {length} bytes exceeds the limit of {max_request}");
+        return Ok(Err(malformed(reason)));
+    }
+    let hello = match shape::decode(read_body(reader, length).await?) {
+        Ok(Opening { hello: Some(hello), request: None }) => hello,
+        Ok(Opening { hello: None, request: Some(request) }) => {
+            return Ok(Ok(Frame::Response(handler.call(request).await)));
+        }
+        Ok(_) => return Ok(Err(malformed("a connection must begin with a hello or a request"))),
+        Err(refusal) => return Ok(Err(refusal)),
     };
     match handler.admit(&hello) {
         Ok(welcome) => answers.send(Frame::Hello(welcome)).await.map_err(io::Error::other)?,
@@ -265,22 +282,26 @@ fn split(io: impl AsyncRead + AsyncWrite + Send + 'static) -> (Reader, Writer) {
 /// Reads the next frame other than a ping.
 async fn read(reader: &mut Reader) -> io::Result<Frame> {
     loop {
-        let length = check_length(in_time(reader.read_u32_le()).await? as usize)?;
-        let mut bytes = Vec::new();
-        while let missing @ 1.. = length - bytes.len() {
-            // The length is untrusted, so the buffer at most doubles.
-            if bytes.len() == bytes.capacity() {
-                bytes.reserve_exact(missing.min(bytes.len().max(64 << 10)));
-            }
-            if in_time(reader.read_buf(&mut (&mut bytes).limit(missing))).await? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-        }
-        match Frame::decode(bytes).map_err(invalid)? {
+        let length = in_time(reader.read_u32_le()).await?;
+        match Frame::decode(read_body(reader, length).await?).map_err(invalid)? {
             Frame::Ping => {}
             frame => return Ok(frame),
         }
     }
+}
+
+async fn read_body(reader: &mut Reader, length: u32) -> io::Result<Bytes> {
+    let (length, mut bytes) = (check_length(length as usize)?, Vec::new());
+    while let missing @ 1.. = length - bytes.len() {
+        // The length is untrusted, so the buffer at most doubles.
+        if bytes.len() == bytes.capacity() {
+            bytes.reserve_exact(missing.min(bytes.len().max(64 << 10)));
+        }
+        if in_time(reader.read_buf(&mut (&mut bytes).limit(missing))).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Ok(bytes.into())
 }
 
 /// Writes all frames, and pings while it waits for the next one.

@@ -2,12 +2,21 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use tokio::io::{AsyncWriteExt, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio::sync::mpsc;
 
 use super::*;
 use crate::transport::TransportError;
 use crate::transport::recorder::{append, arrived, heartbeat, peers, recorder, snapshot};
+
+/// Two bytes for each empty message, and hundreds in memory.
+fn bomb() -> Vec<u8> {
+    [b"\x12\x80\x80\x80\x01".to_vec(), b"\x0a\x00".repeat(1 << 20)].concat()
+}
+
+fn framed(body: &[u8]) -> Vec<u8> {
+    [&(body.len() as u32).to_le_bytes(), body].concat()
+}
 
 fn hello() -> pb::Hello {
     let peers = peers(1, &[(2, "n2:1")]);
@@ -52,7 +61,8 @@ fn a_message_decodes_whole_or_not_at_all() {
         let bytes = message.encode();
         assert_eq!(Message::decode(bytes.clone()), Ok(message));
         for end in 0..bytes.len() {
-            assert!(matches!(Message::decode(bytes.slice(..end)), Err(Refusal::Malformed(_))));
+            let error = Message::decode(bytes.slice(..end)).unwrap_err();
+            assert!(matches!(error.into(), Refusal::Malformed(_)));
         }
     }
 }
@@ -63,33 +73,54 @@ fn input_beyond_a_limit_is_refused() {
     for (message, reason) in [(beyond, "its end"), (with_vitals(&[0; MAX_VITALS + 1]), "above")] {
         assert!(Message::decode(message.encode()).unwrap_err().to_string().contains(reason));
     }
-    // Two bytes for each empty message, and hundreds in memory.
-    let bomb = [b"\x12\x80\x80\x80\x01".to_vec(), b"\x0a\x00".repeat(1 << 20)].concat();
-    assert!(Frame::decode(bomb).unwrap_err().to_string().contains("memory"));
+    assert!(Frame::decode(bomb()).unwrap_err().to_string().contains("memory"));
     assert!(Frame::decode(&b"\x60\x01"[..]).unwrap_err().to_string().contains("newer release"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn serve_ends_on_silence_and_on_bytes_that_are_no_frames() {
+async fn an_unknown_client_gets_only_a_small_hello_or_request_decoded() {
+    for (bytes, limit, reason) in [
+        (framed(&bomb()), 4 << 20, "must begin with a hello"),
+        (framed(&Frame::Ping.encode()), 1000, "must begin with a hello"),
+        (framed(&Frame::Request(pb::Request::default()).encode()), 1, "exceeds the limit of 1"),
+        (framed(b"\xff"), 1000, "not protobuf"),
+    ] {
+        let (mut near, far) = duplex(4 << 20);
+        near.write_all(&bytes).await.unwrap();
+        serve(far, &recorder(2).0, limit).await.unwrap();
+        let mut answer = Vec::new();
+        near.read_to_end(&mut answer).await.unwrap();
+        let Ok(Frame::Refused(refusal)) = Frame::decode(answer.split_off(4)) else { panic!() };
+        assert!(refusal.to_string().contains(reason), "{refusal}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_ends_on_silence_and_on_invalid_frames() {
+    let admitted = |rest: &[u8]| [&framed(&Frame::Hello(hello()).encode()), rest].concat();
     for (bytes, kind) in [
-        (&b""[..], ErrorKind::TimedOut),
-        (b"\x09\0\0\0ab", ErrorKind::TimedOut),
-        (b"GET / HTTP/1.1", ErrorKind::InvalidData),
-        (b"\x01\0\0\0\xff", ErrorKind::InvalidData),
+        (Vec::new(), ErrorKind::TimedOut),
+        (b"\x09\0\0\0ab".to_vec(), ErrorKind::TimedOut),
+        (admitted(b"GET / HTTP/1.1"), ErrorKind::InvalidData),
+        (admitted(&framed(b"\xff")), ErrorKind::InvalidData),
     ] {
         let (mut near, far) = duplex(1024);
-        near.write_all(bytes).await.unwrap();
-        assert_eq!(serve(far, &recorder(2).0).await.unwrap_err().kind(), kind);
+        near.write_all(&bytes).await.unwrap();
+        assert_eq!(serve(far, &recorder(2).0, 1000).await.unwrap_err().kind(), kind);
     }
-    let (near, _silent) = duplex(1024);
-    let error = Connection::new("n2:1", near).call(pb::Request::default()).await.unwrap_err();
-    assert!(matches!(error, TransportError::Lost { .. }), "{error}");
+    // The response is missing or damaged: the request may have been executed.
+    for response in [Vec::new(), framed(b"\xff")] {
+        let (near, mut far) = duplex(1024);
+        far.write_all(&response).await.unwrap();
+        let error = Connection::new("n2:1", near).call(pb::Request::default()).await.unwrap_err();
+        assert!(matches!(error, TransportError::Lost { .. }), "{error}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_lane_stays_open_and_a_forged_sender_ends_it() {
     let ((near, far), (handler, mut events)) = (duplex(1024), recorder(2));
-    tokio::spawn(async move { serve(far, &handler).await });
+    tokio::spawn(async move { serve(far, &handler, 1000).await });
     let lane = Connection::new("n2:1", near).handshake(hello()).await.unwrap();
     let (messages, mut queue) = mpsc::channel(1);
     let lane = tokio::spawn(async move { lane.send(&mut queue).await });
@@ -106,7 +137,7 @@ async fn a_snapshot_without_a_handshake_is_refused() {
     let ((near, far), (handler, mut events)) = (duplex(1024), recorder(2));
     let body = stream::repeat_with(|| Ok(Bytes::from_static(b"body"))).take(9999).boxed();
     let sending = Connection::new("n2:1", near).send_snapshot(snapshot(1, 2, 39996), body);
-    let (sent, served) = tokio::join!(sending, serve(far, &handler));
+    let (sent, served) = tokio::join!(sending, serve(far, &handler, 1000));
     assert!(matches!(sent, Err(TransportError::Refused(Refusal::Malformed(_)))), "{sent:?}");
     assert!(served.is_ok() && events.try_recv().is_err());
 }

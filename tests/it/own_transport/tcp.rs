@@ -7,7 +7,7 @@ use std::{fmt, io};
 
 use raftline::transport::wire::{Connection, serve};
 use raftline::transport::{Handler, Held, Peers, SnapshotStream, Transport, TransportError};
-use raftline::{Message, RaftId, async_trait, pb};
+use raftline::{Config, Message, RaftId, async_trait, pb};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -76,7 +76,7 @@ impl Transport for Tcp {
                 let handler = handler.clone();
                 connections.spawn(async move {
                     socket.set_nodelay(true)?;
-                    serve(socket, &*handler).await
+                    serve(socket, &*handler, Config::default().message_size()).await
                 });
             }
         });
