@@ -20,7 +20,7 @@ const MIB: u64 = 1 << 20;
 const ENVELOPE: u64 = 64 << 10;
 /// Every node accepts messages up to this size, even if its own limits are lower: each member must receive
 /// each committed entry. It is no higher, because a stranger could make a node allocate that much memory.
-const ALWAYS_TAKEN: u64 = MAX_APPEND + ENVELOPE;
+const ALWAYS_ACCEPTED: u64 = MAX_APPEND + ENVELOPE;
 /// The largest `max_size_per_msg` that is used as given.
 const MAX_APPEND: u64 = 256 * MIB;
 /// What a larger one stands for. raft-rs does not count the framing of each entry, so this stays well
@@ -286,7 +286,7 @@ impl Config {
 
     /// The largest message in bytes that this node accepts or sends.
     pub(crate) fn largest_message(&self) -> u64 {
-        self.message_size().max(ALWAYS_TAKEN)
+        self.message_size().max(ALWAYS_ACCEPTED)
     }
 
     /// The newest protocol version to which this node lets its cluster rise.

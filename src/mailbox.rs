@@ -116,7 +116,7 @@ impl Mailbox {
     /// As [`Mailbox::propose`].
     pub async fn propose_indexed(&self, message: impl Into<Bytes>) -> Result<Answer> {
         let waiter = self.submit(message.into())?;
-        Ok(self.settle(waiter, self.timeout).await?.into())
+        Ok(self.await_proposal(waiter, self.timeout).await?.into())
     }
 
     /// As [`Mailbox::propose`], for callers that may ask again themselves: after a timeout, after their own
@@ -146,7 +146,7 @@ impl Mailbox {
         let program = if is_first { self.shared.config.program_version } else { 0 };
         let left = self.await_versions(V2, program).await?;
         let waiter = self.post(data, true)?;
-        Ok(self.settle(waiter, left).await.map_err(legacy::keyed_error)?.into())
+        Ok(self.await_proposal(waiter, left).await.map_err(legacy::keyed_error)?.into())
     }
 
     /// Waits until every member knows these versions of the protocol and of the user's program. Returns what is left
@@ -375,7 +375,7 @@ impl Mailbox {
     }
 
     /// Waits for the end of a proposal, and counts it.
-    async fn settle(&self, waiter: Waiter<Applied>, timeout: Duration) -> Result<Applied> {
+    async fn await_proposal(&self, waiter: Waiter<Applied>, timeout: Duration) -> Result<Applied> {
         let span = spans::propose(&self.shared);
         let result = waiter.wait(timeout).await;
         spans::ended(&span, &result);

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use slog::Logger;
 
-use crate::cluster::enter::Entry;
+use crate::cluster::enter::StartMode;
 use crate::config::Config;
 use crate::error::Result;
 use crate::log::LogStorage;
@@ -190,7 +190,7 @@ impl<S: Store> Raft<S> {
         peers: impl IntoIterator<Item = A>,
     ) -> impl Future<Output = Result<()>> + Send + 'static {
         let given = peers.into_iter().map(Into::into).collect();
-        self.node.run(id, None, Entry::Start { given })
+        self.node.run(id, None, StartMode::Start { given })
     }
 
     /// Runs this node as [`Raft::start`] does, and your program beside it. When the program has ended, the node shuts
@@ -238,7 +238,7 @@ impl<S: Store> Raft<S> {
     /// # Cancel safety
     /// Dropping the future stops the node as a crash would: nothing acknowledged is lost.
     pub fn lead(self, id: NodeId) -> impl Future<Output = Result<()>> + Send + 'static {
-        self.node.run(id, None, Entry::Found)
+        self.node.run(id, None, StartMode::Lead)
     }
 
     /// Runs this node until it is told to stop, leaves or fails. An empty directory enters the
@@ -261,6 +261,6 @@ impl<S: Store> Raft<S> {
     ) -> impl Future<Output = Result<()>> + Send + 'static {
         // The address finds the leader; its id says nothing more.
         let _ = leader_id;
-        self.node.run(id, Some(addr), Entry::Join { known: vec![leader_addr] })
+        self.node.run(id, Some(addr), StartMode::Join { known: vec![leader_addr] })
     }
 }

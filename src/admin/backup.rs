@@ -19,7 +19,7 @@ use crate::tasks;
 use crate::types::{Index, SnapshotMeta};
 
 /// How many snapshots a backup tries to read. One may be damaged, or replaced in that moment.
-const TRIES: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 impl Mailbox {
     /// Takes a snapshot of this node's Store now. Returns its log index when the snapshot is durable. If the
@@ -78,7 +78,7 @@ impl Mailbox {
     /// The newest snapshot, verified. If it is damaged or gone, the node takes another one.
     async fn open_snapshot(&self) -> Result<SnapshotReader> {
         let patient = self.with_timeout(LONGEST_TIMEOUT);
-        let mut tries = 1;
+        let mut attempts = 1;
         loop {
             let position = patient.take_snapshot().await?.position;
             let snapshots = self.shared.snapshots.get().ok_or(Error::ShuttingDown)?.clone();
@@ -88,7 +88,9 @@ impl Mailbox {
                 Ok(reader)
             });
             match verified.await {
-                Err(Error::Storage(e)) if tries < TRIES && !e.is_out_of_files() => tries += 1,
+                Err(Error::Storage(e)) if attempts < MAX_ATTEMPTS && !e.is_out_of_files() => {
+                    attempts += 1
+                }
                 end => return end,
             }
             // NB: the node ignores it if it has a newer snapshot by now.

@@ -15,7 +15,7 @@ use crate::status::Audience;
 const NULL: &str = "null";
 
 /// How long a node waits for the view of another one.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const PEER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 impl Mailbox {
     /// The published status, which is there also while the disk holds the event loop up.
@@ -68,7 +68,7 @@ impl Mailbox {
     async fn view_of(&self, addr: String, order: &'static str) -> Option<String> {
         let cluster = self.shared.view().cluster()?.0;
         let request = pb::Request { order: order.into(), ..pb::Request::default() };
-        let answer = self.shared.caller()?.send(&addr, Some(cluster), request, PATIENCE).await;
+        let answer = self.shared.caller()?.send(&addr, Some(cluster), request, PEER_TIMEOUT).await;
         let response::Kind::Proposed(mut answer) = answer.ok()?? else { return None };
         let outcome::Kind::Reply(view) = answer.outcomes.pop()?.kind? else { return None };
         String::from_utf8(view.into()).ok().filter(|view| view != NULL)

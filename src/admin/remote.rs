@@ -44,7 +44,7 @@ impl Remote {
         Self { mailbox, may_act, download: Transfer::default(), upload: Transfer::default() }
     }
 
-    async fn obey(&self, order: &[u8]) -> Result<Bytes> {
+    async fn execute(&self, order: &[u8]) -> Result<Bytes> {
         let mut lines =
             order.splitn(if order.starts_with(UPLOAD) { 2 } else { 1 }, |b| *b == b'\n');
         let (order, piece) = (lines.next().unwrap_or_default(), lines.next());
@@ -113,7 +113,7 @@ fn unknown() -> Error {
 #[async_trait]
 impl Orders for Remote {
     async fn carry_out(&self, order: &[u8]) -> pb::Response {
-        outcomes::respond(match self.obey(order).await {
+        outcomes::respond(match self.execute(order).await {
             Ok(reply) => {
                 let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply)) };
                 response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] })

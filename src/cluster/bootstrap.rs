@@ -35,13 +35,13 @@
 //! it has founded, it hands the record out when it is back: until then the others wait for it.
 //! Without a step of its own, a node that waits is never in danger: it holds nothing yet.
 
-mod candidate;
+mod config;
 pub(crate) mod decide;
+mod messages;
+mod peer;
 mod round;
-mod terms;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -52,8 +52,8 @@ use futures::FutureExt;
 use slog::{debug, info, warn};
 use tokio::time::Instant;
 
-use super::join::{INFO_TIMEOUT, REDIALLED};
-use crate::driver::lifecycle::desk::{Ask, Seat};
+use super::join::{INFO_TIMEOUT, RECONNECT_INTERVAL};
+use crate::driver::lifecycle::bootstrap_inbox::{BootstrapRequest, BootstrapRequests};
 use crate::driver::lifecycle::open::{Opened, blocking};
 use crate::driver::requests::caller::Caller;
 use crate::driver::shared::Shared;
@@ -62,44 +62,44 @@ use crate::pb;
 use crate::replica::changes::check_addr;
 use crate::retry::Retry;
 use crate::types::{ClusterId, Incarnation, Membership};
-use candidate::{Answer, Answers, Candidate};
+use config::BootstrapConfig;
 use decide::{Step, check, decide, may_agree};
-use round::{Round, candidate, to_pb};
-use terms::Terms;
+use peer::{Answer, Answers, BootstrapPeer};
+use round::{Round, peer_from_pb, to_pb};
 
 /// Addresses beyond those that this node was given, at most.
-const MAX_HEARD: usize = 64;
+const MAX_LEARNED: usize = 64;
 /// A node that waits says so again after this time.
-const SAY_AGAIN: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Between rounds once there is something to agree to.
-const SHORT: Duration = Duration::from_millis(50);
+const AGREED_PAUSE: Duration = Duration::from_millis(50);
 
 /// What came of it.
 #[derive(Debug)]
 pub(crate) enum End {
     /// The directory belongs to the cluster that it has founded with the others.
-    Founded(Opened),
+    Bootstrapped(Opened),
     /// There is a cluster: to be joined through one of these.
     Join(Opened, Vec<String>),
 }
 
-struct Founding<'a> {
+struct Bootstrap<'a> {
     shared: &'a Arc<Shared>,
     caller: &'a Caller,
     opened: Opened,
-    me: Candidate,
+    me: BootstrapPeer,
     /// Addresses that are asked beside the terms'.
-    beside: Vec<String>,
+    extra_addrs: Vec<String>,
     /// Whether it agreed to anything since the round began.
     agreed_since: bool,
     /// Who answered in the last round.
     present: BTreeSet<Incarnation>,
     /// What a question has shown that no waiting would mend.
-    clash: Option<Error>,
+    conflict: Option<Error>,
     /// Whether the common name has ever led to a node that founds.
-    name_leads: bool,
+    name_resolves: bool,
     began: Instant,
-    said: Option<(String, Instant)>,
+    reported: Option<(String, Instant)>,
 }
 
 /// Founds or finds a cluster. `given` are the addresses that the user named.
@@ -112,91 +112,92 @@ pub(crate) async fn run(
     opened: Opened,
     addr: &str,
     given: &[String],
-    seat: &mut Seat,
+    requests: &mut BootstrapRequests,
 ) -> Result<End> {
     let expect = shared.config.bootstrap_expect;
-    let terms = match Terms::behind_name(addr, given, expect) {
-        Some(terms) if caller.has_common_names() => terms,
-        Some(_) | None => Terms::new(addr, given, expect)?,
+    let config = match BootstrapConfig::behind_name(addr, given, expect) {
+        Some(config) if caller.has_common_names() => config,
+        Some(_) | None => BootstrapConfig::new(addr, given, expect)?,
     };
-    let me = Candidate {
+    let me = BootstrapPeer {
         node_id: opened.identity.node_id,
         incarnation: opened.identity.incarnation,
         addr: addr.to_owned(),
-        terms,
+        config,
         protocol: shared.config.newest_protocol(),
         agreed: opened.agreed()?,
         heard: Vec::new(),
     };
-    let founding = Founding {
+    let bootstrap = Bootstrap {
         shared,
         caller,
         opened,
         me,
-        beside: shared.config.peers.clone(),
+        extra_addrs: shared.config.peers.clone(),
         agreed_since: false,
         present: BTreeSet::new(),
-        clash: None,
-        name_leads: false,
+        conflict: None,
+        name_resolves: false,
         began: Instant::now(),
-        said: None,
+        reported: None,
     };
-    founding.run(seat).await
+    bootstrap.run(requests).await
 }
 
-impl Founding<'_> {
-    async fn run(mut self, seat: &mut Seat) -> Result<End> {
-        let (mut backoff, mut quick) = (Retry::with_backoff(), Retry::every(SHORT));
+impl Bootstrap<'_> {
+    async fn run(mut self, requests: &mut BootstrapRequests) -> Result<End> {
+        let (mut backoff, mut quick) = (Retry::with_backoff(), Retry::every(AGREED_PAUSE));
         let timeout = self.shared.config.request_timeout.min(INFO_TIMEOUT);
         loop {
             self.agreed_since = false;
             let mut round =
                 round::ask(self.caller.clone(), self.me.clone(), self.asked(), timeout).boxed();
-            let Round { answers, failures, name_leads } = loop {
+            let Round { answers, failures, name_resolves } = loop {
                 tokio::select! {
                     round = &mut round => break round,
-                    Some(ask) = seat.next() => self = self.answer(ask).await?,
+                    Some(ask) = requests.next() => self = self.answer(ask).await?,
                 }
             };
-            self.name_leads |= name_leads;
-            if let Some(clash) = self.clash.take() {
-                return Err(clash);
+            self.name_resolves |= name_resolves;
+            if let Some(conflict) = self.conflict.take() {
+                return Err(conflict);
             }
             // What was asked before it agreed to something may be out of date.
             if self.agreed_since {
                 continue;
             }
-            self.hear(&answers);
+            self.record_answers(&answers);
             let fresh = ClusterId::random()
                 .map_err(|e| Error::Internal { part: "random generator", reason: e.to_string() })?;
-            match self.cautious(self.enough(decide(&self.me, &answers, fresh))) {
-                Step::Adopt(record) => return self.found(record, "enters").await,
-                Step::Found(record) => return self.found(record, "founds").await,
+            match self.defer_if_unsafe(self.require_min_members(decide(&self.me, &answers, fresh)))
+            {
+                Step::Adopt(record) => return self.commit(record, "enters").await,
+                Step::Commit(record) => return self.commit(record, "founds").await,
                 Step::Join(through) => return Ok(self.join(through, &answers)),
                 Step::Propose(record) => self = self.agree(Some(record)).await?,
                 Step::Withdraw => self = self.agree(None).await?,
                 Step::Refuse(e) => return Err(e),
-                Step::Wait(words) => {
-                    if self.say(words::explained(words, &failures)) {
+                Step::Wait(text) => {
+                    if self.report_waiting(messages::with_failures(text, &failures)) {
                         backoff = Retry::with_backoff();
                     }
                     let retry = if self.me.agreed.is_some() { &mut quick } else { &mut backoff };
-                    self = self.wait(retry, seat).await?;
+                    self = self.wait(retry, requests).await?;
                 }
             }
         }
     }
 
     /// Nobody founds a cluster that could never elect a leader; one that exists may be entered.
-    fn enough(&self, step: Step) -> Step {
-        let (count, min) = (self.me.terms.count(), self.shared.config.min_members);
+    fn require_min_members(&self, step: Step) -> Step {
+        let (count, min) = (self.me.config.count(), self.shared.config.min_members);
         if count >= min {
             return step;
         }
         match step {
-            Step::Propose(_) | Step::Found(_) => Step::Refuse(too_few(count, min)),
-            Step::Wait(words) => Step::Wait(format!(
-                "{words}; unless one of them belongs to a cluster, this node ends: {}",
+            Step::Propose(_) | Step::Commit(_) => Step::Refuse(too_few(count, min)),
+            Step::Wait(text) => Step::Wait(format!(
+                "{text}; unless one of them belongs to a cluster, this node ends: {}",
                 too_few(count, min)
             )),
             step @ (Step::Adopt(_) | Step::Join(_) | Step::Withdraw | Step::Refuse(_)) => step,
@@ -204,12 +205,12 @@ impl Founding<'_> {
     }
 
     /// Answers what is asked until the time is over, or until it is worth to ask again.
-    async fn wait(mut self, retry: &mut Retry, seat: &mut Seat) -> Result<Self> {
+    async fn wait(mut self, retry: &mut Retry, requests: &mut BootstrapRequests) -> Result<Self> {
         let mut over = pin!(retry.wait());
         loop {
             tokio::select! {
                 _ = &mut over => return Ok(self),
-                Some(ask) = seat.next() => {
+                Some(ask) = requests.next() => {
                     let from = ask.found.from.as_ref();
                     let from = from.and_then(|f| Incarnation::from_slice(&f.incarnation));
                     let news = from.is_some_and(|from| self.present.insert(from));
@@ -224,59 +225,62 @@ impl Founding<'_> {
 
     /// Why this node does not found behind a common name yet. A list would name the members that may still have the
     /// cluster; DNS can leave them out.
-    fn doubt(&self) -> Option<String> {
-        let (name, view) = (self.me.terms.common_name(&self.me.addr)?, self.shared.view());
+    fn reason_to_wait(&self) -> Option<String> {
+        let (name, view) = (self.me.config.common_name(&self.me.addr)?, self.shared.view());
         if let Some(foreign) = self.shared.reports().callers(&view) {
             return Some(format!(
                 "{foreign}. This node joins when {name} leads to a member; to create another cluster, stop that one"
             ));
         }
-        if !self.name_leads {
+        if !self.name_resolves {
             return Some(format!("{name} has led to none of the founding members yet"));
         }
-        let is_early = view.is_known && self.began.elapsed() < REDIALLED;
+        let is_early = view.is_known && self.began.elapsed() < RECONNECT_INTERVAL;
         is_early.then(|| "this node listens whether members of a cluster still call it".to_owned())
     }
 
     /// Waits instead of founding while there is a doubt.
-    fn cautious(&self, step: Step) -> Step {
-        let Some(doubt) = self.doubt() else { return step };
+    fn defer_if_unsafe(&self, step: Step) -> Step {
+        let Some(reason_to_wait) = self.reason_to_wait() else { return step };
         match step {
-            Step::Propose(_) | Step::Found(_) => {
-                Step::Wait(format!("all founding members are here; {doubt}"))
+            Step::Propose(_) | Step::Commit(_) => {
+                Step::Wait(format!("all founding members are here; {reason_to_wait}"))
             }
-            Step::Wait(words) => Step::Wait(format!("{words}; {doubt}")),
+            Step::Wait(text) => Step::Wait(format!("{text}; {reason_to_wait}")),
             step @ (Step::Adopt(_) | Step::Join(_) | Step::Withdraw | Step::Refuse(_)) => step,
         }
     }
 
     fn asked(&self) -> BTreeSet<String> {
         let agreed = self.me.agreed.iter().flat_map(|r| &r.members).map(|m| &m.addr);
-        let given = self.me.terms.addrs.iter().chain(&self.beside);
+        let given = self.me.config.addrs.iter().chain(&self.extra_addrs);
         let all = given.chain(agreed).chain(&self.me.heard);
         all.filter(|addr| **addr != self.me.addr).cloned().collect()
     }
 
     /// Notes who is there, and where else to ask. Where the founding members are listed, nobody
     /// else matters.
-    fn hear(&mut self, answers: &Answers) {
+    fn record_answers(&mut self, answers: &Answers) {
         self.present.clear();
         for answer in answers.values() {
             let Answer::Empty(c) = answer else { continue };
             self.present.insert(c.incarnation);
-            self.hear_of(c);
+            self.learn_addresses(c);
         }
     }
 
-    fn hear_of(&mut self, other: &Candidate) {
+    fn learn_addresses(&mut self, other: &BootstrapPeer) {
         let me = &mut self.me;
-        if me.terms.expect.is_none() || !me.terms.fit(&me.addr, &other.terms, &other.addr) {
+        if me.config.expect.is_none() || !me.config.fit(&me.addr, &other.config, &other.addr) {
             return;
         }
         let agreed = other.agreed.iter().flat_map(|r| &r.members).map(|m| &m.addr);
         for addr in [&other.addr].into_iter().chain(agreed).chain(&other.heard) {
-            let known = me.terms.addrs.contains(addr) || me.heard.contains(addr);
-            if !known && *addr != me.addr && me.heard.len() < MAX_HEARD && check_addr(addr).is_ok()
+            let known = me.config.addrs.contains(addr) || me.heard.contains(addr);
+            if !known
+                && *addr != me.addr
+                && me.heard.len() < MAX_LEARNED
+                && check_addr(addr).is_ok()
             {
                 me.heard.push(addr.clone());
             }
@@ -284,18 +288,19 @@ impl Founding<'_> {
     }
 
     /// Answers a peer, which may propose something.
-    async fn answer(mut self, ask: Ask) -> Result<Self> {
-        let Ask { found, reply } = ask;
+    async fn answer(mut self, ask: BootstrapRequest) -> Result<Self> {
+        let BootstrapRequest { found, reply } = ask;
         let mut reason = String::new();
-        let from = found.from.and_then(candidate).filter(|c| c.incarnation != self.me.incarnation);
+        let from =
+            found.from.and_then(peer_from_pb).filter(|c| c.incarnation != self.me.incarnation);
         if let Some(from) = from {
-            self.hear_of(&from);
-            self.clash = self.clash.take().or_else(|| self.clash_with(&from));
+            self.learn_addresses(&from);
+            self.conflict = self.conflict.take().or_else(|| self.conflict_with(&from));
             if let Some(Ok(proposed)) = found.propose.map(Membership::from_pb) {
                 let min = self.shared.config.min_members;
                 let enough = match proposed.members.len() {
                     count if count < min => Err(too_few(count, min).to_string()),
-                    _ => self.doubt().map_or(Ok(()), Err),
+                    _ => self.reason_to_wait().map_or(Ok(()), Err),
                 };
                 match enough.and_then(|()| may_agree(&self.me, &from, &proposed)) {
                     Ok(()) if self.me.agreed.as_ref() == Some(&proposed) => {}
@@ -318,10 +323,10 @@ impl Founding<'_> {
 
     /// What one that asks shows to be wrong. It may end for the same reason, before it could be
     /// asked itself.
-    fn clash_with(&self, from: &Candidate) -> Option<Error> {
+    fn conflict_with(&self, from: &BootstrapPeer) -> Option<Error> {
         let me = &self.me;
-        let listed = me.terms.addrs.contains(&from.addr);
-        if !listed && !me.terms.fit(&me.addr, &from.terms, &from.addr) {
+        let listed = me.config.addrs.contains(&from.addr);
+        if !listed && !me.config.fit(&me.addr, &from.config, &from.addr) {
             return None;
         }
         let mut answers = Answers::new();
@@ -341,41 +346,41 @@ impl Founding<'_> {
         Ok(Self { opened, me, agreed_since: true, ..self })
     }
 
-    async fn found(self, record: Membership, how: &'static str) -> Result<End> {
+    async fn commit(self, record: Membership, how: &'static str) -> Result<End> {
         let Self { mut opened, shared, .. } = self;
         let members: Vec<String> = record.members.iter().map(|m| m.addr.clone()).collect();
         shared.say_waiting("");
         info!(shared.logger, "{} a cluster together with others", how;
             "cluster" => %record.cluster_id, "members" => members.join(" "));
-        Ok(End::Founded(blocking(move || opened.found(&record).map(|()| opened)).await?))
+        Ok(End::Bootstrapped(blocking(move || opened.found(&record).map(|()| opened)).await?))
     }
 
     fn join(self, through: String, answers: &Answers) -> End {
         let members = answers.iter().filter(|(_, a)| matches!(a, Answer::Member { .. }));
         let others = members.map(|(addr, _)| addr.clone()).filter(|addr| *addr != through);
         let known = [through.clone()].into_iter().chain(others).collect();
-        let words = format!("joins the cluster through {through}");
-        self.shared.say_waiting(&words);
+        let text = format!("joins the cluster through {through}");
+        self.shared.say_waiting(&text);
         info!(self.shared.logger, "discovered a cluster, and asks to join"; "through" => through);
         End::Join(self.opened, known)
     }
 
     /// Says for whom it waits, when that is news or was said long ago. True for news.
-    fn say(&mut self, words: String) -> bool {
+    fn report_waiting(&mut self, text: String) -> bool {
         let now = Instant::now();
-        let (news, again) = match &self.said {
-            Some((last, at)) => (*last != words, now.duration_since(*at) >= SAY_AGAIN),
+        let (news, again) = match &self.reported {
+            Some((last, at)) => (*last != text, now.duration_since(*at) >= LOG_INTERVAL),
             None => (true, false),
         };
         if news || again {
             // Founding nodes wait for each other for a moment.
             if again {
-                warn!(self.shared.logger, "no cluster yet"; "reason" => &words);
+                warn!(self.shared.logger, "no cluster yet"; "reason" => &text);
             } else {
-                info!(self.shared.logger, "no cluster yet"; "reason" => &words);
+                info!(self.shared.logger, "no cluster yet"; "reason" => &text);
             }
-            self.shared.say_waiting(&words);
-            self.said = Some((words, now));
+            self.shared.say_waiting(&text);
+            self.reported = Some((text, now));
         }
         news
     }

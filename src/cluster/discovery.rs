@@ -31,7 +31,7 @@ use crate::types::{ClusterId, Identity, Incarnation, Membership, RaftId};
 /// Addresses of one answer, beside those that this node knows, that are asked in one round.
 const MAX_NAMED: usize = 32;
 /// A leader asks once in so many election timeouts: it has others to speak to.
-const LEADER_ASKS: u32 = 8;
+const LEADER_INTERVAL: u32 = 8;
 
 /// Who answered, and where.
 type Answers = Vec<(String, InfoAnswer)>;
@@ -52,7 +52,7 @@ impl Search {
         self.rounds = self.rounds.saturating_add(1);
         // An election may take one round, and nobody is lost.
         match status.role {
-            Role::Leader => self.rounds % LEADER_ASKS == 2,
+            Role::Leader => self.rounds % LEADER_INTERVAL == 2,
             _ => self.rounds > 1,
         }
     }
@@ -83,15 +83,15 @@ pub(crate) async fn run(shared: &Arc<Shared>, addr: &str) {
     tokio::select! {
         biased;
         () = shared.reached(Phase::Stopping) => {}
-        () = keep(shared, addr, pace) => {}
+        () = run_at(shared, addr, pace) => {}
     }
 }
 
-async fn keep(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
+async fn run_at(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
     // Once: a person who then records another address means it.
     let mut announced = false;
-    let mut told = String::new();
+    let mut last_error = String::new();
     loop {
         let begun = Instant::now();
         let view = shared.view();
@@ -102,9 +102,9 @@ async fn keep(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
         }
         let moved = moved(&shared.view(), addr).filter(|_| !announced);
         if due || moved.is_some() {
-            let answers = look_around(shared, &view, addr).await;
+            let answers = probe_addresses(shared, &view, addr).await;
             if let Some(identity) = moved {
-                announced = announce(shared, identity, addr, &answers, &mut told).await;
+                announced = announce(shared, identity, addr, &answers, &mut last_error).await;
             }
         }
         // A round that took long is followed by a whole pause.
@@ -135,14 +135,14 @@ async fn is_recorded(shared: &Arc<Shared>, view: &View, addr: &str) -> bool {
 }
 
 /// Asks who is where; members that have answered are looked for there from now on.
-async fn look_around(shared: &Arc<Shared>, view: &View, addr: &str) -> Answers {
+async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answers {
     let Some((cluster, me)) = view.cluster() else { return Vec::new() };
     let Some(caller) = shared.caller() else { return Vec::new() };
-    let patience = shared.config.election_timeout() / 2;
+    let timeout = shared.config.election_timeout() / 2;
     let known = known(view, addr);
-    let mut answers = ask(&caller, cluster, &known, patience).await;
+    let mut answers = ask(&caller, cluster, &known, timeout).await;
     let named = named(&answers, |at| at != addr && !known.contains(at));
-    answers.extend(ask(&caller, cluster, &named, patience).await);
+    answers.extend(ask(&caller, cluster, &named, timeout).await);
 
     let boot_counters = shared.boot_counters();
     let runs = |info: &InfoAnswer| boot_counters.judge(info.raft_id, info.boot, &info.addr).is_ok();
@@ -160,7 +160,7 @@ async fn look_around(shared: &Arc<Shared>, view: &View, addr: &str) -> Answers {
         let same = *said == view.said;
         let Some(m) = membership.as_ref().filter(|_| same) else { return };
         news = addresses.found(m, &there);
-        for peer in running().filter_map(|(at, info)| stranger(at, info)) {
+        for peer in running().filter_map(|(at, info)| answering_peer(at, info)) {
             news |= addresses.met(m, peer);
         }
     });
@@ -180,7 +180,7 @@ fn removes(info: &InfoAnswer, me: RaftId) -> bool {
 }
 
 /// Who answers, by the membership that it tells.
-fn stranger(at: &str, info: &InfoAnswer) -> Option<Peer> {
+fn answering_peer(at: &str, info: &InfoAnswer) -> Option<Peer> {
     let member = info.membership.as_ref()?.members.iter().find(|m| m.raft_id == info.raft_id)?;
     Some(Peer {
         raft_id: info.raft_id,
@@ -195,10 +195,10 @@ async fn ask(
     caller: &Caller,
     cluster: ClusterId,
     addrs: &BTreeSet<String>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Answers {
     let addrs: Vec<String> = addrs.iter().cloned().collect();
-    let mut answers = caller.infos(&addrs, patience).await;
+    let mut answers = caller.infos(&addrs, timeout).await;
     answers.retain(|(_, info)| info.cluster_id[..] == cluster.to_bytes());
     answers
 }
@@ -214,8 +214,8 @@ fn known(view: &View, addr: &str) -> BTreeSet<String> {
 fn named(answers: &Answers, new: impl Fn(&str) -> bool) -> BTreeSet<String> {
     let of_one = |info: &InfoAnswer| {
         let members = info.membership.iter().flat_map(|m| &m.members);
-        let told = info.places.iter().chain(members.map(|member| &member.addr));
-        let fit = told.filter(|at| new(at) && changes::check_addr(at).is_ok());
+        let all = info.places.iter().chain(members.map(|member| &member.addr));
+        let fit = all.filter(|at| new(at) && changes::check_addr(at).is_ok());
         fit.take(MAX_NAMED).cloned().collect::<Vec<_>>()
     };
     answers.iter().flat_map(|(_, info)| of_one(info)).collect()
@@ -234,51 +234,51 @@ async fn announce(
     identity: Identity,
     addr: &str,
     answers: &Answers,
-    told: &mut String,
+    last_error: &mut String,
 ) -> bool {
-    let Err(e) = tell(shared, identity, addr, answers).await else {
+    let Err(e) = send_announcement(shared, identity, addr, answers).await else {
         info!(shared.logger, "announced a new address"; "addr" => addr.to_owned());
         return true;
     };
     let reason = e.to_string();
-    if *told != reason {
+    if *last_error != reason {
         warn!(shared.logger, "could not announce the new address yet";
             "addr" => addr.to_owned(), "reason" => &reason);
-        *told = reason;
+        *last_error = reason;
     }
     false
 }
 
-async fn tell(
+async fn send_announcement(
     shared: &Arc<Shared>,
     Identity { node_id, incarnation, cluster, boot }: Identity,
     addr: &str,
     answers: &Answers,
 ) -> Result<()> {
     let change = Change::Announce { node_id, incarnation, addr: addr.to_owned() };
-    let patience = shared.config.election_timeout();
+    let timeout = shared.config.election_timeout();
     if shared.leads() {
-        shared.ask(patience, |reply| Event::Change { change, reply }).await?;
+        shared.ask(timeout, |reply| Event::Change { change, reply }).await?;
         return Ok(());
     }
     let Some(caller) = shared.caller() else { return Err(Error::ShuttingDown) };
     let cluster = cluster.map(|(id, _)| id);
     // A member that is cut off may name one that led long ago.
     let leaders: BTreeSet<&String> = answers.iter().map(|(_, info)| &info.leader_addr).collect();
-    let mut told = Err(Error::NoLeader);
+    let mut result = Err(Error::NoLeader);
     for leader in leaders.into_iter().filter(|at| !at.is_empty()) {
         let mut kind = changes::to_request(&change);
         if let Kind::Change(change) = &mut kind {
             change.boot = boot;
         }
-        told = match caller.call(leader, cluster, kind, patience).await {
+        result = match caller.call(leader, cluster, kind, timeout).await {
             Ok(Some(Answer::Done(_))) => return Ok(()),
             Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
             Ok(_) => Err(Error::unknown("the leader's answer does not fit")),
             Err(e) => Err(Error::Unreachable { addr: leader.clone(), reason: e.to_string() }),
         };
     }
-    told
+    result
 }
 
 #[cfg(test)]
@@ -374,7 +374,7 @@ mod tests {
     async fn an_address_that_a_person_records_is_not_taken_back() {
         let shared = leader();
         let keeps = shared.clone();
-        let keeps = tokio::spawn(async move { keep(&keeps, "n1:1", pace()).await });
+        let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
         assert_eq!(tells(&shared).await, None, "it is where the membership has it");
         is_recorded_at(&shared, "n1:9");
         assert_eq!(tells(&shared).await, None);
@@ -387,7 +387,7 @@ mod tests {
         // It holds more than it has applied.
         shared.status.send_modify(|s| s.commit = 7);
         let keeps = shared.clone();
-        let keeps = tokio::spawn(async move { keep(&keeps, "n1:1", pace()).await });
+        let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
         assert_eq!(tells(&shared).await, None);
         is_recorded_at(&shared, "n1:9");
         shared.status.send_modify(|s| s.applied = 7);

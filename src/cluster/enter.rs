@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::cluster::bootstrap::decide::record;
 use crate::cluster::bootstrap::{self, End};
-use crate::cluster::join::{Look, REDIALLED};
+use crate::cluster::join::{Probe, RECONNECT_INTERVAL};
 use crate::cluster::{join, restored};
 use crate::driver::lifecycle::open::{Opened, blocking};
 use crate::driver::peer_reports::Foreign;
@@ -26,24 +26,24 @@ use crate::tasks;
 use crate::types::{self, ClusterId, Membership};
 
 /// How long another cluster at a given address is left alone before it is looked for again.
-const ASK_AGAIN: Duration = Duration::from_secs(5);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How a node starts when its directory is empty.
-pub(crate) enum Entry {
+pub(crate) enum StartMode {
     /// Alone.
-    Found,
+    Lead,
     /// Through one of these.
     Join { known: Vec<String> },
     /// Whatever is right, given these.
     Start { given: Vec<String> },
 }
 
-impl Entry {
+impl StartMode {
     /// The same with other addresses.
     pub(crate) fn map(self, change: impl Fn(String) -> String) -> Self {
         let all = |addrs: Vec<String>| addrs.into_iter().map(&change).collect();
         match self {
-            Self::Found => Self::Found,
+            Self::Lead => Self::Lead,
             Self::Join { known } => Self::Join { known: all(known) },
             Self::Start { given } => Self::Start { given: all(given) },
         }
@@ -52,7 +52,7 @@ impl Entry {
     /// The addresses that the call was given.
     pub(crate) fn given(&self) -> &[String] {
         match self {
-            Self::Found => &[],
+            Self::Lead => &[],
             Self::Join { known: given } | Self::Start { given } => given,
         }
     }
@@ -64,40 +64,42 @@ pub(crate) async fn enter(
     caller: &Caller,
     opened: Opened,
     addr: &str,
-    entry: Entry,
+    mode: StartMode,
     known: Vec<String>,
 ) -> Result<Opened> {
-    let all = unique(entry.given().iter().cloned().chain(known), addr);
+    let all = unique(mode.given().iter().cloned().chain(known), addr);
     if all.is_empty() && caller.has_common_names() {
         tasks::spawn(watch_own_name(shared.clone(), caller.clone()));
     }
     if let Some((cluster, _)) = opened.identity.cluster {
-        return resume(shared, caller, opened, &entry, all, cluster).await;
+        return resume(shared, caller, opened, &mode, all, cluster).await;
     }
-    for given in entry.given() {
+    for given in mode.given() {
         check_seed(caller, given).map_err(|reason| Error::Config { field: "peers", reason })?;
     }
     check_addr(caller, addr).map_err(|reason| Error::Config { field: "advertise_addr", reason })?;
-    let interrupted = opened.interrupted_founding()?;
-    let opened = match (entry, interrupted) {
+    let interrupted = opened.interrupted_bootstrap()?;
+    let opened = match (mode, interrupted) {
         // It was agreed upon, and takes effect whatever this node does.
-        (_, Some(record)) if record.members.len() > 1 => found(opened, record).await?,
-        (Entry::Found, interrupted) => lead(shared, caller, opened, addr, all, interrupted).await?,
-        (Entry::Start { .. }, Some(record)) => {
+        (_, Some(record)) if record.members.len() > 1 => commit_record(opened, record).await?,
+        (StartMode::Lead, interrupted) => {
+            lead(shared, caller, opened, addr, all, interrupted).await?
+        }
+        (StartMode::Start { .. }, Some(record)) => {
             lead(shared, caller, opened, addr, all, Some(record)).await?
         }
-        (Entry::Start { given }, None) => {
+        (StartMode::Start { given }, None) => {
             return start(shared, caller, opened, addr, &given, all).await;
         }
-        (Entry::Join { .. }, Some(_)) => {
+        (StartMode::Join { .. }, Some(_)) => {
             return Err(refuse(
                 opened,
                 "it was about to found a cluster of its own and holds nothing yet; empty it, then \
                  join",
             ));
         }
-        (Entry::Join { .. }, None) => {
-            unbound(&opened)?;
+        (StartMode::Join { .. }, None) => {
+            check_no_agreement(&opened)?;
             return join(shared, caller, opened, addr, &all).await;
         }
     };
@@ -135,8 +137,8 @@ async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()
 
 /// Waits a moment for members of a cluster that still call this node because it is a member of theirs, and has
 /// lost its directory. Another node may have been at this address before: nobody calls this one then.
-async fn callers(shared: &Shared, caller: &Caller) -> Option<Foreign> {
-    let mut retry = Retry::every(REDIALLED / 30).within(REDIALLED);
+async fn wait_for_old_cluster(shared: &Shared, caller: &Caller) -> Option<Foreign> {
+    let mut retry = Retry::every(RECONNECT_INTERVAL / 30).within(RECONNECT_INTERVAL);
     let identity = shared.view().identity?;
     let is_member = |info: &InfoAnswer| {
         let members = info.membership.iter().flat_map(|m| &m.members);
@@ -145,7 +147,8 @@ async fn callers(shared: &Shared, caller: &Caller) -> Option<Foreign> {
     while shared.view().is_known && retry.wait().await {
         let foreign = shared.reports().callers(&shared.view()).cloned();
         if let Some(foreign) = foreign {
-            let answers = caller.infos(std::slice::from_ref(&foreign.addr), REDIALLED).await;
+            let answers =
+                caller.infos(std::slice::from_ref(&foreign.addr), RECONNECT_INTERVAL).await;
             if answers.iter().any(|(_, info)| is_member(info)) {
                 return Some(foreign);
             }
@@ -159,7 +162,7 @@ async fn resume(
     shared: &Arc<Shared>,
     caller: &Caller,
     opened: Opened,
-    entry: &Entry,
+    mode: &StartMode,
     known: Vec<String>,
     cluster: ClusterId,
 ) -> Result<Opened> {
@@ -169,13 +172,13 @@ async fn resume(
                 node lost its disk"; "reason" => reason);
         }
     }
-    if !entry.given().is_empty() {
-        let asked = unique(entry.given().iter().cloned(), &shared.view().addr);
-        tasks::spawn(warn_of_another(shared.clone(), caller.clone(), asked, cluster));
+    if !mode.given().is_empty() {
+        let asked = unique(mode.given().iter().cloned(), &shared.view().addr);
+        tasks::spawn(warn_of_other_cluster(shared.clone(), caller.clone(), asked, cluster));
     }
     if opened.membership()?.is_none() {
         let membership = join::find_membership(shared, caller, &known, cluster).await;
-        meet(shared, caller, &opened, membership);
+        announce_peers(shared, caller, &opened, membership);
     }
     restored::guard(shared, caller, known, opened.recovered.hard_state.term).await;
     Ok(opened)
@@ -190,19 +193,19 @@ async fn lead(
     known: Vec<String>,
     interrupted: Option<Membership>,
 ) -> Result<Opened> {
-    unbound(&opened)?;
-    if let Some(Foreign { addr, cluster, .. }) = callers(shared, caller).await {
+    check_no_agreement(&opened)?;
+    if let Some(Foreign { addr, cluster, .. }) = wait_for_old_cluster(shared, caller).await {
         return Err(Error::ClusterExists { addr, cluster });
     }
-    let look = join::find_cluster(caller, &known, shared.config.request_timeout).await;
-    if let Some((addr, cluster)) = look.cluster {
+    let probe = join::find_cluster(caller, &known, shared.config.request_timeout).await;
+    if let Some((addr, cluster)) = probe.cluster {
         return Err(Error::ClusterExists { addr, cluster });
     }
     if shared.config.min_members > 1 {
         return Err(bootstrap::too_few(1, shared.config.min_members));
     }
-    warn_of_unseen(shared, &look);
-    let founding = match interrupted {
+    warn_of_unseen(shared, &probe);
+    let initial = match interrupted {
         Some(record) => record,
         None => {
             let cluster = ClusterId::random()
@@ -211,12 +214,12 @@ async fn lead(
             record(cluster, shared.config.newest_protocol(), [own].into_iter())
         }
     };
-    found(opened, founding).await
+    commit_record(opened, initial).await
 }
 
 /// Whoever founds alone should know who could not be asked.
-fn warn_of_unseen(shared: &Shared, look: &Look) {
-    let Look { cluster: _, empty, silent } = look;
+fn warn_of_unseen(shared: &Shared, probe: &Probe) {
+    let Probe { cluster: _, empty, silent } = probe;
     if !silent.is_empty() {
         warn!(shared.logger, "founds a cluster of one although not every address answered: if one \
             of them belongs to a cluster, also one of another library, there are two now. Raft::start waits for them instead";
@@ -229,7 +232,7 @@ fn warn_of_unseen(shared: &Shared, look: &Look) {
     }
 }
 
-async fn found(mut opened: Opened, record: Membership) -> Result<Opened> {
+async fn commit_record(mut opened: Opened, record: Membership) -> Result<Opened> {
     blocking(move || opened.found(&record).map(|()| opened)).await
 }
 
@@ -252,7 +255,7 @@ async fn join(
     let (cluster, raft_id) = (joined.cluster_id, joined.raft_id);
     let opened = blocking(move || opened.belong(cluster, raft_id).map(|()| opened)).await?;
     // The transport can answer the others before the first snapshot has come.
-    meet(shared, caller, &opened, joined.membership);
+    announce_peers(shared, caller, &opened, joined.membership);
     Ok(opened)
 }
 
@@ -267,7 +270,7 @@ async fn start(
 ) -> Result<Opened> {
     check_alone(caller, addr, given).await?;
     if given.iter().all(|given| given == addr)
-        && let Some(foreign) = callers(shared, caller).await
+        && let Some(foreign) = wait_for_old_cluster(shared, caller).await
     {
         warn!(shared.logger, "founds no cluster of its own, because it is a member of another one that has \
             lost its data directory: it asks to join"; "called_by" => &foreign.addr, "cluster" => %foreign.cluster);
@@ -275,16 +278,16 @@ async fn start(
     }
     // DNS may know more by now.
     check_alone(caller, addr, given).await?;
-    let mut seat = shared.desk.open();
-    match bootstrap::run(shared, caller, opened, addr, given, &mut seat).await? {
-        // NB: while `seat` lives, `bootstrap::run` answers the other founding members; afterwards the node
-        // does. So the node must know the cluster before `seat` is dropped.
-        End::Founded(opened) => {
+    let mut requests = shared.bootstrap.open();
+    match bootstrap::run(shared, caller, opened, addr, given, &mut requests).await? {
+        // NB: while `requests` lives, `bootstrap::run` answers the other founding members; afterwards the node
+        // does. So the node must know the cluster before `requests` is dropped.
+        End::Bootstrapped(opened) => {
             shared.know(opened.identity, opened.membership()?);
             Ok(opened)
         }
         End::Join(opened, through) => {
-            drop(seat);
+            drop(requests);
             let known = unique(through.into_iter().chain(known), addr);
             join(shared, caller, opened, addr, &known).await
         }
@@ -292,7 +295,7 @@ async fn start(
 }
 
 /// A directory that has agreed to found with others may be a member of their cluster already.
-fn unbound(opened: &Opened) -> Result<()> {
+fn check_no_agreement(opened: &Opened) -> Result<()> {
     let Some(agreed) = opened.agreed()? else { return Ok(()) };
     let others = agreed.members.iter().filter(|m| m.incarnation != opened.identity.incarnation);
     let others: Vec<&str> = others.map(|m| m.addr.as_str()).collect();
@@ -309,7 +312,12 @@ fn refuse(opened: Opened, reason: &str) -> Error {
 }
 
 /// Makes the others known, so that the transport can answer them before the first snapshot.
-pub(crate) fn meet(shared: &Arc<Shared>, caller: &Caller, opened: &Opened, membership: Membership) {
+pub(crate) fn announce_peers(
+    shared: &Arc<Shared>,
+    caller: &Caller,
+    opened: &Opened,
+    membership: Membership,
+) {
     shared.know(opened.identity, Some(membership));
     caller.set_peers(shared.clone());
 }
@@ -317,20 +325,25 @@ pub(crate) fn meet(shared: &Arc<Shared>, caller: &Caller, opened: &Opened, membe
 /// While this node is the only member, looks whether its own address also leads to another cluster. If DNS was
 /// late at the first start, several nodes may have founded under one name.
 async fn watch_own_name(shared: Arc<Shared>, caller: Caller) {
-    while timeout(ASK_AGAIN, shared.reached(Phase::Stopping)).await.is_err() {
+    while timeout(RECHECK_INTERVAL, shared.reached(Phase::Stopping)).await.is_err() {
         let view = shared.view();
         let Some(membership) = &view.membership else { continue };
         if membership.members.len() > 1 {
             return;
         }
         let others = unique(caller.places([view.addr.clone()]).await.into_iter(), &view.addr);
-        warn_of_another(shared.clone(), caller.clone(), others, membership.cluster_id).await;
+        warn_of_other_cluster(shared.clone(), caller.clone(), others, membership.cluster_id).await;
     }
 }
 
 /// Says so when a node with data was told to join another cluster than its own: it resumes its
 /// own, which may be one that was founded by mistake.
-async fn warn_of_another(shared: Arc<Shared>, caller: Caller, addrs: Vec<String>, own: ClusterId) {
+async fn warn_of_other_cluster(
+    shared: Arc<Shared>,
+    caller: Caller,
+    addrs: Vec<String>,
+    own: ClusterId,
+) {
     let mut known = None;
     loop {
         let found = tokio::select! {
@@ -350,7 +363,7 @@ async fn warn_of_another(shared: Arc<Shared>, caller: Caller, addrs: Vec<String>
             ));
         }
         // Until somebody has put it right.
-        sleep(ASK_AGAIN).await;
+        sleep(RECHECK_INTERVAL).await;
     }
 }
 

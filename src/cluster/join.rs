@@ -32,7 +32,7 @@ pub(super) use advice::CHECK_PEER;
 /// Hints that are followed before the list of known addresses is tried again.
 const MAX_HOPS: usize = 8;
 /// How long an answer is waited for before another node is asked to let this one in as well.
-const PATIENCE: Duration = Duration::from_millis(250);
+const NEXT_ADDR_DELAY: Duration = Duration::from_millis(250);
 /// How long a connection to a closed port may take to fail. Windows repeats the attempt for about two
 /// seconds, even on loopback.
 const REFUSAL_DELAY: Duration = Duration::from_millis(if cfg!(windows) { 2200 } else { 0 });
@@ -41,10 +41,11 @@ const REFUSAL_DELAY: Duration = Duration::from_millis(if cfg!(windows) { 2200 } 
 pub(crate) const INFO_TIMEOUT: Duration = Duration::from_secs(2).saturating_add(REFUSAL_DELAY);
 /// The longest time between two attempts of a member to reconnect to a peer: its backoff, and the
 /// attempt that fails.
-pub(super) const REDIALLED: Duration = Duration::from_millis(1500).saturating_add(REFUSAL_DELAY);
+pub(super) const RECONNECT_INTERVAL: Duration =
+    Duration::from_millis(1500).saturating_add(REFUSAL_DELAY);
 
 /// Shortest election timeouts after which a refusal of a cluster is final.
-const SETTLED: u32 = 4;
+const FINAL_REFUSAL: u32 = 4;
 
 /// What a cluster gave to a new member.
 #[derive(Debug)]
@@ -56,7 +57,7 @@ pub(crate) struct Joined {
 
 /// What addresses answered that were asked for a cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Look {
+pub(crate) struct Probe {
     /// The first that belongs to one, and to which.
     pub(crate) cluster: Option<(String, ClusterId)>,
     /// Those that answered, and belong to none yet.
@@ -66,17 +67,17 @@ pub(crate) struct Look {
 }
 
 /// Whether a cluster exists behind any of these addresses.
-pub(crate) async fn find_cluster(caller: &Caller, addrs: &[String], timeout: Duration) -> Look {
+pub(crate) async fn find_cluster(caller: &Caller, addrs: &[String], timeout: Duration) -> Probe {
     let answers = caller.infos(addrs, timeout.min(INFO_TIMEOUT)).await;
     let silent = addrs.iter().filter(|addr| !answers.iter().any(|(a, _)| is_behind(a, addr)));
-    let mut look = Look { silent: silent.cloned().collect(), ..Look::default() };
+    let mut probe = Probe { silent: silent.cloned().collect(), ..Probe::default() };
     for (addr, info) in answers {
         match ClusterId::from_slice(&info.cluster_id) {
-            Some(cluster) => look.cluster = look.cluster.or(Some((addr, cluster))),
-            None => look.empty.push(addr),
+            Some(cluster) => probe.cluster = probe.cluster.or(Some((addr, cluster))),
+            None => probe.empty.push(addr),
         }
     }
-    look
+    probe
 }
 
 /// Whether a place is the address, or one of the machines behind it.
@@ -126,23 +127,24 @@ pub(crate) async fn find_membership(
 ) -> Membership {
     let mut retry = Retry::with_backoff();
     loop {
-        let told = |info: &pb::InfoAnswer| {
+        let membership_in = |info: &pb::InfoAnswer| {
             let membership = Membership::from_pb(info.membership.clone()?).ok();
             membership.filter(|m| m.cluster_id == cluster)
         };
-        let answers = caller.infos_until(addrs, INFO_TIMEOUT, |info| told(info).is_some()).await;
-        if let Some(membership) = answers.iter().find_map(|(_, info)| told(info)) {
+        let answers =
+            caller.infos_until(addrs, INFO_TIMEOUT, |info| membership_in(info).is_some()).await;
+        if let Some(membership) = answers.iter().find_map(|(_, info)| membership_in(info)) {
             shared.say_waiting("");
             return membership;
         }
-        let words = format!(
+        let reason = format!(
             "this directory has joined cluster {cluster} and holds nothing of it yet; no member of \
              that cluster answers at {}. Give the address of one that runs",
             addrs.join(", ")
         );
-        if shared.status.borrow().waiting != words {
-            warn!(shared.logger, "cannot go on yet"; "reason" => &words);
-            shared.say_waiting(&words);
+        if shared.status.borrow().waiting != reason {
+            warn!(shared.logger, "cannot go on yet"; "reason" => &reason);
+            shared.say_waiting(&reason);
         }
         retry.wait().await;
     }
@@ -162,7 +164,7 @@ enum Attempt {
 type Request = (Option<ClusterId>, Kind);
 
 /// What came of asking one address, and the leaders that it named: which one was asked last.
-type Told = (String, String, Result<Attempt>);
+type Finished = (String, String, Result<Attempt>);
 
 /// Asks these addresses, and the leaders that they name, until one lets this node in. One that does
 /// not answer soon is waited for while the next is asked: asking twice does no harm. If the identity names a
@@ -188,21 +190,21 @@ pub(crate) async fn join(
         program: shared.config.program_version,
     });
     let request = (identity.cluster.map(|(cluster, _)| cluster), request);
-    let mut judge = Judge { shared, refused_since: None, reasons: LiteMap::new() };
+    let mut attempts = Attempts { shared, refused_since: None, reasons: LiteMap::new() };
     let mut retry = Retry::with_backoff();
     let mut asked = FuturesUnordered::new();
     let mut silent: BTreeSet<String> = BTreeSet::new();
     loop {
         let places = caller.places(known.iter().cloned()).await;
-        judge.reasons.retain(|first, _| places.contains(first));
+        attempts.reasons.retain(|first, _| places.contains(first));
         for first in places {
             if !silent.insert(first.clone()) {
                 continue;
             }
             asked.push(follow(shared, caller, first, request.clone()));
-            if let Ok(Some(told)) = timeout(PATIENCE, asked.next()).await {
-                silent.remove(&told.0);
-                if let Some(joined) = judge.hear(told)? {
+            if let Ok(Some(finished)) = timeout(NEXT_ADDR_DELAY, asked.next()).await {
+                silent.remove(&finished.0);
+                if let Some(joined) = attempts.record(finished)? {
                     return Ok(joined);
                 }
             }
@@ -211,9 +213,9 @@ pub(crate) async fn join(
         loop {
             tokio::select! {
                 _ = &mut pause => break,
-                Some(told) = asked.next() => {
-                    silent.remove(&told.0);
-                    if let Some(joined) = judge.hear(told)? {
+                Some(finished) = asked.next() => {
+                    silent.remove(&finished.0);
+                    if let Some(joined) = attempts.record(finished)? {
                         return Ok(joined);
                     }
                 }
@@ -223,7 +225,7 @@ pub(crate) async fn join(
 }
 
 /// Asks one address, and whom it names as the leader.
-async fn follow(shared: &Shared, caller: &Caller, first: String, request: Request) -> Told {
+async fn follow(shared: &Shared, caller: &Caller, first: String, request: Request) -> Finished {
     let mut target = first.clone();
     for _ in 0..MAX_HOPS {
         match attempt(shared, caller, &target, request.clone()).await {
@@ -241,7 +243,7 @@ async fn follow(shared: &Shared, caller: &Caller, first: String, request: Reques
 }
 
 /// What this node makes of the answers.
-struct Judge<'a> {
+struct Attempts<'a> {
     shared: &'a Arc<Shared>,
     /// Since when the cluster does not want it.
     refused_since: Option<Instant>,
@@ -250,8 +252,8 @@ struct Judge<'a> {
     reasons: LiteMap<String, (bool, String)>,
 }
 
-impl Judge<'_> {
-    fn hear(&mut self, (first, target, answer): Told) -> Result<Option<Joined>> {
+impl Attempts<'_> {
+    fn record(&mut self, (first, target, answer): Finished) -> Result<Option<Joined>> {
         let shared = self.shared;
         let no_leader = matches!(answer, Ok(Attempt::NoLeader(_)));
         let reason = match answer {
@@ -266,7 +268,7 @@ impl Judge<'_> {
             Ok(Attempt::Later(reason) | Attempt::NoLeader(reason)) => reason,
             Err(e @ Error::Membership(_)) => {
                 let since = *self.refused_since.get_or_insert_with(Instant::now);
-                if since.elapsed() >= shared.config.election_timeout() * SETTLED {
+                if since.elapsed() >= shared.config.election_timeout() * FINAL_REFUSAL {
                     return Err(e);
                 }
                 e.to_string()

@@ -35,8 +35,8 @@ pub(crate) async fn leave(shared: &Arc<Shared>, timeout: Duration) -> Result<()>
         }
         return Err(e);
     }
-    let patience = deadline.max(Instant::now() + shared.config.election_timeout() * 4);
-    if timeout_at(patience, linger(shared)).await.is_err() {
+    let until = deadline.max(Instant::now() + shared.config.election_timeout() * 4);
+    if timeout_at(until, linger(shared)).await.is_err() {
         return Err(Error::unknown(
             "this node was removed, but a majority of the voters has not learned of it yet; it \
              stays until they have",
@@ -136,7 +136,7 @@ async fn step(
 
 /// Whether any other member says that this node was removed.
 async fn is_removed_elsewhere(shared: &Arc<Shared>) -> bool {
-    knowing(shared).await.members > 0
+    awareness(shared).await.members > 0
 }
 
 /// Stays until all others know, or, when some cannot be reached for two election timeouts, until a
@@ -144,18 +144,18 @@ async fn is_removed_elsewhere(shared: &Arc<Shared>) -> bool {
 /// before may need this node's (two voters, one of them removed: the other alone could never find
 /// out).
 async fn linger(shared: &Arc<Shared>) {
-    let patience = Instant::now() + shared.config.election_timeout() * 2;
+    let until = Instant::now() + shared.config.election_timeout() * 2;
     let mut told = false;
     while shared.phase() < Phase::Stopping {
-        let knowing = knowing(shared).await;
-        let late = Instant::now() >= patience;
-        if knowing.is_enough(late) {
+        let awareness = awareness(shared).await;
+        let late = Instant::now() >= until;
+        if awareness.is_enough(late) {
             return;
         }
         if late && !told {
             told = true;
             info!(shared.logger, "this node was removed, and stays until a majority knows";
-                "members_that_know" => knowing.members, "of" => knowing.of_members);
+                "members_that_know" => awareness.members, "of" => awareness.of_members);
         }
         let pause = shared.config.heartbeat;
         sleep(if late { shared.config.election_timeout() } else { pause }).await;
@@ -164,7 +164,7 @@ async fn linger(shared: &Arc<Shared>) {
 
 /// Who among the others knows that this node was removed.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Knowing {
+pub(crate) struct Awareness {
     members: usize,
     of_members: usize,
     /// Of both halves of a joint configuration, or of one twice: how many know, of how many.
@@ -225,23 +225,23 @@ impl Inquiry {
         is_free.then(|| self.newest.members.iter().map(|m| &m.addr))
     }
 
-    pub(crate) fn end(&self) -> Knowing {
-        Knowing::of(&self.newest, self.me, &self.informed)
+    pub(crate) fn end(&self) -> Awareness {
+        Awareness::of(&self.newest, self.me, &self.informed)
     }
 }
 
-async fn knowing(shared: &Arc<Shared>) -> Knowing {
+async fn awareness(shared: &Arc<Shared>) -> Awareness {
     let view = shared.view();
     let (Some(caller), Some((_, me)), Some(membership)) =
         (shared.caller(), view.cluster(), view.membership.clone())
     else {
-        return Knowing::default();
+        return Awareness::default();
     };
     let inquiry = Inquiry::new(me, membership, view.addresses.clone());
     inquiry.run(&caller, &[], shared.config.election_timeout()).await.end()
 }
 
-impl Knowing {
+impl Awareness {
     /// Whether the removed node may end: all know, or, `late`, a majority of the voters.
     pub(crate) fn is_enough(self, late: bool) -> bool {
         let all = self.members == self.of_members;
@@ -322,16 +322,16 @@ mod tests {
 
     #[test]
     fn a_removed_node_stays_until_a_majority_knows() {
-        let knowing = |members, voters, of_voters| Knowing {
+        let awareness = |members, voters, of_voters| Awareness {
             members,
             of_members: of_voters + 1,
             voters: [(voters, of_voters); 2],
         };
-        assert!(knowing(4, 3, 3).is_enough(false), "all know");
-        assert!(!knowing(3, 3, 3).is_enough(false), "a learner may still hear of it from here");
-        assert!(knowing(2, 2, 3).is_enough(true));
-        assert!(!knowing(2, 1, 3).is_enough(true), "two voters without it are no majority");
-        assert!(!knowing(0, 0, 1).is_enough(true), "the last voter needs this one's vote");
+        assert!(awareness(4, 3, 3).is_enough(false), "all know");
+        assert!(!awareness(3, 3, 3).is_enough(false), "a learner may still hear of it from here");
+        assert!(awareness(2, 2, 3).is_enough(true));
+        assert!(!awareness(2, 1, 3).is_enough(true), "two voters without it are no majority");
+        assert!(!awareness(0, 0, 1).is_enough(true), "the last voter needs this one's vote");
     }
 
     #[test]
@@ -358,14 +358,14 @@ mod tests {
         let shared = member_of_two();
         let membership = shared.view().membership.clone().unwrap();
         let none = BTreeSet::new();
-        assert!(!Knowing::of(&membership, 1, &none).is_enough(true), "node 2 may need its vote");
+        assert!(!Awareness::of(&membership, 1, &none).is_enough(true), "node 2 may need its vote");
         let told = BTreeSet::from([2]);
-        assert!(Knowing::of(&membership, 1, &told).is_enough(false));
+        assert!(Awareness::of(&membership, 1, &told).is_enough(false));
         // A member that left since is not waited for.
         let mut newer = membership;
         newer.members.retain(|m| m.node_id == 2);
         newer.conf_state.voters = vec![2];
-        assert!(Knowing::of(&newer, 1, &told).is_enough(false));
+        assert!(Awareness::of(&newer, 1, &told).is_enough(false));
     }
 
     #[test]
@@ -379,7 +379,7 @@ mod tests {
         joint.conf_state.voters_outgoing = vec![3, 4];
         let knows = |told: &[u64]| {
             let told = told.iter().copied().collect();
-            Knowing::of(&joint, 1, &told).is_enough(true)
+            Awareness::of(&joint, 1, &told).is_enough(true)
         };
         assert!(!knows(&[3, 4]), "node 2 alone is a majority of those to come");
         assert!(!knows(&[2, 3]));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use slog::info;
 
-use crate::cluster::enter::{Entry, enter, meet, unique};
+use crate::cluster::enter::{StartMode, announce_peers, enter, unique};
 use crate::cluster::join;
 use crate::cluster::leave::Inquiry;
 use crate::driver::lifecycle::open::{Opened, blocking, random_failed};
@@ -27,13 +27,13 @@ pub(crate) async fn enter_again(
     shared: &Arc<Shared>,
     caller: &Caller,
     opened: Opened,
-    entry: Entry,
+    mode: StartMode,
     known: Vec<String>,
     reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
 ) -> Result<Opened> {
     let view = shared.view();
     if let Some((cluster, me)) = opened.identity.cluster {
-        let seeds = unique(entry.given().iter().chain(&known).cloned(), &view.addr);
+        let seeds = unique(mode.given().iter().chain(&known).cloned(), &view.addr);
         let newest = match view.membership.clone() {
             Some(membership) => membership,
             None => join::find_membership(shared, caller, &seeds, cluster).await,
@@ -46,7 +46,7 @@ pub(crate) async fn enter_again(
         }
     }
     shared.update_view(|view| view.may_rejoin = false);
-    enter(shared, caller, opened, &view.addr, entry, known).await
+    enter(shared, caller, opened, &view.addr, mode, known).await
 }
 
 /// Joins the cluster of the directory through one of these addresses, and hands the directory to the new member.
@@ -57,16 +57,16 @@ async fn rejoin(
     through: &[String],
     reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
 ) -> Result<Opened> {
-    let words = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
-    info!(shared.logger, "{}", words);
-    shared.say_waiting(words);
+    let reason = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
+    info!(shared.logger, "{}", reason);
+    shared.say_waiting(reason);
     let (old, addr) = (opened.identity, shared.view().addr.clone());
     let incarnation = Incarnation::random().map_err(random_failed)?;
     let mut new = Identity { incarnation, boot: 0, ..old };
     let joined = join::join(shared, caller, &new, &addr, through).await?;
     new.cluster = Some((joined.cluster_id, joined.raft_id));
     let opened = blocking(move || reopen(opened, new)).await?;
-    meet(shared, caller, &opened, joined.membership);
+    announce_peers(shared, caller, &opened, joined.membership);
     shared.update_view(|view| view.may_rejoin = false);
     Ok(opened)
 }

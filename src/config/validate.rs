@@ -13,9 +13,9 @@ const LONGEST_TICK: Duration = Duration::from_secs(3600);
 pub(crate) const LONGEST_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// No machine has so many connections open, and a semaphore has a bound, too.
-const MOST_CONNECTIONS: usize = 1 << 20;
+const MAX_CONNECTIONS: usize = 1 << 20;
 /// The largest command that a configuration allows.
-const LARGEST_ENTRY: u64 = 1024 * MIB;
+const MAX_ENTRY: u64 = 1024 * MIB;
 
 impl Config {
     /// Checks every field against the others. `Raft::new` calls it.
@@ -24,7 +24,7 @@ impl Config {
     /// [`Error::Config`] with the field and what would be right.
     pub fn validate(&self) -> Result<()> {
         self.check_timers()?;
-        self.check_founding()?;
+        self.check_bootstrap()?;
         self.check_counts()?;
         self.check_sizes()
     }
@@ -54,7 +54,7 @@ impl Config {
         )
     }
 
-    fn check_founding(&self) -> Result<()> {
+    fn check_bootstrap(&self) -> Result<()> {
         check(
             self.bootstrap_expect != Some(0),
             "bootstrap_expect",
@@ -78,7 +78,7 @@ impl Config {
             "must be at least 1; leave it out to use the newest version that all members speak",
         )?;
         check(
-            (1..=MOST_CONNECTIONS).contains(&self.max_connections),
+            (1..=MAX_CONNECTIONS).contains(&self.max_connections),
             "max_connections",
             "must be between 1 and 1048576",
         )
@@ -86,7 +86,7 @@ impl Config {
 
     fn check_sizes(&self) -> Result<()> {
         check(
-            (1..=LARGEST_ENTRY).contains(&self.max_entry_size),
+            (1..=MAX_ENTRY).contains(&self.max_entry_size),
             "max_entry_size",
             "must be between 1 byte and 1 GiB",
         )?;
@@ -113,7 +113,7 @@ impl Config {
         )?;
         let needed = self.needed_message_size();
         check(
-            self.grpc_message_size <= 2 * LARGEST_ENTRY,
+            self.grpc_message_size <= 2 * MAX_ENTRY,
             "grpc_message_size",
             "must be at most 2 GiB",
         )?;

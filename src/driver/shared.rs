@@ -18,7 +18,7 @@ use super::addresses::boot_counters::BootCounters;
 use super::addresses::known::KnownAddresses;
 use super::fatal::FatalSink;
 use super::inbox::Inbox;
-use super::lifecycle::desk::Desk;
+use super::lifecycle::bootstrap_inbox::BootstrapInbox;
 use super::metrics::Metrics;
 use super::peer_reports::{Foreign, PeerReports};
 use super::reachability::outcomes::Outcomes;
@@ -125,7 +125,7 @@ pub(crate) struct Shared {
     pub(crate) keeper: Keeper,
     pub(crate) status: watch::Sender<Status>,
     /// Where peers ask while this node founds together with others.
-    pub(crate) desk: Desk,
+    pub(crate) bootstrap: BootstrapInbox,
     phase: watch::Sender<Phase>,
     /// See [`Status::elsewhere`].
     elsewhere: Mutex<String>,
@@ -163,7 +163,7 @@ impl Shared {
             feed: Arc::default(),
             keeper: Keeper::Library(Arc::new(true.into())),
             status: watch::Sender::new(before(NOT_STARTED)),
-            desk: Desk::default(),
+            bootstrap: BootstrapInbox::default(),
             phase: watch::Sender::new(Phase::Idle),
             elsewhere: Mutex::default(),
             tls: Mutex::default(),

@@ -62,8 +62,8 @@ impl Members<'_> {
         let status = self.mailbox.status().await?;
         let with_versions = |member: Member| {
             let incarnation = member.incarnation.to_string();
-            let told = status.members.iter().find(|m| m.incarnation == incarnation);
-            (member, Versions { used: status.protocol, allowed: told.and_then(|m| m.protocol) })
+            let reported = status.members.iter().find(|m| m.incarnation == incarnation);
+            (member, Versions { used: status.protocol, allowed: reported.and_then(|m| m.protocol) })
         };
         Ok(members.into_iter().map(with_versions).collect())
     }

@@ -32,7 +32,7 @@ impl Mailbox {
             for waiter in self.post_in_order(rest) {
                 let left = deadline.saturating_duration_since(Time::now());
                 let outcome = match waiter {
-                    Ok(waiter) => self.settle(waiter, left).await.map(|a| a.data),
+                    Ok(waiter) => self.await_proposal(waiter, left).await.map(|a| a.data),
                     Err(e) => Err(e),
                 };
                 in_doubt |= outcome.as_ref().is_err_and(Error::outcome_unknown);

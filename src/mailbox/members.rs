@@ -40,7 +40,7 @@ impl Mailbox {
     /// `Membership` when the node votes, or is a member at another address; else why it is not
     /// known to have happened.
     pub async fn add_learner(&self, node_id: NodeId, addr: impl Into<String>) -> Result<()> {
-        self.make(Change::AddLearner { node_id, addr: addr.into() }).await
+        self.change(Change::AddLearner { node_id, addr: addr.into() }).await
     }
 
     /// Adds a voter: as a learner at first, which is promoted once its data directory has joined
@@ -64,10 +64,10 @@ impl Mailbox {
         &self,
         node_id: NodeId,
         addr: impl Into<String>,
-        told: impl FnMut(Progress) + Send,
+        on_progress: impl FnMut(Progress) + Send,
     ) -> Result<()> {
         let change = Change::AddVoter { node_id, addr: addr.into(), added: false };
-        self.complete(change, node_id, told).await
+        self.complete(change, node_id, on_progress).await
     }
 
     /// Makes a learner a voter that has caught up with the log.
@@ -76,7 +76,7 @@ impl Mailbox {
     /// `Membership` when it is no member, has not joined, has not caught up, or when a majority of
     /// the voters would not be reachable.
     pub async fn promote(&self, node_id: NodeId) -> Result<()> {
-        self.make(Change::Promote { node_id }).await
+        self.change(Change::Promote { node_id }).await
     }
 
     /// Makes a voter a learner, which is not promoted by itself. A leader hands over first.
@@ -85,7 +85,7 @@ impl Mailbox {
     /// `Membership` when it is no member or the last voter, or when a majority of the voters that
     /// are left is not reachable.
     pub async fn demote(&self, node_id: NodeId) -> Result<()> {
-        self.make(Change::Demote { node_id }).await
+        self.change(Change::Demote { node_id }).await
     }
 
     /// Removes a member, by node id; the node's own id means [`Mailbox::leave`]. A leader hands
@@ -100,7 +100,7 @@ impl Mailbox {
         if self.shared.view().identity.is_some_and(|i| i.node_id == node_id) {
             return self.leave().await;
         }
-        self.make(Change::Remove { node_id }).await
+        self.change(Change::Remove { node_id }).await
     }
 
     /// Puts one member into another's place, at once: `old` goes, and `new` votes if `old` did.
@@ -125,7 +125,8 @@ impl Mailbox {
     /// `Membership` when one is unknown or has not caught up, no voter is named, or a majority of
     /// the voters would not be reachable.
     pub async fn change_membership(&self, voters: &[NodeId], learners: &[NodeId]) -> Result<()> {
-        self.make(Change::SetMembers { voters: voters.to_vec(), learners: learners.to_vec() }).await
+        self.change(Change::SetMembers { voters: voters.to_vec(), learners: learners.to_vec() })
+            .await
     }
 
     /// Sets the [weight](Member::leader_weight) of a member, which is a line of its metadata. The other lines stay,
@@ -165,7 +166,7 @@ impl Mailbox {
         addr: Option<String>,
         metadata: Option<Bytes>,
     ) -> Result<()> {
-        self.make(Change::UpdateMember { node_id, addr, metadata }).await
+        self.change(Change::UpdateMember { node_id, addr, metadata }).await
     }
 
     /// Removes this node from the cluster and ends it: `start`, `lead` or `join` returns `Ok` then. Its data
@@ -185,23 +186,28 @@ impl Mailbox {
     }
 
     /// A change that is done or refused.
-    async fn make(&self, change: Change) -> Result<()> {
+    async fn change(&self, change: Change) -> Result<()> {
         changes::check(&change)?;
         let change = self.shared.spell(change)?;
         let retry = self.retry();
         match self.ask_change(change.clone(), self.timeout).await {
-            Err(e) if e.outcome_unknown() => self.look_for(&change, retry, e).await,
+            Err(e) if e.outcome_unknown() => self.poll_until_in_effect(&change, retry, e).await,
             answer => answer.map(|_| ()),
         }
     }
 
     /// The answer was lost, as that of a leader which ends because the change removes it: looks
     /// whether the change is in force.
-    async fn look_for(&self, change: &Change, mut retry: Retry, lost: Error) -> Result<()> {
+    async fn poll_until_in_effect(
+        &self,
+        change: &Change,
+        mut retry: Retry,
+        lost: Error,
+    ) -> Result<()> {
         while self.shared.phase() < Phase::Stopping {
             let there = self.with_timeout(retry.remaining()).read_index().await.is_ok();
             let view = self.shared.view();
-            if there && view.membership.as_ref().is_some_and(|m| is_in_force(change, m)) {
+            if there && view.membership.as_ref().is_some_and(|m| is_in_effect(change, m)) {
                 return Ok(());
             }
             if !retry.wait().await {
@@ -211,10 +217,11 @@ impl Mailbox {
         // A node that was removed stays until a majority knows of it; what it has applied up to its
         // own removal is in force then.
         let view = self.shared.view();
-        let told = view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
-            self.shared.was_removed() && m.was_removed(me) && is_in_force(change, m)
-        });
-        if told { Ok(()) } else { Err(lost) }
+        let is_confirmed =
+            view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
+                self.shared.was_removed() && m.was_removed(me) && is_in_effect(change, m)
+            });
+        if is_confirmed { Ok(()) } else { Err(lost) }
     }
 
     fn retry(&self) -> Retry {
@@ -227,7 +234,7 @@ impl Mailbox {
         &self,
         mut change: Change,
         node: NodeId,
-        mut told: impl FnMut(Progress) + Send,
+        mut on_progress: impl FnMut(Progress) + Send,
     ) -> Result<()> {
         changes::check(&change)?;
         change = self.shared.spell(change)?;
@@ -239,12 +246,12 @@ impl Mailbox {
         loop {
             match self.ask_change(change.clone(), retry.remaining()).await {
                 Ok(Changed { progress: Progress::Done, .. }) => {
-                    told(Progress::Done);
+                    on_progress(Progress::Done);
                     return Ok(());
                 }
                 Ok(Changed { progress, .. }) => {
                     if known != Some(progress) {
-                        told(progress);
+                        on_progress(progress);
                     }
                     (known, last) = (Some(progress), None);
                     if let Change::AddVoter { added, .. } = &mut change {
@@ -254,7 +261,7 @@ impl Mailbox {
                 // Who waits for a vote goes on waiting, and does not add it once more.
                 Err(e) if e.outcome_unknown() => {
                     let Change::AddVoter { added, .. } = &mut change else {
-                        return self.look_for(&change, retry, e).await;
+                        return self.poll_until_in_effect(&change, retry, e).await;
                     };
                     *added = true;
                     lost = Some(e);
@@ -286,7 +293,7 @@ fn refused(node: NodeId, error: Error, change: &Change, lost: bool) -> Error {
 }
 
 /// Whether what was asked for holds, and not only half of it.
-fn is_in_force(change: &Change, m: &Membership) -> bool {
+fn is_in_effect(change: &Change, m: &Membership) -> bool {
     if m.is_joint() {
         return false;
     }

@@ -96,13 +96,13 @@ pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
     if store.applied().is_some() || !start.is_first {
         return Ok(());
     }
-    begin_anew(store, start).await
+    reset_to_initial_state(store, start).await
 }
 
-async fn begin_anew<S: Store>(store: &mut S, start: Start) -> Result<()> {
+async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result<()> {
     let Start { snapshots, logger, is_new, .. } = start;
     if let Some(membership) = is_new {
-        let Some(capture) = view(store).await? else { return Ok(()) };
+        let Some(capture) = capture(store).await? else { return Ok(()) };
         let write = move || write_snapshot(&snapshots, FOUNDING, membership, capture, |_| Ok(()));
         if let Err(error) = blocking(write).await {
             debug!(logger, "the founding has no snapshot"; "error" => %error);
@@ -110,19 +110,19 @@ async fn begin_anew<S: Store>(store: &mut S, start: Start) -> Result<()> {
         return Ok(());
     }
     let read = move || {
-        let mut scale = Scale::default();
+        let mut hashing = Hashing::default();
         // Its last piece comes only if the checksum is right.
-        io::copy(&mut snapshots.open_snapshot(FOUNDING)?.into_body(), &mut scale)?;
-        Ok((snapshots.open_snapshot(FOUNDING)?, scale.weight()))
+        io::copy(&mut snapshots.open_snapshot(FOUNDING)?.into_body(), &mut hashing)?;
+        Ok((snapshots.open_snapshot(FOUNDING)?, hashing.fingerprint()))
     };
-    let Some(now) = weigh(store).await? else { return Ok(()) };
+    let Some(now) = fingerprint_of(store).await? else { return Ok(()) };
     let Ok((reader, first)) = blocking(read).await else { return Ok(()) };
     if first == now {
         return Ok(());
     }
     if let Err(error) = restore(store, reader).await {
         // Nothing was touched: it is another program, whose Store is as it begins.
-        if weigh(store).await? == Some(now) {
+        if fingerprint_of(store).await? == Some(now) {
             warn!(logger, "the Store cannot read what its snapshot was at the founding, as after a change of \
                 its format: the log is applied to what it holds now. If it keeps its state on disk, implement \
                 Store::applied: otherwise commands are applied twice"; "error" => %error);
@@ -131,7 +131,7 @@ async fn begin_anew<S: Store>(store: &mut S, start: Start) -> Result<()> {
         return Err(error);
     }
     // A Store whose snapshots of one state differ has not shown that it kept anything.
-    if weigh(store).await? == Some(first) {
+    if fingerprint_of(store).await? == Some(first) {
         warn!(
             logger,
             "the Store holds a state of an earlier run, but its Store::applied says None: \
@@ -143,7 +143,7 @@ async fn begin_anew<S: Store>(store: &mut S, start: Start) -> Result<()> {
 }
 
 /// None where the Store gives none: it is asked again, and told of, when one is due.
-async fn view<S: Store>(store: &S) -> Result<Option<Capture>> {
+async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
     let call = AssertUnwindSafe(async { store.capture().await }).catch_unwind();
     match call.await {
         Ok(Ok(capture)) => Ok(Some(capture)),
@@ -157,35 +157,35 @@ async fn view<S: Store>(store: &S) -> Result<Option<Capture>> {
 
 /// Tells states apart without holding them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Weight {
+struct Fingerprint {
     size: u64,
     hash: u64,
 }
 
-async fn weigh<S: Store>(store: &S) -> Result<Option<Weight>> {
-    let Some(capture) = view(store).await? else { return Ok(None) };
-    let weighed = blocking(move || {
-        let mut scale = Scale::default();
-        capture.write_to(&mut scale)?;
-        Ok(scale.weight())
+async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<Fingerprint>> {
+    let Some(capture) = capture(store).await? else { return Ok(None) };
+    let hashed = blocking(move || {
+        let mut hashing = Hashing::default();
+        capture.write_to(&mut hashing)?;
+        Ok(hashing.fingerprint())
     });
-    Ok(weighed.await.ok())
+    Ok(hashed.await.ok())
 }
 
 /// NB: no CRC-32, which is the same for all states of a Store that ends its snapshots with one.
 #[derive(Default)]
-struct Scale {
+struct Hashing {
     size: u64,
     hasher: DefaultHasher,
 }
 
-impl Scale {
-    fn weight(&self) -> Weight {
-        Weight { size: self.size, hash: self.hasher.finish() }
+impl Hashing {
+    fn fingerprint(&self) -> Fingerprint {
+        Fingerprint { size: self.size, hash: self.hasher.finish() }
     }
 }
 
-impl Write for Scale {
+impl Write for Hashing {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.hasher.write(bytes);
         self.size += bytes.len() as u64;

@@ -171,14 +171,14 @@ fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) 
                 && member.is_some()
                 && !recovery_point::is_replaceable(remedy) =>
         {
-            nameless(dir, node_id)
+            lost_identity(dir, node_id)
         }
         other => other,
     }
 }
 
 /// The identity is lost, of a node that the others cannot do without.
-fn nameless(dir: &Path, node_id: NodeId) -> StorageError {
+fn lost_identity(dir: &Path, node_id: NodeId) -> StorageError {
     StorageError::Foreign {
         path: dir.join("identity"),
         reason: format!(

@@ -34,7 +34,7 @@ const LOOKUP: Duration = Duration::from_secs(2);
 const SNAPSHOTS: &str = SnapshotDir::NAME;
 
 /// The address as the transport spells it; as it is, where that makes no sense.
-pub(super) fn spelled(transport: &dyn Transport, addr: String) -> String {
+pub(super) fn canonical(transport: &dyn Transport, addr: String) -> String {
     transport.check_addr(&addr).unwrap_or(addr)
 }
 
@@ -63,7 +63,7 @@ pub(super) async fn own_addr(
             reason: format!("{addr} cannot be reached by peers; name one of this machine's"),
         });
     }
-    Ok(spelled(transport, addr))
+    Ok(canonical(transport, addr))
 }
 
 /// The name among these addresses that leads to where this node listens, and to no other machine: the others
@@ -142,7 +142,7 @@ pub(super) fn open(
     if let Some((cluster, _)) = opened.identity.cluster.filter(|_| membership.is_none())
         && !given.others
     {
-        return Err(unmet(dir, cluster));
+        return Err(no_known_member(dir, cluster));
     }
     offline::check_addresses(&*vfs, &dir)?;
     if opened.identity.cluster.is_none() {
@@ -180,7 +180,7 @@ pub(super) fn file_layer(config: &Config, own: Option<Arc<dyn Vfs>>) -> Arc<dyn 
 }
 
 /// A node that joined and was stopped before its first snapshot came must ask who the others are.
-fn unmet(dir: PathBuf, cluster: ClusterId) -> Error {
+fn no_known_member(dir: PathBuf, cluster: ClusterId) -> Error {
     let reason = format!(
         "it has joined cluster {cluster} and holds nothing of it yet; start it with start or join and \
          the address of a member, or name members in Config::peers"

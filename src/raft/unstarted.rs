@@ -12,9 +12,9 @@ use futures::future::BoxFuture;
 use slog::{Logger, error, info, warn};
 
 use super::kept_state::{Start, prepare};
-use super::opening::{self, Given, check_id, has_data, open, own_addr, require_runtime, spelled};
+use super::opening::{self, Given, canonical, check_id, has_data, open, own_addr, require_runtime};
 use crate::admin::remote::Remote;
-use crate::cluster::enter::{Entry, enter, unique};
+use crate::cluster::enter::{StartMode, enter, unique};
 use crate::cluster::{discovery, join, leave, rejoin};
 use crate::config::Config;
 use crate::driver::applier::notes::{Note, Notes};
@@ -186,11 +186,11 @@ impl Unstarted {
         self,
         id: NodeId,
         addr: Option<String>,
-        entry: Entry,
+        mode: StartMode,
     ) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
             let logger = self.core.shared.logger.clone();
-            let ended = self.run_to_end(id, addr, entry).await;
+            let ended = self.run_to_end(id, addr, mode).await;
             match &ended {
                 Ok(()) => info!(logger, "ended"; "node" => id),
                 Err(e @ Error::Removed { .. }) => {
@@ -202,7 +202,7 @@ impl Unstarted {
         })
     }
 
-    async fn run_to_end(self, id: NodeId, addr: Option<String>, entry: Entry) -> Result<()> {
+    async fn run_to_end(self, id: NodeId, addr: Option<String>, mode: StartMode) -> Result<()> {
         let Self { store, core, listen, is_known, log, asked } = self;
         let shared = core.shared.clone();
         let _abort = AbortOnDrop(shared.clone());
@@ -214,13 +214,13 @@ impl Unstarted {
         check_id(id)?;
         shared.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
         let transport = core.transport.clone();
-        let entry = entry.map(|addr| spelled(&*transport, addr));
-        let addr = own_addr(&*transport, &shared.config, (addr, listen), entry.given()).await?;
-        let peers = shared.config.peers.iter().map(|addr| spelled(&*transport, addr.clone()));
+        let mode = mode.map(|addr| canonical(&*transport, addr));
+        let addr = own_addr(&*transport, &shared.config, (addr, listen), mode.given()).await?;
+        let peers = shared.config.peers.iter().map(|addr| canonical(&*transport, addr.clone()));
         let peers: Vec<String> = peers.collect();
-        let asked = lock(&asked).iter().map(|addr| spelled(&*transport, addr.clone())).collect();
+        let asked = lock(&asked).iter().map(|addr| canonical(&*transport, addr.clone())).collect();
         let known = [asked, peers.clone()].concat();
-        let all = entry.given().iter().chain(&known).cloned();
+        let all = mode.given().iter().chain(&known).cloned();
         let store_applied = store.applied();
         let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
         let (log, vfs) = log.unzip();
@@ -233,7 +233,7 @@ impl Unstarted {
             view.addr.clone_from(&addr);
             view.is_known = is_known;
             view.may_rejoin = shared.config.rejoin;
-            view.seeds = [entry.given(), &peers].concat();
+            view.seeds = [mode.given(), &peers].concat();
         });
         shared.know(opened.identity, opened.membership()?);
         let caller = core.serve(format!("raftline-{id}"))?;
@@ -241,9 +241,9 @@ impl Unstarted {
             let opened = match shared.config.rejoin {
                 true => {
                     let reopen = opening::reopen(shared.clone(), given);
-                    rejoin::enter_again(&shared, &caller, opened, entry, known, reopen).await?
+                    rejoin::enter_again(&shared, &caller, opened, mode, known, reopen).await?
                 }
-                false => enter(&shared, &caller, opened, &addr, entry, known).await?,
+                false => enter(&shared, &caller, opened, &addr, mode, known).await?,
             };
             core.make_ready(opened, vfs, store, store_applied).await
         };

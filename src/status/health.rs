@@ -92,7 +92,7 @@ impl fmt::Display for Health {
 /// `volatile`: the cluster has no data directories to recover from.
 pub(super) fn evaluate(s: &Status, to: Audience, volatile: bool) -> Health {
     let mut health = match s.role {
-        Role::Stopped => said(Level::Unavailable, "stopped"),
+        Role::Stopped => summary_only(Level::Unavailable, "stopped"),
         _ if s.removed => removed(s),
         Role::Starting => starting(s),
         Role::Leader => leading(s, to, volatile),
@@ -104,16 +104,16 @@ pub(super) fn evaluate(s: &Status, to: Audience, volatile: bool) -> Health {
     health
 }
 
-fn said(level: Level, summary: impl Into<String>) -> Health {
+fn summary_only(level: Level, summary: impl Into<String>) -> Health {
     Health { level, spare: None, summary: summary.into(), problems: Vec::new() }
 }
 
 fn starting(s: &Status) -> Health {
     if !s.waiting.is_empty() {
-        return said(Level::Unavailable, s.waiting.clone());
+        return summary_only(Level::Unavailable, s.waiting.clone());
     }
     if s.cluster_id.is_empty() {
-        return said(Level::Unavailable, "not in a cluster yet");
+        return summary_only(Level::Unavailable, "not in a cluster yet");
     }
     if s.members.is_empty() {
         let detail = match s.receives_percent {
@@ -121,13 +121,13 @@ fn starting(s: &Status) -> Health {
             None => format!(" (if this persists, {NO_FIRST_SNAPSHOT})"),
         };
         let waits = format!("waiting for the first snapshot from the cluster{detail}");
-        return said(Level::Unavailable, waits);
+        return summary_only(Level::Unavailable, waits);
     }
     removed(s)
 }
 
 fn removed(s: &Status) -> Health {
-    let mut health = said(Level::Unavailable, "this node was removed from its cluster");
+    let mut health = summary_only(Level::Unavailable, "this node was removed from its cluster");
     let what = "it ends once a majority of the others knows that, too".to_owned();
     let remedy =
         "to enter again, start it with an empty data directory, or with Config::rejoin".to_owned();
@@ -177,8 +177,8 @@ fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
     let keep_up = s.members.iter().filter(|m| m.voter && there(m) && !m.store_lags).count();
     let spare = spare.min((keep_up as i64 - 1).max(0));
     let mut problems: Vec<Problem> =
-        s.members.iter().filter_map(|m| about(s, to, m, spare)).collect();
-    problems.extend(left_over(s, to));
+        s.members.iter().filter_map(|m| member_problem(s, to, m, spare)).collect();
+    problems.extend(shrunk_cluster(s, to));
     let level = match spare {
         ..0 => Level::Unavailable,
         0 if !problems.is_empty() => Level::AtRisk,
@@ -205,7 +205,7 @@ fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
 
 /// Of one or two voters none may fail. Who founded so has chosen it; where there were more, one is
 /// missing, and whoever restarts the next node stops the cluster.
-fn left_over(s: &Status, to: Audience) -> Option<Problem> {
+fn shrunk_cluster(s: &Status, to: Audience) -> Option<Problem> {
     let voters = s.members.iter().filter(|m| m.voter).count();
     let what = match voters {
         1 => "one voter is left of a cluster that had more members: it must not fail".to_owned(),
@@ -252,7 +252,7 @@ fn restore_quorum(to: Audience, volatile: bool) -> String {
 }
 
 /// What the leader finds wrong with a member.
-fn about(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Option<Problem> {
+fn member_problem(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Option<Problem> {
     let MemberStatus { id, addr, .. } = m;
     let remove = || to.name(Action::Remove(*id));
     let problem = |what: String, remedy: String| Some(Problem { node: *id, what, remedy });
@@ -384,7 +384,7 @@ fn refusals(s: &Status) -> impl Iterator<Item = Problem> + '_ {
 fn following(s: &Status) -> Health {
     let leader = s.members.iter().rfind(|m| m.id == s.leader_id);
     if let Some(leader) = leader.filter(|m| m.reachable == Some(false)) {
-        let mut health = said(Level::Degraded, "the leader is silent");
+        let mut health = summary_only(Level::Degraded, "the leader is silent");
         let what = silence(s, leader);
         let remedy = "see whether it runs, and the network to it".to_owned();
         health.problems.push(Problem { node: leader.id, what, remedy });
@@ -392,8 +392,10 @@ fn following(s: &Status) -> Health {
     }
     let (id, addr) = (s.leader_id, &s.leader_addr);
     if leader.is_some_and(|m| refuses(s, m)) {
-        let mut health =
-            said(Level::Unavailable, format!("hears node {id}, which leads and turns it away"));
+        let mut health = summary_only(
+            Level::Unavailable,
+            format!("hears node {id}, which leads and turns it away"),
+        );
         health.problems.extend(refusals(s));
         return health;
     }
@@ -403,7 +405,8 @@ fn following(s: &Status) -> Health {
         }
         Some(level) => (level, format!("which finds the cluster {level}")),
     };
-    let mut health = said(level, format!("follows node {id} at {addr}, {knows}: ask its status"));
+    let mut health =
+        summary_only(level, format!("follows node {id} at {addr}, {knows}: ask its status"));
     health.problems.extend(refusals(s));
     if !health.problems.is_empty() {
         health.level = health.level.max(Level::Degraded);
@@ -415,7 +418,7 @@ fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
     // Before a restart there may have been none either.
     let since = if s.leader_ms >= s.up_ms { " since this node started," } else { "" };
     let none = format!("no leader is known{since} for {}", time(s.leader_ms));
-    let mut health = said(Level::Unavailable, none);
+    let mut health = summary_only(Level::Unavailable, none);
     if s.awaits_members > 0 {
         let what = format!(
             "the first election waits for {} members (Config::min_members), and fewer have founded \

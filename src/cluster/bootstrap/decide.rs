@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use litemap::LiteMap;
 
-use super::candidate::{Answer, Answers, Candidate, candidates, proposer};
-use super::words;
+use super::messages;
+use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
 use crate::driver::lifecycle::open::FOUNDING;
 use crate::error::Error;
 use crate::protocol;
@@ -31,7 +31,7 @@ pub(crate) enum Step {
     /// Agree to this record of its own, then have the others agree.
     Propose(Membership),
     /// All have agreed: the cluster exists once this node has written it.
-    Found(Membership),
+    Commit(Membership),
     /// What was agreed to can never take effect: forget it.
     Withdraw,
     /// Nothing yet; for whom or what, in words.
@@ -42,7 +42,7 @@ pub(crate) enum Step {
 
 /// Whether there is a cluster, and everybody who has not answered yet belongs to it: no answer of
 /// theirs would lead this node elsewhere, and one that is down would only keep it waiting.
-pub(crate) fn says_enough(answers: &Answers, silent: &BTreeSet<String>) -> bool {
+pub(crate) fn is_conclusive(answers: &Answers, silent: &BTreeSet<String>) -> bool {
     answers.values().any(|answer| match answer {
         Answer::Member { membership: Some(m), .. } => {
             silent.iter().all(|addr| m.members.iter().any(|member| member.addr == *addr))
@@ -52,7 +52,7 @@ pub(crate) fn says_enough(answers: &Answers, silent: &BTreeSet<String>) -> bool 
 }
 
 /// What a node does after a round. `fresh` names the cluster that it would found.
-pub(crate) fn decide(me: &Candidate, answers: &Answers, fresh: ClusterId) -> Step {
+pub(crate) fn decide(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) -> Step {
     if let Some(step) = enter(me, answers) {
         return step;
     }
@@ -66,7 +66,7 @@ pub(crate) fn decide(me: &Candidate, answers: &Answers, fresh: ClusterId) -> Ste
     }
     let group = match group(me, answers) {
         Ok(group) => group,
-        Err(words) => return Step::Wait(words),
+        Err(text) => return Step::Wait(text),
     };
     let Some(proposer) = group.first().filter(|first| first.incarnation != me.incarnation) else {
         return propose(me, &group, fresh);
@@ -82,9 +82,9 @@ pub(crate) fn decide(me: &Candidate, answers: &Answers, fresh: ClusterId) -> Ste
 pub(crate) fn record<'a>(
     cluster_id: ClusterId,
     protocol: u32,
-    founders: impl Iterator<Item = (NodeId, Incarnation, &'a str)>,
+    members: impl Iterator<Item = (NodeId, Incarnation, &'a str)>,
 ) -> Membership {
-    let mut members: Vec<Member> = founders
+    let mut members: Vec<Member> = members
         .map(|(node_id, incarnation, addr)| Member {
             node_id,
             raft_id: 0,
@@ -109,12 +109,12 @@ pub(crate) fn record<'a>(
 /// # Errors
 /// Why not, in words.
 pub(crate) fn may_agree(
-    me: &Candidate,
-    from: &Candidate,
+    me: &BootstrapPeer,
+    from: &BootstrapPeer,
     proposed: &Membership,
 ) -> Result<(), String> {
-    if !me.terms.fit(&me.addr, &from.terms, &from.addr) {
-        return Err(words::terms_differ(me, from));
+    if !me.config.fit(&me.addr, &from.config, &from.addr) {
+        return Err(messages::config_mismatch(me, from));
     }
     let addrs: BTreeSet<&str> = proposed.members.iter().map(|m| m.addr.as_str()).collect();
     let count = proposed.members.len();
@@ -128,25 +128,25 @@ pub(crate) fn may_agree(
         return Err("the record names another data directory or address for this node".to_owned());
     }
     let nodes: Vec<_> = proposed.members.iter().map(|m| (m.node_id, m.addr.as_str())).collect();
-    let numbered = me.terms == from.terms && me.terms.allow_numbered(&nodes);
-    if addrs.len() != count || !(numbered || me.terms.allow(&me.addr, &addrs)) {
+    let numbered = me.config == from.config && me.config.allow_numbered(&nodes);
+    if addrs.len() != count || !(numbered || me.config.allow(&me.addr, &addrs)) {
         return Err("the record names other founding members".to_owned());
     }
     match &me.agreed {
-        Some(agreed) if !same_places(agreed, proposed) => Err(words::agreed_elsewhere(agreed)),
+        Some(agreed) if !same_places(agreed, proposed) => Err(messages::agreed_elsewhere(agreed)),
         Some(_) | None => Ok(()),
     }
 }
 
 /// Whether it is what nodes found with: any other is no beginning of a log.
 fn is_record(m: &Membership) -> bool {
-    let founders = m.members.iter().map(|m| (m.node_id, m.incarnation, m.addr.as_str()));
+    let members = m.members.iter().map(|m| (m.node_id, m.incarnation, m.addr.as_str()));
     let ids: BTreeSet<NodeId> = m.members.iter().map(|m| m.node_id).collect();
-    *m == record(m.cluster_id, m.protocol, founders) && ids.len() == m.members.len()
+    *m == record(m.cluster_id, m.protocol, members) && ids.len() == m.members.len()
 }
 
 /// This very data directory in a membership.
-fn names<'a>(membership: &'a Membership, me: &Candidate) -> Option<&'a Member> {
+fn names<'a>(membership: &'a Membership, me: &BootstrapPeer) -> Option<&'a Member> {
     membership.by_node(me.node_id).filter(|m| m.incarnation == me.incarnation)
 }
 
@@ -160,24 +160,24 @@ fn places(record: &Membership) -> BTreeSet<&str> {
     record.members.iter().map(|m| m.addr.as_str()).collect()
 }
 
-fn is_own(record: &Membership, me: &Candidate) -> bool {
+fn is_own(record: &Membership, me: &BootstrapPeer) -> bool {
     proposer(record).is_some_and(|p| p.incarnation == me.incarnation)
 }
 
 /// A cluster exists: into it.
-fn enter(me: &Candidate, answers: &Answers) -> Option<Step> {
+fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
     let mut first: Option<(&String, ClusterId)> = None;
     for (addr, answer) in answers {
         let Answer::Member { cluster, membership, .. } = answer else { continue };
         // A later membership does not say where the log begins; the leader knows.
-        let founding = membership.as_ref().filter(|m| is_record(m));
-        if let Some(founding) = founding.filter(|m| names(m, me).is_some()) {
-            return Some(Step::Adopt(founding.clone()));
+        let initial = membership.as_ref().filter(|m| is_record(m));
+        if let Some(initial) = initial.filter(|m| names(m, me).is_some()) {
+            return Some(Step::Adopt(initial.clone()));
         }
         match first {
             None => first = Some((addr, *cluster)),
             Some((one, known)) if known != *cluster => {
-                return Some(Step::Refuse(words::two_clusters((one, known), (addr, *cluster))));
+                return Some(Step::Refuse(messages::two_clusters((one, known), (addr, *cluster))));
             }
             Some(_) => {}
         }
@@ -189,14 +189,14 @@ fn enter(me: &Candidate, answers: &Answers) -> Option<Step> {
     // NB: the agreement stays on the disk until the node belongs to the cluster: it must not found
     // with others if the cluster is out of reach when it is started again.
     match &me.agreed {
-        Some(agreed) if !free => Some(Step::Wait(words::may_be_founded(agreed, addr))),
+        Some(agreed) if !free => Some(Step::Wait(messages::may_be_founded(agreed, addr))),
         Some(_) | None => Some(Step::Join(addr.clone())),
     }
 }
 
 /// What the proposer of a record says: whether it has given it up. None when it cannot say: it has
 /// lost its disk.
-fn given_up(agreed: &Membership, answers: &Answers) -> Option<bool> {
+fn is_withdrawn(agreed: &Membership, answers: &Answers) -> Option<bool> {
     let proposer = proposer(agreed)?;
     // It may have been started again at another address.
     let is_proposer =
@@ -218,8 +218,8 @@ fn given_up(agreed: &Membership, answers: &Answers) -> Option<bool> {
 /// Whether nobody that answers has a record in force, so that a node that has agreed to it may
 /// enter a cluster that exists. To found another it would not do: one that has asked before its
 /// proposer lost its disk may be about to have it in force.
-fn is_dead(agreed: &Membership, me: &Candidate, answers: &Answers) -> bool {
-    given_up(agreed, answers).unwrap_or_else(|| {
+fn is_dead(agreed: &Membership, me: &BootstrapPeer, answers: &Answers) -> bool {
+    is_withdrawn(agreed, answers).unwrap_or_else(|| {
         let mut others = agreed.members.iter().filter(|m| m.incarnation != me.incarnation);
         others.all(|m| match answers.get(&m.addr) {
             None | Some(Answer::Other) => false,
@@ -233,63 +233,63 @@ fn is_dead(agreed: &Membership, me: &Candidate, answers: &Answers) -> bool {
 ///
 /// # Errors
 /// `Config`, with the remedy.
-pub(crate) fn check(me: &Candidate, answers: &Answers) -> Result<(), Error> {
+pub(crate) fn check(me: &BootstrapPeer, answers: &Answers) -> Result<(), Error> {
     let mut seen: LiteMap<Incarnation, &str> = LiteMap::new();
     for (addr, answer) in answers {
         let Answer::Empty(other) = answer else { continue };
         if other.incarnation == me.incarnation {
-            return Err(words::itself(me, addr));
+            return Err(messages::itself(me, addr));
         }
         if other.node_id == me.node_id {
-            let reason = words::same_id(me.node_id, &me.addr, addr);
+            let reason = messages::same_id(me.node_id, &me.addr, addr);
             return Err(Error::Config { field: "id", reason });
         }
-        let listed = me.terms.addrs.contains(addr);
-        if listed && !me.terms.fit(&me.addr, &other.terms, &other.addr) {
-            let field = match me.terms.expect == other.terms.expect {
+        let listed = me.config.addrs.contains(addr);
+        if listed && !me.config.fit(&me.addr, &other.config, &other.addr) {
+            let field = match me.config.expect == other.config.expect {
                 true => "peers",
                 false => "bootstrap_expect",
             };
-            return Err(Error::Config { field, reason: words::terms_differ(me, other) });
+            return Err(Error::Config { field, reason: messages::config_mismatch(me, other) });
         }
         if listed
-            && me.terms.expect.is_none()
+            && me.config.expect.is_none()
             && let Some(first) = seen.insert(other.incarnation, addr)
         {
-            return Err(words::twice(first, addr));
+            return Err(messages::twice(first, addr));
         }
     }
     Ok(())
 }
 
 /// Whether the record that was agreed to must be given up first; what to do then.
-fn leave_agreement(me: &Candidate, agreed: &Membership, answers: &Answers) -> Option<Step> {
-    let chosen = me.terms.expect.is_some();
+fn leave_agreement(me: &BootstrapPeer, agreed: &Membership, answers: &Answers) -> Option<Step> {
+    let chosen = me.config.expect.is_some();
     let dead = if is_own(agreed, me) {
         // Two that propose to groups that overlap would wait for each other for ever.
         let gives_way = |a: &Answer| is_ahead(a, me, agreed) || is_stranded(a, me, agreed, answers);
         chosen && (answers.values().any(gives_way) || has_moved(agreed, me, answers))
     } else {
-        given_up(agreed, answers) == Some(true)
+        is_withdrawn(agreed, answers) == Some(true)
     };
-    let others = !chosen && !me.terms.allow(&me.addr, &places(agreed));
+    let others = !chosen && !me.config.allow(&me.addr, &places(agreed));
     // A new founding record of the same members takes the place of the old one.
     match (dead, others) {
         (true, _) if chosen || others => Some(Step::Withdraw),
         (false, true) if is_own(agreed, me) => Some(Step::Withdraw),
-        (false, true) => Some(Step::Wait(words::agreed_before(agreed))),
+        (false, true) => Some(Step::Wait(messages::agreed_before(agreed))),
         _ => None,
     }
 }
 
 /// Whether a founding member is at another address than the record has, so that it cannot agree to it.
-fn has_moved(agreed: &Membership, me: &Candidate, answers: &Answers) -> bool {
-    let mut all = candidates(answers).chain([me]);
+fn has_moved(agreed: &Membership, me: &BootstrapPeer, answers: &Answers) -> bool {
+    let mut all = peers(answers).chain([me]);
     all.any(|c| agreed.by_node(c.node_id).is_some_and(|m| m.addr != c.addr))
 }
 
 /// Whether this node proposes a record with some of the same founding members, and comes first.
-fn is_ahead(answer: &Answer, me: &Candidate, agreed: &Membership) -> bool {
+fn is_ahead(answer: &Answer, me: &BootstrapPeer, agreed: &Membership) -> bool {
     let Answer::Empty(c) = answer else { return false };
     let Some(theirs) = c.agreed.as_ref().filter(|r| is_own(r, c)) else { return false };
     let overlap = !places(theirs).is_disjoint(&places(agreed));
@@ -298,108 +298,116 @@ fn is_ahead(answer: &Answer, me: &Candidate, agreed: &Membership) -> bool {
 
 /// Whether a founding member has agreed to found with others, whose proposer has lost its disk:
 /// only the agreement of all of those frees it.
-fn is_stranded(answer: &Answer, me: &Candidate, agreed: &Membership, answers: &Answers) -> bool {
+fn is_stranded(
+    answer: &Answer,
+    me: &BootstrapPeer,
+    agreed: &Membership,
+    answers: &Answers,
+) -> bool {
     let Answer::Empty(c) = answer else { return false };
     let Some(theirs) = c.agreed.as_ref().filter(|r| !same_places(r, agreed)) else { return false };
     let own =
         proposer(theirs).is_some_and(|p| p.addr == me.addr && p.incarnation != me.incarnation);
-    let lost = own || given_up(theirs, answers).is_none();
+    let lost = own || is_withdrawn(theirs, answers).is_none();
     lost && places(agreed).contains(c.addr.as_str())
 }
 
 /// The founding members, by node id, once all of them are there.
-fn group<'a>(me: &'a Candidate, answers: &'a Answers) -> Result<Vec<&'a Candidate>, String> {
+fn group<'a>(
+    me: &'a BootstrapPeer,
+    answers: &'a Answers,
+) -> Result<Vec<&'a BootstrapPeer>, String> {
     // Only where it says that it is reached: that is what the record will say.
     let at = |addr: &str| match answers.get(addr) {
-        Some(Answer::Empty(c)) if c.addr == addr && me.terms.fit(&me.addr, &c.terms, addr) => {
+        Some(Answer::Empty(c)) if c.addr == addr && me.config.fit(&me.addr, &c.config, addr) => {
             Some(c)
         }
         Some(_) | None if addr == me.addr => Some(me),
         Some(_) | None => None,
     };
-    let required: BTreeSet<String> = match me.terms.expect {
-        None => me.terms.addrs.clone(),
+    let required: BTreeSet<String> = match me.config.expect {
+        None => me.config.addrs.clone(),
         Some(_) => match bound(me, answers) {
             Some(record) => places(record).into_iter().map(str::to_owned).collect(),
             None => choose(me, answers)?,
         },
     };
-    let mut group: Vec<&Candidate> = required.iter().filter_map(|addr| at(addr)).collect();
+    let mut group: Vec<&BootstrapPeer> = required.iter().filter_map(|addr| at(addr)).collect();
     if group.len() < required.len() {
         let absent = required.iter().filter(|addr| at(addr).is_none());
-        return Err(words::missing(required.len(), group.len(), absent, answers));
+        return Err(messages::missing(required.len(), group.len(), absent, answers));
     }
     group.sort_by_key(|c| c.node_id);
     for pair in group.windows(2) {
         if let [a, b] = pair
             && a.node_id == b.node_id
         {
-            return Err(words::same_id(a.node_id, &a.addr, &b.addr));
+            return Err(messages::same_id(a.node_id, &a.addr, &b.addr));
         }
     }
     Ok(group)
 }
 
 /// The record that binds this node to its founding members: its own, or that of one of them.
-fn bound<'a>(me: &'a Candidate, answers: &'a Answers) -> Option<&'a Membership> {
+fn bound<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> Option<&'a Membership> {
     if me.agreed.is_some() {
         return me.agreed.as_ref();
     }
-    candidates(answers)
+    peers(answers)
         .filter_map(|c| c.agreed.as_ref())
         .filter(|r| places(r).contains(me.addr.as_str()))
-        .filter(|r| !is_own(r, me) && given_up(r, answers) != Some(true))
+        .filter(|r| !is_own(r, me) && is_withdrawn(r, answers) != Some(true))
         .min_by_key(|r| proposer(r).map(|p| (p.node_id, r.cluster_id)))
 }
 
 /// The addresses of the founding members, where they are not listed: as many of the seeds as
 /// there are, then others, each in the order of their node ids.
-fn choose(me: &Candidate, answers: &Answers) -> Result<BTreeSet<String>, String> {
-    let count = me.terms.count();
+fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, String> {
+    let count = me.config.count();
     let free = answers.iter().filter_map(|(addr, answer)| match answer {
         Answer::Empty(c) if c.addr == *addr && c.agreed.is_none() => Some(c),
         Answer::Empty(_) | Answer::Member { .. } | Answer::Other => None,
     });
-    let fitting = free.filter(|c| me.terms.fit(&me.addr, &c.terms, &c.addr));
-    let mut all: Vec<&Candidate> = fitting.chain([me]).collect();
+    let fitting = free.filter(|c| me.config.fit(&me.addr, &c.config, &c.addr));
+    let mut all: Vec<&BootstrapPeer> = fitting.chain([me]).collect();
     let seeds = all_seeds(me, answers);
     all.sort_by_key(|c| (!seeds.contains(c.addr.as_str()), c.node_id));
     all.truncate(count);
     let chosen: BTreeSet<&str> = all.iter().map(|c| c.addr.as_str()).collect();
-    let alike = all.iter().filter(|c| c.terms == me.terms);
+    let alike = all.iter().filter(|c| c.config == me.config);
     let alike: Vec<_> = alike.map(|c| (c.node_id, c.addr.as_str())).collect();
-    let is_common = me.terms.common_name(&me.addr).is_some_and(|name| !chosen.contains(name));
-    if is_common && !me.terms.allow_numbered(&alike) {
-        return Err(words::missing_ids(me, answers));
+    let is_common = me.config.common_name(&me.addr).is_some_and(|name| !chosen.contains(name));
+    if is_common && !me.config.allow_numbered(&alike) {
+        return Err(messages::missing_ids(me, answers));
     }
     if !chosen.contains(me.addr.as_str()) {
         return Err("waiting for the others to found the cluster".to_owned());
     }
-    if is_common || me.terms.allow(&me.addr, &chosen) {
+    if is_common || me.config.allow(&me.addr, &chosen) {
         return Ok(chosen.into_iter().map(str::to_owned).collect());
     }
-    let absent = me.terms.addrs.iter().filter(|a| !chosen.contains(a.as_str()));
-    Err(words::missing(count, chosen.len(), absent, answers))
+    let absent = me.config.addrs.iter().filter(|a| !chosen.contains(a.as_str()));
+    Err(messages::missing(count, chosen.len(), absent, answers))
 }
 
 /// The seeds, as all together know them: each may leave its own address out.
-fn all_seeds<'a>(me: &'a Candidate, answers: &'a Answers) -> BTreeSet<&'a str> {
-    let theirs = candidates(answers).filter(|c| me.terms.fit(&me.addr, &c.terms, &c.addr));
-    theirs.chain([me]).flat_map(|c| c.terms.addrs.iter().map(String::as_str)).collect()
+fn all_seeds<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> BTreeSet<&'a str> {
+    let theirs = peers(answers).filter(|c| me.config.fit(&me.addr, &c.config, &c.addr));
+    theirs.chain([me]).flat_map(|c| c.config.addrs.iter().map(String::as_str)).collect()
 }
 
 /// This node comes first among the founding members: it has them agree, then founds.
-fn propose(me: &Candidate, group: &[&Candidate], fresh: ClusterId) -> Step {
+fn propose(me: &BootstrapPeer, group: &[&BootstrapPeer], fresh: ClusterId) -> Step {
     let protocol = group.iter().map(|c| c.protocol).min().unwrap_or(protocol::OLDEST);
-    let founders = |cluster| {
+    let members = |cluster| {
         record(cluster, protocol, group.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str())))
     };
-    let Some(own) = me.agreed.as_ref().filter(|r| **r == founders(r.cluster_id)) else {
-        return Step::Propose(founders(fresh));
+    let Some(own) = me.agreed.as_ref().filter(|r| **r == members(r.cluster_id)) else {
+        return Step::Propose(members(fresh));
     };
-    let agreed = |c: &&&Candidate| c.agreed.as_ref() == Some(own);
+    let agreed = |c: &&&BootstrapPeer| c.agreed.as_ref() == Some(own);
     match group.iter().filter(|c| !agreed(c)).map(|c| c.addr.as_str()).collect::<Vec<_>>() {
-        missing if missing.is_empty() => Step::Found(own.clone()),
+        missing if missing.is_empty() => Step::Commit(own.clone()),
         missing => Step::Wait(format!("waiting for {} to agree", missing.join(", "))),
     }
 }

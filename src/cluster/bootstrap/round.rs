@@ -8,10 +8,10 @@ use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use litemap::LiteMap;
 
-use super::candidate::{Answer, Answers, Candidate, proposer};
-use super::decide::says_enough;
-use super::terms::Terms;
-use super::words::{self, Failures};
+use super::config::BootstrapConfig;
+use super::decide::is_conclusive;
+use super::messages::{self, Failures};
+use super::peer::{Answer, Answers, BootstrapPeer, proposer};
 use crate::driver::requests::caller::Caller;
 use crate::pb::{self, request::Kind, response::Kind as Reply};
 use crate::protocol;
@@ -24,13 +24,13 @@ pub(super) struct Round {
     pub(super) answers: Answers,
     pub(super) failures: Failures,
     /// Whether the common name has led to a node that founds.
-    pub(super) name_leads: bool,
+    pub(super) name_resolves: bool,
 }
 
 /// Asks these addresses what they are. If this node has a record of its own, it proposes that.
 pub(super) async fn ask(
     caller: Caller,
-    me: Candidate,
+    me: BootstrapPeer,
     addrs: BTreeSet<String>,
     timeout: Duration,
 ) -> Round {
@@ -41,24 +41,24 @@ pub(super) async fn ask(
         let answer = match caller.call(&place, None, question.clone(), timeout).await {
             Ok(Some(Reply::Info(info))) => Ok(from_pb(info)),
             Ok(_) => Err(None),
-            Err(error) => Err(words::cause(error)),
+            Err(error) => Err(messages::cause(error)),
         };
         (place, answer)
     };
     let places = join_all(addrs.iter().cloned().map(|addr| caller.places([addr]))).await;
     let mut silent: BTreeSet<String> = places.concat().into_iter().collect();
     let places: LiteMap<String, Vec<String>> = addrs.iter().cloned().zip(places).collect();
-    let common = me.terms.common_name(&me.addr);
+    let common = me.config.common_name(&me.addr);
     let mut round = Round::default();
     for name in addrs.difference(&silent).filter(|_| common.is_none()) {
-        round.failures.insert(name.clone(), words::COMMON.to_owned());
+        round.failures.insert(name.clone(), messages::COMMON.to_owned());
     }
     let mut asked: FuturesUnordered<_> = silent.iter().cloned().map(ask).collect();
     while let Some((place, answer)) = asked.next().await {
         silent.remove(&place);
         let is_behind = |addr: &str| places.get(addr).is_some_and(|all| all.contains(&place));
         let by_common = common.is_some_and(is_behind);
-        round.name_leads |= by_common && matches!(answer, Ok(Answer::Empty(_)));
+        round.name_resolves |= by_common && matches!(answer, Ok(Answer::Empty(_)));
         match answer {
             // One of the machines behind a common name is this one.
             Ok(Answer::Empty(c))
@@ -72,20 +72,20 @@ pub(super) async fn ask(
             Err(cause) => round.failures.extend(cause.map(|cause| (place, cause))),
         }
         // A node that has agreed to something has to hear what became of it.
-        if me.agreed.is_none() && says_enough(&round.answers, &silent) {
+        if me.agreed.is_none() && is_conclusive(&round.answers, &silent) {
             break;
         }
     }
     round
 }
 
-pub(super) fn to_pb(c: &Candidate) -> pb::Founder {
+pub(super) fn to_pb(c: &BootstrapPeer) -> pb::Founder {
     pb::Founder {
         node_id: c.node_id,
         incarnation: Bytes::copy_from_slice(&c.incarnation.to_bytes()),
         addr: c.addr.clone(),
-        expect: c.terms.expect.map_or(0, |n| u32::try_from(n).unwrap_or(u32::MAX)),
-        addrs: c.terms.addrs.iter().cloned().collect(),
+        expect: c.config.expect.map_or(0, |n| u32::try_from(n).unwrap_or(u32::MAX)),
+        addrs: c.config.addrs.iter().cloned().collect(),
         agreed: c.agreed.as_ref().map(Membership::to_pb),
         heard: c.heard.clone(),
         protocol: c.protocol,
@@ -93,14 +93,14 @@ pub(super) fn to_pb(c: &Candidate) -> pb::Founder {
 }
 
 /// A candidate as it describes itself; None when that makes no sense.
-pub(super) fn candidate(p: pb::Founder) -> Option<Candidate> {
+pub(super) fn peer_from_pb(p: pb::Founder) -> Option<BootstrapPeer> {
     check_addr(&p.addr).ok()?;
     let expect = (p.expect != 0).then_some(p.expect as usize);
-    Some(Candidate {
+    Some(BootstrapPeer {
         node_id: Some(p.node_id).filter(|id| *id != 0)?,
         incarnation: Incarnation::from_slice(&p.incarnation)?,
         addr: p.addr,
-        terms: Terms { expect, addrs: p.addrs.into_iter().collect() },
+        config: BootstrapConfig { expect, addrs: p.addrs.into_iter().collect() },
         protocol: protocol::or_oldest(p.protocol),
         agreed: p.agreed.map(Membership::from_pb).transpose().ok()?,
         heard: p.heard,
@@ -113,5 +113,5 @@ fn from_pb(info: pb::InfoAnswer) -> Answer {
         let membership = membership.filter(|m| m.cluster_id == cluster);
         return Answer::Member { node_id: info.node_id, cluster, membership };
     }
-    info.founder.and_then(candidate).map_or(Answer::Other, Answer::Empty)
+    info.founder.and_then(peer_from_pb).map_or(Answer::Other, Answer::Empty)
 }

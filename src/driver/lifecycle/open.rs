@@ -197,7 +197,7 @@ impl Opened {
     ///
     /// # Errors
     /// `DataDir` when it does not decode.
-    pub(crate) fn interrupted_founding(&self) -> Result<Option<Membership>> {
+    pub(crate) fn interrupted_bootstrap(&self) -> Result<Option<Membership>> {
         if self.identity.cluster.is_some() {
             return Ok(None);
         }

@@ -126,7 +126,7 @@ impl PeerHandler {
 
     /// While this node founds together with others, whoever sees to that answers.
     async fn found(&self, found: pb::Found) -> pb::Response {
-        match self.shared.desk.ask(found).await {
+        match self.shared.bootstrap.ask(found).await {
             Some(info) => respond(Answer::Info(info)),
             None => self.info(),
         }

@@ -194,13 +194,13 @@ fn what_holds_is_told_from_what_does_not() {
         describe("n1:2"),
     ];
     for change in &holds {
-        assert!(is_in_force(change, &m), "{change:?}");
+        assert!(is_in_effect(change, &m), "{change:?}");
         let mut joint = m.clone();
         joint.conf_state.voters_outgoing = vec![1];
-        assert!(!is_in_force(change, &joint), "half of it: {change:?}");
+        assert!(!is_in_effect(change, &joint), "half of it: {change:?}");
     }
     for change in &fails {
-        assert!(!is_in_force(change, &m), "{change:?}");
+        assert!(!is_in_effect(change, &m), "{change:?}");
     }
 }
 

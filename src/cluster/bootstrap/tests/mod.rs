@@ -4,9 +4,9 @@
 mod model;
 mod orders;
 
-use super::candidate::{Answer, Answers, Candidate};
+use super::config::BootstrapConfig;
 use super::decide::*;
-use super::terms::Terms;
+use super::peer::{Answer, Answers, BootstrapPeer};
 use crate::types::{ClusterId, Incarnation, Membership, NodeId};
 
 const FRESH: ClusterId = ClusterId::from_u128(77);
@@ -20,34 +20,34 @@ fn all(n: u64) -> Vec<String> {
 }
 
 /// Node `n` of three that are listed.
-fn node(n: NodeId) -> Candidate {
+fn node(n: NodeId) -> BootstrapPeer {
     with(n, &all(3), None)
 }
 
-fn with(n: NodeId, given: &[String], expect: Option<usize>) -> Candidate {
-    Candidate {
+fn with(n: NodeId, given: &[String], expect: Option<usize>) -> BootstrapPeer {
+    BootstrapPeer {
         node_id: n,
         incarnation: Incarnation::from_u128(u128::from(n)),
         addr: addr(n),
-        terms: Terms::new(&addr(n), given, expect).unwrap(),
+        config: BootstrapConfig::new(&addr(n), given, expect).unwrap(),
         protocol: 2,
         agreed: None,
         heard: Vec::new(),
     }
 }
 
-fn answers<const N: usize>(of: [Candidate; N]) -> Answers {
+fn answers<const N: usize>(of: [BootstrapPeer; N]) -> Answers {
     of.into_iter().map(|c| (c.addr.clone(), Answer::Empty(c))).collect()
 }
 
-fn of(cluster: u128, founders: &[&Candidate]) -> Membership {
-    let founders = founders.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str()));
-    record(ClusterId::from_u128(cluster), 2, founders)
+fn of(cluster: u128, members: &[&BootstrapPeer]) -> Membership {
+    let members = members.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str()));
+    record(ClusterId::from_u128(cluster), 2, members)
 }
 
 fn waits(step: Step) -> String {
     match step {
-        Step::Wait(words) => words,
+        Step::Wait(text) => text,
         other => panic!("{other:?}"),
     }
 }
@@ -65,36 +65,36 @@ fn member(cluster: u128, membership: Option<Membership>) -> Answer {
 
 #[test]
 fn nobody_founds_while_a_founding_member_is_missing_and_all_say_for_whom() {
-    let words = waits(decide(&node(1), &answers([node(2)]), FRESH));
-    assert!(words.contains("2 of 3 founding members are here"), "{words}");
-    assert!(words.contains("n3:1 (no answer)"), "{words}");
+    let text = waits(decide(&node(1), &answers([node(2)]), FRESH));
+    assert!(text.contains("2 of 3 founding members are here"), "{text}");
+    assert!(text.contains("n3:1 (no answer)"), "{text}");
     let mut idle = answers([node(2)]);
     idle.insert(addr(3), Answer::Other);
-    let words = waits(decide(&node(1), &idle, FRESH));
-    assert!(words.contains("n3:1 (answers, but does not found"), "{words}");
+    let text = waits(decide(&node(1), &idle, FRESH));
+    assert!(text.contains("n3:1 (answers, but does not found"), "{text}");
 }
 
 #[test]
 fn the_lowest_id_proposes_and_founds_once_all_have_agreed() {
-    let words = waits(decide(&node(2), &answers([node(1), node(3)]), FRESH));
-    assert!(words.contains("waiting for node 1 at n1:1"), "{words}");
+    let text = waits(decide(&node(2), &answers([node(1), node(3)]), FRESH));
+    assert!(text.contains("waiting for node 1 at n1:1"), "{text}");
     let step = decide(&node(1), &answers([node(2), node(3)]), FRESH);
     let Step::Propose(proposed) = step else { panic!("{step:?}") };
     let (first, second, third) = (node(1), node(2), node(3));
     assert_eq!(proposed, of(77, &[&first, &second, &third]));
-    let agreed = |n| Candidate { agreed: Some(proposed.clone()), ..node(n) };
-    let words = waits(decide(&agreed(1), &answers([agreed(2), node(3)]), FRESH));
-    assert!(words.contains("waiting for n3:1 to agree"), "{words}");
+    let agreed = |n| BootstrapPeer { agreed: Some(proposed.clone()), ..node(n) };
+    let text = waits(decide(&agreed(1), &answers([agreed(2), node(3)]), FRESH));
+    assert!(text.contains("waiting for n3:1 to agree"), "{text}");
     let step = decide(&agreed(1), &answers([agreed(2), agreed(3)]), FRESH);
-    assert!(matches!(&step, Step::Found(r) if *r == proposed), "{step:?}");
+    assert!(matches!(&step, Step::Commit(r) if *r == proposed), "{step:?}");
 }
 
 #[test]
 fn a_member_that_was_wiped_before_its_answer_was_used_is_asked_again() {
     let (first, second, third) = (node(1), node(2), node(3));
     let proposed = of(5, &[&first, &second, &third]);
-    let agreed = |n| Candidate { agreed: Some(proposed.clone()), ..node(n) };
-    let wiped = Candidate { incarnation: Incarnation::from_u128(33), ..node(3) };
+    let agreed = |n| BootstrapPeer { agreed: Some(proposed.clone()), ..node(n) };
+    let wiped = BootstrapPeer { incarnation: Incarnation::from_u128(33), ..node(3) };
     let step = decide(&agreed(1), &answers([agreed(2), wiped]), FRESH);
     let Step::Propose(again) = step else { panic!("{step:?}") };
     assert_eq!(again.cluster_id, FRESH);
@@ -104,20 +104,20 @@ fn a_member_that_was_wiped_before_its_answer_was_used_is_asked_again() {
 #[test]
 fn a_cluster_that_exists_is_entered() {
     let (first, second, third) = (node(1), node(2), node(3));
-    let founding = of(5, &[&first, &second, &third]);
+    let initial = of(5, &[&first, &second, &third]);
     let mut seen = answers([node(1)]);
-    seen.insert(addr(3), member(5, Some(founding.clone())));
+    seen.insert(addr(3), member(5, Some(initial.clone())));
     let step = decide(&node(2), &seen, FRESH);
-    assert!(matches!(&step, Step::Adopt(r) if *r == founding), "{step:?}");
+    assert!(matches!(&step, Step::Adopt(r) if *r == initial), "{step:?}");
     // What is no record to found with is none to begin a log with, whoever tells it.
-    let mut broken = founding.clone();
+    let mut broken = initial.clone();
     broken.conf_state.voters.push(1);
     seen.insert(addr(3), member(5, Some(broken)));
     let step = decide(&node(2), &seen, FRESH);
     assert!(matches!(&step, Step::Join(at) if *at == addr(3)), "{step:?}");
-    seen.insert(addr(3), member(5, Some(founding.clone())));
+    seen.insert(addr(3), member(5, Some(initial.clone())));
     // A wiped founding member is another than the record names.
-    let wiped = Candidate { incarnation: Incarnation::from_u128(22), ..node(2) };
+    let wiped = BootstrapPeer { incarnation: Incarnation::from_u128(22), ..node(2) };
     let step = decide(&wiped, &seen, FRESH);
     assert!(matches!(&step, Step::Join(at) if *at == addr(3)), "{step:?}");
     seen.insert(addr(1), member(6, None));
@@ -129,11 +129,11 @@ fn a_cluster_that_exists_is_entered() {
 fn what_was_agreed_to_is_settled_before_another_cluster_is_joined() {
     let (first, second, third) = (node(1), node(2), node(3));
     let agreed = of(5, &[&first, &second, &third]);
-    let me = Candidate { agreed: Some(agreed.clone()), ..node(2) };
+    let me = BootstrapPeer { agreed: Some(agreed.clone()), ..node(2) };
     let mut seen = Answers::from_iter([(addr(3), member(6, None))]);
-    let words = waits(decide(&me, &seen, FRESH));
-    assert!(words.contains("waiting for that node to say whether it did"), "{words}");
-    seen.insert(addr(1), Answer::Empty(Candidate { agreed: Some(agreed), ..node(1) }));
+    let text = waits(decide(&me, &seen, FRESH));
+    assert!(text.contains("waiting for that node to say whether it did"), "{text}");
+    seen.insert(addr(1), Answer::Empty(BootstrapPeer { agreed: Some(agreed), ..node(1) }));
     waits(decide(&me, &seen, FRESH));
     seen.insert(addr(1), Answer::Empty(node(1)));
     let step = decide(&me, &seen, FRESH);
@@ -158,13 +158,13 @@ fn other_lists_are_refused_with_both_of_them() {
 
 #[test]
 fn two_nodes_with_one_id_are_refused_with_both_addresses() {
-    let twin = Candidate { node_id: 1, ..node(2) };
+    let twin = BootstrapPeer { node_id: 1, ..node(2) };
     let error = refused(decide(&node(1), &answers([twin.clone(), node(3)]), FRESH));
     assert!(error.contains("node id 1"), "{error}");
     assert!(error.contains("n1:1") && error.contains("n2:1"), "{error}");
     // A third one waits until that is mended.
-    let words = waits(decide(&node(3), &answers([node(1), twin]), FRESH));
-    assert!(words.contains("node id 1 is used by the node at n1:1 and by the one at n2:1"));
+    let text = waits(decide(&node(3), &answers([node(1), twin]), FRESH));
+    assert!(text.contains("node id 1 is used by the node at n1:1 and by the one at n2:1"));
 }
 
 #[test]
@@ -185,9 +185,9 @@ fn a_list_of_nothing_but_the_own_address_founds_alone() {
     let alone = with(1, &[], None);
     let step = decide(&alone, &Answers::new(), FRESH);
     let Step::Propose(proposed) = step else { panic!("{step:?}") };
-    let agreed = Candidate { agreed: Some(proposed), ..alone };
+    let agreed = BootstrapPeer { agreed: Some(proposed), ..alone };
     let step = decide(&agreed, &Answers::new(), FRESH);
-    assert!(matches!(&step, Step::Found(r) if r.members.len() == 1), "{step:?}");
+    assert!(matches!(&step, Step::Commit(r) if r.members.len() == 1), "{step:?}");
 }
 
 #[test]
@@ -199,8 +199,8 @@ fn of_more_nodes_than_expected_the_seeds_found_and_a_seed_may_be_down() {
     assert_eq!(ids, [1, 2, 4]);
     waits(decide(&of_three(7), &answers([of_three(1), of_three(2), of_three(4)]), FRESH));
     // Too few of the seeds.
-    let words = waits(decide(&of_three(1), &answers([of_three(2), of_three(7)]), FRESH));
-    assert!(words.contains("n3:1 (no answer)"), "{words}");
+    let text = waits(decide(&of_three(1), &answers([of_three(2), of_three(7)]), FRESH));
+    assert!(text.contains("n3:1 (no answer)"), "{text}");
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn only_a_record_of_the_own_founding_is_agreed_to() {
     let (first, second, third) = (node(1), node(2), node(3));
     let good = of(5, &[&first, &second, &third]);
     may_agree(&second, &first, &good).unwrap();
-    let spoilt: [(&str, Candidate, Membership); 6] = [
+    let spoilt: [(&str, BootstrapPeer, Membership); 6] = [
         ("not its sender's", node(3), good.clone()),
         ("malformed", node(1), Membership { next_raft_id: 9, ..good.clone() }),
         ("malformed", node(1), Membership { index: 2, ..good.clone() }),
@@ -221,11 +221,11 @@ fn only_a_record_of_the_own_founding_is_agreed_to() {
         assert!(error.contains(reason), "{reason}: {error}");
     }
     // Of the same founding members a newer record takes the older one's place, of others not.
-    let second = Candidate { agreed: Some(of(4, &[&first, &second, &third])), ..second };
+    let second = BootstrapPeer { agreed: Some(of(4, &[&first, &second, &third])), ..second };
     may_agree(&second, &first, &good).unwrap();
     let seeds = |n| with(n, &all(4), Some(3));
     let (one, two, four) = (seeds(1), seeds(2), seeds(4));
-    let two = Candidate { agreed: Some(of(4, &[&two, &seeds(3), &four])), ..two };
+    let two = BootstrapPeer { agreed: Some(of(4, &[&two, &seeds(3), &four])), ..two };
     let error = may_agree(&two, &one, &of(5, &[&one, &two, &four])).unwrap_err();
     assert!(error.contains("has agreed to found a cluster with [n2:1, n3:1, n4:1]"), "{error}");
 }
@@ -234,30 +234,30 @@ fn only_a_record_of_the_own_founding_is_agreed_to() {
 fn of_two_that_propose_to_overlapping_groups_the_later_one_gives_way() {
     let seeds = |n| with(n, &all(4), Some(3));
     let (one, two, three, four) = (seeds(1), seeds(2), seeds(3), seeds(4));
-    let ahead = Candidate { agreed: Some(of(5, &[&one, &two, &three])), ..seeds(1) };
+    let ahead = BootstrapPeer { agreed: Some(of(5, &[&one, &two, &three])), ..seeds(1) };
     let mine = Some(of(6, &[&two, &three, &four]));
-    let me = Candidate { agreed: mine.clone(), ..seeds(2) };
+    let me = BootstrapPeer { agreed: mine.clone(), ..seeds(2) };
     let step = decide(&me, &answers([ahead.clone(), seeds(3)]), FRESH);
     assert!(matches!(step, Step::Withdraw), "{step:?}");
     // One that had agreed to it is free then, and only then.
-    let bound = Candidate { agreed: mine, ..seeds(4) };
-    let words = waits(decide(&bound, &answers([ahead.clone(), me]), FRESH));
-    assert!(words.contains("n3:1"), "{words}");
+    let bound = BootstrapPeer { agreed: mine, ..seeds(4) };
+    let text = waits(decide(&bound, &answers([ahead.clone(), me]), FRESH));
+    assert!(text.contains("n3:1"), "{text}");
     let step = decide(&bound, &answers([ahead, seeds(2)]), FRESH);
     assert!(matches!(step, Step::Withdraw), "{step:?}");
 }
 
 /// Node `n` of those whose only seed is one name, of which three found.
-fn behind(n: NodeId) -> Candidate {
+fn behind(n: NodeId) -> BootstrapPeer {
     with(n, &["all:1".to_owned()], Some(3))
 }
 
 #[test]
 fn behind_a_common_name_only_the_first_ids_found() {
-    let words = waits(decide(&behind(1), &answers([2, 4].map(behind)), FRESH));
-    assert!(words.ends_with("waiting for node 3"), "{words}");
-    let words = waits(decide(&behind(4), &answers([5, 6].map(behind)), FRESH));
-    assert!(words.ends_with("waiting for node 1, node 2, node 3"), "{words}");
+    let text = waits(decide(&behind(1), &answers([2, 4].map(behind)), FRESH));
+    assert!(text.ends_with("waiting for node 3"), "{text}");
+    let text = waits(decide(&behind(4), &answers([5, 6].map(behind)), FRESH));
+    assert!(text.ends_with("waiting for node 1, node 2, node 3"), "{text}");
     let step = decide(&behind(1), &answers([2, 3, 4].map(behind)), FRESH);
     let Step::Propose(record) = step else { panic!("{step:?}") };
     assert_eq!(may_agree(&behind(2), &behind(1), &record), Ok(()));
@@ -278,8 +278,8 @@ fn the_name_of_one_machine_is_no_common_name() {
 #[test]
 fn a_record_is_given_up_if_a_founding_member_comes_back_at_another_address() {
     let agreed = Some(of(7, &[&behind(1), &behind(2), &behind(3)]));
-    let bound = |n| Candidate { agreed: agreed.clone(), ..behind(n) };
-    let moved = |c| Candidate { addr: addr(8), ..c };
+    let bound = |n| BootstrapPeer { agreed: agreed.clone(), ..behind(n) };
+    let moved = |c| BootstrapPeer { addr: addr(8), ..c };
     for (me, others) in [
         (bound(1), [bound(2), moved(bound(3))]),
         (moved(bound(1)), [bound(2), bound(3)]),

@@ -4,9 +4,9 @@
 use std::fmt;
 
 use super::addr;
-use crate::cluster::bootstrap::candidate::{Answer, Answers, Candidate, proposer};
+use crate::cluster::bootstrap::config::BootstrapConfig;
 use crate::cluster::bootstrap::decide::{Step, decide, may_agree, record};
-use crate::cluster::bootstrap::terms::Terms;
+use crate::cluster::bootstrap::peer::{Answer, Answers, BootstrapPeer, proposer};
 use crate::types::{ClusterId, Incarnation, Membership, NodeId};
 
 /// A rule that is broken on purpose.
@@ -35,7 +35,7 @@ enum Disk {
 struct Node {
     id: NodeId,
     incarnation: Incarnation,
-    terms: Terms,
+    config: BootstrapConfig,
     disk: Disk,
     up: bool,
     /// The answers of the round that is open.
@@ -46,7 +46,7 @@ struct Node {
 
 #[derive(Clone, Debug)]
 enum Message {
-    Ask { from: usize, to: usize, counts: bool, asker: Candidate, propose: Option<Membership> },
+    Ask { from: usize, to: usize, counts: bool, asker: BootstrapPeer, propose: Option<Membership> },
     Reply { from: usize, to: usize, counts: bool, answer: Answer },
 }
 
@@ -114,7 +114,7 @@ impl World {
         let node = |id: NodeId| Node {
             id,
             incarnation: Incarnation::from_u128(u128::from(id)),
-            terms: Terms::new(&addr(id), &list, expect.map(|e| e.0)).unwrap(),
+            config: BootstrapConfig::new(&addr(id), &list, expect.map(|e| e.0)).unwrap(),
             disk: Disk::Empty(None),
             up: true,
             round: None,
@@ -153,7 +153,7 @@ impl World {
             if self.wipes < wipes {
                 events.push(Event::Wipe(i));
                 // Behind a common name, nobody founds without the first ids.
-                events.extend((!node.terms.addrs.contains("all:1")).then_some(Event::Rename(i)));
+                events.extend((!node.config.addrs.contains("all:1")).then_some(Event::Rename(i)));
             }
         }
         for (k, message) in self.net.iter().enumerate() {
@@ -231,17 +231,17 @@ impl World {
         }
     }
 
-    fn me(&self, i: usize) -> Option<Candidate> {
+    fn me(&self, i: usize) -> Option<BootstrapPeer> {
         let node = &self.nodes[i];
         let Disk::Empty(agreed) = &node.disk else { return None };
         if node.joining {
             return None;
         }
-        Some(Candidate {
+        Some(BootstrapPeer {
             node_id: node.id,
             incarnation: node.incarnation,
             addr: addr(i as u64 + 1),
-            terms: node.terms.clone(),
+            config: node.config.clone(),
             protocol: 2,
             agreed: agreed.clone(),
             heard: Vec::new(),
@@ -265,9 +265,11 @@ impl World {
             Message::Ask { from, to, counts, asker, propose } if self.nodes[to].up => {
                 if let (Some(me), Some(proposed)) = (self.me(to), propose) {
                     let judged = match self.broken {
-                        Broken::AnyGroup => {
-                            may_agree(&Candidate { agreed: None, ..me.clone() }, &asker, &proposed)
-                        }
+                        Broken::AnyGroup => may_agree(
+                            &BootstrapPeer { agreed: None, ..me.clone() },
+                            &asker,
+                            &proposed,
+                        ),
                         _ => may_agree(&me, &asker, &proposed),
                     };
                     if judged.is_ok() && me.agreed.as_ref() != Some(&proposed) {
@@ -335,12 +337,12 @@ impl World {
         let fresh = ClusterId::from_u128(self.given + 1);
         let step = match (self.broken, decide(&me, &answers, fresh)) {
             (Broken::OneMissing, Step::Wait(_)) => without_one(&me, &answers, fresh),
-            (Broken::Unagreed, Step::Propose(r)) => Step::Found(r),
+            (Broken::Unagreed, Step::Propose(r)) => Step::Commit(r),
             (_, step) => step,
         };
         match step {
             Step::Adopt(r) => self.nodes[i].disk = Disk::Founder(r),
-            Step::Found(r) => {
+            Step::Commit(r) => {
                 self.founded += 1;
                 self.nodes[i].disk = Disk::Founder(r);
             }
@@ -399,22 +401,22 @@ impl World {
             }
         }
         let exists = self.nodes.iter().any(|n| !matches!(n.disk, Disk::Empty(_)));
-        let founders = self.nodes[0].terms.count();
-        exists && self.leader().is_none() && self.wipes >= founders - founders / 2
+        let members = self.nodes[0].config.count();
+        exists && self.leader().is_none() && self.wipes >= members - members / 2
     }
 }
 
 /// What a node does that founds although one is missing.
-fn without_one(me: &Candidate, answers: &Answers, fresh: ClusterId) -> Step {
+fn without_one(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) -> Step {
     let empty = answers.values().filter_map(|answer| match answer {
         Answer::Empty(c) => Some(c),
         Answer::Member { .. } | Answer::Other => None,
     });
-    let mut here: Vec<&Candidate> = empty.chain([me]).collect();
+    let mut here: Vec<&BootstrapPeer> = empty.chain([me]).collect();
     here.sort_by_key(|c| c.node_id);
-    if here.len() + 1 == me.terms.addrs.len() && here[0].node_id == me.node_id {
-        let founders = here.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str()));
-        return Step::Found(record(fresh, 2, founders));
+    if here.len() + 1 == me.config.addrs.len() && here[0].node_id == me.node_id {
+        let members = here.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str()));
+        return Step::Commit(record(fresh, 2, members));
     }
     Step::Wait(String::new())
 }

@@ -1,6 +1,6 @@
 //! One cluster at most in every order of events that is tried, and one once all are well.
 //!
-//! A failure names its seed: `RAFTLINE_SEED=7 cargo test founding`. `RAFTLINE_FOUNDINGS=100` tries a
+//! A failure names its seed: `RAFTLINE_SEED=7 cargo test initial`. `RAFTLINE_FOUNDINGS=100` tries a
 //! hundred times as many.
 
 use std::collections::{HashSet, VecDeque};

@@ -29,7 +29,7 @@ fn an_agreement_is_durable_and_is_no_membership() {
     let mut again = opened();
     assert_eq!(again.agreed().unwrap().as_ref(), Some(&founding));
     assert_eq!(again.membership().unwrap(), None);
-    assert_eq!(again.interrupted_founding().unwrap(), None);
+    assert_eq!(again.interrupted_bootstrap().unwrap(), None);
     again.agree(None).unwrap();
     let mut again = opened();
     assert_eq!(again.agreed().unwrap(), None);

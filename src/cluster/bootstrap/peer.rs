@@ -2,17 +2,17 @@
 
 use litemap::LiteMap;
 
-use super::terms::Terms;
+use super::config::BootstrapConfig;
 use crate::types::{ClusterId, Incarnation, Member, Membership, NodeId};
 
 /// A node without a cluster that was started to found one with others, or to find it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Candidate {
+pub(crate) struct BootstrapPeer {
     pub(crate) node_id: NodeId,
     pub(crate) incarnation: Incarnation,
     /// Where it says that it is reached.
     pub(crate) addr: String,
-    pub(crate) terms: Terms,
+    pub(crate) config: BootstrapConfig,
     /// The newest protocol version with which it founds.
     pub(crate) protocol: u32,
     /// The record that it has agreed to, on its disk.
@@ -27,7 +27,7 @@ pub(crate) enum Answer {
     /// It belongs to a cluster.
     Member { node_id: NodeId, cluster: ClusterId, membership: Option<Membership> },
     /// It founds together with others.
-    Empty(Candidate),
+    Empty(BootstrapPeer),
     /// It belongs to no cluster, and does not found together with others either.
     Other,
 }
@@ -41,7 +41,7 @@ pub(crate) fn proposer(record: &Membership) -> Option<&Member> {
 }
 
 /// The nodes that have answered that they found together with others.
-pub(crate) fn candidates(answers: &Answers) -> impl Iterator<Item = &Candidate> {
+pub(crate) fn peers(answers: &Answers) -> impl Iterator<Item = &BootstrapPeer> {
     answers.values().filter_map(|answer| match answer {
         Answer::Empty(c) => Some(c),
         Answer::Member { .. } | Answer::Other => None,

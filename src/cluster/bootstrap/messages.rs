@@ -3,7 +3,7 @@
 
 use litemap::LiteMap;
 
-use super::candidate::{Answer, Answers, Candidate, candidates, proposer};
+use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
 use crate::cluster::join::CHECK_PEER;
 use crate::error::Error;
 use crate::transport::{Refusal, TransportError};
@@ -17,12 +17,12 @@ pub(super) const COMMON: &str = "this name leads to several machines, which is e
     found one, set Config::bootstrap_expect and list this name alone, or list every node by an address of its own";
 
 /// Addresses that are named in one sentence; of more, only how many.
-const MOST: usize = 16;
+const MAX_LISTED: usize = 16;
 
 fn list<'a>(addrs: impl Iterator<Item = &'a String>) -> String {
     let all: Vec<&str> = addrs.map(String::as_str).collect();
-    let named = all.iter().take(MOST).copied().collect::<Vec<_>>().join(", ");
-    match all.len().saturating_sub(MOST) {
+    let named = all.iter().take(MAX_LISTED).copied().collect::<Vec<_>>().join(", ");
+    match all.len().saturating_sub(MAX_LISTED) {
         0 => named,
         more => format!("{named} and {more} more"),
     }
@@ -40,19 +40,19 @@ pub(super) fn cause(error: TransportError) -> Option<String> {
 }
 
 /// Appends the failed requests to the description of what this node waits for.
-pub(super) fn explained(waiting: String, failures: &Failures) -> String {
+pub(super) fn with_failures(waiting: String, failures: &Failures) -> String {
     if failures.is_empty() {
         return waiting;
     }
-    let causes = failures.iter().take(MOST).map(|(addr, cause)| format!("{addr}: {cause}"));
+    let causes = failures.iter().take(MAX_LISTED).map(|(addr, cause)| format!("{addr}: {cause}"));
     format!("{waiting}; {}. {CHECK_PEER}", causes.collect::<Vec<_>>().join("; "))
 }
 
 /// Two nodes were started with different lists, or numbers of founding members.
-pub(super) fn terms_differ(me: &Candidate, other: &Candidate) -> String {
-    let terms = |c: &Candidate| {
-        let addrs = list(c.terms.addrs.iter());
-        match c.terms.expect {
+pub(super) fn config_mismatch(me: &BootstrapPeer, other: &BootstrapPeer) -> String {
+    let config = |c: &BootstrapPeer| {
+        let addrs = list(c.config.addrs.iter());
+        match c.config.expect {
             None => format!("founds with [{addrs}]"),
             Some(n) => format!("expects {n} founding members behind [{addrs}]"),
         }
@@ -63,10 +63,10 @@ pub(super) fn terms_differ(me: &Candidate, other: &Candidate) -> String {
          and with the same bootstrap_expect",
         me.node_id,
         me.addr,
-        terms(me),
+        config(me),
         other.node_id,
         other.addr,
-        terms(other),
+        config(other),
     )
 }
 
@@ -77,7 +77,7 @@ pub(super) fn same_id(id: NodeId, here: &str, there: &str) -> String {
     )
 }
 
-pub(super) fn itself(me: &Candidate, addr: &str) -> Error {
+pub(super) fn itself(me: &BootstrapPeer, addr: &str) -> Error {
     Error::Config {
         field: "advertise_addr",
         reason: format!(
@@ -161,23 +161,23 @@ pub(super) fn missing<'a>(
 }
 
 /// Founding members are missing, and the only seed may be a name that leads to all nodes.
-pub(super) fn missing_ids(me: &Candidate, answers: &Answers) -> String {
-    let count = me.terms.count();
-    let awaited = |id| match candidates(answers).find(|c| c.node_id == id) {
+pub(super) fn missing_ids(me: &BootstrapPeer, answers: &Answers) -> String {
+    let count = me.config.count();
+    let awaited = |id| match peers(answers).find(|c| c.node_id == id) {
         None => Some(format!("node {id}")),
-        Some(c) if c.terms != me.terms => Some(format!("node {id} ({})", terms_differ(me, c))),
+        Some(c) if c.config != me.config => Some(format!("node {id} ({})", config_mismatch(me, c))),
         Some(c) if !answers.contains_key(&c.addr) => Some(format!("{} (no answer)", c.addr)),
         Some(c) => c.agreed.as_ref().map(|r| format!("node {id} ({})", agreed_elsewhere(r))),
     };
     let others = (1..=count as NodeId).filter(|id| *id != me.node_id);
-    let mut awaited: Vec<String> = others.filter_map(awaited).take(MOST).collect();
+    let mut awaited: Vec<String> = others.filter_map(awaited).take(MAX_LISTED).collect();
     if awaited.is_empty() {
         awaited.push("each of them to have an id and an address of its own".to_owned());
     }
     format!(
         "the only seed is {}; if it leads to all nodes, the nodes 1 to {count} found the cluster when all \
          of them are here; waiting for {}",
-        list(me.terms.addrs.iter()),
+        list(me.config.addrs.iter()),
         list(awaited.iter())
     )
 }

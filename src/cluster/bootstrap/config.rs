@@ -16,14 +16,14 @@ use crate::types::NodeId;
 
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Terms {
+pub(crate) struct BootstrapConfig {
     /// How many found; None: as many as there are addresses.
     pub(crate) expect: Option<usize>,
     /// The founding members, this node included; or the seeds.
     pub(crate) addrs: BTreeSet<String>,
 }
 
-impl Terms {
+impl BootstrapConfig {
     /// The terms of a node that was given these addresses.
     ///
     /// # Errors
@@ -35,11 +35,11 @@ impl Terms {
             return Ok(Self { expect: None, addrs });
         };
         addrs.retain(|addr| addr != own || given.contains(addr));
-        let terms = Self { expect: Some(expect), addrs };
+        let config = Self { expect: Some(expect), addrs };
         let possible = |seeds: usize| needed(seeds, expect) <= seeds.min(expect);
-        let seeds = terms.addrs.len();
+        let seeds = config.addrs.len();
         // NB: whoever leaves its own address out still means the same seeds as the others.
-        let with_own = seeds + usize::from(!terms.addrs.contains(own));
+        let with_own = seeds + usize::from(!config.addrs.contains(own));
         if !possible(seeds) && !possible(with_own) {
             let (least, most) = (expect / 2 + 1, (2 * expect).saturating_sub(expect / 2 + 1));
             return Err(Error::Config {
@@ -50,13 +50,13 @@ impl Terms {
                 ),
             });
         }
-        Ok(terms)
+        Ok(config)
     }
 
     /// The terms of a node whose only seed could be a name that leads to all nodes. None for other seeds.
     pub(crate) fn behind_name(own: &str, given: &[String], expect: Option<usize>) -> Option<Self> {
-        let terms = Self { expect, addrs: given.iter().cloned().collect() };
-        terms.common_name(own).is_some().then_some(terms)
+        let config = Self { expect, addrs: given.iter().cloned().collect() };
+        config.common_name(own).is_some().then_some(config)
     }
 
     /// How many nodes found.
@@ -82,9 +82,9 @@ impl Terms {
     /// Whether the terms of two nodes, at these addresses, are the same.
     pub(crate) fn fit(&self, own: &str, other: &Self, at: &str) -> bool {
         // One that names seeds may leave its own address out.
-        let own_left_out = |terms: &Self| -> BTreeSet<String> {
+        let own_left_out = |config: &Self| -> BTreeSet<String> {
             let both = [own, at].map(str::to_owned);
-            terms.addrs.iter().cloned().chain(both).collect()
+            config.addrs.iter().cloned().chain(both).collect()
         };
         match (self.expect, other.expect) {
             (None, None) => self.addrs == other.addrs,
@@ -145,8 +145,8 @@ mod tests {
                         let own_out = own.as_bytes()[1] % 2 == 0;
                         let given: Vec<String> =
                             list.iter().filter(|a| !own_out || *a != own).cloned().collect();
-                        let terms = Terms::new(own, &given, Some(expect));
-                        terms.is_ok_and(|terms| terms.allow(own, &set))
+                        let config = BootstrapConfig::new(own, &given, Some(expect));
+                        config.is_ok_and(|config| config.allow(own, &set))
                     })
                 };
                 let groups: Vec<_> = subsets(nodes, expect).into_iter().filter(may).collect();
@@ -164,28 +164,28 @@ mod tests {
     fn seeds_that_allow_two_clusters_or_none_are_refused() {
         for (expect, seeds) in [(3, 1), (3, 5), (5, 2), (1, 2)] {
             let given = addrs(&(1..=seeds).collect::<Vec<_>>());
-            let error = Terms::new("n1:1", &given, Some(expect)).unwrap_err().to_string();
+            let error = BootstrapConfig::new("n1:1", &given, Some(expect)).unwrap_err().to_string();
             assert!(error.contains("bootstrap_expect"), "{error}");
             assert!(error.contains("seed addresses"), "{error}");
         }
         for (expect, seeds) in [(3, 2), (3, 3), (3, 4), (5, 5), (5, 7), (1, 1), (2, 2)] {
             let given = addrs(&(1..=seeds).collect::<Vec<_>>());
-            Terms::new("n1:1", &given, Some(expect)).unwrap();
+            BootstrapConfig::new("n1:1", &given, Some(expect)).unwrap();
         }
     }
 
     #[test]
     fn a_list_is_the_same_with_and_without_the_own_address() {
-        let one = Terms::new("n1:1", &addrs(&[2, 3]), None).unwrap();
-        let two = Terms::new("n2:1", &addrs(&[3, 1, 2, 2]), None).unwrap();
+        let one = BootstrapConfig::new("n1:1", &addrs(&[2, 3]), None).unwrap();
+        let two = BootstrapConfig::new("n2:1", &addrs(&[3, 1, 2, 2]), None).unwrap();
         assert!(one.fit("n1:1", &two, "n2:1"));
-        let other = Terms::new("n2:1", &addrs(&[1, 4]), None).unwrap();
+        let other = BootstrapConfig::new("n2:1", &addrs(&[1, 4]), None).unwrap();
         assert!(!one.fit("n1:1", &other, "n2:1"));
-        let more = Terms::new("n4:1", &addrs(&[1, 2, 3]), None).unwrap();
+        let more = BootstrapConfig::new("n4:1", &addrs(&[1, 2, 3]), None).unwrap();
         assert!(!one.fit("n1:1", &more, "n4:1"));
-        let seeds = Terms::new("n1:1", &addrs(&[2, 3]), Some(3)).unwrap();
+        let seeds = BootstrapConfig::new("n1:1", &addrs(&[2, 3]), Some(3)).unwrap();
         assert!(!one.fit("n1:1", &seeds, "n1:1"));
-        let spare = Terms::new("n4:1", &addrs(&[1, 2, 3]), Some(3)).unwrap();
+        let spare = BootstrapConfig::new("n4:1", &addrs(&[1, 2, 3]), Some(3)).unwrap();
         assert!(seeds.fit("n1:1", &spare, "n4:1"));
     }
 }
