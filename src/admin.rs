@@ -1,6 +1,7 @@
 //! Operations for operators: backup, restore, the requests of `raftctl`, and the cluster overview.
 //!
-//! They are built on the calls of the `Mailbox`, to which they add methods. No lower layer imports them.
+//! They are built on the calls of the `Mailbox`, to which they add methods. No lower layer imports
+//! them.
 
 mod backup;
 mod chunks;

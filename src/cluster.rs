@@ -1,4 +1,5 @@
-//! How a node enters and leaves its cluster: bootstrap, join, rejoin, leave, and discovery of peers.
+//! How a node enters and leaves its cluster: bootstrap, join, rejoin, leave, and discovery of
+//! peers.
 //!
 //! This layer sends requests to peers and posts events to the node. The driver never calls it.
 

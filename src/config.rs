@@ -16,15 +16,16 @@ use units::{duration, maybe_duration, size};
 pub(crate) use validate::LONGEST_TIMEOUT;
 
 const MIB: u64 = 1 << 20;
-/// Room for the fields around the payload of a message.
+/// Space for the fields around the payload of a message.
 const ENVELOPE: u64 = 64 << 10;
-/// Every node accepts messages up to this size, even if its own limits are lower: each member must receive
-/// each committed entry. It is no higher, because a stranger could make a node allocate that much memory.
+/// Every node accepts messages up to this size, even if its own limits are lower: each member must
+/// receive each committed entry. It is no higher, because an unauthenticated client could make a
+/// node allocate that much memory.
 const ALWAYS_ACCEPTED: u64 = MAX_APPEND + ENVELOPE;
 /// The largest `max_size_per_msg` that is used as given.
 const MAX_APPEND: u64 = 256 * MIB;
-/// What a larger one stands for. raft-rs does not count the framing of each entry, so this stays well
-/// below the size that every node accepts.
+/// What a larger one stands for. raft-rs does not count the framing of each entry, so this stays
+/// well below the size that every node accepts.
 const UNLIMITED_APPEND: u64 = 64 * MIB;
 /// raft-rs allocates a buffer of `max_inflight_msgs` slots for each peer.
 const MAX_INFLIGHT: usize = 1 << 16;
@@ -36,14 +37,14 @@ pub enum Durability {
     /// Every entry and vote is synced to disk before it is acknowledged. The default.
     #[default]
     Fsync,
-    /// Nothing is written to disk. A restarted node is empty. While a quorum of the others is running,
-    /// it takes its old place automatically and gets the state from them. If a quorum is down at the
-    /// same time, the state is lost: stop all nodes, then start them again. For caches, for state
-    /// that describes live connections, and for tests.
+    /// Nothing is written to disk. A restarted node is empty. While a quorum of the others is
+    /// running, it takes its old place automatically and gets the state from them. If a quorum is
+    /// down at the same time, the state is lost: stop all nodes, then start them again. For caches,
+    /// for state that describes live connections, and for tests.
     Volatile,
 }
 
-/// How a node behaves. `Config::default()` is durable and bounded everywhere.
+/// The settings of a node. With `Config::default()`, writes are durable and every queue is bounded.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
@@ -51,35 +52,39 @@ pub struct Config {
     /// working directory.
     pub data_dir: Option<PathBuf>,
     /// The address that peers reach this node at, `host:port`. Default: the listening address;
-    /// required when that is a wildcard such as `0.0.0.0`, except in `join`, which is told it.
+    /// required when that is a wildcard such as `0.0.0.0`, except with `join`, which takes it as an
+    /// argument.
     pub advertise_addr: Option<String>,
-    /// Addresses that `lead` asks, beside those given to `find_leader_info`, and `start`, beside
-    /// those that it is given, before they found a cluster on an empty directory. Default: none.
+    /// Additional addresses that `lead` and `start` check for an existing cluster before they
+    /// bootstrap one on an empty directory. Default: none.
+    #[doc(alias = "seeds")]
     pub peers: Vec<String>,
-    /// How many nodes found the cluster together in [`Raft::start`](crate::Raft::start). Default:
-    /// as many as the addresses that it is given; then all of them are founding members. Set, the
-    /// addresses are seeds, some of which may be down: any so many nodes found, with most of the
-    /// seeds among them. If the only seed is a name that leads to all nodes, the nodes with the ids from 1 to
-    /// this number found. Must be alike on every node.
+    /// How many nodes bootstrap the cluster together in [`Raft::start`](crate::Raft::start).
+    /// Default: one for each address given to it, and all of those are initial members. If it is
+    /// set, the addresses are seeds, and some may be down: any group of this size that includes
+    /// most of the seeds can bootstrap. If the only seed is a name that resolves to all nodes, the
+    /// initial members are the nodes with the ids from 1 to this number. Must be the same on every
+    /// node.
     pub bootstrap_expect: Option<usize>,
-    /// No first election in a cluster of fewer members than this: so no program that the cluster
-    /// elects a leader for gets one too early. Default 0: no minimum.
+    /// The first election needs at least this many members, so that a program that only needs a
+    /// leader does not get one too early. Default 0: no minimum.
     ///
-    /// It holds before the *first* election only, when the members are those that founded the
-    /// cluster: `lead`, which founds one of a single member, is refused with a minimum above 1, and
-    /// `start` with a list (or `bootstrap_expect`) of fewer. Entering a cluster that exists is not
-    /// affected. A cluster that ever had a leader goes on electing, however few members are left,
-    /// also after a restart of all: its log tells. Set it alike on every node.
+    /// It applies to the *first* election only, and so to the initial members. With a minimum above
+    /// 1, `lead` is refused, and so is `start` with a shorter list or a lower `bootstrap_expect`.
+    /// Joining an existing cluster is not affected. A cluster that has ever had a leader keeps
+    /// electing, however few members remain, also after all have restarted. Use the same value on
+    /// every node.
     pub min_members: usize,
     /// Whether entries are synced before they are acknowledged. Default: they are.
     pub durability: Durability,
-    /// Whether the event loop and the sockets get a thread of their own. Default true. False: they run in the
-    /// runtime that awaits `start`, which answers sooner. But if your code blocks that runtime, heartbeats stop: the
-    /// node warns, and may lose leadership. It never loses data. If you call `find_leader_info`, call it in the same
-    /// runtime, because the node stays where it first served peers.
+    /// Whether the event loop and the sockets get a thread of their own. Default true. False: they
+    /// run in the runtime that awaits `start`, which lowers latency. But if your code blocks that
+    /// runtime, heartbeats stop: the node warns, and may lose leadership. It never loses data. If
+    /// you call `find_leader_info`, call it in the same runtime, because the node stays where it
+    /// first served peers.
     pub own_thread: bool,
-    /// The length of a tick, between a millisecond and an hour. Default 100 ms. Shorter reacts
-    /// faster and costs more when idle.
+    /// The length of a tick, between a millisecond and an hour. Default 100 ms. A shorter tick
+    /// detects failures sooner, and uses more CPU when idle.
     #[serde(with = "duration")]
     pub heartbeat: Duration,
     /// Ticks without a leader before a follower campaigns (raft-rs `election_tick`); the actual
@@ -88,56 +93,58 @@ pub struct Config {
     /// Ticks between heartbeats of a leader (raft-rs `heartbeat_tick`). Default 1: 100 ms.
     pub heartbeat_tick: usize,
     /// Bytes of entries in one append message (raft-rs `max_size_per_msg`). 0 means one entry per
-    /// message. A value above 256 MiB, such as `u64::MAX`, sets no limit of its own: messages then hold
-    /// up to 64 MiB, or what `grpc_message_size` allows. Default 1 MiB.
+    /// message. A value above 256 MiB, such as `u64::MAX`, sets no limit of its own: messages then
+    /// hold up to 64 MiB, or what `grpc_message_size` allows. Default 1 MiB.
     #[serde(with = "size")]
     pub max_size_per_msg: u64,
-    /// Append messages in flight to one peer (raft-rs `max_inflight_msgs`). Values above 65,536 count
-    /// as 65,536. Default 256.
+    /// Append messages in flight to one peer (raft-rs `max_inflight_msgs`). Values above 65,536
+    /// count as 65,536. Default 256.
     pub max_inflight_msgs: usize,
-    /// Bytes of proposals that may be waiting or undecided on one node; above it proposals are
-    /// refused as `Overloaded`. 0 admits one proposal at a time, and `u64::MAX` is no limit. Default
-    /// 64 MiB.
+    /// Bytes of proposals that may be pending on one node; above it proposals are refused as
+    /// `Overloaded`. 0 admits one proposal at a time, and `u64::MAX` is no limit. Default 64 MiB.
     #[serde(with = "size")]
     pub max_uncommitted_size: u64,
-    /// Requests that may be waiting or undecided on one node; above it proposals and reads are refused
-    /// as `Overloaded`. For others (status, changes of members and of leadership) 1,024 more places
-    /// are kept; `members` is a read. Default 65,536.
+    /// Requests that may be pending on one node. Above it, proposals and reads fail with
+    /// `Overloaded`; `members` counts as a read. Status requests, membership changes and leadership
+    /// transfers have 1,024 additional slots. Default 65,536.
     pub max_pending_requests: u64,
-    /// The largest command in bytes that this node accepts as a proposal; 1 GiB at most. Up to 256 MiB
-    /// the nodes may have different limits: each stores what the leader has accepted. Above 256 MiB, set
-    /// the same limit on every node. Default 8 MiB.
+    /// The largest command in bytes that this node accepts as a proposal; 1 GiB at most. Up to 256
+    /// MiB the nodes may have different limits: each stores what the leader has accepted. Above 256
+    /// MiB, set the same limit on every node. Default 8 MiB.
     #[serde(with = "size")]
     pub max_entry_size: u64,
     /// Bytes of committed entries given to the Store at a time (raft-rs
     /// `max_committed_size_per_ready`). 0 means one entry, and `u64::MAX` no limit. Default 4 MiB.
     #[serde(with = "size")]
     pub max_committed_size_per_ready: u64,
-    /// Bytes of log above the Store's last applied entry at which the node takes nothing more: a
-    /// leader answers `Overloaded`, a follower ignores appends, as it does while so many bytes wait
-    /// for its disk. Default 256 MiB.
+    /// Backpressure: how many bytes of log the Store may lag behind. At this limit a leader answers
+    /// `Overloaded`, and a follower ignores appends. A follower also ignores them while this many
+    /// bytes wait for its disk. Default 256 MiB.
     #[serde(with = "size")]
     pub max_apply_lag: u64,
-    /// Entries of the log after which a snapshot is taken. Each member lowers this limit and the next
-    /// by another amount, less than a fifth, so that they take theirs at different times. Default 100,000.
+    /// Entries of the log after which a snapshot is taken. Each member lowers this limit and the
+    /// next by a different amount, less than a fifth, so that members take their snapshots at
+    /// different times. Default 100,000.
     pub snapshot_entries: u64,
-    /// Bytes of log after which a snapshot is taken; a state that is larger waits until the log
-    /// has grown by its own size. A Store that syncs is synced instead, after a quarter of it. Default 64 MiB.
+    /// Bytes of log after which a snapshot is taken; if the state is larger, the log must grow by
+    /// the size of the state. A Store that syncs is synced instead, after a quarter of it. Default
+    /// 64 MiB.
     #[serde(with = "size")]
     pub snapshot_bytes: u64,
-    /// Entries kept below a snapshot, for followers that lag a little. Older snapshots go with the
-    /// entries below them: where this is more than `snapshot_entries`, several stay. Default 10,000.
+    /// Entries that compaction keeps below a snapshot, for followers that lag a little. An older
+    /// snapshot is deleted with the entries below it, so if this exceeds `snapshot_entries`,
+    /// several snapshots are kept. Default 10,000.
     pub snapshot_trailing_entries: u64,
-    /// Bytes of those at most. Default 16 MiB.
+    /// The maximum total size of those entries, in bytes. Default 16 MiB.
     #[serde(with = "size")]
     pub snapshot_trailing_bytes: u64,
-    /// Bytes of snapshots that this node sends in a second, to all receivers together; at least 1 KiB.
-    /// Keep it well above the rate at which the log grows, or a receiver never catches up. Default 0:
-    /// no limit.
+    /// Bytes of snapshots that this node sends per second, to all receivers together; at least 1
+    /// KiB. Keep it well above the rate at which the log grows, or a receiver never catches up.
+    /// Default 0: no limit.
     #[serde(with = "size")]
     pub snapshot_rate: u64,
-    /// Bytes of the Store's view that this node writes to a snapshot in a second; at least 1 MiB. Keep it well above the
-    /// rate at which the log grows. Default 0: no limit.
+    /// Bytes of the Store's view that this node writes to a snapshot per second; at least 1 MiB.
+    /// Keep it well above the rate at which the log grows. Default 0: no limit.
     #[serde(with = "size")]
     pub capture_rate: u64,
     /// How long a call of the `Mailbox` waits, 30 days at most. Default 5 s.
@@ -146,34 +153,37 @@ pub struct Config {
     /// An apply that takes longer than this is logged as a warning. Default 1 s.
     #[serde(with = "duration")]
     pub slow_apply: Duration,
-    /// Whether this node, when it joins, becomes a voter by itself once it has caught up. Default
-    /// true. False: it stays a learner, as for a replica that only serves reads, until
-    /// `Mailbox::promote`. The answer to its join is replicated: a later start with another value
+    /// Whether this node is promoted to a voter automatically once it has joined and caught up.
+    /// Default true. If false, it stays a learner, such as a read replica, until
+    /// `Mailbox::promote`. The choice is replicated at the join: a later start with another value
     /// changes nothing.
     pub auto_promote: bool,
-    /// A voter that the leader has not heard of for so long is removed, if a majority of the others
-    /// is reachable: the cluster repairs its quorum without anybody's help, and the node, should it
-    /// come back, has to join with an empty directory. Set it alike on every node. Default: none is.
+    /// The leader removes a voter from which it has not heard for this long, if a quorum of the
+    /// others is reachable. If that node comes back, it has to join with an empty directory. Use
+    /// the same value on every node. Default: never.
     #[serde(with = "maybe_duration")]
+    #[doc(alias = "eviction")]
     pub remove_dead_after: Option<Duration>,
-    /// Whether a node that was removed from its cluster joins it again at its next start, as a new member. It
-    /// deletes its old log once the cluster has let it in. To remove such a node for good, stop it first. Not
-    /// with [`Raft::with_log`](crate::Raft::with_log). Default false: the start ends with `Error::Removed`.
+    /// Whether a node that was removed from its cluster joins it again at its next start, as a new
+    /// member. It deletes its old log once the cluster has admitted it. To remove such a node
+    /// permanently, stop it first. Not with [`Raft::with_log`](crate::Raft::with_log). Default
+    /// false: the start ends with `Error::Removed`.
     pub rejoin: bool,
-    /// Whether `raftctl` may change the cluster and fetch backups although this node does not require TLS itself.
-    /// Default false: then it can only read the status.
+    /// Whether `raftctl` may change the cluster and fetch backups although this node does not
+    /// require TLS itself. Default false: then it can only read the status.
     pub admin_without_tls: bool,
     /// TLS on every connection between nodes. Default: none; then only the handshake of the cluster
     /// protects it. Needs the feature `tls`, which is on by default.
     pub tls: Option<Tls>,
     /// Sets `SO_REUSEADDR` on the listener, so that a restarted node need not wait for old
-    /// connections. Default true.
+    /// connections. Ignored on Windows. Default true.
     pub reuseaddr: bool,
-    /// Sets `SO_REUSEPORT`. Default false. NB: it hides a busy port: two nodes with the same
-    /// address would silently share it.
+    /// Sets `SO_REUSEPORT`. Ignored on Windows. Default false. It hides a busy port: two nodes with
+    /// the same address would silently share it.
     pub reuseport: bool,
-    /// This node fills gRPC messages up to this many bytes. It accepts larger ones, and sends a larger
-    /// one if a single entry needs it. Default 0: as large as `max_entry_size` and `max_size_per_msg` need.
+    /// This node fills gRPC messages up to this many bytes. It accepts larger ones, and sends a
+    /// larger one if a single entry needs it. Default 0: as large as `max_entry_size` and
+    /// `max_size_per_msg` need.
     #[serde(with = "size")]
     pub grpc_message_size: u64,
     /// Connections that the listener serves at a time; more wait to be accepted. Default 512.
@@ -181,27 +191,29 @@ pub struct Config {
     /// Bytes of one segment of the durable log. Default 16 MiB.
     #[serde(with = "size")]
     pub log_segment_size: u64,
-    /// Bytes that the log keeps free on its disk for votes, membership changes and a restart. When less
-    /// is left, a leader refuses proposals with [`Error::DiskFull`](crate::Error::DiskFull) until there
-    /// is room again. When less than half of it is left, a follower stores no more commands. So a disk
-    /// must be larger than this. Default 8 MiB; 0: the log keeps nothing free. For a Store that is durable by
-    /// itself, it also applies to the free space on the Store's disk.
+    /// Bytes that the log keeps free on its disk for votes, membership changes and a restart. When
+    /// less is left, a leader refuses proposals with [`Error::DiskFull`](crate::Error::DiskFull)
+    /// until space is freed. When less than half of it is left, a follower stores no more commands.
+    /// So a disk must be larger than this. Default 8 MiB; 0: the log keeps nothing free. For a
+    /// Store that is durable by itself, it also applies to the free space on the Store's disk.
     #[serde(with = "size")]
+    #[doc(alias = "free_space")]
     pub disk_reserve: u64,
-    /// Log indices whose entry is applied as a rejection, without asking the Store: the way out
-    /// of a command that makes every Store panic. Set it alike on every node. If a caller repeats the command with its
-    /// key, that is a new entry: stop the caller first. Never list an entry that a replica has applied. A node that has
-    /// skipped an entry skips it at every later start, also without this setting. Keep an index here until every member has
-    /// compacted its log through it. Default: none.
+    /// Log indices whose entry is applied as a rejection, without asking the Store: the way to
+    /// recover from a command that makes every Store panic. Use the same value on every node. If a
+    /// caller repeats the command with its key, that is a new entry: stop the caller first. Never
+    /// list an entry that a replica has applied. A node that has skipped an entry skips it at every
+    /// later start, also without this setting. Keep an index here until every member has compacted
+    /// its log through it. Default: none.
     pub skip_apply: Vec<Index>,
-    /// The newest protocol version to which this node lets its cluster rise. While one member holds it
-    /// back, every member can return to the release that reads this version. Default: the newest that the
-    /// release speaks. `docs/upgrading.md` lists the versions.
+    /// The highest protocol version that this node allows its cluster to use. While one member
+    /// holds the version back, every member can be downgraded to the release that reads it.
+    /// Default: the newest that this release supports. `docs/upgrading.md` lists the versions.
     pub max_protocol: Option<u32>,
-    /// The version of your program. Raise it when the program knows new kinds of commands, and propose these only
-    /// when [`Status::program_version`](crate::Status::program_version) says that every member knows them.
-    /// [`StateMachine::needs`](crate::StateMachine::needs) does that for you. A program with a lower version than that
-    /// of the cluster is refused. Default 0.
+    /// The version of your program. Raise it when the program knows new kinds of commands, and
+    /// propose these only when [`Status::program_version`](crate::Status::program_version)shows
+    /// that every member knows them. [`StateMachine::needs`](crate::StateMachine::needs) does that
+    /// for you. A program with a lower version than that of the cluster is refused. Default 0.
     pub program_version: u32,
     /// Seed of the election timeouts, to repeat a run. Default: random.
     pub seed: Option<u64>,
@@ -289,12 +301,12 @@ impl Config {
         self.message_size().max(ALWAYS_ACCEPTED)
     }
 
-    /// The newest protocol version to which this node lets its cluster rise.
+    /// The highest protocol version that this node allows its cluster to use.
     pub(crate) fn newest_protocol(&self) -> u32 {
         self.max_protocol.map_or(protocol::NEWEST, |most| most.min(protocol::NEWEST))
     }
 
-    /// So long in ticks.
+    /// Converts a duration to ticks, rounding up.
     pub(crate) fn ticks(&self, time: Duration) -> u64 {
         let tick = self.heartbeat.as_nanos().max(1);
         u64::try_from(time.as_nanos().div_ceil(tick)).unwrap_or(u64::MAX)
@@ -409,7 +421,7 @@ mod tests {
         assert_eq!(c.durability, Durability::Volatile);
         assert_eq!(c.remove_dead_after, Some(Duration::from_secs(3600)));
         let error = serde_json::from_str::<Config>(r#"{"heartbeat": "soon"}"#).unwrap_err();
-        assert!(error.to_string().contains("no duration"), "{error}");
+        assert!(error.to_string().contains("invalid duration"), "{error}");
         let error = serde_json::from_str::<Config>(r#"{"snapshot_bytes": "16MB"}"#).unwrap_err();
         assert!(error.to_string().contains("one of B, KiB, MiB"), "{error}");
     }

@@ -1,7 +1,7 @@
 //! Every error of the crate: what happened, what to do, and whether the command took effect.
 //!
-//! One enum, because a caller handles one question first: *did my command happen?* It has three
-//! answers ([`Error::outcome`]), and every variant gives one of them.
+//! There is one enum, because a caller first needs to know whether its command took effect. Every
+//! variant answers that through [`Error::outcome`].
 
 mod codes;
 pub(crate) mod legacy;
@@ -16,14 +16,15 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// What is known about a command whose call returned an error.
 ///
-/// It describes this call alone. An earlier call of [`Mailbox::propose_once`](crate::Mailbox::propose_once) with the
-/// same key may have applied the command, whatever a later call returns.
+/// It describes this call alone. An earlier call of
+/// [`Mailbox::propose_once`](crate::Mailbox::propose_once) with the same key may have applied the
+/// command, whatever a later call returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was applied: the Store refused it, alike on every replica, or its reply was lost.
+    /// It was applied: the Store rejected it, as it does on every replica, or its reply was lost.
     Applied,
-    /// This call did not apply it and never will: trying again is safe. If the command has a key, try again with the
-    /// same key, because an earlier call may have applied it.
+    /// This call did not apply it and never will: a retry is safe. If the command has a key, retry
+    /// with the same key, because an earlier call may have applied it.
     NotApplied,
     /// It may have been applied, or may be later.
     Unknown,
@@ -42,9 +43,9 @@ pub struct Leader {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The Store refused the command; it counts as applied on every replica. Or it refused a
-    /// query, which changed nothing. Build it with
-    /// [`Error::rejected`], [`Error::reject`], or by `?` from `String`, `&str` and `bincode::Error`.
+    /// The Store refused the command; it counts as applied on every replica. Or it refused a query,
+    /// which changed nothing. Build it with [`Error::rejected`], [`Error::reject`], or by `?` from
+    /// `String`, `&str` and `bincode::Error`.
     #[error("rejected by the store: {0}")]
     Rejected(String),
     /// `Store::check` refused the command before anything was appended, or a query panicked.
@@ -52,42 +53,44 @@ pub enum Error {
     #[error("invalid: {0}")]
     Invalid(String),
     /// This replica's Store is broken. From `apply` or `restore` it stops the node. Build it with
-    /// [`Error::fatal`], or by `?` from `std::io::Error`, boxed errors, and a `bincode::Error` that wraps an
-    /// error of the disk.
+    /// [`Error::fatal`], or by `?` from `std::io::Error`, boxed errors, and a `bincode::Error` that
+    /// wraps an error of the disk.
     #[error("the store failed: {0}")]
     Fatal(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// Another node leads. Not applied; calls of the `Mailbox` follow the hint by themselves and
-    /// give this only when the leader changed again on the way. Try again.
+    /// Another node is the leader. Not applied. The `Mailbox` follows the hint automatically, and
+    /// returns this only if the leader changed again meanwhile. Retry.
     #[error("not the leader{}", hint(.leader))]
     NotLeader {
         /// The leader, where known.
         leader: Option<Leader>,
     },
-    /// No leader was known until the deadline. Not applied. Try again; if it persists, a majority
-    /// of the voters cannot reach each other.
-    #[error("no leader is known; a majority of the voters may be unreachable")]
+    /// No leader was known before the deadline. Not applied. Retry; if it persists, no quorum of
+    /// the voters is connected.
+    #[error("no leader is known; a quorum of the voters may be unreachable")]
+    #[doc(alias = "quorum")]
     NoLeader,
-    /// The node is not, or not yet, a member that can serve: it has not found its cluster, or waits
-    /// for its first snapshot. Not applied. Try again; the text says for what it waits.
+    /// The node cannot serve requests yet, for example because it has not found its cluster or
+    /// waits for its first snapshot. Not applied. Retry; the text has the reason.
     #[error("not ready: {reason}")]
     NotReady {
-        /// [`crate::Status::waiting`], or the node's health in words.
+        /// [`crate::Status::waiting`], or the health of the node as text.
         reason: String,
     },
     /// Another entry was committed in this one's place. Not applied, and never will be. Try again.
     #[error("the proposal was replaced by another leader's entry and did not take effect")]
     Dropped,
-    /// More work is waiting than the configured bounds allow. Not applied. Slow down, then try
-    /// again.
-    #[error("overloaded: {what} is at its bound of {bound}; try again later")]
+    /// Backpressure: more work is pending than the configured limits allow. Not applied. Slow down,
+    /// then retry.
+    #[error("overloaded: {what} has reached its limit of {bound}; try again later")]
+    #[doc(alias = "backpressure")]
     Overloaded {
         /// What is full.
         what: &'static str,
-        /// Its bound.
+        /// Its limit.
         bound: u64,
     },
     /// The command is larger than `Config::max_entry_size`. Not applied. Split it or raise the
-    /// bound on every node.
+    /// limit on every node.
     #[error(
         "a command of {size} bytes is over the limit of {limit} bytes; split it, or raise \
          max_entry_size on every node"
@@ -95,15 +98,16 @@ pub enum Error {
     TooLarge {
         /// Its size in bytes.
         size: u64,
-        /// The bound in bytes.
+        /// The limit in bytes.
         limit: u64,
     },
-    /// The disk of the leader's log is nearly full. Not applied. Free some space there: the leader then
-    /// accepts proposals again by itself.
+    /// The disk of the leader's log is nearly full. Not applied. Free some space there: the leader
+    /// then accepts proposals again automatically.
     #[error(
-        "the disk of node {node}, which leads, is nearly full and has no room for this command: its log can \
-         write {free} bytes more, and keeps {reserve} bytes in reserve (Config::disk_reserve). Free some \
-         space there, or transfer leadership to a node that has more"
+        "the disk of the leader, node {node}, is nearly full and has no space for this command: \
+         its log can write {free} more bytes, and keeps {reserve} bytes in reserve \
+         (Config::disk_reserve). Free some space there, or transfer leadership to a node that has \
+         more"
     )]
     DiskFull {
         /// The leader.
@@ -117,45 +121,48 @@ pub enum Error {
     /// was started again.
     #[error("the node is shutting down")]
     ShuttingDown,
-    /// The deadline passed. Nothing was changed: a command was not handed to the log, and never will
-    /// be; a read got no answer. Try again; if it persists, `Status::health` may tell why.
+    /// The deadline passed. Nothing was changed: a command was not handed to the log, and never
+    /// will be; a read got no answer. Try again; if it persists, check `Status::health`.
     #[error(
-        "timed out before anything was done by this call; try again, with the same key if it had one, and look at \
-         the node's health if it persists"
+        "timed out, and this call had no effect; retry, with the same key if it had one, and \
+         check the node's health if it persists"
     )]
     Timeout,
-    /// The command was sent to the log, and no answer came. It may take effect, now or later. A read that
-    /// shows it proves that it did; one that does not show it proves nothing. So repeat the command only if
-    /// applying it twice does no harm.
+    /// The command was sent to the log, and no answer came. It may take effect, now or later. A
+    /// read that shows it proves that it did; one that does not show it proves nothing. So repeat
+    /// the command only if applying it twice does no harm.
     #[error("outcome unknown: {reason}")]
     Unknown {
         /// Why it is not known.
         reason: String,
     },
-    /// The command was applied, once, but the Store's reply is not known here: this node has restored a
-    /// snapshot that holds the command, or the answer under its key was dropped. Do not repeat the command.
-    /// Read the state to see its effect.
+    /// The command was applied, once, but the Store's reply is not known here: this node has
+    /// restored a snapshot that holds the command, or the answer under its key was dropped. Do not
+    /// repeat the command. Read the state to see its effect.
     #[error(
-        "the command was applied, and its reply is lost: this node took the state from a snapshot, or newer \
-         answers have replaced the one under its key. Do not repeat the command; read the state to see its effect"
+        "the command was applied, and its reply is lost: this node took the state from a \
+         snapshot, or newer answers have replaced the one under its key. Do not repeat the \
+         command; read the state to see its effect"
     )]
     ReplyLost,
     /// The Store called the [`Mailbox`](crate::Mailbox) of its own node, and the call would have
-    /// waited for that Store. Not applied. Make the call from a task that the Store does not wait for.
+    /// waited for that Store. Not applied. Make the call from a task that the Store does not wait
+    /// for.
     #[error(
         "the Store called the Mailbox of its own node, and the call would wait for that Store \
          (deadlock), so nothing was done. Make the call from a separate task, and do not wait for \
          that task in the Store. Note that apply runs on every node, and again after a restart"
     )]
+    #[doc(alias = "deadlock")]
     Reentrant,
     /// A membership change or leadership transfer was refused. Nothing was changed.
     #[error("membership: {0}")]
     Membership(String),
-    /// This node is no member of the cluster any more.
+    /// This node is no longer a member of the cluster.
     #[error(
-        "node {node} was removed from the cluster, by a call or because another data directory took \
-         its place (its leader's log tells); to enter again, start it with an empty data directory, or \
-         with Config::rejoin"
+        "node {node} was removed from the cluster, by a membership change or because another data \
+         directory replaced it (see the leader's log); to rejoin, start it with an empty data \
+         directory, or with Config::rejoin"
     )]
     Removed {
         /// This node's id.
@@ -164,10 +171,10 @@ pub enum Error {
     /// An address of a peer belongs to a cluster that is not ours.
     #[error("wrong cluster: {0}")]
     WrongCluster(String),
-    /// `lead` on an empty directory found a running cluster.
+    /// `lead` was called on an empty directory, and found a running cluster.
     #[error(
-        "{addr} belongs to cluster {cluster}; an empty node must not found a second one. Use \
-         join, or give this node its data directory back"
+        "{addr} belongs to cluster {cluster}; an empty node must not bootstrap a second one. Use \
+         join, or put this node's data directory back"
     )]
     ClusterExists {
         /// The address that answered.
@@ -180,7 +187,7 @@ pub enum Error {
     Config {
         /// The field.
         field: &'static str,
-        /// What is wrong, and what would be right.
+        /// What is wrong, and which values are valid.
         reason: String,
     },
     /// The listener could not be set up.
@@ -262,10 +269,12 @@ pub enum StorageError {
         /// What to do.
         remedy: &'static str,
     },
-    /// The Store holds the only copy of this node's state, and the log does not reach back to it. Nothing was changed.
+    /// The Store holds the only copy of this node's state, and the log no longer has the entries
+    /// that the Store is missing. Nothing was changed.
     #[error(
-        "the Store keeps the only copy of this node's state, and its files are lost or too old: they reach to index \
-         {held}, and the log begins above index {compacted}. The file to put back is that of the Store. {remedy}"
+        "the Store keeps the only copy of this node's state, and its files are lost or too old: \
+         they reach to index {held}, and the log begins above index {compacted}. The file to put \
+         back is that of the Store. {remedy}"
     )]
     StoreLost {
         /// The last index that the Store has applied.
@@ -281,22 +290,22 @@ pub enum StorageError {
     /// The directory was written by something else, or belongs to another node.
     #[error("{}: {reason}", .path.display())]
     Foreign {
-        /// The file that told.
+        /// The file that shows it.
         path: PathBuf,
         /// What was found and what to do.
         reason: String,
     },
-    /// The log has failed before; it takes nothing more.
-    #[error("the log has failed before and takes nothing more; restart the node")]
+    /// An earlier write to the log failed, so it accepts no more.
+    #[error("an earlier write to the log failed, and it accepts no more; restart the node")]
     Poisoned,
     /// A call broke the contract of the log.
-    #[error("the log cannot go on: {0}")]
+    #[error("the log cannot be used: {0}")]
     Contract(String),
 }
 
 impl Error {
-    /// A deterministic refusal by the Store: the command counts as applied, its proposer gets
-    /// this.
+    /// A deterministic rejection by the Store: the command counts as applied, and its proposer gets
+    /// this error.
     pub fn rejected(reason: impl Into<String>) -> Self {
         Self::Rejected(reason.into())
     }
@@ -304,8 +313,8 @@ impl Error {
     /// Turns any error into a [rejection](Error::Rejected), for use with `map_err`. The text is the
     /// alternate form (`{:#}`), which for `anyhow` includes the causes.
     ///
-    /// Use it for errors that every replica gets alike, such as a command that cannot be decoded.
-    /// For a failure of this replica alone, such as a disk error, use [`Error::fatal`].
+    /// Use it for errors that are the same on every replica, such as a command that cannot be
+    /// decoded. For a failure of this replica alone, such as a disk error, use [`Error::fatal`].
     ///
     /// ```
     /// # use raftline::{Error, Result};
@@ -327,7 +336,8 @@ impl Error {
         Self::Unknown { reason: reason.into() }
     }
 
-    /// Whether the failed call applied its command. It says nothing about earlier calls with the same key.
+    /// Whether the failed call applied its command. It does not cover earlier calls with the same
+    /// key.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Rejected(_) | Self::ReplyLost => Outcome::Applied,
@@ -363,8 +373,8 @@ impl Error {
         self.outcome() == Outcome::Unknown
     }
 
-    /// Whether the same call, through the same [`Mailbox`](crate::Mailbox), is safe to repeat and may
-    /// succeed then. [`Error::ShuttingDown`] is safe to repeat through another node only.
+    /// Whether the same call, through the same [`Mailbox`](crate::Mailbox), is safe to repeat and
+    /// may succeed then. [`Error::ShuttingDown`] is safe to repeat through another node only.
     pub fn is_retryable(&self) -> bool {
         matches!(
             self,
@@ -379,7 +389,7 @@ impl Error {
         )
     }
 
-    /// The leader, where the error knows it.
+    /// The leader, if the error names one.
     pub fn leader(&self) -> Option<&Leader> {
         match self {
             Self::NotLeader { leader } => leader.as_ref(),
@@ -390,7 +400,7 @@ impl Error {
 
 fn hint(leader: &Option<Leader>) -> String {
     match leader {
-        Some(l) => format!("; node {} at {} is", l.id, l.addr),
+        Some(l) => format!("; the leader is node {} at {}", l.id, l.addr),
         None => String::new(),
     }
 }
@@ -405,8 +415,8 @@ impl From<bincode::Error> for Error {
     }
 }
 
-/// Whether an error concerns this node alone. Bytes that end early, are malformed or do not fit into a buffer give the
-/// same error on every replica.
+/// Whether an error concerns this node alone. Bytes that end early, are malformed or do not fit
+/// into a buffer give the same error on every replica.
 #[cfg(feature = "bincode")]
 pub(crate) fn is_local(error: &std::io::Error) -> bool {
     use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof, WriteZero};

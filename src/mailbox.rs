@@ -1,6 +1,6 @@
 //! The handle of a running node: proposals, reads, membership, status.
 //!
-//! A [`Mailbox`] posts events and waits for answers; it decides nothing and touches no network.
+//! A [`Mailbox`] posts events and waits for answers; it makes no Raft decisions.
 //! Invariants:
 //! - a call is refused before it is queued when it is too large, malformed, or over the bounds;
 //! - a call always ends by its deadline;
@@ -43,9 +43,9 @@ pub enum Consistency {
     #[default]
     Linearizable,
     /// It sees at least this log index, such as that of one's own write. Waits until the local
-    /// Store is there; asks nobody.
+    /// Store has applied it, and contacts no other node.
     AtLeast(Index),
-    /// Whatever the local Store holds. Asks nobody and waits for nothing.
+    /// Whatever the local Store holds. Contacts no other node, and waits for no index.
     Stale,
 }
 
@@ -72,10 +72,11 @@ impl From<Applied> for Answer {
 /// ended, they fail with [`Error::ShuttingDown`].
 ///
 /// # Calls from the Store
-/// If the Store of this node makes a call that would wait for that Store, the call fails at once with
-/// [`Error::Reentrant`], on a leader and on a follower alike. These are proposals, reads (including
-/// [`Mailbox::members`]), snapshots, backups and restores. `Store::query` may make reads. Tasks that
-/// the Store spawns may make any call, but if the Store waits for such a task, the call times out.
+/// If the Store of this node makes a call that would wait for that Store, the call fails at once
+/// with [`Error::Reentrant`], on a leader and on a follower alike. These are proposals, reads
+/// (including [`Mailbox::members`]), snapshots, backups and restores. `Store::query` may make
+/// reads. Tasks that the Store spawns may make any call, but if the Store waits for such a task,
+/// the call times out.
 #[derive(Clone, Debug)]
 pub struct Mailbox {
     pub(crate) shared: Arc<Shared>,
@@ -88,8 +89,8 @@ impl Mailbox {
         Self { shared, timeout }
     }
 
-    /// The same handle with another deadline than `Config::request_timeout` for its calls: 30 days
-    /// at most, longer ones count as that.
+    /// The same handle with a different timeout than `Config::request_timeout`. Timeouts are capped
+    /// at 30 days.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { shared: self.shared.clone(), timeout: timeout.min(LONGEST_TIMEOUT) }
@@ -98,19 +99,20 @@ impl Mailbox {
     /// Replicates a command and returns the Store's reply, once it was applied here, or on the
     /// leader when this node follows.
     ///
-    /// If the leader fails or a connection breaks, the node sends the command again until it knows the outcome or
-    /// the deadline passes. The command is applied once at most.
+    /// If the leader fails or a connection breaks, the node sends the command again until it knows
+    /// the outcome or the deadline passes. The command is applied once at most.
     ///
     /// # Errors
     /// [`Error::outcome`] says whether the command took effect.
     ///
     /// # Cancel safety
     /// Dropping the future abandons the answer; the command may still be applied.
+    #[doc(alias = "client_write")]
     pub async fn propose(&self, message: impl Into<Bytes>) -> Result<Vec<u8>> {
         Ok(self.propose_indexed(message).await?.data)
     }
 
-    /// As [`Mailbox::propose`], and tells the index of the log entry.
+    /// As [`Mailbox::propose`], and also returns the index of the log entry.
     ///
     /// # Errors
     /// As [`Mailbox::propose`].
@@ -119,19 +121,24 @@ impl Mailbox {
         Ok(self.await_proposal(waiter, self.timeout).await?.into())
     }
 
-    /// As [`Mailbox::propose`], for callers that may ask again themselves: after a timeout, after their own
-    /// restart, or on another node. The command is applied once for each key. Every later call with this key gets
-    /// the same [`Answer::data`], with the index of its own entry, and changes nothing.
+    /// As [`Mailbox::propose`], with an idempotency key, for callers that retry: after a timeout,
+    /// after their own restart, or on another node. The command is applied once for each key. Every
+    /// later call with this key gets the same [`Answer::data`], with the index of its own entry,
+    /// and changes nothing.
     ///
-    /// Draw a new random key for each command. Keep it, with the bytes of the command, until you have the answer. A key
-    /// has up to 1024 bytes. The cluster remembers it for 24 hours, unless 500,000 newer keys push it out.
+    /// Generate a new random key for each command. Keep it, with the bytes of the command, until
+    /// you have the answer. A key has up to 1024 bytes. The cluster remembers it for 24 hours,
+    /// unless 500,000 newer keys evict it.
     ///
     /// # Errors
-    /// As [`Mailbox::propose`]; `ReplyLost` if the command was applied before, and its answer is no longer known;
-    /// `Rejected` if the key came before with another command; `Invalid` if the Store is
-    /// durable by itself and remembers no answers ([`Store::remembers_answers`](crate::Store::remembers_answers));
-    /// `NotReady` if a member runs a release or a program that knows no keys. [`Error::outcome`] describes this call
-    /// alone: after "not applied", an earlier call with the key may still have applied the command, so keep the key.
+    /// As [`Mailbox::propose`]; `ReplyLost` if the command was applied before, and its answer is no
+    /// longer known; `Rejected` if the key came before with another command; `Invalid` if the Store
+    /// is durable by itself and remembers no answers
+    /// ([`Store::remembers_answers`](crate::Store::remembers_answers)); `NotReady` if a member runs
+    /// a release or a program that knows no keys. [`Error::outcome`] describes this call alone:
+    /// after "not applied", an earlier call with the key may still have applied the command, so
+    /// keep the key.
+    #[doc(alias = "idempotency", alias = "deduplicate")]
     pub async fn propose_once(
         &self,
         key: impl AsRef<[u8]>,
@@ -149,8 +156,8 @@ impl Mailbox {
         Ok(self.await_proposal(waiter, left).await.map_err(legacy::keyed_error)?.into())
     }
 
-    /// Waits until every member knows these versions of the protocol and of the user's program. Returns what is left
-    /// of the deadline.
+    /// Waits until every member knows these versions of the protocol and of the user's program.
+    /// Returns what is left of the deadline.
     pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
         self.check_caller(Access::Exclusive)?;
         let knows = |s: &Status| s.protocol >= protocol && s.program_version >= program;
@@ -167,13 +174,13 @@ impl Mailbox {
                     .saturating_sub(Time::now().saturating_duration_since(begin)));
             }
             Err(Error::Timeout) if status.protocol < protocol => format!(
-                "a member of the cluster runs release 0.{}, or Config::max_protocol holds the cluster back: this call \
-                 needs release 0.{protocol} on every node",
+                "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
+                 cluster back: this call needs release 0.{protocol} on every node",
                 status.protocol
             ),
             Err(Error::Timeout) => format!(
-                "the command needs version {program} of the program (Config::program_version) on every member, and \
-                 some run version {}",
+                "the command needs version {program} of the program (Config::program_version) on \
+                 every member, and some run version {}",
                 status.program_version
             ),
             Err(e) => return Err(e),
@@ -200,12 +207,13 @@ impl Mailbox {
     /// Asks the local Store, linearizably: the answer sees every write acknowledged before.
     ///
     /// # Errors
-    /// The Store's own, or why no fresh answer could be had.
+    /// The error of `Store::query`; or `NoLeader`, `NotReady` or `Timeout` if the read could not be
+    /// confirmed.
     pub async fn query(&self, query: Vec<u8>) -> Result<Vec<u8>> {
         Ok(self.query_with(query, Consistency::Linearizable).await?.data)
     }
 
-    /// Asks the local Store, as fresh as it must be.
+    /// Queries the local Store with this consistency.
     ///
     /// # Errors
     /// As [`Mailbox::query`].
@@ -222,7 +230,8 @@ impl Mailbox {
     /// write acknowledged before the call, for callers that read their own shared state.
     ///
     /// # Errors
-    /// Why no barrier could be had.
+    /// `NoLeader`, `NotReady` or `Timeout` if the read could not be confirmed.
+    #[doc(alias = "ensure_linearizable", alias = "barrier")]
     pub async fn read_index(&self) -> Result<Index> {
         Ok(self.read(None, Freshness::Linearizable).await?.index)
     }
@@ -243,12 +252,13 @@ impl Mailbox {
     }
 
     /// The status as it changes; the newest is always there.
+    #[doc(alias = "metrics")]
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.shared.status.subscribe()
     }
 
-    /// Who leads, whenever that changes, from what is known now on. Changes that follow each
-    /// other faster than they are read are merged; the newest is never lost. Ends with the node.
+    /// A stream of the current leader and of every later change. Changes that come faster than they
+    /// are read are merged; the newest is never lost. The stream ends with the node.
     pub fn leader_changes(&self) -> impl Stream<Item = LeaderChange> + Send + Unpin + use<> {
         let state = (self.watch(), None);
         Box::pin(stream::unfold(state, |(mut watch, last)| async move {
@@ -274,7 +284,7 @@ impl Mailbox {
         }))
     }
 
-    /// Waits until the status is as wanted; gives it back.
+    /// Waits until the status satisfies `wanted`, and returns it.
     ///
     /// # Errors
     /// `Timeout`, or `ShuttingDown` when the node ended first.
@@ -289,38 +299,39 @@ impl Mailbox {
         if wanted(&status) { Ok(status) } else { Err(Error::ShuttingDown) }
     }
 
-    /// Hands leadership to this voter, or to the one that is furthest (None).
+    /// Hands leadership to this voter, or with None to the most up-to-date one.
     ///
     /// # Errors
-    /// `Membership` when it is no voter, cannot lead (it is behind, its disk is nearly full, or it does not reach a
-    /// quorum), or another node was elected; `Unknown` when it did not take
+    /// `Membership` when it is not a voter, cannot lead (it is behind, its disk is nearly full, or
+    /// it does not reach a quorum), or another node was elected; `Unknown` when it did not take
     /// over within an election timeout: it still may.
     pub async fn transfer_leadership(&self, to: impl Into<Option<NodeId>>) -> Result<()> {
         let to = to.into();
         self.ask(|reply| Event::Transfer { to, reply }).await
     }
 
-    /// Gives leadership up, if this node has it: hands it to the voter that is furthest, and returns
-    /// when another node leads. Where this node does not lead, that is so already, and nothing is
-    /// done. Unlike [`Mailbox::transfer_leadership`] it is about this node alone, whoever leads.
+    /// If this node is the leader, transfers leadership to the most up-to-date voter, and returns
+    /// once another node is the leader. Otherwise it does nothing, unlike
+    /// [`Mailbox::transfer_leadership`].
     ///
-    /// It stays a voter and may be elected again later: to keep it from that, `demote` it, `remove`
+    /// It stays a voter and may be elected again later: to prevent that, `demote` it, `remove`
     /// it or shut it down.
     ///
     /// # Errors
-    /// `Membership` when there is no other voter that can lead: this node leads on. `Unknown` when
-    /// none took over within an election timeout: it leads on, unless one still does. `Timeout` when
-    /// neither was known by the deadline.
+    /// `Membership` if no other voter can lead: this node stays the leader. `Unknown` if none took
+    /// over within an election timeout: one still may. `Timeout` if there was no result by the
+    /// deadline.
+    #[doc(alias = "step_down")]
     pub async fn resign(&self) -> Result<()> {
         self.ask(|reply| Event::Resign { reply }).await
     }
 
     /// Stops the node: refuses new requests, hands leadership over, finishes what is in flight,
-    /// seals the log. Returns when everything of it is gone: threads, listener, lock. If the
+    /// seals the log. Returns when its threads, listener and directory lock are released. If the
     /// Store of this node calls it, it starts the shutdown and returns at once.
     ///
     /// # Errors
-    /// None so far; what stopped a node otherwise is returned by `start`, `lead` or `join`.
+    /// Currently none. An error that stopped the node is returned by `start`, `lead` or `join`.
     pub async fn shutdown(&self) -> Result<()> {
         let idle = self.shared.phase() == Phase::Idle;
         self.shared.enter(Phase::Stopping);
@@ -346,7 +357,7 @@ impl Mailbox {
 
     fn check(&self, data: &Bytes) -> Result<()> {
         (self.shared.check)(data).map_err(|e| match e {
-            // Nothing was appended: not the rejection of an applied command.
+            // Nothing was appended, whereas `Rejected` would mean that the command was applied.
             Error::Rejected(reason) => Error::Invalid(reason),
             other => other,
         })
@@ -374,7 +385,7 @@ impl Mailbox {
         self.shared.admit(size)
     }
 
-    /// Waits for the end of a proposal, and counts it.
+    /// Waits for the result of a proposal, and records it in the metrics.
     async fn await_proposal(&self, waiter: Waiter<Applied>, timeout: Duration) -> Result<Applied> {
         let span = spans::propose(&self.shared);
         let result = waiter.wait(timeout).await;
@@ -401,7 +412,8 @@ impl Mailbox {
         self.explain(read)
     }
 
-    /// Lets health know what became of a linearizable read. A deadline that is shorter than usual proves nothing.
+    /// Records the result of a linearizable read for health. A timeout counts only if the deadline
+    /// was not unusually short.
     fn note_read(&self, read: &Result<Applied>) {
         match read {
             Ok(_) => self.shared.calls.succeeded(Path::Read),
@@ -420,7 +432,7 @@ impl Mailbox {
         }
     }
 
-    /// Where the deadline passed and nobody leads, that is what the caller can act upon.
+    /// Replaces `Timeout` by a more specific error, if the status shows the cause.
     fn explain<T>(&self, result: Result<T>) -> Result<T> {
         let Err(Error::Timeout) = result else { return result };
         let status = self.shared.status.borrow();

@@ -1,8 +1,9 @@
-//! The builder of a node. Its modules are the only place that names defaults: log, transport, directory.
+//! The builder of a node. Its modules are the only place that names defaults: log, transport,
+//! directory.
 //!
-//! It opens, checks and wires; what runs then is the driver's affair. Nothing here runs before
-//! `find_leader_info`, `start`, `lead` or `join` is polled, except that the listener is bound by
-//! [`Raft::new`], so that a busy port is known at once.
+//! It opens and checks the directory, and connects the parts; the driver then runs them. Nothing
+//! here runs before `find_leader_info`, `start`, `lead` or `join` is polled, except that the
+//! listener is bound by [`Raft::new`], so that a busy port is known at once.
 
 mod kept_state;
 mod late_log;
@@ -48,19 +49,19 @@ impl Raft<()> {
     /// gRPC, like [`Raft::new`]; over another transport, pass `()` as the Store to
     /// [`Raft::with_transport`].
     ///
-    /// It is started, stopped and replaced as any other. [`Mailbox::leader_changes`] tells who
-    /// leads, [`Mailbox::resign`] hands leadership over, [`Config::min_members`] keeps the first
-    /// election back until there are enough.
+    /// It is started, stopped and replaced as any other. [`Mailbox::leader_changes`]reports the
+    /// leader, [`Mailbox::resign`] hands leadership over, [`Config::min_members`] delays the first
+    /// election until there are enough members.
     ///
     /// # Fencing
-    /// A leader that is cut off, or paused, learns late that it leads no more: for a moment two
-    /// nodes take themselves for the leader. What the leader does elsewhere (a write to a shared
-    /// disk, an order to a machine) must therefore carry the *term* of its leadership as a token, and
-    /// who receives it must remember the highest token seen, and refuse lower ones
-    /// (`examples/election.rs`). Terms are made for it: each has one leader at most, a later leader
-    /// has a higher one, and it is durable on a majority before this node says that it leads. They
-    /// begin again when the cluster is founded again, after the loss of all disks, or of volatile
-    /// nodes all stopped at once.
+    /// A leader that is partitioned or paused learns late that it was replaced, so for a moment two
+    /// nodes act as the leader. Any external action of the leader (a write to a shared disk, a
+    /// command to a machine) must therefore carry its *term* as a fencing token. The receiver must
+    /// remember the highest token, and reject lower ones (`examples/election.rs`). Each term has at
+    /// most one leader, a later leader has a higher term, and the term is durable on a quorum
+    /// before this node reports that it is the leader. Terms start over if the cluster is
+    /// bootstrapped again: after the loss of all disks, or after all volatile nodes were stopped at
+    /// once.
     ///
     /// # Errors
     /// As [`Raft::new`].
@@ -127,8 +128,8 @@ impl<S: Store> Raft<S> {
         self
     }
 
-    /// Where this node is reached when nobody says otherwise, `host:port`; None when it listens on
-    /// every interface.
+    /// The default address at which peers reach this node, `host:port`. None if it listens on every
+    /// interface.
     pub fn listen_addr(&self) -> Option<&str> {
         self.node.listen.as_deref()
     }
@@ -138,27 +139,28 @@ impl<S: Store> Raft<S> {
         self.node.mailbox()
     }
 
-    /// Asks these addresses, all at once, who leads: the leader's id and address. None when no
-    /// cluster exists behind any of them; `lead` asks them again before it founds one. With data
-    /// in `Config::data_dir` it waits for no leader: the others may be waiting for this node.
+    /// Asks these addresses concurrently for the leader, and returns its id and address. None if
+    /// none of them belongs to a cluster; `lead` asks them again before it bootstraps one. If
+    /// `Config::data_dir` has data, it does not wait for a leader, because the others may need this
+    /// node to elect one.
     ///
     /// # Errors
-    /// None that a caller must expect: a cluster that names no leader within
-    /// `Config::request_timeout` is told by one of its members instead, which leads a joiner on.
+    /// Normally none. If the cluster has no leader within `Config::request_timeout`, one of its
+    /// members is returned instead, and `join` finds the leader through it.
     pub async fn find_leader_info(&self, peers: Vec<String>) -> Result<Option<(u64, String)>> {
         self.node.find_leader(peers).await
     }
 
-    /// Runs this node until it is told to stop, leaves or fails: the call that is right on every
-    /// start, with the same list of addresses on every node.
+    /// Runs this node until it is shut down, leaves or fails. Use this call forevery start, with
+    /// the same list of addresses on every node.
     ///
-    /// - A directory with data resumes, whatever it is given.
-    /// - An empty one enters the cluster that any of the addresses belongs to, as a learner that is
+    /// - A directory with data resumes, whatever the addresses are.
+    /// - An empty one joins the cluster that any of the addresses belongs to, as a learner that is
     ///   promoted once it has caught up.
-    /// - Where there is no cluster, the nodes at these addresses found one together, once all of
-    ///   them are there; until then they wait, and say for whom, in the log and in
-    ///   [`Status::health`](crate::Status). Whether its own address is in the list makes no
-    ///   difference; a list of nothing else, or none, founds a cluster of one.
+    /// - If there is no cluster, the nodes at these addresses bootstrap one together once all of
+    ///   them are running. Until then they wait, and name the missing nodes in the log and in
+    ///   [`Status::health`](crate::Status). The list may include this node's own address or not. A
+    ///   list without any other address bootstraps a cluster of one.
     ///
     /// ```no_run
     /// # async fn on_node_1(raft: raftline::Raft<impl raftline::Store>) -> raftline::Result<()> {
@@ -166,24 +168,25 @@ impl<S: Store> Raft<S> {
     /// # }
     /// ```
     ///
-    /// All founding members are needed once, to found; afterwards a majority is enough. They must
-    /// be listed under the addresses at which the others reach them
+    /// All initial members are needed once, for the bootstrap; afterwards a quorum is enough. List
+    /// them under the addresses at which the others reach them
     /// ([`Config::advertise_addr`](crate::Config::advertise_addr), or where they listen). With
     /// [`Config::bootstrap_expect`](crate::Config::bootstrap_expect) the addresses are seeds, and
-    /// so many nodes found, whichever come first.
+    /// the first nodes to reach that number bootstrap the cluster.
     ///
     /// Any number of nodes may be started at once, in any order, killed and started again at any
-    /// moment: there is never more than one cluster. A node that has lost its disk never founds
-    /// while another founding member that has not can be waited for.
+    /// moment: there is never more than one cluster. A node that has lost its disk waits for the
+    /// other initial members, so it never bootstraps again while one of them still has its data.
     ///
     /// # Errors
     /// `Config` when the nodes were given different lists, when two have the same id, or when the
     /// own address is not in the list under which the others know it; `WrongCluster` when two of
-    /// the addresses belong to different clusters; those of [`Raft::join`]; else what the node
-    /// could not start or go on with.
+    /// the addresses belong to different clusters; those of [`Raft::join`]; otherwise the error
+    /// that stopped the node.
     ///
     /// # Cancel safety
     /// As for [`Raft::lead`].
+    #[doc(alias = "bootstrap", alias = "initialize")]
     pub fn start<A: Into<String>>(
         self,
         id: NodeId,
@@ -193,12 +196,13 @@ impl<S: Store> Raft<S> {
         self.node.run(id, None, StartMode::Start { given })
     }
 
-    /// Runs this node as [`Raft::start`] does, and your program beside it. When the program has ended, the node shuts
-    /// down. If the node is shut down earlier, the program goes on to its end: for a service, which has none, call
-    /// [`Raft::start`].
+    /// Runs this node as [`Raft::start`] does, and your program beside it. When the program has
+    /// ended, the node shuts down. If the node is shut down earlier, the program still runs to
+    /// completion. For a service, which never completes, call [`Raft::start`].
     ///
     /// # Errors
-    /// What the program has returned. If the node fails, its error says why, and the program is dropped.
+    /// What the program has returned. If the node fails, its error says why, and the program is
+    /// dropped.
     pub async fn start_with<T, A: Into<String>>(
         self,
         id: NodeId,
@@ -220,35 +224,36 @@ impl<S: Store> Raft<S> {
         ended.and(stopped).and(result)
     }
 
-    /// Runs this node until it is told to stop or fails. An empty directory becomes the only
+    /// Runs this node until it is shut down or fails. An empty directory becomes the only
     /// member of a new cluster; one with data resumes, whatever cluster it belongs to.
     ///
-    /// *Leading* an empty directory means: there is no cluster yet, and this node alone is to be
-    /// the first of it; the others join. That is for a person to know. It is refused when any
-    /// address in `Config::peers`, or one that `find_leader_info` was given, belongs to a cluster.
-    /// An address that does not answer cannot say so: it may be down, or cut off, with the cluster
-    /// behind it, and then there are two. The log warns and names it. Where a program decides,
-    /// [`Raft::start`] is the call: it never founds while one of the others cannot be asked.
+    /// On an empty directory, this call asserts that there is no cluster yet, and that the other
+    /// nodes will join this one. Only an operator can know that. It is refused if any address in
+    /// `Config::peers`, or one given to `find_leader_info`, belongs to a cluster. An address that
+    /// does not answer may belong to a cluster that is down or partitioned, and then there are two
+    /// clusters; the log warns about such addresses. If a program makes the decision, use
+    /// [`Raft::start`], which never bootstraps while one of the other nodes is unreachable.
     ///
     /// # Errors
     /// `ClusterExists` when the directory is empty and a known address belongs to a cluster;
-    /// `DataDir` when it has agreed to found one with others; else what the node could not start
-    /// or go on with.
+    /// `DataDir` when it has agreed to bootstrap one with others; otherwise the error that stopped
+    /// the node.
     ///
     /// # Cancel safety
     /// Dropping the future stops the node as a crash would: nothing acknowledged is lost.
+    #[doc(alias = "bootstrap")]
     pub fn lead(self, id: NodeId) -> impl Future<Output = Result<()>> + Send + 'static {
         self.node.run(id, None, StartMode::Lead)
     }
 
-    /// Runs this node until it is told to stop, leaves or fails. An empty directory enters the
+    /// Runs this node until it is shut down, leaves or fails. An empty directory joins the
     /// cluster through any of its members, as a learner that is promoted once it has caught up;
     /// one with data resumes. `addr` is where peers reach this node.
     ///
     /// # Errors
-    /// `Membership` when the cluster refuses it for good; `Config` when an empty node is given no
-    /// address but its own; else what the node could not start or
-    /// go on with. While nobody answers, it asks again.
+    /// `Membership` when the cluster refuses it permanently; `Config` when an empty node is given
+    /// no address but its own; otherwise the error that stopped the node. While no node answers, it
+    /// retries.
     ///
     /// # Cancel safety
     /// As for [`Raft::lead`].
@@ -259,7 +264,7 @@ impl<S: Store> Raft<S> {
         leader_id: Option<NodeId>,
         leader_addr: String,
     ) -> impl Future<Output = Result<()>> + Send + 'static {
-        // The address finds the leader; its id says nothing more.
+        // The address is enough to find the leader.
         let _ = leader_id;
         self.node.run(id, Some(addr), StartMode::Join { known: vec![leader_addr] })
     }

@@ -14,20 +14,20 @@ pub use health::{Health, Level, Problem};
 pub(crate) use health::{NO_FIRST_SNAPSHOT, time as span};
 pub(crate) use remedy::Audience;
 
-/// What this node is right now (raft-rs `StateRole`, and learners told apart).
+/// The current role of this node (raft-rs `StateRole`, plus learner).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// Not started yet, or no member of a cluster yet.
+    /// Not started yet, or not yet a member of a cluster.
     #[default]
     Starting,
     /// Follows a leader, or waits for one.
     Follower,
     /// Asks whether it would win an election (Raft thesis, section 9.6).
     PreCandidate,
-    /// Asks for votes; or was elected, and its disk does not hold the term yet.
+    /// Requests votes; or has won the election, and the term is not durable yet.
     Candidate,
-    /// Leads.
+    /// Is the leader.
     Leader,
     /// Receives the log and does not vote.
     Learner,
@@ -61,7 +61,7 @@ pub enum Replication {
     Snapshot,
 }
 
-/// Whose majority a member counts for (Raft thesis, section 4.3).
+/// The quorum in which a member counts (Raft thesis, section 4.3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VotingRole {
@@ -69,15 +69,15 @@ pub enum VotingRole {
     Voter,
     /// While members change by joint consensus: it votes among the new voters only.
     Incoming,
-    /// While members change by joint consensus: it votes among the old voters only, and will go or
-    /// be a learner.
+    /// While members change by joint consensus: it votes among the old voters only, and will be
+    /// removed or become a learner.
     Outgoing,
     /// It receives the log and does not vote.
     #[default]
     Learner,
 }
 
-/// Whether the Store of a node keeps up with what is committed, or what it is at.
+/// Whether the Store of a node keeps up with what is committed, or what it is doing instead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StoreState {
@@ -114,47 +114,50 @@ pub struct MemberStatus {
     pub id: NodeId,
     /// Its address.
     pub addr: String,
-    /// The random name of its data directory, in hex; empty: it was added and has not joined yet.
+    /// The random id of its data directory, in hex. Empty if it was added and has not joined yet.
     pub incarnation: String,
-    /// Whose majority it counts for.
+    /// The quorum in which it counts.
     pub role: VotingRole,
-    /// Whether it votes, be it among the old voters or the new.
+    /// Whether it is one of the old or the new voters.
     pub voter: bool,
-    /// The last entry that it is known to hold; on the leader only. None there: it is silent, and has
-    /// acknowledged nothing to this leader.
+    /// The last index that it is known to hold; on the leader only. There, None means that it is
+    /// silent and has acknowledged nothing to this leader.
     pub matched: Option<Index>,
-    /// Entries of the leader's log that it is not known to hold; on the leader only. If `matched` is None, only
-    /// those that this leader has appended.
+    /// Entries of the leader's log that it is not known to hold; on the leader only. If `matched`
+    /// is None, only those that this leader has appended.
     pub lag: Option<u64>,
-    /// The last entry that its Store has applied, as it told a moment ago; on the leader only. None: it
-    /// has not told, as members of earlier releases never do.
+    /// The last index that its Store has applied, as recently reported; on the leader only. None if
+    /// it has not reported one; members of earlier releases never do.
     pub applied: Option<Index>,
     /// Whether its Store is known not to keep up with what is committed; on the leader only.
     pub store_lags: bool,
-    /// Whether it has told that its disk is nearly full; on the leader only.
+    /// Whether it has reported that its disk is nearly full; on the leader only.
     pub disk_short: bool,
     /// How the leader replicates to it; on the leader only.
     pub replication: Option<Replication>,
-    /// How much of the snapshot that it is being sent has left, 0 to 100; on the leader only, and
-    /// only while it is in [`Replication::Snapshot`].
+    /// How much of its snapshot has been sent, 0 to 100; on the leader only, and only in
+    /// [`Replication::Snapshot`].
     pub snapshot_percent: Option<u8>,
     /// Milliseconds since the last message from it; None: none yet, or it is this node. Followers
-    /// hear from each other in elections only, so it is also None if a member fell silent while both followed.
+    /// hear from each other in elections only, so it is also None if a member fell silent while
+    /// both followed.
     pub last_contact_ms: Option<u64>,
-    /// Whether it can be reached: on the leader, whether it was heard within an election timeout;
-    /// on a follower known of the leader only; without a leader, whether it answered in the last
-    /// three election timeouts. None: this node cannot tell.
+    /// Whether it is reachable. On the leader: whether it was heard within an election timeout. A
+    /// follower knows this only for its leader. Without a leader: whether it answered in the last
+    /// three election timeouts. None if unknown.
     pub reachable: Option<bool>,
-    /// Whether it acknowledges what it is sent; on the leader only. One whose disk or Store hangs can
-    /// be reached and does not. None there: it has not yet, and the leader is new.
+    /// Whether it acknowledges new entries; on the leader only. A member whose disk or Store hangs
+    /// is reachable but does not. There, None means that the leader is new and has no
+    /// acknowledgement yet.
     pub acknowledges: Option<bool>,
-    /// The newest protocol version to which it lets the cluster rise; on the leader only. None: it has not
-    /// told yet.
+    /// The highest protocol version that it allows the cluster to use; on the leader only. None if
+    /// it has not reported that yet.
     pub protocol: Option<u32>,
-    /// The version of your program that it runs; on the leader only. None: it has not told yet.
+    /// The version of your program that it runs; on the leader only. None if it has not reported
+    /// that yet.
     pub program_version: Option<u32>,
-    /// What it, or whoever is at its address, said when it turned this node away a moment ago, and where;
-    /// empty: it did not. It holds the remedy.
+    /// Why the process at its address recently rejected a connection from this node, with the
+    /// address and the remedy. Empty if it did not.
     pub refusal: String,
     /// Why this node could not connect to it when it last tried; empty: it could.
     pub unreachable: String,
@@ -167,15 +170,16 @@ pub struct Status {
     pub id: NodeId,
     /// Its cluster, in hex; empty before it belongs to one.
     pub cluster_id: String,
-    /// What it is.
+    /// Its role.
     pub role: Role,
     /// The leader it knows; 0: none.
     pub leader_id: NodeId,
     /// That leader's address; empty: unknown.
     pub leader_addr: String,
-    /// For how long, in milliseconds, it has been running. Like the other times it counts its own ticks.
+    /// For how long, in milliseconds, it has been running. Like the other times it counts its own
+    /// ticks.
     pub up_ms: u64,
-    /// For how long, in milliseconds, that leader or none has been known.
+    /// For how long, in milliseconds, `leader_id` has had this value.
     pub leader_ms: u64,
     /// Its term.
     pub term: Term,
@@ -193,60 +197,67 @@ pub struct Status {
     pub snapshot: Index,
     /// While another node sends it a snapshot: how much of that has arrived, 0 to 100.
     pub receives_percent: Option<u8>,
-    /// The health of the cluster as its leader judges it. None: this node leads, there is no leader, or the
-    /// leader runs an earlier release, which does not tell.
+    /// The health level of the cluster, as reported by the leader. None if this node is the leader,
+    /// if there is none, or if the leader runs an earlier release.
     pub leader_says: Option<Level>,
     /// The protocol version that the cluster uses; 0: this node belongs to none.
     pub protocol: u32,
     /// Every member runs this version of your program, or a newer one: see
     /// [`Config::program_version`](crate::Config::program_version).
     pub program_version: u32,
-    /// Whether a command with a key was committed ([`Mailbox::propose_once`](crate::Mailbox::propose_once)). Then every
-    /// member's Store remembers answers.
+    /// Whether a command with a key was committed
+    /// ([`Mailbox::propose_once`](crate::Mailbox::propose_once)). Then every member's Store
+    /// remembers answers.
     pub uses_keys: bool,
     /// How many data directories have left the cluster.
     pub departed: u64,
     /// The members, by node id.
     pub members: Vec<MemberStatus>,
-    /// Messages from peers that were refused because they made no sense.
+    /// Messages from peers that were refused because they were invalid.
     pub refused_messages: u64,
     /// What the log dropped when it was opened: an unsynced tail after a crash. Empty: nothing.
     pub dropped_tail: String,
     /// Whether the disk has not finished a write for longer than a heartbeat.
     pub disk_stalled: bool,
-    /// Bytes that the log can still write: what its files have room for, and what is free on their
-    /// disk. None: not known.
+    /// Bytes that the log can still write: the unused space in its files, plus the free space on
+    /// their disk. None: not known.
     pub disk_free: Option<u64>,
-    /// Whether that is less than `Config::disk_reserve`: while this node leads it refuses proposals.
+    /// Whether that is less than `Config::disk_reserve`: as the leader, this node then refuses
+    /// proposals.
+    #[doc(alias = "low_disk_space")]
     pub disk_short: bool,
-    /// The size of the largest command that this node refused as leader because it did not fit in beside the
-    /// reserve. 0: none, or there was room for it since.
+    /// The size of the largest command that this node refused as leader because it would have used
+    /// the disk reserve. 0 if there is none, or space was freed since.
     pub disk_lacks: u64,
-    /// Whether this node knows that it was removed from its cluster: it ends once the others know, too.
+    /// Whether this node knows that it was removed from its cluster: it stops once the others know
+    /// it too.
     pub removed: bool,
-    /// What is wrong with the TLS certificate of this node, or that it expires soon. Empty: nothing.
+    /// What is wrong with the TLS certificate of this node, or that it expires soon. Empty:
+    /// nothing.
     pub certificate: String,
-    /// Whether this node still accepts connections without TLS (`Tls::allow_plain`), although every other
-    /// member speaks it.
+    /// Whether this node still accepts connections without TLS (`Tls::allow_plain`), although every
+    /// other member speaks it.
     pub plain_unneeded: bool,
-    /// Why the last try to take a snapshot failed. Until one succeeds the log only grows. Empty: it
-    /// did not fail.
+    /// Why the last attempt to take a snapshot failed. Until one succeeds the log only grows.
+    /// Empty: it did not fail.
     pub snapshot_failure: String,
-    /// The members that the first election waits for (`Config::min_members`); 0: for none.
+    /// How many members the first election needs (`Config::min_members`), if there are too few.
+    /// Otherwise 0.
     pub awaits_members: usize,
-    /// The address of the list it was started with, or of its configuration, behind which another
-    /// cluster was found than that of its data directory, and which; empty: none.
+    /// Describes a configured address that belongs to a different cluster than the data directory.
+    /// Empty if there is none.
     pub elsewhere: String,
-    /// For what it waits before it belongs to a cluster; empty: for nothing.
+    /// What it is waiting for before it belongs to a cluster. Empty if nothing.
     pub waiting: String,
-    /// [`Status::health()`] in words: what is wrong, or that nothing is, and what to do. Problems that no
-    /// other field shows have a code, as in `[clock-skew 3]`, and `health()` reads them from here.
+    /// [`Status::health()`] as text: what is wrong, or that nothing is, and what to do. Problems
+    /// that no other field shows have a code, as in `[clock-skew 3]`, and `health()` reads them
+    /// from here.
     pub health: String,
 }
 
 impl Status {
-    /// Whether this node is the leader, as far as it knows. A leader that is cut off learns late that
-    /// it was replaced, so fence work outside the cluster with [`Status::term`].
+    /// Whether this node is the leader, as far as it knows. A leader that is cut off learns late
+    /// that it was replaced, so fence work outside the cluster with [`Status::term`].
     pub fn is_leader(&self) -> bool {
         self.role == Role::Leader
     }
@@ -257,8 +268,8 @@ impl Status {
         self.leader_id != 0
     }
 
-    /// How well the cluster is, as far as this node knows: who is unreachable and since when, how
-    /// many more failures it stands, what to do. The leader knows most.
+    /// The health of the cluster, as far as this node knows: which members are unreachable and
+    /// since when, how many more failures it tolerates, and what to do. The leader knows the most.
     pub fn health(&self) -> Health {
         self.health_with(&self.alarms())
     }
@@ -280,7 +291,7 @@ impl Status {
         alarm::parse(&self.health)
     }
 
-    /// Replaces the alarms, and writes the health anew.
+    /// Replaces the alarms, and updates the health text.
     pub(crate) fn set_alarms(&mut self, alarms: &[Alarm]) {
         self.health = self.health_with(alarms).to_string();
     }
@@ -299,17 +310,17 @@ impl Status {
         self.set_alarms(&alarms);
     }
 
-    /// The same with its health in words, which must follow every change of it.
+    /// Updates the health text. Must follow every change of another field.
     pub(crate) fn reword(&mut self) {
         self.health = self.health().to_string();
     }
 }
 
-/// Who leads, as a stream of `Mailbox::leader_changes` tells it.
+/// The current leader, as an item of `Mailbox::leader_changes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LeaderChange {
-    /// The term. A fencing token where `is_self`; without a leader it may be that of an election
-    /// which nobody has won.
+    /// The term. If `is_self`, it is a fencing token. Without a leader, it may be the term of an
+    /// election that had no winner.
     pub term: Term,
     /// The leader's node id; 0: none known.
     pub leader_id: NodeId,

@@ -1,6 +1,7 @@
 //! A web page that shows the cluster, for the HTTP server of the program.
 //!
-//! Invariant: the page is the same for every cluster. It fetches JSON from its own URL, and shows every text as text.
+//! Invariant: the page is the same forevery cluster. It fetches JSON from its own URL, and shows
+//! every text as text.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};
@@ -14,8 +15,8 @@ const PAGE: &str = include_str!("status_page/page.html");
 const POLICY: &str =
     "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; connect-src 'self'";
 
-/// A page that shows the health of the cluster, its members, and the last five minutes. It only reads, and has no
-/// login.
+/// A page that shows the health of the cluster, its members, and the last five minutes. It only
+/// reads, and has no login.
 ///
 /// It is a service of `tower`, and works under any path:
 ///
@@ -36,14 +37,16 @@ impl StatusPage {
         Self { mailbox, words: Vec::new() }
     }
 
-    /// Lets the remedies name what your program offers: `.saying("raftctl remove ", "DELETE /members/")`.
+    /// Lets the remedies name what your program offers: `.saying("raftctl remove ", "DELETE
+    /// /members/")`.
     #[must_use]
     pub fn saying(mut self, command: impl Into<String>, instead: impl Into<String>) -> Self {
         self.words.push((command.into(), instead.into()));
         self
     }
 
-    /// For a server without `tower`: the content type and the body for a request with this query string.
+    /// For a server without `tower`: the content type and the body for a request with this query
+    /// string.
     pub async fn respond(&self, query: &str) -> (&'static str, String) {
         if !query.split('&').any(|part| part == "json") {
             return ("text/html; charset=utf-8", PAGE.to_owned());

@@ -22,37 +22,41 @@ use crate::types::{Index, SnapshotMeta};
 const MAX_ATTEMPTS: usize = 5;
 
 impl Mailbox {
-    /// Takes a snapshot of this node's Store now. Returns its log index when the snapshot is durable. If the
-    /// newest snapshot holds everything already, returns the index of that one. If the Store syncs
-    /// ([`Store::sync_through`](crate::Store::sync_through)), the file is removed after a few seconds.
+    /// Takes a snapshot of this node's Store now. Returns its log index when the snapshot is
+    /// durable. If the newest snapshot holds everything already, returns the index of that one. If
+    /// the Store syncs ([`Store::sync_through`](crate::Store::sync_through)), the file is removed
+    /// after a few seconds.
     ///
     /// # Errors
-    /// `NotReady` if no snapshot could be taken, and why. `Timeout` if it took longer than the deadline: the
-    /// snapshot is taken all the same.
+    /// `NotReady` if no snapshot could be taken, and why. `Timeout` if it took longer than the
+    /// deadline: the snapshot is still taken.
     pub async fn snapshot_now(&self) -> Result<Index> {
         Ok(self.take_snapshot().await?.position.index)
     }
 
-    /// Writes a backup: a consistent copy of the replicated state, with its position and checksums. It holds
-    /// every write that was acknowledged before the call. The node goes on meanwhile. The deadline counts only
-    /// until a leader has confirmed what was acknowledged: a large state may take its time.
+    /// Writes a backup: a consistent copy of the replicated state, with its position and checksums.
+    /// It holds every write that was acknowledged before the call. The node keeps serving
+    /// meanwhile. The deadline counts only until a leader has confirmed what was acknowledged, so
+    /// writing a large state is not limited by it.
     ///
-    /// Write to a new file, sync it, and only then put it in the place of an older backup. If this future is
-    /// dropped, nothing more is written.
+    /// Write to a new file, sync it, and only then put it in the place of an older backup. If this
+    /// future is dropped, nothing more is written.
     ///
     /// [`offline::inspect_backup`](crate::offline::inspect_backup) verifies a backup, and
-    /// [`offline::restore_backup`](crate::offline::restore_backup) founds a new cluster from it.
+    /// [`offline::restore_backup`](crate::offline::restore_backup) bootstraps a new cluster from
+    /// it.
     ///
     /// # Errors
-    /// Those of [`Mailbox::read_index`]; `NotReady` if no snapshot could be taken; `Storage` if no snapshot can be
-    /// read, or `writer` fails. What was written until then is no backup.
+    /// Those of [`Mailbox::read_index`]; `NotReady` if no snapshot could be taken; `Storage` if no
+    /// snapshot can be read, or `writer` fails. What was written until then is not a valid backup.
     pub async fn backup(&self, writer: impl Write + Send + 'static) -> Result<Backup> {
         self.backup_with_length(|_| writer).await
     }
 
-    /// As [`Mailbox::backup`], for a destination that needs the length first, such as an HTTP response. `open` is
-    /// called when the snapshot exists and is verified. It gets the length of the backup in bytes, and returns the
-    /// writer. So most failures come before the first byte, and the receiver can detect the others by the length.
+    /// As [`Mailbox::backup`], for a destination that needs the length first, such as an HTTP
+    /// response. `open` is called when the snapshot exists and is verified. It gets the length of
+    /// the backup in bytes, and returns the writer. So most failures come before the first byte,
+    /// and the receiver can detect the others by the length.
     ///
     /// # Errors
     /// As [`Mailbox::backup`].
@@ -99,8 +103,8 @@ impl Mailbox {
     }
 }
 
-/// Runs work that waits for the disk on a thread of its own, because a mailbox works on any executor. The work can
-/// see whether its caller still waits.
+/// Runs work that waits for the disk on a thread of its own, because a mailbox works on any
+/// executor. The work can see whether its caller still waits.
 async fn on_thread<T: Send + 'static>(
     work: impl FnOnce(Caller<T>) -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T> {
@@ -113,7 +117,7 @@ async fn on_thread<T: Send + 'static>(
             Err(StorageError::Io { op: "write", path: "the backup".into(), source })
         });
         if let Some(sender) = lock(&sender).take() {
-            // NB: nobody waits for a backup whose caller has gone.
+            // NB: the send fails only if the caller was dropped.
             let _ = sender.send(ended);
         }
     };
@@ -124,7 +128,7 @@ async fn on_thread<T: Send + 'static>(
 
 type Slot<T> = Arc<Mutex<Option<oneshot::Sender<Result<T, StorageError>>>>>;
 
-/// Whoever waits for the work.
+/// A handle to the future that waits for the work.
 struct Caller<T>(Slot<T>);
 
 impl<T> Caller<T> {

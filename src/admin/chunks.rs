@@ -1,7 +1,7 @@
 //! A bounded pipe that carries a backup in chunks, between a task and a thread that may block.
 //!
-//! Invariant: only an empty chunk ends the stream. If the sender is dropped before that, the receiver
-//! gets an error, so an interrupted transfer never looks complete.
+//! Invariant: only an empty chunk ends the stream. If the sender is dropped before that, the
+//! receiver gets an error, so an interrupted transfer never looks complete.
 
 use std::io::{self, Read, Write};
 

@@ -1,5 +1,5 @@
-//! What `raftctl` and the status page show: the views of this node and of its leader, and what the others find
-//! wrong with themselves.
+//! The data that `raftctl` and the status page show: the status of this node and of its leader, and
+//! the problems that other members report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const NULL: &str = "null";
 const PEER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 impl Mailbox {
-    /// The published status, which is there also while the disk holds the event loop up.
+    /// The published status, which is available even while the disk blocks the event loop.
     fn own_view(&self, charts: bool) -> String {
         let status = self.shared.status.borrow().clone();
         let health = status.health_for(Audience::Operator, &status.alarms());
@@ -44,12 +44,13 @@ impl Mailbox {
         if is_well { NULL.to_owned() } else { self.own_view(false) }
     }
 
-    /// Asks the other members for their views, and returns them as JSON with the view of this node. If no leader
-    /// answers, the field `leader` is null. The status page replaces the first text of each pair in `words` by the second.
+    /// Asks the other members for their views, and returns them as JSON with the view of this node.
+    /// If no leader answers, the field `leader` is null. The status page replaces the first text of
+    /// each pair in `words` by the second.
     pub(crate) async fn overview(&self, words: &[(String, String)]) -> String {
         let (view, leader) = (self.shared.view(), self.shared.leader());
         let own = view.identity.map_or(0, |identity| identity.node_id);
-        // Without a leader, all would say the same.
+        // Without a leader, every member would report the same problem.
         let is_other = |id| id != own && leader.as_ref().is_some_and(|leader| leader.id != id);
         let members = view.membership.iter().flat_map(|m| &m.members);
         let others = members.filter(|m| m.has_joined() && is_other(m.node_id));

@@ -1,7 +1,7 @@
-//! Carries out the orders of `raftctl`, which come as a few words over the raft port.
+//! Executes the requests of `raftctl`, which arrive as short text commands on the Raft port.
 //!
-//! Invariant: unless every connection shows a certificate, or `Config::admin_without_tls` is set, an order can only
-//! read the status.
+//! Invariant: unless every connection shows a certificate, or `Config::admin_without_tls` is set, a
+//! request can only read the status.
 
 mod transfer;
 
@@ -21,12 +21,13 @@ use crate::replica::outcomes;
 use crate::types::NodeId;
 use transfer::{Transfer, download, upload};
 
-/// The most bytes of the words of an order.
+/// The maximum length of the text of a request, in bytes.
 const MAX_ORDER: usize = 4096;
-/// Begins the order that carries a piece of an upload: its words end with the first line, and the bytes follow.
+/// The prefix of a request that carries a chunk of an upload. Its text ends with the first line,
+/// and the bytes follow.
 const UPLOAD: &[u8] = b"upload ";
 
-/// See the module documentation.
+/// The handler of `raftctl` requests on one node.
 #[derive(Debug)]
 pub(crate) struct Remote {
     mailbox: Mailbox,
@@ -55,8 +56,8 @@ impl Remote {
             ["trouble"] => Ok(self.mailbox.trouble().into()),
             ["overview"] => Ok(self.mailbox.overview(&[]).await.into()),
             _ if !self.may_act => Err(Error::Invalid(
-                "this node only shows its status, because it does not require TLS itself: set Config::tls without \
-                 allow_plain, or Config::admin_without_tls"
+                "this node only shows its status, because it does not require TLS itself: set \
+                 Config::tls without allow_plain, or Config::admin_without_tls"
                     .to_owned(),
             )),
             ["piece", id] => self.download.exchange(number(id)?, Bytes::new()).await,
@@ -64,14 +65,16 @@ impl Remote {
                 let chunk = Bytes::copy_from_slice(piece.ok_or_else(unknown)?);
                 self.upload.exchange(number(id)?, chunk).await
             }
-            ["within", seconds, ref action @ ..] => Ok(self.act(action, number(seconds)?).await?.to_string().into()),
+            ["within", seconds, ref action @ ..] => {
+                Ok(self.act(action, number(seconds)?).await?.to_string().into())
+            }
             _ => Err(unknown()),
         }
     }
 
-    /// Returns the index of a snapshot, the number of a download or an upload, or 0.
+    /// Returns the index of a snapshot, the id of a download or an upload, or 0.
     async fn act(&self, action: &[&str], seconds: u64) -> Result<u64> {
-        info!(self.mailbox.shared.logger, #ALWAYS, "an operator gives an order"; "order" => ?action.join(" "));
+        info!(self.mailbox.shared.logger, #ALWAYS, "executing a raftctl command"; "order" => ?action.join(" "));
         let mailbox = self.mailbox.with_timeout(Duration::from_secs(seconds));
         match *action {
             ["add-voter", id, addr] => mailbox.add_voter(number(id)?, addr).await?,
@@ -105,7 +108,7 @@ fn number<T: FromStr>(word: &str) -> Result<T> {
 
 fn unknown() -> Error {
     Error::Invalid(
-        "this node does not understand the order: check it, or use the raftctl of its release"
+        "this node does not understand the command: check it, or use the raftctl of its release"
             .to_owned(),
     )
 }

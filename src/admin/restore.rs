@@ -20,34 +20,37 @@ use coordinator::Restore;
 use source::Source;
 
 impl Mailbox {
-    /// Replaces the state of every member by a [backup](Mailbox::backup) of this cluster. **Every write since the
-    /// backup is undone.** The members stay. Returns the log index of the replacement when the Store of this node
-    /// has restored the backup.
+    /// Replaces the state of every member by a [backup](Mailbox::backup) of this cluster. **Every
+    /// write since the backup is undone.** The members stay. Returns the log index of the
+    /// replacement when the Store of this node has restored the backup.
     ///
-    /// Every member must run, because each gets a copy of the file first. The cluster works meanwhile. Then one log
-    /// entry makes every Store restore its copy, and other calls wait for that until their deadlines. That of this call
-    /// does not count while the file is sent and restored.
+    /// Every member must run, because each gets a copy of the file first. The cluster works
+    /// meanwhile. Then one log entry makes every Store restore its copy, and other calls wait for
+    /// that until their deadlines. The deadline of this call does not run while the file is sent
+    /// and restored.
     ///
-    /// Before that, every member tries the backup with [`Store::check_snapshot`](crate::Store::check_snapshot). If a
-    /// Store passes that check and then cannot restore the backup, its node stops; `docs/recovery.md` says how to get
-    /// the old state back.
+    /// Before that, every member checks the backup with
+    /// [`Store::check_snapshot`](crate::Store::check_snapshot). If a Store passes that check and
+    /// then cannot restore the backup, its node stops; `docs/recovery.md` says how to get the old
+    /// state back.
     ///
     /// # Errors
-    /// `Invalid` if the file is damaged or is of another cluster, or the Store of a member cannot read it; `NotReady`
-    /// or `Membership` if a member does not take it,
-    /// or the members changed meanwhile. Only after `Unknown` may the state have been replaced.
+    /// `Invalid` if the file is damaged or is of another cluster, or the Store of a member cannot
+    /// read it; `NotReady` or `Membership` if a member does not take it, or the members changed
+    /// meanwhile. Only after `Unknown` may the state have been replaced.
     ///
     /// # Cancel safety
-    /// If the future is dropped before every member has the file, nothing is replaced. After that, it may be.
+    /// If the future is dropped before every member has the file, nothing is replaced. After that,
+    /// it may be.
     pub async fn restore(&self, backup: impl AsRef<Path>) -> Result<Index> {
         self.restore_file(backup.as_ref(), false).await
     }
 
-    /// As [`Mailbox::restore`], for a backup of any cluster. A cluster that was recovered or founded from a backup
-    /// counts as another one.
+    /// As [`Mailbox::restore`], for a backup of any cluster. A cluster that was recovered or
+    /// bootstrapped from a backup counts as another one.
     ///
-    /// The cluster first raises its term above those of the other cluster, which takes an election. Its log indices
-    /// go on as before, and may be ones that the other cluster has used.
+    /// The cluster first raises its term above those of the other cluster, which takes an election.
+    /// Its log indices continue as before, and may be ones that the other cluster has used.
     /// [`offline::restore_backup`](crate::offline::restore_backup) raises both.
     ///
     /// # Errors
@@ -56,8 +59,9 @@ impl Mailbox {
         self.restore_file(backup.as_ref(), true).await
     }
 
-    /// As [`Mailbox::restore`], for a backup that comes from a reader, such as an upload or a decompressor. It is read
-    /// on a thread of its own and passed on to the members, without a temporary file. It must not pause for a minute.
+    /// As [`Mailbox::restore`], for a backup that comes from a reader, such as an upload or a
+    /// decompressor. It is read on a thread of its own and passed on to the members, without a
+    /// temporary file. It must not pause for a minute.
     ///
     /// # Errors
     /// As [`Mailbox::restore`].
@@ -65,7 +69,8 @@ impl Mailbox {
         self.restore_stream(backup, false).await
     }
 
-    /// As [`Mailbox::restore_foreign`], for a backup that comes from a reader: see [`Mailbox::restore_from`].
+    /// As [`Mailbox::restore_foreign`], for a backup that comes from a reader: see
+    /// [`Mailbox::restore_from`].
     ///
     /// # Errors
     /// As [`Mailbox::restore`].
@@ -97,11 +102,11 @@ impl Mailbox {
         let ours = self.shared.view().cluster().ok_or(Error::NoLeader)?.0;
         if theirs != ours && !foreign {
             return Err(Error::Invalid(format!(
-                "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the same program, use \
-                 Mailbox::restore_foreign, or raftctl restore --foreign"
+                "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the \
+                 same program, use Mailbox::restore_foreign, or raftctl restore --foreign"
             )));
         }
-        // So that this node knows the present members.
+        // So that this node knows the current members.
         self.read_index().await?;
         let waits = Arc::new(());
         let watched = Arc::downgrade(&waits);
@@ -115,7 +120,8 @@ impl Mailbox {
         match restored.await {
             Ok(_) => Ok(index),
             Err(error) => Err(Error::unknown(format!(
-                "entry {index} replaces the state, but the Store of this node has not restored the backup ({error})"
+                "entry {index} replaces the state, but the Store of this node has not restored \
+                 the backup ({error})"
             ))),
         }
     }

@@ -1,39 +1,39 @@
-//! Founding a cluster together with others, or finding the one that exists: what `start` does on
+//! Bootstraps a cluster together with other nodes, or finds an existing one. `start` does this on
 //! an empty directory.
 //!
-//! Every node asks the others, in rounds, what they are ([`pb::Found`]), and [`decide`]s:
+//! Every node asks the others for their state in rounds ([`pb::Found`]), and then [`decide`]s:
 //!
 //! ```text
-//!            somebody has a cluster        ┌──────── it names this node ──────► start from it
+//!            a peer has a cluster          ┌──────── it names this node ──────► start from it
 //!   ask ────────────────────────────► enter┤
 //!    │                                     └──────── it does not ─────────────► join it
 //!    │ all are empty, and there          lowest node id          all have agreed
-//!    ├────────────────────────► propose ────────────────► agree ────────────────► found
-//!    │ somebody is missing
-//!    └────────────────────────► wait, and say for whom
+//!    ├────────────────────────► propose ────────────────► agree ────────────────► commit
+//!    │ a peer is missing
+//!    └────────────────────────► wait, and report which
 //! ```
 //!
-//! The founding record names a fresh random cluster id and every founding member with the nonce of
-//! its data directory (its incarnation). To agree is to write it down; to found is to write it as
-//! the first record of the log, from where it is handed to whoever asks.
+//! The bootstrap record holds a new random cluster id, and every initial member with the nonce of
+//! its data directory (its incarnation). To agree is to store the record durably. To commit is to
+//! write it as the first record of the log; from then on the node returns it to any peer that asks.
 //!
 //! Why there is one cluster at most:
-//! - a record takes effect when its proposer founds, after *all* founding members have agreed to it
-//!   and while it has agreed to no other one; each of them is empty then;
-//! - it is told by those that have founded only, and a node believes an answer only if it has
-//!   agreed to nothing since it asked: what a node that has lost its disk since then said, counts
-//!   for nothing once others have agreed to something else;
-//! - two records of the same founding members need the agreement of the same nodes, the proposers'
-//!   included: only one can have it;
-//! - a node agrees to a record of other founding members (where they are chosen among seeds) only
-//!   once the first can never take effect, because its proposer says so. If that one has lost its
-//!   disk it cannot say, and the same founding members must agree again;
-//! - a wiped founding member has another nonce than the record: it cannot found itself in again,
-//!   and whoever has the record in force leads it in as any other newcomer.
+//! - a record takes effect when its proposer commits it, after *all* initial members have agreed to
+//!   it and while it has agreed to no other record; each of them is empty then;
+//! - only nodes that have committed a record report it as in effect, and a node uses an answer only
+//!   if it has agreed to nothing since it asked. So the old answer of a node that has since lost
+//!   its disk is ignored once others have agreed to another record;
+//! - two records with the same initial members need the agreement of the same nodes, including both
+//!   proposers, so only one can get it;
+//! - a node agrees to a record with other initial members (possible with seeds) only after the
+//!   proposer of the first record reports that it has withdrawn it. If that proposer has lost its
+//!   disk, the same initial members must agree again;
+//! - a wiped initial member has another nonce than the one in the record, so it cannot adopt the
+//!   record, and joins like any new node.
 //!
-//! A proposer that crashes before it has founded goes on with the record that it agreed to; after
-//! it has founded, it hands the record out when it is back: until then the others wait for it.
-//! Without a step of its own, a node that waits is never in danger: it holds nothing yet.
+//! A proposer that crashes before the commit continues with the record that it agreed to. If it
+//! crashes after the commit, the others wait until it is back and returns the record. Waiting is
+//! always safe, because a waiting node holds no data.
 
 mod config;
 pub(crate) mod decide;
@@ -67,19 +67,19 @@ use decide::{Step, check, decide, may_agree};
 use peer::{Answer, Answers, BootstrapPeer};
 use round::{Round, peer_from_pb, to_pb};
 
-/// Addresses beyond those that this node was given, at most.
+/// The maximum number of addresses that are learned from peers.
 const MAX_LEARNED: usize = 64;
-/// A node that waits says so again after this time.
+/// The interval at which a waiting node repeats its log line.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// Between rounds once there is something to agree to.
+/// The pause between rounds once this node has agreed to a record.
 const AGREED_PAUSE: Duration = Duration::from_millis(50);
 
-/// What came of it.
+/// The result of a bootstrap.
 #[derive(Debug)]
 pub(crate) enum End {
-    /// The directory belongs to the cluster that it has founded with the others.
+    /// The directory belongs to the cluster that it has bootstrapped with the others.
     Bootstrapped(Opened),
-    /// There is a cluster: to be joined through one of these.
+    /// A cluster exists. Join it through one of these addresses.
     Join(Opened, Vec<String>),
 }
 
@@ -88,24 +88,24 @@ struct Bootstrap<'a> {
     caller: &'a Caller,
     opened: Opened,
     me: BootstrapPeer,
-    /// Addresses that are asked beside the terms'.
+    /// Addresses to ask in addition to those of the [`BootstrapConfig`].
     extra_addrs: Vec<String>,
     /// Whether it agreed to anything since the round began.
     agreed_since: bool,
-    /// Who answered in the last round.
+    /// The peers that answered in the last round.
     present: BTreeSet<Incarnation>,
-    /// What a question has shown that no waiting would mend.
+    /// A configuration conflict that a peer's request has revealed.
     conflict: Option<Error>,
-    /// Whether the common name has ever led to a node that founds.
+    /// Whether the common name has ever resolved to a bootstrapping node.
     name_resolves: bool,
     began: Instant,
     reported: Option<(String, Instant)>,
 }
 
-/// Founds or finds a cluster. `given` are the addresses that the user named.
+/// Bootstraps or finds a cluster. `given` are the addresses that the user named.
 ///
 /// # Errors
-/// What no waiting would mend, with the remedy; those of the log.
+/// A configuration error that waiting cannot fix, with the remedy; or an error of the log.
 pub(crate) async fn run(
     shared: &Arc<Shared>,
     caller: &Caller,
@@ -162,7 +162,7 @@ impl Bootstrap<'_> {
             if let Some(conflict) = self.conflict.take() {
                 return Err(conflict);
             }
-            // What was asked before it agreed to something may be out of date.
+            // Answers from before this node agreed to a record may be out of date.
             if self.agreed_since {
                 continue;
             }
@@ -171,8 +171,8 @@ impl Bootstrap<'_> {
                 .map_err(|e| Error::Internal { part: "random generator", reason: e.to_string() })?;
             match self.defer_if_unsafe(self.require_min_members(decide(&self.me, &answers, fresh)))
             {
-                Step::Adopt(record) => return self.commit(record, "enters").await,
-                Step::Commit(record) => return self.commit(record, "founds").await,
+                Step::Adopt(record) => return self.commit(record, "adopted").await,
+                Step::Commit(record) => return self.commit(record, "bootstrapped").await,
                 Step::Join(through) => return Ok(self.join(through, &answers)),
                 Step::Propose(record) => self = self.agree(Some(record)).await?,
                 Step::Withdraw => self = self.agree(None).await?,
@@ -188,7 +188,8 @@ impl Bootstrap<'_> {
         }
     }
 
-    /// Nobody founds a cluster that could never elect a leader; one that exists may be entered.
+    /// Refuses to bootstrap a cluster that could never elect a leader. Joining an existing one is
+    /// allowed.
     fn require_min_members(&self, step: Step) -> Step {
         let (count, min) = (self.me.config.count(), self.shared.config.min_members);
         if count >= min {
@@ -204,7 +205,8 @@ impl Bootstrap<'_> {
         }
     }
 
-    /// Answers what is asked until the time is over, or until it is worth to ask again.
+    /// Answers requests until the pause ends, or until a new peer or an agreement makes another
+    /// round useful.
     async fn wait(mut self, retry: &mut Retry, requests: &mut BootstrapRequests) -> Result<Self> {
         let mut over = pin!(retry.wait());
         loop {
@@ -223,28 +225,32 @@ impl Bootstrap<'_> {
         }
     }
 
-    /// Why this node does not found behind a common name yet. A list would name the members that may still have the
-    /// cluster; DNS can leave them out.
+    /// The reason not to bootstrap behind a common name yet. Unlike a fixed list, DNS can omit
+    /// members that still have a cluster.
     fn reason_to_wait(&self) -> Option<String> {
         let (name, view) = (self.me.config.common_name(&self.me.addr)?, self.shared.view());
         if let Some(foreign) = self.shared.reports().callers(&view) {
             return Some(format!(
-                "{foreign}. This node joins when {name} leads to a member; to create another cluster, stop that one"
+                "{foreign}. This node joins when {name} leads to a member; to create another \
+                 cluster, stop that one"
             ));
         }
         if !self.name_resolves {
-            return Some(format!("{name} has led to none of the founding members yet"));
+            return Some(format!("{name} has not resolved to any initial member yet"));
         }
         let is_early = view.is_known && self.began.elapsed() < RECONNECT_INTERVAL;
-        is_early.then(|| "this node listens whether members of a cluster still call it".to_owned())
+        is_early.then(|| {
+            "this node is checking whether members of an existing cluster still connect to it"
+                .to_owned()
+        })
     }
 
-    /// Waits instead of founding while there is a doubt.
+    /// Waits instead of bootstrapping while there is such a reason.
     fn defer_if_unsafe(&self, step: Step) -> Step {
         let Some(reason_to_wait) = self.reason_to_wait() else { return step };
         match step {
             Step::Propose(_) | Step::Commit(_) => {
-                Step::Wait(format!("all founding members are here; {reason_to_wait}"))
+                Step::Wait(format!("all initial members are running; {reason_to_wait}"))
             }
             Step::Wait(text) => Step::Wait(format!("{text}; {reason_to_wait}")),
             step @ (Step::Adopt(_) | Step::Join(_) | Step::Withdraw | Step::Refuse(_)) => step,
@@ -258,8 +264,8 @@ impl Bootstrap<'_> {
         all.filter(|addr| **addr != self.me.addr).cloned().collect()
     }
 
-    /// Notes who is there, and where else to ask. Where the founding members are listed, nobody
-    /// else matters.
+    /// Records which peers answered, and the addresses that they know. With a fixed list of initial
+    /// members, further addresses are ignored.
     fn record_answers(&mut self, answers: &Answers) {
         self.present.clear();
         for answer in answers.values() {
@@ -306,7 +312,7 @@ impl Bootstrap<'_> {
                     Ok(()) if self.me.agreed.as_ref() == Some(&proposed) => {}
                     Ok(()) => self = self.agree(Some(proposed)).await?,
                     Err(e) => {
-                        debug!(self.shared.logger, "does not agree to found a cluster";
+                        debug!(self.shared.logger, "rejected a bootstrap proposal";
                             "proposed_by" => from.node_id, "addr" => &from.addr, "reason" => &e);
                         reason = e;
                     }
@@ -315,14 +321,14 @@ impl Bootstrap<'_> {
         }
         let node_id = self.me.node_id;
         let founder = Some(to_pb(&self.me));
-        // NB: whoever does not wait for the answer any more asks again.
+        // NB: a peer that no longer waits for the answer asks again.
         let _ =
             reply.send(pb::InfoAnswer { node_id, founder, reason, ..pb::InfoAnswer::default() });
         Ok(self)
     }
 
-    /// What one that asks shows to be wrong. It may end for the same reason, before it could be
-    /// asked itself.
+    /// The configuration conflict with a peer that sent a request, if any. That peer may stop for
+    /// the same reason before this node can ask it.
     fn conflict_with(&self, from: &BootstrapPeer) -> Option<Error> {
         let me = &self.me;
         let listed = me.config.addrs.contains(&from.addr);
@@ -340,7 +346,7 @@ impl Bootstrap<'_> {
         me.agreed.clone_from(&record);
         let opened = blocking(move || opened.agree(record.as_ref()).map(|()| opened)).await?;
         if let Some(record) = &me.agreed {
-            info!(shared.logger, "agrees to found a cluster"; "cluster" => %record.cluster_id,
+            info!(shared.logger, "agreed to bootstrap a cluster"; "cluster" => %record.cluster_id,
                 "members" => record.members.len());
         }
         Ok(Self { opened, me, agreed_since: true, ..self })
@@ -365,7 +371,8 @@ impl Bootstrap<'_> {
         End::Join(self.opened, known)
     }
 
-    /// Says for whom it waits, when that is news or was said long ago. True for news.
+    /// Reports what this node is waiting for, if that has changed or was logged long ago. Returns
+    /// whether it has changed.
     fn report_waiting(&mut self, text: String) -> bool {
         let now = Instant::now();
         let (news, again) = match &self.reported {
@@ -373,7 +380,7 @@ impl Bootstrap<'_> {
             None => (true, false),
         };
         if news || again {
-            // Founding nodes wait for each other for a moment.
+            // A short wait is normal, so only a repetition is a warning.
             if again {
                 warn!(self.shared.logger, "no cluster yet"; "reason" => &text);
             } else {
@@ -386,13 +393,13 @@ impl Bootstrap<'_> {
     }
 }
 
-/// Why so many may not found a cluster.
+/// The error for fewer initial members than `Config::min_members`.
 pub(crate) fn too_few(count: usize, min: usize) -> Error {
     let members = if count == 1 { "member" } else { "members" };
     let reason = format!(
-        "a cluster founded by {count} {members} could never elect a leader: the first election waits \
-         for {min}; give start the addresses of at least {min} nodes, the same list on each, or \
-         lower it"
+        "a cluster bootstrapped with {count} {members} could never elect a leader: the first \
+         election waits for {min}; give start the addresses of at least {min} nodes, the same \
+         list on each, or lower it"
     );
     Error::Config { field: "min_members", reason }
 }

@@ -1,13 +1,13 @@
-//! Where nodes are, while the membership does not say.
+//! Finds members whose addresses have changed, and announces a new address of this node.
 //!
-//! A node that moved tells the leader its new address: members that know only the old one cannot
-//! reach it, and it may never hear who leads, so it asks. A node that misses members, because nobody
-//! leads or because it leads and they are silent, asks at every address it knows who is there, then
-//! at those that the answers name. So members that exchanged their addresses find each other. A member
-//! that moved finds even those that joined meanwhile, of whom it knows nothing. Invariants:
-//! - a member is looked for elsewhere only where it has just answered; the handshake checks who it
-//!   is, as always;
-//! - what answers name is asked, not believed, and only so much of it.
+//! A node that has moved sends its new address to the leader. Members that know only the old one
+//! cannot reach it, so it has to ask for the leader. A node that has no leader, or a leader with
+//! silent members, sends `Info` to every address that it knows, and then to the addresses in the
+//! answers. So members find each other even after swapping addresses, and a node that has moved
+//! also finds members that joined meanwhile. Invariants:
+//! - the address of a member is changed only to one where it has just answered, and the handshake
+//!   still verifies its identity;
+//! - addresses in answers are probed, not trusted, and their number is limited.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,29 +28,29 @@ use crate::status::{MemberStatus, Role, Status};
 use crate::transport::Peer;
 use crate::types::{ClusterId, Identity, Incarnation, Membership, RaftId};
 
-/// Addresses of one answer, beside those that this node knows, that are asked in one round.
+/// The maximum number of new addresses from one answer that are probed in a round.
 const MAX_NAMED: usize = 32;
-/// A leader asks once in so many election timeouts: it has others to speak to.
+/// A leader searches only once in this many election timeouts, because it still has a quorum.
 const LEADER_INTERVAL: u32 = 8;
 
-/// Who answered, and where.
+/// The answers, each with the address that gave it.
 type Answers = Vec<(String, InfoAnswer)>;
 
-/// When a node looks for the members that it misses.
+/// Decides when a node searches for missing members.
 #[derive(Debug, Default)]
 pub(crate) struct Search {
     rounds: u32,
 }
 
 impl Search {
-    /// Whether to look now; asked once in an election timeout.
+    /// Whether to search now. Called once per election timeout.
     pub(crate) fn is_due(&mut self, status: &Status) -> bool {
         if !misses(status) {
             self.rounds = 0;
             return false;
         }
         self.rounds = self.rounds.saturating_add(1);
-        // An election may take one round, and nobody is lost.
+        // Skip the first round: it may be an ordinary election.
         match status.role {
             Role::Leader => self.rounds % LEADER_INTERVAL == 2,
             _ => self.rounds > 1,
@@ -60,13 +60,13 @@ impl Search {
 
 /// Whether this node needs members that it does not hear.
 fn misses(status: &Status) -> bool {
-    // One that was added and has not joined is nowhere yet.
+    // A member that has not joined yet cannot be found.
     let silent = |m: &MemberStatus| m.reachable == Some(false) && !m.incarnation.is_empty();
     let leads = |m: &MemberStatus| m.id == status.leader_id;
     match status.role {
         Role::Leader => status.members.iter().any(silent),
-        // Who does not vote keeps to a leader that is gone. And one that is heard can be elsewhere than where
-        // this node sends its answers.
+        // A learner never campaigns, so it may still name a dead leader. Also, a leader whose
+        // messages arrive may have moved away from the address to which this node replies.
         _ => {
             let lost = |m: &MemberStatus| silent(m) || !m.refusal.is_empty();
             status.leader_id == 0 || status.members.iter().any(|m| leads(m) && lost(m))
@@ -89,7 +89,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, addr: &str) {
 
 async fn run_at(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
-    // Once: a person who then records another address means it.
+    // Announce only once, so that an address that an operator sets later is not overwritten.
     let mut announced = false;
     let mut last_error = String::new();
     loop {
@@ -115,7 +115,7 @@ async fn run_at(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
     }
 }
 
-/// Whether the leader has this address recorded: what this node has applied may be old.
+/// Whether the leader has recorded this address. The local membership may be out of date.
 async fn is_recorded(shared: &Arc<Shared>, view: &View, addr: &str) -> bool {
     if shared.leads() {
         let status = shared.status.borrow();
@@ -134,7 +134,7 @@ async fn is_recorded(shared: &Arc<Shared>, view: &View, addr: &str) -> bool {
     member.is_some_and(|member| member.addr == addr)
 }
 
-/// Asks who is where; members that have answered are looked for there from now on.
+/// Probes all known addresses, and records where members answered.
 async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answers {
     let Some((cluster, me)) = view.cluster() else { return Vec::new() };
     let Some(caller) = shared.caller() else { return Vec::new() };
@@ -148,7 +148,8 @@ async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answe
     let runs = |info: &InfoAnswer| boot_counters.judge(info.raft_id, info.boot, &info.addr).is_ok();
     let running = || answers.iter().filter(|(_, info)| info.raft_id != me && runs(info));
     if !shared.was_removed() && running().any(|(_, info)| removes(info, me)) {
-        // As when a peer turns this node away for that; whoever leads may not know where it is.
+        // The leader may not know this node's address, so no peer would report the removal in a
+        // handshake.
         info!(shared.logger, "this node was removed from the cluster");
         shared.note_removal();
         shared.departure.notify_one();
@@ -156,7 +157,7 @@ async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answe
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut news = false;
     shared.update_view(|View { membership, addresses, said, .. }| {
-        // What was heard meanwhile may be newer than the answers.
+        // A hello that arrived meanwhile may be newer than the answers.
         let same = *said == view.said;
         let Some(m) = membership.as_ref().filter(|_| same) else { return };
         news = addresses.found(m, &there);
@@ -166,20 +167,20 @@ async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answe
     });
     drop(boot_counters);
     if news {
-        info!(shared.logger, "members were found elsewhere, or are not there any more";
+        info!(shared.logger, "the discovered addresses of members have changed";
             "places" => shared.view().addresses.beside().collect::<Vec<_>>().join(" "));
         caller.set_peers(shared.clone());
     }
     answers
 }
 
-/// Whether a member of this cluster knows that this node is none any more.
+/// Whether the membership in this answer shows that this node was removed.
 fn removes(info: &InfoAnswer, me: RaftId) -> bool {
     let membership = info.membership.clone().map(Membership::from_pb);
     membership.is_some_and(|m| m.is_ok_and(|m| m.was_removed(me)))
 }
 
-/// Who answers, by the membership that it tells.
+/// The peer that gave this answer, according to its own membership.
 fn answering_peer(at: &str, info: &InfoAnswer) -> Option<Peer> {
     let member = info.membership.as_ref()?.members.iter().find(|m| m.raft_id == info.raft_id)?;
     Some(Peer {
@@ -203,14 +204,15 @@ async fn ask(
     answers
 }
 
-/// Where this node asks first. Where it was itself, another one may be by now.
+/// The addresses to probe first. They include this node's old address, which another member may
+/// have now.
 fn known(view: &View, addr: &str) -> BTreeSet<String> {
     let places = view.membership.iter().flat_map(|m| view.addresses.places(m));
     let all = places.chain(view.seeds.iter().map(String::as_str));
     all.filter(|at| *at != addr).map(str::to_owned).collect()
 }
 
-/// What the answers name beside that.
+/// The new addresses that the answers contain.
 fn named(answers: &Answers, new: impl Fn(&str) -> bool) -> BTreeSet<String> {
     let of_one = |info: &InfoAnswer| {
         let members = info.membership.iter().flat_map(|m| &m.members);
@@ -221,14 +223,14 @@ fn named(answers: &Answers, new: impl Fn(&str) -> bool) -> BTreeSet<String> {
     answers.iter().flat_map(|(_, info)| of_one(info)).collect()
 }
 
-/// Who this node is, when the membership has it at another address.
+/// The identity of this node, if the membership has another address for it.
 fn moved(view: &View, addr: &str) -> Option<Identity> {
     let (_, me) = view.cluster()?;
     let member = view.membership.as_ref()?.by_raft(me)?;
     view.identity.filter(|_| member.addr != addr)
 }
 
-/// Has the leader record this address. True once the change is committed, or waits for that.
+/// Asks the leader to record this address. True once the change is committed, or waits for that.
 async fn announce(
     shared: &Arc<Shared>,
     identity: Identity,
@@ -263,7 +265,7 @@ async fn send_announcement(
     }
     let Some(caller) = shared.caller() else { return Err(Error::ShuttingDown) };
     let cluster = cluster.map(|(id, _)| id);
-    // A member that is cut off may name one that led long ago.
+    // A partitioned member may name an old leader, so try each one.
     let leaders: BTreeSet<&String> = answers.iter().map(|(_, info)| &info.leader_addr).collect();
     let mut result = Err(Error::NoLeader);
     for leader in leaders.into_iter().filter(|at| !at.is_empty()) {

@@ -1,9 +1,10 @@
-//! How a node gets into its cluster: it resumes, founds, joins, or does what is right (`start`).
+//! Brings a node into its cluster: it resumes, bootstraps or joins. `start` chooses among these.
 //!
 //! Invariants:
-//! - a directory with data belongs to its cluster for ever, whatever it is told;
-//! - an empty one founds alone only when it is told to, and never beside a cluster that answers;
-//! - one that has agreed to found with others does nothing else before that is settled.
+//! - a directory with data always stays in its cluster, whatever addresses it is given;
+//! - an empty one bootstraps alone only on request, and never if a known address belongs to a
+//!   cluster;
+//! - one that has agreed to a bootstrap does nothing else until the result of that is known.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,16 +26,16 @@ use crate::retry::Retry;
 use crate::tasks;
 use crate::types::{self, ClusterId, Membership};
 
-/// How long another cluster at a given address is left alone before it is looked for again.
+/// The interval of the check for another cluster at a given address.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How a node starts when its directory is empty.
 pub(crate) enum StartMode {
-    /// Alone.
+    /// Bootstrap a cluster of one.
     Lead,
-    /// Through one of these.
+    /// Join through one of these addresses.
     Join { known: Vec<String> },
-    /// Whatever is right, given these.
+    /// Join a cluster at these addresses, or bootstrap one with them.
     Start { given: Vec<String> },
 }
 
@@ -80,7 +81,8 @@ pub(crate) async fn enter(
     check_addr(caller, addr).map_err(|reason| Error::Config { field: "advertise_addr", reason })?;
     let interrupted = opened.interrupted_bootstrap()?;
     let opened = match (mode, interrupted) {
-        // It was agreed upon, and takes effect whatever this node does.
+        // All initial members have agreed to the record, so it takes effect regardless of this
+        // node.
         (_, Some(record)) if record.members.len() > 1 => commit_record(opened, record).await?,
         (StartMode::Lead, interrupted) => {
             lead(shared, caller, opened, addr, all, interrupted).await?
@@ -94,7 +96,7 @@ pub(crate) async fn enter(
         (StartMode::Join { .. }, Some(_)) => {
             return Err(refuse(
                 opened,
-                "it was about to found a cluster of its own and holds nothing yet; empty it, then \
+                "it holds an interrupted bootstrap of its own cluster, and no data; empty it, then \
                  join",
             ));
         }
@@ -119,7 +121,8 @@ fn check_seed(caller: &Caller, seed: &str) -> std::result::Result<(), String> {
     }
 }
 
-/// Refuses to found alone under a name that leads to other machines, too: each of them would do the same.
+/// Refuses to bootstrap alone under a name that also resolves to other machines: each of them would
+/// do the same.
 async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()> {
     let is_alone = given.iter().all(|given| given == addr);
     let places = if is_alone { caller.places([addr.to_owned()]).await } else { Vec::new() };
@@ -127,16 +130,16 @@ async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()
         return Ok(());
     }
     let reason = format!(
-        "{addr} also leads to other machines ({}), and each of them would found a cluster of its own. \
-         Advertise an address of this node alone. Then list the nodes by theirs, or keep the common name in \
-         the list and set Config::bootstrap_expect",
+        "{addr} also leads to other machines ({}), and each of them would bootstrap a cluster of \
+         its own. Advertise an address of this node alone. Then list the nodes by theirs, or keep \
+         the common name in the list and set Config::bootstrap_expect",
         places.join(", ")
     );
     Err(Error::Config { field: "advertise_addr", reason })
 }
 
-/// Waits a moment for members of a cluster that still call this node because it is a member of theirs, and has
-/// lost its directory. Another node may have been at this address before: nobody calls this one then.
+/// Waits briefly for a connection from a cluster in which this node is a member that has lost its
+/// directory. A cluster that only knew another node at this address does not count.
 async fn wait_for_old_cluster(shared: &Shared, caller: &Caller) -> Option<Foreign> {
     let mut retry = Retry::every(RECONNECT_INTERVAL / 30).within(RECONNECT_INTERVAL);
     let identity = shared.view().identity?;
@@ -157,7 +160,7 @@ async fn wait_for_old_cluster(shared: &Shared, caller: &Caller) -> Option<Foreig
     None
 }
 
-/// A directory that belongs to a cluster goes on in it.
+/// Resumes a directory that belongs to a cluster.
 async fn resume(
     shared: &Arc<Shared>,
     caller: &Caller,
@@ -168,8 +171,8 @@ async fn resume(
 ) -> Result<Opened> {
     for addr in &known {
         if let Err(reason) = check_seed(caller, addr) {
-            warn!(shared.logger, "an address that was given can never be reached, and would be missed if this \
-                node lost its disk"; "reason" => reason);
+            warn!(shared.logger, "an address that was given can never be reached, and would be \
+                missed if this node lost its disk"; "reason" => reason);
         }
     }
     if !mode.given().is_empty() {
@@ -184,7 +187,7 @@ async fn resume(
     Ok(opened)
 }
 
-/// Founds a cluster of one, unless there is one already.
+/// Bootstraps a cluster of one, unless a cluster is found.
 async fn lead(
     shared: &Arc<Shared>,
     caller: &Caller,
@@ -217,17 +220,19 @@ async fn lead(
     commit_record(opened, initial).await
 }
 
-/// Whoever founds alone should know who could not be asked.
+/// Warns about addresses that may end up in a second cluster.
 fn warn_of_unseen(shared: &Shared, probe: &Probe) {
     let Probe { cluster: _, empty, silent } = probe;
     if !silent.is_empty() {
-        warn!(shared.logger, "founds a cluster of one although not every address answered: if one \
-            of them belongs to a cluster, also one of another library, there are two now. Raft::start waits for them instead";
+        warn!(shared.logger, "bootstrapping a cluster of one although not every address answered: \
+            if one of them belongs to a cluster, also one of another library, there are two now. \
+            Raft::start waits for them instead";
             "silent" => silent.join(" "));
     }
     if !empty.is_empty() {
-        warn!(shared.logger, "founds a cluster of one although others are starting, too: each that \
-            does the same founds another. Raft::start founds one with all of them";
+        warn!(shared.logger, "bootstrapping a cluster of one although other nodes are starting: \
+            each that does the same creates another cluster. Raft::start bootstraps one with all \
+            of them";
             "others" => empty.join(" "));
     }
 }
@@ -236,7 +241,7 @@ async fn commit_record(mut opened: Opened, record: Membership) -> Result<Opened>
     blocking(move || opened.found(&record).map(|()| opened)).await
 }
 
-/// Enters a cluster that exists.
+/// Joins an existing cluster.
 async fn join(
     shared: &Arc<Shared>,
     caller: &Caller,
@@ -246,8 +251,8 @@ async fn join(
 ) -> Result<Opened> {
     if known.is_empty() {
         let reason = format!(
-            "{addr} is where this node itself is reached; give the address of another member, or \
-             found a cluster with start or lead"
+            "{addr} is the address of this node; give the address of another member, or bootstrap \
+             a cluster with start or lead"
         );
         return Err(Error::Config { field: "leader_addr", reason });
     }
@@ -259,7 +264,7 @@ async fn join(
     Ok(opened)
 }
 
-/// Does what is right on an empty directory: enters a cluster, or founds one with the others.
+/// On an empty directory: joins a cluster, or bootstraps one with the other nodes.
 async fn start(
     shared: &Arc<Shared>,
     caller: &Caller,
@@ -272,16 +277,16 @@ async fn start(
     if given.iter().all(|given| given == addr)
         && let Some(foreign) = wait_for_old_cluster(shared, caller).await
     {
-        warn!(shared.logger, "founds no cluster of its own, because it is a member of another one that has \
-            lost its data directory: it asks to join"; "called_by" => &foreign.addr, "cluster" => %foreign.cluster);
+        warn!(shared.logger, "this node is a member of an existing cluster and has lost its data \
+            directory: joining instead of bootstrapping"; "called_by" => &foreign.addr, "cluster" => %foreign.cluster);
         return join(shared, caller, opened, addr, &[foreign.addr]).await;
     }
-    // DNS may know more by now.
+    // DNS may have more records by now.
     check_alone(caller, addr, given).await?;
     let mut requests = shared.bootstrap.open();
     match bootstrap::run(shared, caller, opened, addr, given, &mut requests).await? {
-        // NB: while `requests` lives, `bootstrap::run` answers the other founding members; afterwards the node
-        // does. So the node must know the cluster before `requests` is dropped.
+        // NB: while `requests` lives, the bootstrap task answers the other initial members;
+        // afterwards the node does. So the node must know its cluster before `requests` is dropped.
         End::Bootstrapped(opened) => {
             shared.know(opened.identity, opened.membership()?);
             Ok(opened)
@@ -294,14 +299,14 @@ async fn start(
     }
 }
 
-/// A directory that has agreed to found with others may be a member of their cluster already.
+/// A directory that has agreed to a bootstrap may be a member of that cluster already.
 fn check_no_agreement(opened: &Opened) -> Result<()> {
     let Some(agreed) = opened.agreed()? else { return Ok(()) };
     let others = agreed.members.iter().filter(|m| m.incarnation != opened.identity.incarnation);
     let others: Vec<&str> = others.map(|m| m.addr.as_str()).collect();
     let reason = format!(
-        "it has agreed to found a cluster together with {}, which may have done so; go on with \
-         start, or empty it first",
+        "it has agreed to bootstrap a cluster with {}, which may exist by now; continue with \
+         Raft::start, or empty it first",
         others.join(", ")
     );
     Err(Error::DataDir { dir: opened.storage.dir.clone(), reason })
@@ -322,8 +327,8 @@ pub(crate) fn announce_peers(
     caller.set_peers(shared.clone());
 }
 
-/// While this node is the only member, looks whether its own address also leads to another cluster. If DNS was
-/// late at the first start, several nodes may have founded under one name.
+/// While this node is the only member, checks whether its own address also resolves to another
+/// cluster. If DNS was late at the first start, several nodes may have bootstrapped under one name.
 async fn watch_own_name(shared: Arc<Shared>, caller: Caller) {
     while timeout(RECHECK_INTERVAL, shared.reached(Phase::Stopping)).await.is_err() {
         let view = shared.view();
@@ -336,8 +341,8 @@ async fn watch_own_name(shared: Arc<Shared>, caller: Caller) {
     }
 }
 
-/// Says so when a node with data was told to join another cluster than its own: it resumes its
-/// own, which may be one that was founded by mistake.
+/// Warns if a given address belongs to another cluster than the data directory. The node resumes
+/// its own, which may have been bootstrapped by mistake.
 async fn warn_of_other_cluster(
     shared: Arc<Shared>,
     caller: Caller,
@@ -354,15 +359,16 @@ async fn warn_of_other_cluster(
             return shared.note_elsewhere(String::new());
         };
         if known.replace(theirs) != Some(theirs) {
-            warn!(shared.logger, "the data directory belongs to another cluster than an address that was \
-                given; it resumes its own. To enter the other, start with an empty data directory";
+            warn!(shared.logger, "the data directory belongs to another cluster than an address \
+                that was given; it resumes its own. To join the other, start with an empty data \
+                directory";
                 "addr" => &addr, "own" => %own, "other" => %theirs);
             shared.note_elsewhere(format!(
-                "the data directory belongs to cluster {own}, and {addr}, which was given, to cluster \
-                 {theirs}"
+                "the data directory belongs to cluster {own}, and {addr}, which was given, to \
+                 cluster {theirs}"
             ));
         }
-        // Until somebody has put it right.
+        // Repeat until the configuration is fixed.
         sleep(RECHECK_INTERVAL).await;
     }
 }

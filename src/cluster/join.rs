@@ -1,8 +1,8 @@
-//! How an empty node finds its cluster: asks for the leader, asks to join, follows hints.
+//! Joins an existing cluster: finds the leader, asks it to admit this node, and follows leader
+//! hints.
 //!
-//! It asks for ever, until it is answered, refused for good, or cancelled: members may start in
-//! any order. Joining is idempotent by (node id, incarnation), so that an answer that was lost
-//! does no harm.
+//! It retries until it is admitted, permanently refused or cancelled, so members may start in any
+//! order. A join is idempotent by node id and incarnation, so a lost answer is harmless.
 
 mod advice;
 
@@ -29,12 +29,12 @@ use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Identity, Membership, RaftId};
 pub(super) use advice::CHECK_PEER;
 
-/// Hints that are followed before the list of known addresses is tried again.
+/// The maximum number of leader hints to follow before the known addresses are tried again.
 const MAX_HOPS: usize = 8;
-/// How long an answer is waited for before another node is asked to let this one in as well.
+/// How long to wait for an answer before the next address is asked as well.
 const NEXT_ADDR_DELAY: Duration = Duration::from_millis(250);
-/// How long a connection to a closed port may take to fail. Windows repeats the attempt for about two
-/// seconds, even on loopback.
+/// How long a connection to a closed port may take to fail. Windows repeats the attempt for about
+/// two seconds, even on loopback.
 const REFUSAL_DELAY: Duration = Duration::from_millis(if cfg!(windows) { 2200 } else { 0 });
 /// Timeout for one node when many are asked. It is longer than [`REFUSAL_DELAY`], so that a closed
 /// port is reported as refused, and not as a timeout.
@@ -44,7 +44,7 @@ pub(crate) const INFO_TIMEOUT: Duration = Duration::from_secs(2).saturating_add(
 pub(super) const RECONNECT_INTERVAL: Duration =
     Duration::from_millis(1500).saturating_add(REFUSAL_DELAY);
 
-/// Shortest election timeouts after which a refusal of a cluster is final.
+/// The number of election timeouts after which a refusal is final.
 const FINAL_REFUSAL: u32 = 4;
 
 /// What a cluster gave to a new member.
@@ -55,10 +55,10 @@ pub(crate) struct Joined {
     pub(crate) membership: Membership,
 }
 
-/// What addresses answered that were asked for a cluster.
+/// The result of probing addresses for a cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Probe {
-    /// The first that belongs to one, and to which.
+    /// The first address that belongs to a cluster, and that cluster.
     pub(crate) cluster: Option<(String, ClusterId)>,
     /// Those that answered, and belong to none yet.
     pub(crate) empty: Vec<String>,
@@ -86,11 +86,11 @@ fn is_behind(place: &str, addr: &str) -> bool {
     place == addr || place.split_once('@').map(|(name, _)| name.to_owned()) == host(addr)
 }
 
-/// The leader of the cluster behind these addresses, or any member of it when it names no leader
-/// until the deadline; None when there is no cluster.
+/// The leader of the cluster at these addresses, or any member if there is no leader by the
+/// deadline. None if there is no cluster.
 ///
-/// A member that `resumes` takes what the first member says: with a majority down, the others
-/// cannot have a leader before it is back.
+/// If this node `resumes` an existing directory, the first member's answer is enough: the others
+/// may need this node for a quorum.
 pub(crate) async fn find_leader(
     caller: &Caller,
     addrs: &[String],
@@ -108,8 +108,8 @@ pub(crate) async fn find_leader(
         if let Some((_, info)) = answers.iter().find(|(_, info)| names_leader(info)) {
             return Ok(Some((info.leader_id, info.leader_addr.clone())));
         }
-        // A member will do: it may be waiting for the very node that asks, and whoever is no
-        // member yet is led on from there.
+        // Any member is enough: it may need this node to elect a leader, and it redirects a new
+        // node later.
         let first = answers.iter().find(|(_, info)| member(info));
         let Some((addr, info)) = first else { return Ok(None) };
         if resumes || !retry.wait().await {
@@ -118,7 +118,8 @@ pub(crate) async fn find_leader(
     }
 }
 
-/// The membership of this cluster, from the first of these that tells it; asks for ever, and says so.
+/// Fetches the membership of this cluster from any of these addresses. Retries without a limit, and
+/// reports that it is waiting.
 pub(crate) async fn find_membership(
     shared: &Shared,
     caller: &Caller,
@@ -138,12 +139,12 @@ pub(crate) async fn find_membership(
             return membership;
         }
         let reason = format!(
-            "this directory has joined cluster {cluster} and holds nothing of it yet; no member of \
-             that cluster answers at {}. Give the address of one that runs",
+            "this directory has joined cluster {cluster} but has received no data from it yet; no \
+             member of that cluster answers at {}. Give the address of one that runs",
             addrs.join(", ")
         );
         if shared.status.borrow().waiting != reason {
-            warn!(shared.logger, "cannot go on yet"; "reason" => &reason);
+            warn!(shared.logger, "waiting for a member of the cluster"; "reason" => &reason);
             shared.say_waiting(&reason);
         }
         retry.wait().await;
@@ -160,20 +161,20 @@ enum Attempt {
     NoLeader(String),
 }
 
-/// The cluster that a node wants to join, if it has to be a certain one, and what the node says.
+/// The cluster that a node wants to join, if it has to be a certain one, and the request.
 type Request = (Option<ClusterId>, Kind);
 
-/// What came of asking one address, and the leaders that it named: which one was asked last.
+/// The address that was asked first, the one that was asked last after following hints, and the
+/// result.
 type Finished = (String, String, Result<Attempt>);
 
-/// Asks these addresses, and the leaders that they name, until one lets this node in. One that does
-/// not answer soon is waited for while the next is asked: asking twice does no harm. If the identity names a
-/// cluster, no other one lets the node in.
+/// Asks these addresses, and the leaders that they name, until one admits this node. A slow address
+/// does not delay the next one, because a duplicate request is harmless. If the identity names a
+/// cluster, only that cluster can admit the node.
 ///
 /// # Errors
-/// A refusal that will not change by itself: that of a cluster which still stands after a few
-/// election timeouts. Until then it may speak of what this directory stands in for: a node that
-/// was wiped and started again at once has been heard a moment ago.
+/// A refusal that lasts for a few election timeouts. A shorter one may be temporary: if a node is
+/// wiped and restarted at once, the leader has just heard from its old directory.
 pub(crate) async fn join(
     shared: &Arc<Shared>,
     caller: &Caller,
@@ -224,7 +225,7 @@ pub(crate) async fn join(
     }
 }
 
-/// Asks one address, and whom it names as the leader.
+/// Asks one address, and follows its leader hints.
 async fn follow(shared: &Shared, caller: &Caller, first: String, request: Request) -> Finished {
     let mut target = first.clone();
     for _ in 0..MAX_HOPS {
@@ -238,17 +239,17 @@ async fn follow(shared: &Shared, caller: &Caller, first: String, request: Reques
             answer => return (first, target, answer),
         }
     }
-    let reason = "it names another leader each time".to_owned();
+    let reason = "the leader hints form a loop".to_owned();
     (first, target, Ok(Attempt::Later(reason)))
 }
 
-/// What this node makes of the answers.
+/// Evaluates and reports the results of the attempts to join.
 struct Attempts<'a> {
     shared: &'a Arc<Shared>,
-    /// Since when the cluster does not want it.
+    /// When the cluster first refused this node.
     refused_since: Option<Instant>,
-    /// Why the last attempt failed, by the address that was asked first; and whether that is because
-    /// the cluster has no leader.
+    /// Why the last attempt failed, by the address that was asked first; and whether that is
+    /// because the cluster has no leader.
     reasons: LiteMap<String, (bool, String)>,
 }
 
@@ -306,7 +307,7 @@ async fn attempt(
             }
             attempt => attempt,
         },
-        Ok(_) => Ok(Attempt::Later("its answer does not fit the question".to_owned())),
+        Ok(_) => Ok(Attempt::Later("it sent a response of the wrong kind".to_owned())),
         Err(TransportError::Refused(r @ (Refusal::Protocol { .. } | Refusal::Cluster { .. }))) => {
             Err(Error::WrongCluster(format!("{target}: {r}")))
         }

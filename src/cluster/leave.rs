@@ -1,11 +1,11 @@
-//! A node's own removal: hand over, be removed, linger until the others know, stop.
+//! Removes this node from its cluster: transfer leadership, request the removal, wait until the
+//! others know, stop.
 //!
 //! Invariants:
 //! - a leader never removes itself while another voter could lead (H1);
-//! - an unknown answer is asked again, of the others, because the leader stops replicating to a
-//!   node that it has removed;
-//! - an answer that was lost is never forgotten: whatever is heard after it, the removal may still
-//!   happen, and the caller is told so;
+//! - after an unknown outcome, the other members are asked, because the leader stops replicating to
+//!   a node that it has removed;
+//! - after a lost answer the outcome stays unknown, whatever later attempts return;
 //! - the last voter stays.
 
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ pub(crate) async fn leave(shared: &Arc<Shared>, timeout: Duration) -> Result<()>
     let deadline = Instant::now() + timeout;
     shared.begin_leaving();
     if let Err(e) = remove_self(shared, deadline).await {
-        // What may still happen is no surprise when it does.
+        // After an unknown outcome, a later removal must not be reported as a failure.
         if !e.outcome_unknown() {
             shared.end_leaving();
         }
@@ -38,8 +38,8 @@ pub(crate) async fn leave(shared: &Arc<Shared>, timeout: Duration) -> Result<()>
     let until = deadline.max(Instant::now() + shared.config.election_timeout() * 4);
     if timeout_at(until, linger(shared)).await.is_err() {
         return Err(Error::unknown(
-            "this node was removed, but a majority of the voters has not learned of it yet; it \
-             stays until they have",
+            "this node was removed, but no quorum of the voters knows that yet; it keeps running \
+             until one does",
         ));
     }
     shared.enter(Phase::Stopping);
@@ -62,14 +62,14 @@ pub(crate) async fn end_when_removed(shared: Arc<Shared>) {
 }
 
 async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {
-    // A new leader that has not heard of everybody yet refuses what it allows a moment later.
+    // A new leader may refuse the change until it has heard from all voters.
     let warm_up = shared.config.election_timeout() * 2;
     let limit = deadline.saturating_duration_since(Instant::now());
     let mut retry = Retry::every(shared.config.heartbeat).within(limit);
     let mut last = Error::Timeout;
     let mut lost = None;
     while Instant::now() < deadline {
-        // Told by a peer that it was removed: that is what was wanted.
+        // A peer has reported the removal.
         if shared.was_removed() {
             return Ok(());
         }
@@ -106,7 +106,7 @@ async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {
     Err(lost.unwrap_or(last))
 }
 
-/// One attempt; true once this node is no member any more.
+/// One attempt. Returns true once this node is no longer a member.
 async fn step(
     shared: &Arc<Shared>,
     identity: &Identity,
@@ -120,29 +120,30 @@ async fn step(
     let left = deadline.saturating_duration_since(Instant::now());
     if shared.leads() {
         let handed = shared.ask(left, |reply| Event::HandOver { reply }).await;
-        // Whether leadership may still go is of no matter: no removal was asked for.
+        // The removal was not requested yet, so its outcome is known even if that of the transfer
+        // is not.
         handed.map_err(|e| if e.outcome_unknown() { Error::Timeout } else { e })?;
         let mut watch = shared.status.subscribe();
         let handed = watch.wait_for(|s| s.leader_id != 0 && s.leader_id != identity.node_id);
         let _ = timeout_at(deadline, handed).await;
         return Ok(false);
     }
-    // By data directory: another one may have taken the place of this one.
+    // Identify this node by its incarnation, because another directory may have replaced it.
     let (node_id, incarnation) = (identity.node_id, identity.incarnation);
     let change = Change::Leave { node_id, incarnation };
     shared.ask(left, |reply| Event::Change { change, reply }).await?;
     Ok(true)
 }
 
-/// Whether any other member says that this node was removed.
+/// Whether any other member reports that this node was removed.
 async fn is_removed_elsewhere(shared: &Arc<Shared>) -> bool {
     awareness(shared).await.members > 0
 }
 
-/// Stays until all others know, or, when some cannot be reached for two election timeouts, until a
-/// majority of the voters knows. Without one it stays: whoever counts votes by the configuration
-/// before may need this node's (two voters, one of them removed: the other alone could never find
-/// out).
+/// Waits until all other members know of the removal, or after two election timeouts a quorum of
+/// the voters. Without that it keeps waiting, because a voter with the old configuration may need
+/// this node's vote. For example, if one of two voters is removed, the other could never elect
+/// itself alone.
 async fn linger(shared: &Arc<Shared>) {
     let until = Instant::now() + shared.config.election_timeout() * 2;
     let mut told = false;
@@ -154,7 +155,8 @@ async fn linger(shared: &Arc<Shared>) {
         }
         if late && !told {
             told = true;
-            info!(shared.logger, "this node was removed, and stays until a majority knows";
+            info!(shared.logger, "this node was removed, and keeps running until a quorum knows \
+                that";
                 "members_that_know" => awareness.members, "of" => awareness.of_members);
         }
         let pause = shared.config.heartbeat;
@@ -162,17 +164,18 @@ async fn linger(shared: &Arc<Shared>) {
     }
 }
 
-/// Who among the others knows that this node was removed.
+/// How many of the other members know that this node was removed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Awareness {
     members: usize,
     of_members: usize,
-    /// Of both halves of a joint configuration, or of one twice: how many know, of how many.
+    /// For each half of a joint configuration: how many voters know, and how many there are.
+    /// Otherwise both are equal.
     voters: [(usize, usize); 2],
 }
 
-/// Finds out who knows: by the newest membership that any of the others tells, because the leader
-/// of a removed node sends it no news.
+/// Finds out which members know of the removal. It uses the newest membership that any of them
+/// returns, because the leader no longer replicates to a removed node.
 #[derive(Debug)]
 pub(crate) struct Inquiry {
     me: RaftId,
@@ -187,15 +190,15 @@ impl Inquiry {
         Self { me, newest, addresses, asked: BTreeSet::new(), informed: BTreeSet::new() }
     }
 
-    /// Whom to ask next; nobody once all were asked. Both where a member was heard last and where
-    /// it is recorded: what others tell may be newer than what was heard, or older.
+    /// The addresses to ask next; empty once all were asked. It includes both the last known and
+    /// the recorded address of a member, because either may be the newer one.
     pub(crate) fn ask(&mut self) -> Vec<String> {
         let others = self.newest.members.iter().filter(|m| m.raft_id != self.me);
         let addrs = others.flat_map(|m| [self.addresses.addr(m), &m.addr]).map(str::to_owned);
         addrs.filter(|addr| self.asked.insert(addr.clone())).collect()
     }
 
-    /// What a node tells of its membership.
+    /// Records the membership that a node returned.
     pub(crate) fn told(&mut self, node: NodeId, theirs: Membership) {
         if theirs.cluster_id == self.newest.cluster_id && theirs.was_removed(self.me) {
             self.informed.insert(node);
@@ -219,7 +222,8 @@ impl Inquiry {
         self
     }
 
-    /// The addresses of the members, if this node was removed and a majority of the voters knows it.
+    /// The addresses of the members, if this node was removed and a majority of the voters knows
+    /// it.
     pub(crate) fn remaining(&self) -> Option<impl Iterator<Item = &String>> {
         let is_free = self.newest.was_removed(self.me) && self.end().is_enough(true);
         is_free.then(|| self.newest.members.iter().map(|m| &m.addr))
@@ -242,7 +246,7 @@ async fn awareness(shared: &Arc<Shared>) -> Awareness {
 }
 
 impl Awareness {
-    /// Whether the removed node may end: all know, or, `late`, a majority of the voters.
+    /// Whether the removed node may stop: all members know, or, if `late`, a quorum of the voters.
     pub(crate) fn is_enough(self, late: bool) -> bool {
         let all = self.members == self.of_members;
         all || (late && self.voters.iter().all(|(know, of)| *know > of / 2))

@@ -1,8 +1,8 @@
 //! A removed node comes back as a new member, with its data directory (`Config::rejoin`, R25).
 //!
-//! It never founds a cluster, and never joins another one. Invariants:
-//! - the node gives its old identity up only when a removed node may end: until then, a voter that has not
-//!   heard of the removal may need its vote;
+//! It never bootstraps a cluster, and never joins another one. Invariants:
+//! - the node gives its old identity up only when a removed node may end: until then, a voter that
+//!   has not heard of the removal may need its vote;
 //! - the node deletes its old log only after the cluster has committed its new membership.
 
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use crate::driver::shared::Shared;
 use crate::error::Result;
 use crate::types::{Identity, Incarnation};
 
-/// Joins again if the members say that this node was removed. Otherwise it does what [`enter`] does.
-/// `reopen` gives the directory a new identity, and may block.
+/// Joins again if the members report that this node was removed. Otherwise it does what [`enter`]
+/// does. `reopen` gives the directory a new identity, and may block.
 ///
 /// # Errors
 /// Those of [`enter`]. If the cluster refuses the node, the directory keeps its data.
@@ -49,7 +49,8 @@ pub(crate) async fn enter_again(
     enter(shared, caller, opened, &view.addr, mode, known).await
 }
 
-/// Joins the cluster of the directory through one of these addresses, and hands the directory to the new member.
+/// Joins the cluster of the directory through one of these addresses, and hands the directory to
+/// the new member.
 async fn rejoin(
     shared: &Arc<Shared>,
     caller: &Caller,

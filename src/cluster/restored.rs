@@ -1,10 +1,14 @@
-//! Keeps a restored or recovered node out of service while it is alone and its list names another cluster.
+//! Keeps a restored or recovered node out of service while it is alone and its list names another
+//! cluster.
 //!
-//! A backup that is restored on every machine gives each its own cluster, and they would acknowledge different
-//! writes. Invariants:
-//! - The node answers `Info` before it asks, so of two that start together, at least one finds the other.
-//! - The event loop starts only after a round without another cluster, so no call slips through at the start.
-//! - An address that does not answer is no obstacle: the old members may be gone for good.
+//! A backup that is restored on every machine gives each its own cluster, and they would
+//! acknowledge different writes. Invariants:
+//! - The node answers `Info` before it asks, so of two that start together, at least one finds the
+//!   other.
+//! - The event loop starts only after a round without another cluster, so no call slips through at
+//!   the start.
+//! - An address that does not answer does not block the start: the old members may be permanently
+//!   gone.
 
 use std::sync::Arc;
 
@@ -19,13 +23,15 @@ use crate::status::alarm::Kind;
 use crate::tasks;
 use crate::types::{ClusterId, Term};
 
-/// The alarm ends after this many rounds in a row without another cluster. So one lost answer does not end it.
+/// The alarm ends after this many rounds in a row without another cluster. So one lost answer does
+/// not end it.
 const QUIET_ROUNDS: u32 = 3;
 
 const WAITING: &str =
     "this node was restored, and does not start while another cluster is on its list";
 
-/// Returns when the node may start, and goes on checking until another member has joined. `term` is that of its log.
+/// Returns when the node may start, and keeps checking until another member has joined. `term` is
+/// that of its log.
 pub(super) async fn guard(shared: &Arc<Shared>, caller: &Caller, addrs: Vec<String>, term: Term) {
     if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&shared.view()) {
         return;
@@ -79,8 +85,8 @@ impl Guard {
                     _ => "; this node served calls before it found that, so it may hold new writes",
                 };
                 let found = format!(
-                    "this node was restored as the only member of cluster {own}, and {addr}, which is on its list, \
-                     belongs to cluster {theirs}{served}"
+                    "this node was restored as the only member of cluster {own}, and {addr}, \
+                     which is on its list, belongs to cluster {theirs}{served}"
                 );
                 *rounds_left = QUIET_ROUNDS;
                 shared.set_alarm(Kind::RestoredAlone, Some(found));

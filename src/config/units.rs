@@ -19,7 +19,7 @@ pub(super) enum NumberOrText {
 }
 
 impl NumberOrText {
-    /// `expected`: what an error asks for.
+    /// `expected` describes the valid values, for the error.
     pub(super) fn read<'de, D: Deserializer<'de>>(d: D, expected: &str) -> Result<Self, D::Error> {
         d.deserialize_any(Expected(expected))
     }
@@ -43,7 +43,7 @@ impl Visitor<'_> for Expected<'_> {
         u64::try_from(n).map(NumberOrText::Number).map_err(negative)
     }
 
-    /// Tools write 1500 as `1500.0`. A fraction is refused: its writer has another unit in mind.
+    /// Tools write 1500 as `1500.0`. A fraction is refused: it was probably meant in another unit.
     fn visit_f64<E: Error>(self, n: f64) -> Result<NumberOrText, E> {
         if n.fract() == 0.0 && (0.0..u64::MAX as f64).contains(&n) {
             return Ok(NumberOrText::Number(n as u64));
@@ -57,8 +57,8 @@ impl Visitor<'_> for Expected<'_> {
 }
 
 pub(super) mod duration {
-    //! `"50ms"`, `"5s"`, `"2m"`, or a number of milliseconds, also as text: environment variables and
-    //! flags have nothing else.
+    //! `"50ms"`, `"5s"`, `"2m"`, or a number of milliseconds, also as text: environment variables
+    //! and flags have nothing else.
     use std::time::Duration;
 
     use serde::{Deserializer, de::Error};
@@ -86,8 +86,8 @@ pub(super) mod duration {
             .and_then(|(n, unit)| Duration::try_from_secs_f64(n * factor(unit)?).ok())
             .ok_or_else(|| {
                 D::Error::custom(format!(
-                    "{text:?} is no duration such as \"50ms\": give a number and one of us, ms, s, \
-                     m, h, d; without a unit it counts milliseconds"
+                    "invalid duration {text:?}: expected a value such as \"50ms\", with one of \
+                     us, ms, s, m, h, d; the default unit is ms"
                 ))
             })
     }
@@ -131,8 +131,8 @@ pub(super) mod size {
         };
         split_unit(&text).and_then(|(n, unit)| Some((n * factor(unit)?) as u64)).ok_or_else(|| {
             D::Error::custom(format!(
-                "{text:?} is no size such as \"16MiB\": give a number and one of B, KiB, MiB, \
-                     GiB; without a unit it counts bytes"
+                "invalid size {text:?}: expected a value such as \"16MiB\", with one of B, KiB, \
+                 MiB, GiB; the default unit is B"
             ))
         })
     }

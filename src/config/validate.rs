@@ -1,18 +1,18 @@
-//! What a [`Config`] must be to work: each field against its bounds, and against the others.
+//! Validates a [`Config`]: each field against its limits, and against the other fields.
 
 use std::time::Duration;
 
 use super::{Config, MIB};
 use crate::error::{Error, Result};
 
-/// No timer is finer.
+/// The resolution of tokio's timers.
 const SHORTEST_TICK: Duration = Duration::from_millis(1);
-/// Longer ticks are a mistake; and points in time are computed from them, which have bounds.
+/// A longer tick is a mistake, and could overflow the deadlines that are computed from it.
 const LONGEST_TICK: Duration = Duration::from_secs(3600);
 /// The longest that anything waits for an answer.
 pub(crate) const LONGEST_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// No machine has so many connections open, and a semaphore has a bound, too.
+/// More than any machine has open, and within the limit of a tokio semaphore.
 const MAX_CONNECTIONS: usize = 1 << 20;
 /// The largest command that a configuration allows.
 const MAX_ENTRY: u64 = 1024 * MIB;
@@ -21,7 +21,7 @@ impl Config {
     /// Checks every field against the others. `Raft::new` calls it.
     ///
     /// # Errors
-    /// [`Error::Config`] with the field and what would be right.
+    /// [`Error::Config`] with the field and its valid values.
     pub fn validate(&self) -> Result<()> {
         self.check_timers()?;
         self.check_bootstrap()?;
@@ -50,7 +50,8 @@ impl Config {
         check(
             self.remove_dead_after.is_none_or(|after| after >= self.election_timeout() * 10),
             "remove_dead_after",
-            "must be at least ten election timeouts, or a restart could cost a member",
+            "must be at least ten election timeouts, or a member could be removed while it \
+             restarts",
         )
     }
 
@@ -58,13 +59,13 @@ impl Config {
         check(
             self.bootstrap_expect != Some(0),
             "bootstrap_expect",
-            "must be at least 1; leave it out to found with all the addresses that start is given",
+            "must be at least 1; leave it out to bootstrap with all addresses given to start",
         )?;
         check(
             self.bootstrap_expect.is_none_or(|expect| expect >= self.min_members),
             "min_members",
-            "must not be above bootstrap_expect: so few members found the cluster, and could never \
-             elect a leader",
+            "must not be above bootstrap_expect: the cluster would have too few initial members \
+             to ever elect a leader",
         )
     }
 
@@ -99,12 +100,12 @@ impl Config {
         check(
             self.snapshot_rate == 0 || self.snapshot_rate >= 1 << 10,
             "snapshot_rate",
-            "must be 0 (no limit) or at least 1 KiB; it counts bytes a second",
+            "must be 0 (unlimited) or at least 1 KiB per second",
         )?;
         check(
             self.capture_rate == 0 || self.capture_rate >= MIB,
             "capture_rate",
-            "must be 0 (no limit) or at least 1 MiB; it counts bytes a second",
+            "must be 0 (unlimited) or at least 1 MiB per second",
         )?;
         check(
             (64 << 10..=1024 * MIB).contains(&self.log_segment_size),

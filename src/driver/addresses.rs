@@ -1,4 +1,5 @@
-//! Where members are reached: what they say, what a search finds, and which start of a member said it.
+//! The addresses that peers report, and the boot counters that identify the start which reported
+//! them.
 
 pub(crate) mod boot_counters;
 pub(crate) mod known;

@@ -1,10 +1,11 @@
-//! Errors for callers outside of the program: as a status of HTTP or of gRPC.
+//! Maps errors to HTTP and gRPC status codes.
 
 use super::Error;
 
 impl Error {
-    /// The HTTP status that fits this error. 429 and 503 mean that this call did nothing, and that the client may try
-    /// again, with the same key if it had one, and with 503 perhaps at another node. 504 and 500 mean that a write may have taken effect.
+    /// The HTTP status that fits this error. 429 and 503 mean that this call did nothing, and that
+    /// the client may try again, with the same key if it had one, and with 503 perhaps at another
+    /// node. 504 and 500 mean that a write may have taken effect.
     pub fn http_status(&self) -> u16 {
         match self {
             Self::Invalid(_) => 400,
@@ -36,8 +37,9 @@ impl Error {
         }
     }
 
-    /// The gRPC code that fits this error. `Unavailable` and `ResourceExhausted` mean that this call did nothing, and
-    /// that the client may try again. `DeadlineExceeded` and `Internal` mean that a write may have taken effect.
+    /// The gRPC code that fits this error. `Unavailable` and `ResourceExhausted` mean that this
+    /// call did nothing, and that the client may try again. `DeadlineExceeded` and `Internal` mean
+    /// that a write may have taken effect.
     pub fn grpc_code(&self) -> tonic::Code {
         match self.http_status() {
             400 | 413 => tonic::Code::InvalidArgument,

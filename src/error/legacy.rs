@@ -4,9 +4,10 @@
 
 use super::Error;
 
-/// The rejection that answers a repeated key whose answer was evicted. It is a rejection on the wire
-/// because the entry counts as applied.
-pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied before, and its answer is no longer known: read the state";
+/// The rejection that answers a repeated key whose answer was evicted. It is a rejection on the
+/// wire because the entry counts as applied.
+pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied before, and its \
+    answer is no longer known: read the state";
 
 /// Begins the refusal of a member that has no space for the backup of a restore.
 pub(crate) const NO_SPACE_FOR_BACKUP: &str = "its disk lacks room for twice the backup";

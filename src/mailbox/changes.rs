@@ -1,4 +1,4 @@
-//! The feed of applied commands, and the check that its start is an index of this cluster.
+//! The feed of applied commands, and the check that its startis a valid index.
 
 use futures::stream::{self, Stream, StreamExt};
 
@@ -11,15 +11,17 @@ use crate::store::feed::{Change, Missed};
 use crate::types::Index;
 
 impl Mailbox {
-    /// The commands that the Store of this node applies above this log index, in order: for a cache or a change
-    /// feed in your program. [`Answer::index`](crate::Answer::index) of a read is the index to begin with.
+    /// The commands that the Store of this node applies above this log index, in order: for a cache
+    /// or a change feed in your program. [`Answer::index`](crate::Answer::index) of a read is the
+    /// index to begin with.
     ///
-    /// The last 16 MiB are kept from the first call on. A subscriber that reads more slowly, or asks for older
-    /// commands, gets [`Missed`] as the last item. The same happens after a restored snapshot or backup, and if the
-    /// cluster has not reached `after`, which is then an index of another cluster. The stream ends with the node.
+    /// The last 16 MiB are kept from the first call on. A subscriber that reads more slowly, or
+    /// asks for older commands, gets [`Missed`] as the last item. The same happens after a restored
+    /// snapshot or backup, and if the cluster has not reached `after`, which is then an index of
+    /// another cluster. The stream ends with the node.
     ///
-    /// A command that came again with its [key](Mailbox::propose_once) is left out. Only a Store that remembers the
-    /// answers itself lets it appear again.
+    /// A command that came again with its [key](Mailbox::propose_once) is left out. Only a Store
+    /// that remembers the answers itself lets it appear again.
     pub fn changes(
         &self,
         after: Index,
@@ -47,7 +49,8 @@ impl Mailbox {
         self.shared.post(0, |reply| Event::Read(Read { query: None, freshness, reply }))
     }
 
-    /// An index at or above all that the cluster had returned when `barrier` was posted. None: the node has ended.
+    /// An index at or above all that the cluster had returned when `barrier` was posted. None: the
+    /// node has ended.
     async fn reached(&self, mut barrier: Result<Waiter<Applied>>) -> Option<Index> {
         let mut retry = Retry::on_any_executor(self.shared.config.heartbeat);
         loop {

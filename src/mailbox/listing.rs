@@ -11,9 +11,9 @@ use crate::error::Result;
 use crate::types::Member;
 
 impl Mailbox {
-    /// Lists the members. The list holds every change that was acknowledged before the call. While a new data
-    /// directory replaces a lost one, the list has both under one node id. [`crate::Status::members`] says which
-    /// members vote, and whether they keep up.
+    /// Lists the members. The list holds every change that was acknowledged before the call. While
+    /// a new data directory replaces a lost one, the list has both under one node id.
+    /// [`crate::Status::members`] says which members vote, and whether they keep up.
     ///
     /// ```no_run
     /// # async fn list(mailbox: raftline::Mailbox) -> raftline::Result<()> {
@@ -48,7 +48,8 @@ pub struct Members<'a> {
 pub struct Versions {
     /// The version that the cluster uses, and so this member.
     pub used: u32,
-    /// The newest version that the member allows. None if this node does not lead, or the member is silent.
+    /// The newest version that the member allows. None if this node does not lead, or the member is
+    /// silent.
     pub allowed: Option<u32>,
 }
 

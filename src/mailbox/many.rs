@@ -9,11 +9,13 @@ use crate::reply::Waiter;
 use crate::reply::clock::Time;
 
 impl Mailbox {
-    /// Replicates many commands at once; each has an outcome of its own. Those that are applied are applied in this
-    /// order, whichever node is called. Commands of other calls may come between them.
+    /// Replicates many commands at once; each has an outcome of its own. Those that are applied are
+    /// applied in this order, whichever node is called. Commands of other calls may come between
+    /// them.
     ///
-    /// To keep their order, they are sent once: if the leader fails, the outcome of some may be unknown. Commands
-    /// that were not sent by then fail with `Dropped`. One deadline holds for the whole call.
+    /// To keep their order, they are sent once: if the leader fails, the outcome of some may be
+    /// unknown. Commands that were not sent by then fail with `Dropped`. One deadline holds for the
+    /// whole call.
     pub async fn propose_many<M: Into<Bytes>>(
         &self,
         messages: impl IntoIterator<Item = M>,
@@ -23,7 +25,8 @@ impl Mailbox {
         let mut outcomes = Vec::with_capacity(commands.len());
         let mut in_doubt = false;
         while let Some(rest) = commands.get(outcomes.len()..).filter(|rest| !rest.is_empty()) {
-            // A command with an unknown outcome may still be applied, and must not come after a later one.
+            // A command with an unknown outcome may still be applied, and must not come after a
+            // later one.
             if in_doubt || (!outcomes.is_empty() && Time::now() >= deadline) {
                 let error = || if in_doubt { Error::Dropped } else { Error::Timeout };
                 outcomes.extend(rest.iter().map(|_| Err(error())));
@@ -52,7 +55,7 @@ impl Mailbox {
                     proposals.push(Proposal { data, keyed: false, reply, again: Again::Never });
                     waiters.push(Ok(waiter));
                 }
-                // The permits of this call come back with its answers.
+                // The rest is posted once these commands are answered, which frees their permits.
                 Err(Error::Overloaded { .. }) if !proposals.is_empty() => break,
                 Err(error) => {
                     self.shared.metrics().proposal_ended(Some(&error));

@@ -1,17 +1,17 @@
-//! Membership: who belongs to the cluster, and the calls that change it.
+//! The calls that change the membership.
 //!
-//! Every call works through every node; it is carried to the leader. Members are named by node id.
+//! Any node accepts every call, and forwards it to the leader. Members are named by node id.
 //! - One change at a time: others wait for their turn, in the order in which they were asked for.
-//! - What may not be is refused with its reason, and nothing is changed: a change that would lose
-//!   the quorum, a vote for a node that has not caught up, the last voter's removal.
-//! - A call answers when its change is in force: committed, applied, on the leader's disk, and known
-//!   to a majority of the voters where that can be told within an election timeout.
-//! - Asking again after an unknown outcome is harmless where nobody else changes the same members:
-//!   what holds already is answered with Ok. A call never does that by itself, it could take back
-//!   what another one was granted meanwhile: it looks whether what it asked for is in force, until
-//!   its deadline.
-//! - A change of several members goes through joint consensus (Raft thesis, section 4.3): it happens
-//!   at once, or not at all. When the leader fails in the middle, the next one completes it.
+//! - An unsafe change is refused with the reason, and has no effect: one that would lose the
+//!   quorum, promote a node that has not caught up, or remove the last voter.
+//! - A call returns when its change is in effect: committed, applied, on the leader's disk, and
+//!   known to a quorum of the voters if that can be confirmed within an election timeout.
+//! - After an unknown outcome, a retry is safe unless another caller changes the same members: a
+//!   change that is already in effect returns Ok. A call never resends a change itself, because
+//!   that could undo another caller's change. Instead it polls the membership until its deadline.
+//! - A change of several members goes through joint consensus (Raft thesis, section 4.3): it
+//!   happens at once, or not at all. When the leader fails in the middle, the next one completes
+//!   it.
 
 use std::time::Duration;
 
@@ -31,14 +31,13 @@ use crate::types::{Member, MemberRole, Membership, NodeId, Progress};
 const MIN_PAUSE: Duration = Duration::from_millis(20);
 
 impl Mailbox {
-    /// Adds a member that receives the log and does not vote, for good: [`Mailbox::promote`] makes
-    /// it a voter. Its data directory may be empty and its process not run yet: start it with
-    /// `join`, and it finds itself expected. Of a member it makes one that is not promoted by
-    /// itself.
+    /// Adds a learner, which receives the log and does not vote until [`Mailbox::promote`]. Its
+    /// process need not be running yet: start it later with `join` and an empty data directory. If
+    /// the node is a learner already, this turns off its automatic promotion.
     ///
     /// # Errors
-    /// `Membership` when the node votes, or is a member at another address; else why it is not
-    /// known to have happened.
+    /// `Membership` when the node votes, or is a member at another address; otherwise see
+    /// [`Error::outcome`].
     pub async fn add_learner(&self, node_id: NodeId, addr: impl Into<String>) -> Result<()> {
         self.change(Change::AddLearner { node_id, addr: addr.into() }).await
     }
@@ -49,14 +48,14 @@ impl Mailbox {
     ///
     /// # Errors
     /// `Unknown` when it has not caught up before the deadline: it stays a learner, which is
-    /// promoted when it has; or when somebody removed or demoted it meanwhile. `Membership` when it
-    /// may not be added, as for [`Mailbox::add_learner`].
+    /// promoted when it has; or when another caller removed or demoted it meanwhile. `Membership`
+    /// when it may not be added, as for [`Mailbox::add_learner`].
     pub async fn add_voter(&self, node_id: NodeId, addr: impl Into<String>) -> Result<()> {
         self.add_voter_with(node_id, addr, |_| {}).await
     }
 
-    /// As [`Mailbox::add_voter`], and tells how far it is whenever that changes, however often the
-    /// leader does meanwhile.
+    /// As [`Mailbox::add_voter`], and calls `on_progress` whenever the progress changes, also
+    /// across leader changes.
     ///
     /// # Errors
     /// As [`Mailbox::add_voter`].
@@ -70,32 +69,33 @@ impl Mailbox {
         self.complete(change, node_id, on_progress).await
     }
 
-    /// Makes a learner a voter that has caught up with the log.
+    /// Promotes a learner that has caught up with the log to a voter.
     ///
     /// # Errors
-    /// `Membership` when it is no member, has not joined, has not caught up, or when a majority of
-    /// the voters would not be reachable.
+    /// `Membership` when it is not a member, has not joined, has not caught up, or when a majority
+    /// of the voters would not be reachable.
     pub async fn promote(&self, node_id: NodeId) -> Result<()> {
         self.change(Change::Promote { node_id }).await
     }
 
-    /// Makes a voter a learner, which is not promoted by itself. A leader hands over first.
+    /// Makes a voter a learner, which is not promoted automatically. A leader transfers its
+    /// leadership first.
     ///
     /// # Errors
-    /// `Membership` when it is no member or the last voter, or when a majority of the voters that
-    /// are left is not reachable.
+    /// `Membership` when it is not a member or the last voter, or when a majority of the voters
+    /// that are left is not reachable.
     pub async fn demote(&self, node_id: NodeId) -> Result<()> {
         self.change(Change::Demote { node_id }).await
     }
 
-    /// Removes a member, by node id; the node's own id means [`Mailbox::leave`]. A leader hands
-    /// over first. A removed node that runs is told so, and its `start`, `lead` or `join` returns
-    /// [`Error::Removed`]; it may be switched off as soon as this returns. To remove what is no
-    /// member succeeds.
+    /// Removes a member, by node id; the node's own id means [`Mailbox::leave`]. A leader transfers
+    /// its leadership first. A removed node that is running is notified, and its `start`, `lead` or
+    /// `join` returns [`Error::Removed`]; it may be switched off as soon as this returns. Removing
+    /// a node that is not a member succeeds.
     ///
     /// # Errors
-    /// `Membership` when it is the last voter, or when a majority of the voters that are left is not
-    /// reachable: the cluster would be lost.
+    /// `Membership` when it is the last voter, or when a majority of the voters that are left is
+    /// not reachable: the cluster would be lost.
     pub async fn remove(&self, node_id: NodeId) -> Result<()> {
         if self.shared.view().identity.is_some_and(|i| i.node_id == node_id) {
             return self.leave().await;
@@ -103,22 +103,23 @@ impl Mailbox {
         self.change(Change::Remove { node_id }).await
     }
 
-    /// Puts one member into another's place, at once: `old` goes, and `new` votes if `old` did.
-    /// `new` is a learner that was added before; it is waited for until it has caught up. So a
-    /// machine is replaced without a moment in which fewer vote.
+    /// Replaces one member by another atomically: `old` is removed, and `new` votes if `old` did.
+    /// `new` must be a learner that was added before; the call waits until it has caught up. So the
+    /// number of voters never drops.
     ///
     /// A machine that has lost its disk needs no call: started with an empty directory, under its
-    /// node id, it is let in again in the place of the directory that was lost.
+    /// node id, it automatically replaces the directory that was lost.
     ///
     /// # Errors
     /// `Unknown` when `new` has not caught up before the deadline, and `old` is still there.
-    /// `Membership` when `new` is no member, or when a majority of the voters would not be reachable.
+    /// `Membership` when `new` is not a member, or when a majority of the voters would not be
+    /// reachable.
     pub async fn replace(&self, old: NodeId, new: NodeId) -> Result<()> {
         self.complete(Change::Replace { old, new }, new, |_| {}).await
     }
 
-    /// Makes these all members, at once, however many come to vote, become learners or go. Learners
-    /// that are named so are not promoted by themselves. Each must be a member already; voters must
+    /// Sets the whole membership atomically; members that are not listed are removed. The listed
+    /// learners are not promoted automatically. Each node must be a member already, and voters must
     /// have caught up.
     ///
     /// # Errors
@@ -129,11 +130,11 @@ impl Mailbox {
             .await
     }
 
-    /// Sets the [weight](Member::leader_weight) of a member, which is a line of its metadata. The other lines stay,
-    /// unless somebody changes them at the same moment.
+    /// Sets the [weight](Member::leader_weight) of a member, which is a line of its metadata. The
+    /// other lines stay, unless another caller changes them at the same moment.
     ///
     /// # Errors
-    /// `Membership` if it is no member, or its metadata is not lines of `name=value`.
+    /// `Membership` if it is not a member, or its metadata is not lines of `name=value`.
     pub async fn set_leader_weight(&self, node_id: NodeId, weight: u32) -> Result<()> {
         let members = self.members().await?;
         let metadata =
@@ -144,7 +145,8 @@ impl Mailbox {
             std::str::from_utf8(metadata).ok().filter(|text| text.lines().all(is_pair))
         else {
             return Err(Error::Membership(format!(
-                "a weight is a line of the metadata, and that of node {node_id} is not lines of name=value"
+                "a weight is a line of the metadata, and that of node {node_id} is not lines of \
+                 name=value"
             )));
         };
         let own = format!("{}{weight}\n", Member::WEIGHT);
@@ -153,13 +155,13 @@ impl Mailbox {
         self.update_member(node_id, None, Some(lines.join("\n").into())).await
     }
 
-    /// Changes what the cluster knows of a member: the address at which its peers reach it, and
-    /// free-form bytes of yours, at most 64 KiB. What is None stays. A node that starts at another
-    /// address tells that by itself, once per start: an address given here stays until that node is
-    /// started again with another `Config::advertise_addr`.
+    /// Updates the address of a member, and its metadata: free-form bytes, at most 64 KiB. None
+    /// leaves a value unchanged. A node that starts at a new address announces it automatically,
+    /// once per start. So an address set here stays until that node restarts with another
+    /// `Config::advertise_addr`.
     ///
     /// # Errors
-    /// `Membership` when it is no member, or the address is none.
+    /// `Membership` when it is not a member, or the address is invalid.
     pub async fn update_member(
         &self,
         node_id: NodeId,
@@ -169,23 +171,24 @@ impl Mailbox {
         self.change(Change::UpdateMember { node_id, addr, metadata }).await
     }
 
-    /// Removes this node from the cluster and ends it: `start`, `lead` or `join` returns `Ok` then. Its data
-    /// directory belongs to no cluster any more: a later start on it ends with [`Error::Removed`], unless
-    /// [`Config::rejoin`](crate::Config::rejoin) is set. To end a node that comes back, use `shutdown`.
-    /// Hands leadership over first, and lingers until the others know: once it is removed, for up
-    /// to four election timeouts beyond the deadline.
+    /// Removes this node from the cluster and ends it: `start`, `lead` or `join` returns `Ok` then.
+    /// Its data directory belongs to no cluster any more: a later start on it ends with
+    /// [`Error::Removed`], unless [`Config::rejoin`](crate::Config::rejoin) is set. To end a node
+    /// that comes back, use `shutdown`. Transfers leadership first. Once removed, the node keeps
+    /// running until the others know of the removal, for up to four election timeouts beyond the
+    /// deadline.
     ///
     /// # Errors
-    /// `Membership` when it is the last voter; else why the leader did not do it. The node goes
-    /// on then.
+    /// `Membership` when it is the last voter; otherwise the leader's error. The node then keeps
+    /// running.
     pub async fn leave(&self) -> Result<()> {
-        // A node that has stopped says at once whether it had left; it learns nothing more.
+        // A stopped node learns nothing new, so it does not wait for the whole timeout.
         let stopped = self.shared.phase() >= Phase::Stopping;
         let most = if stopped { self.shared.config.heartbeat } else { self.timeout };
         clock::with_timers(leave::leave(&self.shared, most.min(self.timeout))).await
     }
 
-    /// A change that is done or refused.
+    /// Requests a change that does not wait for a node to catch up.
     async fn change(&self, change: Change) -> Result<()> {
         changes::check(&change)?;
         let change = self.shared.spell(change)?;
@@ -196,8 +199,8 @@ impl Mailbox {
         }
     }
 
-    /// The answer was lost, as that of a leader which ends because the change removes it: looks
-    /// whether the change is in force.
+    /// Polls whether a change is in effect, after its answer was lost. That happens, for example,
+    /// if the change removes the leader.
     async fn poll_until_in_effect(
         &self,
         change: &Change,
@@ -214,8 +217,8 @@ impl Mailbox {
                 return Err(lost);
             }
         }
-        // A node that was removed stays until a majority knows of it; what it has applied up to its
-        // own removal is in force then.
+        // A removed node runs until a quorum knows of the removal, so everything that it applied up
+        // to then is in effect.
         let view = self.shared.view();
         let is_confirmed =
             view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
@@ -228,8 +231,8 @@ impl Mailbox {
         Retry::on_any_executor(self.shared.config.heartbeat.max(MIN_PAUSE)).within(self.timeout)
     }
 
-    /// A change that waits for a node, asked for until it is in force: so it survives every change
-    /// of leader, and nobody has to remember it.
+    /// Repeats a change that waits for a node to catch up, until it is in effect. So it survives
+    /// leader changes, and no leader has to store it.
     async fn complete(
         &self,
         mut change: Change,
@@ -241,7 +244,8 @@ impl Mailbox {
         let mut retry = self.retry();
         let mut known = None;
         let mut last = None;
-        // An answer that was lost is never forgotten: what was asked for then may still happen.
+        // After a lost answer the outcome stays unknown, because that request may still take
+        // effect.
         let mut lost = None;
         loop {
             match self.ask_change(change.clone(), retry.remaining()).await {
@@ -258,7 +262,7 @@ impl Mailbox {
                         *added = true;
                     }
                 }
-                // Who waits for a vote goes on waiting, and does not add it once more.
+                // Keep waiting for the promotion, but do not add the node again.
                 Err(e) if e.outcome_unknown() => {
                     let Change::AddVoter { added, .. } = &mut change else {
                         return self.poll_until_in_effect(&change, retry, e).await;
@@ -281,7 +285,7 @@ impl Mailbox {
     }
 }
 
-/// A refusal after what came before it.
+/// Turns a refusal into `Unknown` if an earlier attempt had, or may have had, an effect.
 fn refused(node: NodeId, error: Error, change: &Change, lost: bool) -> Error {
     match change {
         _ if lost => Error::unknown(format!("an answer was lost; then: {error}")),
@@ -292,7 +296,7 @@ fn refused(node: NodeId, error: Error, change: &Change, lost: bool) -> Error {
     }
 }
 
-/// Whether what was asked for holds, and not only half of it.
+/// Whether the change is completely in effect, with no joint configuration left.
 fn is_in_effect(change: &Change, m: &Membership) -> bool {
     if m.is_joint() {
         return false;
@@ -328,14 +332,14 @@ fn is_in_effect(change: &Change, m: &Membership) -> bool {
     }
 }
 
-/// Why a change is not in force at its deadline.
+/// Why a change is not in effect at its deadline.
 fn unfinished(node: NodeId, known: Option<Progress>, last: Option<Error>) -> Error {
     match (known, last) {
         (None, Some(error)) => error,
         (None, None) => Error::Timeout,
         (Some(Progress::Expected), _) => Error::unknown(format!(
-            "node {node} is a member, and its data directory has not joined yet; start it, then ask \
-             again"
+            "node {node} is a member, and its data directory has not joined yet; start it, then \
+             ask again"
         )),
         (Some(Progress::CatchingUp { matched, last }), _) => Error::unknown(format!(
             "node {node} is a learner and has not caught up yet: it holds the log up to index \

@@ -10,14 +10,16 @@ use crate::replica::outcomes;
 use crate::transport::TransportError;
 
 impl Mailbox {
-    /// Sets the [agreed time](crate::Context::time) back to the clocks of the quorum, if it is more than five seconds
-    /// ahead of them. Otherwise it does nothing, so it is safe to repeat. Correct the clocks first.
+    /// Sets the [agreed time](crate::Context::time) back to the clocks of the quorum, if it is more
+    /// than five seconds ahead of them. Otherwise it does nothing, so it is safe to repeat. Correct
+    /// the clocks first.
     ///
-    /// This is the only case in which the agreed time goes back. Times that your state has stored since the jump,
-    /// such as the end of a lease, stay in the future.
+    /// This is the only case in which the agreed time goes back. Times that your state has stored
+    /// since the jump, such as the end of a lease, stay in the future.
     ///
     /// # Errors
-    /// `NotReady` if a member runs an earlier release; `Membership` if the clocks of no quorum agree. After any other error, call it again.
+    /// `NotReady` if a member runs an earlier release; `Membership` if the clocks of no quorum
+    /// agree. After any other error, call it again.
     pub async fn reset_time(&self) -> Result<()> {
         let left = self.await_versions(VITALS, 0).await?;
         // So that the leader is known, and has applied the stamps of earlier leaders.

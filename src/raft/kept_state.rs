@@ -1,12 +1,13 @@
-//! What a Store must be when its node starts: the one of this data directory, and as far as it says.
+//! Checks at the start that the Store belongs to this data directory, and that `Store::applied` is
+//! accurate.
 //!
-//! A Store that keeps its state from run to run must say so in `Store::applied`. If it does not, the log
-//! would be applied to it again at every start, on top of what it holds. A snapshot is restored first where
-//! there is one; before that, the log begins at the founding, where the Store holds nothing. So what a
-//! Store says of itself there, before anything was given to it, is kept as a snapshot of the founding, and
-//! a Store that says something else later is put back to it.
+//! A Store that keeps its state across restarts must report that in `Store::applied`. Otherwise the
+//! log would be applied again at every start, on top of that state. Restoring a snapshot prevents
+//! this, but a new cluster has none yet. So the initial state of the Store is saved as a snapshot
+//! at the bootstrap index, and a Store that differs from it at a later start is reset to it.
 //!
-//! The log does not name that file: it goes with the first compaction, when a snapshot serves.
+//! The log does not refer to that file. The first compaction deletes it, because a regular snapshot
+//! exists by then.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Write};
@@ -27,9 +28,9 @@ use crate::store::Store;
 use crate::store::stream::{Capture, Missing, Snapshot};
 use crate::types::{Incarnation, Membership};
 
-const REMEDY: &str = "Store::applied says None, so the log is applied from its beginning, and the Store has to \
-    be put back to what it held then. Implement Store::applied if the Store keeps its state on disk; else let \
-    restore read the snapshots of earlier versions of the program";
+const REMEDY: &str = "Store::applied returned None, so the whole log is replayed, and the Store \
+    must first be reset to its initial state. Implement Store::applied if the Store keeps its \
+    state on disk; else let restore read the snapshots of earlier versions of the program";
 
 const MISSING_REMEDY: &str = "Then start the node again";
 
@@ -38,11 +39,11 @@ const MISSING_REMEDY: &str = "Then start the node again";
 pub(super) struct Start {
     dir: PathBuf,
     directory: Incarnation,
-    /// The log begins at the founding, and there is no snapshot.
+    /// The log begins at the bootstrap index, and there is no snapshot.
     is_first: bool,
     /// Whether the directory holds the whole state.
     fills_a_store: bool,
-    /// The membership of the founding, if nothing was ever applied.
+    /// The initial membership, if nothing was ever applied.
     is_new: Option<Membership>,
     snapshots: SnapshotDir,
     logger: Logger,
@@ -67,12 +68,12 @@ impl Start {
     }
 }
 
-/// Makes sure that a Store belongs to this directory, and takes the log up where it says, or where the log
-/// begins.
+/// Checks that the Store belongs to this directory. If it reports no applied index, resets it to
+/// its initial state.
 ///
 /// # Errors
-/// `DataDir` when it belongs to another one; `StoreFailed` when the Store does not take its own first
-/// snapshot back, or can give none.
+/// `DataDir` when it belongs to another one; `StoreFailed` when the Store cannot restore its
+/// initial snapshot, or does not implement snapshots.
 pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()> {
     let asked = AssertUnwindSafe(async { store.belongs_to(start.directory).await }).catch_unwind();
     let refused = match asked.await {
@@ -89,7 +90,8 @@ pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
         return Err(Error::DataDir {
             dir: start.dir,
             reason: format!(
-                "{reason}. Put the files back that belong together. If those of the Store are lost, {if_lost}"
+                "{reason}. Put the files back that belong together. If those of the Store are \
+                 lost, {if_lost}"
             ),
         });
     }
@@ -105,13 +107,13 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         let Some(capture) = capture(store).await? else { return Ok(()) };
         let write = move || write_snapshot(&snapshots, FOUNDING, membership, capture, |_| Ok(()));
         if let Err(error) = blocking(write).await {
-            debug!(logger, "the founding has no snapshot"; "error" => %error);
+            debug!(logger, "could not save the initial state of the Store"; "error" => %error);
         }
         return Ok(());
     }
     let read = move || {
         let mut hashing = Hashing::default();
-        // Its last piece comes only if the checksum is right.
+        // Reading to the end verifies the checksum.
         io::copy(&mut snapshots.open_snapshot(FOUNDING)?.into_body(), &mut hashing)?;
         Ok((snapshots.open_snapshot(FOUNDING)?, hashing.fingerprint()))
     };
@@ -121,28 +123,28 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         return Ok(());
     }
     if let Err(error) = restore(store, reader).await {
-        // Nothing was touched: it is another program, whose Store is as it begins.
+        // The Store is unchanged: it is a newer program, in its own initial state.
         if fingerprint_of(store).await? == Some(now) {
-            warn!(logger, "the Store cannot read what its snapshot was at the founding, as after a change of \
-                its format: the log is applied to what it holds now. If it keeps its state on disk, implement \
-                Store::applied: otherwise commands are applied twice"; "error" => %error);
+            warn!(logger, "the Store cannot read the snapshot of its initial state, as after a \
+                change of its format: the log is applied to what it holds now. If it keeps its \
+                state on disk, implement Store::applied: otherwise commands are applied twice"; "error" => %error);
             return Ok(());
         }
         return Err(error);
     }
-    // A Store whose snapshots of one state differ has not shown that it kept anything.
+    // Warn only if snapshots are deterministic. Otherwise the difference proves nothing.
     if fingerprint_of(store).await? == Some(first) {
         warn!(
             logger,
-            "the Store holds a state of an earlier run, but its Store::applied says None: \
-            it was emptied, and the whole log is applied again at every start. If it keeps its state \
-            on disk, implement Store::applied"
+            "the Store holds a state of an earlier run, but Store::applied returned None: it was \
+             emptied, and the whole log is applied again at every start. If it keeps its state on \
+             disk, implement Store::applied"
         );
     }
     Ok(())
 }
 
-/// None where the Store gives none: it is asked again, and told of, when one is due.
+/// None if the capture fails. The failure is reported when a regular snapshot is due.
 async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
     let call = AssertUnwindSafe(async { store.capture().await }).catch_unwind();
     match call.await {
@@ -155,7 +157,7 @@ async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
     }
 }
 
-/// Tells states apart without holding them.
+/// Identifies a state without holding it in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Fingerprint {
     size: u64,
@@ -203,7 +205,7 @@ async fn restore<S: Store>(store: &mut S, first: SnapshotReader) -> Result<()> {
     let restored = call.await;
     let reason = match (restored, first.failure()) {
         (Ok(Ok(())), None) => return Ok(()),
-        (Ok(Ok(())), Some(reason)) => format!("restore went on without the rest: {reason}"),
+        (Ok(Ok(())), Some(reason)) => format!("restore returned Ok after a read error: {reason}"),
         (Ok(Err(e)), _) => format!("restore failed: {}", reason_of(e)),
         (Err(panic), _) => panicked("restore", &*panic),
     };

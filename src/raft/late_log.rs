@@ -1,11 +1,12 @@
-//! The default log, which leaves its directory as it is until there is something to write.
+//! The default log, which does not modify its directory until there is something to write.
 //!
 //! A start that is refused must have changed nothing, however often a supervisor repeats it. So the
-//! files are only read at first; the log is opened to be written, and locked for good, by the first
-//! change. Invariants:
-//! - what has neither joined nor agreed to found a cluster writes nothing, its identity included:
-//!   it holds nothing yet, and may have another incarnation at its next start;
-//! - what was read is what is written on: a start of another process in between is noticed.
+//! files are only read at first; the log is opened for writing, and locked permanently, by the
+//! first change. Invariants:
+//! - a node that has neither joined nor agreed to a bootstrap writes nothing, not even its
+//!   identity, so it may have another incarnation at its next start;
+//! - if another process starts on the directory between the read and the first write, that is
+//!   detected.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -19,20 +20,21 @@ use crate::snapshot::dir::{SnapshotDir, recovery_point};
 use crate::types::{Identity, Index, Membership, NodeId, Position};
 use crate::vfs::{Vfs, VfsLock};
 
-/// See the module.
+/// A write-ahead log that is opened for writing on first use.
 #[derive(Debug)]
 pub(super) struct LateLog {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     options: WalOptions,
     node_id: NodeId,
-    /// Who the directory was when it was read.
+    /// The identity of the directory when it was read.
     seen: Option<Identity>,
-    /// Who it is to be once anything is written.
+    /// The identity to store with the first write.
     identity: Option<Identity>,
     /// Held while the directory is only read, if a node has ever run there.
     lock: Option<Box<dyn VfsLock>>,
-    /// The log of a directory that was empty, opened and locked: nobody else may join with it.
+    /// The log of a directory that was empty, opened and locked, so that no other process joins
+    /// with it.
     empty: Option<Wal>,
     wal: Option<Wal>,
     /// The protocol version that the log is to use once it is opened.
@@ -47,12 +49,13 @@ impl LateLog {
         Self { vfs, dir, options, node_id, seen, identity, lock, empty, wal, protocol }
     }
 
-    /// The log, opened by the first that needs it.
+    /// Opens the log on first use.
     fn wal(&mut self) -> Result<&mut Wal, StorageError> {
         if self.wal.is_none() {
-            // One lock at a time: the next lines see whether another process came between.
+            // Release the lock before taking it again. The identity check below detects a process
+            // that came in between.
             self.lock = None;
-            // Opened anew: a volume may have been mounted here since.
+            // Reopen it, because a volume may have been mounted here since.
             self.empty = None;
             let mut wal = Wal::open(self.vfs.clone(), &self.dir, self.options)?;
             if wal.identity() != self.seen {
@@ -75,14 +78,14 @@ impl LogStorage for LateLog {
         match self.vfs.list(&self.dir) {
             Ok(names) if !names.is_empty() => {}
             Err(e) if e.kind() != ErrorKind::NotFound => {
-                // The log says what to do about it.
+                // Opening the log gives an error with a remedy.
                 Wal::open(self.vfs.clone(), &self.dir, self.options)?;
             }
             _ => {
-                // Who is told only once all founding members are there that the directory cannot be
-                // written has waited in vain; and a cluster must not let in again and again a node that
-                // cannot begin. The log leaves no trace of it but the directory, as a place for a volume;
-                // if that cannot be made, the log says why.
+                // Fail now if the directory is not writable, not after waiting for the other
+                // initial members. Otherwise a cluster would also keep admitting a node that cannot
+                // start. This leaves only the directory behind, as a mount point. If it cannot be
+                // created, opening the log reports why.
                 let _ = self.vfs.create_dir_all(&self.dir);
                 let wal = Wal::open(self.vfs.clone(), &self.dir, self.options)?;
                 wal.require_space()?;
@@ -149,7 +152,7 @@ impl LogStorage for LateLog {
     }
 }
 
-/// The same refusal, with what is right for this node: others may have its data, or nobody.
+/// Adds the remedy to an error. It depends on whether other members have this node's data.
 fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) -> StorageError {
     let identity = examine::identity(&**vfs, dir).ok().flatten();
     let salvaged = examine::files(&**vfs, dir).ok().and_then(|found| found.membership);
@@ -177,15 +180,15 @@ fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) 
     }
 }
 
-/// The identity is lost, of a node that the others cannot do without.
+/// The error for a lost identity, if the other members cannot replace this node.
 fn lost_identity(dir: &Path, node_id: NodeId) -> StorageError {
     StorageError::Foreign {
         path: dir.join("identity"),
         reason: format!(
-            "this file, which says whose data directory it is, is missing or damaged, and the other \
+            "this file, which identifies the data directory, is missing or damaged, and the other \
              members cannot replace this node. Do NOT empty the directory: put back a copy of the \
-             file, or found the cluster anew from what is there with raftline::offline::recover_as \
-             and node id {node_id}. Nothing was changed"
+             file, or create a new cluster from the remaining data with \
+             raftline::offline::recover_as and node id {node_id}. Nothing was changed"
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! Where a node's directory and addresses come from: what is configured, told, or the default.
+//! Determines the directory and the addresses of a node, and opens its log.
 
 use std::io;
 use std::net::SocketAddr;
@@ -33,13 +33,13 @@ const LOOKUP: Duration = Duration::from_secs(2);
 /// Where snapshots are kept, inside the data directory.
 const SNAPSHOTS: &str = SnapshotDir::NAME;
 
-/// The address as the transport spells it; as it is, where that makes no sense.
+/// The canonical form of the address; unchanged if it is invalid.
 pub(super) fn canonical(transport: &dyn Transport, addr: String) -> String {
     transport.check_addr(&addr).unwrap_or(addr)
 }
 
-/// Where peers reach this node: as configured, as told, under the name that `given` has for it, or where it
-/// listens.
+/// The address at which peers reach this node. In order of preference: `advertise_addr`, the
+/// argument of `join`, this node's name in `given`, the listening address.
 pub(super) async fn own_addr(
     transport: &dyn Transport,
     config: &Config,
@@ -53,8 +53,9 @@ pub(super) async fn own_addr(
     let Some(addr) = addr.or(listen) else {
         return Err(Error::Config {
             field: "advertise_addr",
-            reason: "the node listens on every interface; say at which address its peers reach it"
-                .to_owned(),
+            reason:
+                "the node listens on every interface; set the address at which its peers reach it"
+                    .to_owned(),
         });
     };
     if is_wildcard(&addr) {
@@ -66,11 +67,11 @@ pub(super) async fn own_addr(
     Ok(canonical(transport, addr))
 }
 
-/// The name among these addresses that leads to where this node listens, and to no other machine: the others
-/// call this node by it, whatever its IP is tomorrow.
+/// The name among these addresses that resolves to this node's listener and to no other machine.
+/// Peers can keep using it if the IP address changes.
 async fn own_name(listen: &str, given: &[String]) -> Option<String> {
     let listen: SocketAddr = listen.parse().ok()?;
-    // The only name may lead to all nodes, although no other one is there yet.
+    // A single name may be shared by all nodes, even if it resolves only to this one so far.
     if given.len() < 2 {
         return None;
     }
@@ -87,7 +88,7 @@ async fn own_name(listen: &str, given: &[String]) -> Option<String> {
     join_all(names.map(leads_here)).await.into_iter().flatten().next()
 }
 
-/// Whether the configured directory holds anything. False where it cannot be told: the node's id
+/// Whether the configured directory holds anything. False if that is unknown: the node's id
 /// is part of the default directory, and not known before it starts.
 pub(super) fn has_data(config: &Config) -> bool {
     let dir = config.data_dir.as_ref().filter(|_| config.durability == Durability::Fsync);
@@ -98,13 +99,13 @@ pub(super) fn has_data(config: &Config) -> bool {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Given {
     pub(super) id: NodeId,
-    /// What `Store::applied` says.
+    /// The result of `Store::applied`.
     pub(super) store_applied: Option<Index>,
     /// Whether the address of any other node is known.
     pub(super) others: bool,
 }
 
-/// Opens log and snapshots where the configuration says. Everything is checked before anything is
+/// Opens log and snapshots as configured. Everything is checked before anything is
 /// written.
 pub(super) fn open(
     shared: &Shared,
@@ -116,8 +117,8 @@ pub(super) fn open(
     let (config, id) = (&shared.config, given.id);
     let dir = config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("raftline-{id}")));
     if config.rejoin && log.is_some() {
-        let reason = "only the default log can be handed to a new member: turn it off, or do not call \
-                      Raft::with_log";
+        let reason = "only the default log can be handed to a new member: turn it off, or do not \
+            call Raft::with_log";
         return Err(Error::Config { field: "rejoin", reason: reason.to_owned() });
     }
     let log: Box<dyn LogStorage> = match (log, config.durability) {
@@ -134,8 +135,9 @@ pub(super) fn open(
     opened.lifetime = lifetime.cloned();
     opened.first = rejoin::first(&*vfs, &dir)?;
     if let Some(lost) = opened.check(given.store_applied)? {
-        warn!(shared.logger, "a snapshot is damaged or missing: the node starts from what is intact, \
-            loses nothing, and takes a new snapshot now. If this comes again, check the disk";
+        warn!(shared.logger, "a snapshot is damaged or missing: the node starts from what is \
+            intact, loses nothing, and takes a new snapshot now. If this happens again, check the \
+            disk";
             "damage" => %lost.damage, "starts_from" => %lost.instead);
     }
     let membership = opened.membership()?;
@@ -154,8 +156,8 @@ pub(super) fn open(
     Ok(opened)
 }
 
-/// Returns a function that hands the directory of a removed member to its new identity, and opens it
-/// again (R25).
+/// Returns a function that hands the directory of a removed member to its new identity, and opens
+/// it again (R25).
 pub(super) fn reopen(
     shared: Arc<Shared>,
     given: Given,
@@ -179,11 +181,12 @@ pub(super) fn file_layer(config: &Config, own: Option<Arc<dyn Vfs>>) -> Arc<dyn 
     }
 }
 
-/// A node that joined and was stopped before its first snapshot came must ask who the others are.
+/// A node that joined and was stopped before its first snapshot came needs an address to get the
+/// membership from.
 fn no_known_member(dir: PathBuf, cluster: ClusterId) -> Error {
     let reason = format!(
-        "it has joined cluster {cluster} and holds nothing of it yet; start it with start or join and \
-         the address of a member, or name members in Config::peers"
+        "it has joined cluster {cluster} but has received no data from it yet; start it with \
+         start or join and the address of a member, or name members in Config::peers"
     );
     Error::DataDir { dir, reason }
 }
@@ -193,13 +196,13 @@ fn durable(vfs: Arc<dyn Vfs>, dir: &Path, config: &Config, id: NodeId) -> Box<dy
     Box::new(LateLog::new(vfs, dir, options, id))
 }
 
-/// Whether this runtime can run a node. There is no other way to ask for timers than to make one.
+/// Whether this runtime can run a node. The only way to test for timers is to create one.
 pub(super) fn require_runtime() -> Result<()> {
     let fault = |what: &str| Error::Internal {
         part: "start",
         reason: format!(
-            "start, lead and join must be awaited in a tokio runtime with timers, and {what}: build it \
-             with tokio::runtime::Builder::enable_all()"
+            "start, lead and join must be awaited in a tokio runtime with timers, and {what}: \
+             build it with tokio::runtime::Builder::enable_all()"
         ),
     };
     if tokio::runtime::Handle::try_current().is_err() {
@@ -216,8 +219,8 @@ pub(super) fn check_id(id: NodeId) -> Result<()> {
     Err(Error::Config { field: "id", reason: "a node id must not be 0".to_owned() })
 }
 
-/// Listens at the first of these addresses that can be had, as a host may have several. Also whether the port
-/// is the same at each start.
+/// Listens at the first of these addresses that can be bound. Also returns whether the port is the
+/// same at each start.
 pub(super) fn listen(
     at: io::Result<Vec<SocketAddr>>,
     options: &GrpcOptions,
@@ -233,7 +236,7 @@ pub(super) fn listen(
     for addr in at.map_err(unresolved)? {
         match GrpcTransport::bind(addr, options.clone()) {
             Ok(transport) => return Ok((transport, addr.port() != 0)),
-            // That another address is not this machine's says less than why its own was refused.
+            // Prefer the error for a local address to "address not available".
             Err(e) if failure.is_none() || !is_elsewhere(&e) => failure = Some(e),
             Err(_) => {}
         }

@@ -1,7 +1,7 @@
-//! What a [`super::Raft`] holds, and its way from there to a running node.
+//! The state of a [`super::Raft`], and the steps that start the node.
 //!
-//! Nothing here depends on the type of the Store, and the futures leave this file boxed. So the compiler builds them
-//! once with the library, and not with each build of a program.
+//! Nothing here depends on the type of the Store, and the futures leave this file boxed. So the
+//! compiler builds them once with the library, and not with each build of a program.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -70,12 +70,12 @@ type SyncLog = Mutex<Box<dyn LogStorage>>;
 pub(super) struct Unstarted {
     store: IdempotentStore<dyn Store>,
     core: Core,
-    /// Where the transport is reached when nobody says otherwise; None: unknown.
+    /// The default address of this node; None if unknown.
     pub(super) listen: Option<String>,
     /// Whether others may know its address from an earlier run.
     is_known: bool,
     pub(super) log: Option<(SyncLog, Arc<dyn Vfs>)>,
-    /// What `find_leader_info` was given; `lead` asks them again before it founds a cluster.
+    /// What `find_leader_info` was given; `lead` asks them again before it bootstraps a cluster.
     asked: Mutex<Vec<String>>,
 }
 
@@ -112,7 +112,7 @@ impl Unstarted {
         let Some(addr) = program.config.advertise_addr.clone() else {
             return Err(Error::Config {
                 field: "advertise_addr",
-                reason: "a mounted node must be told where its server listens".to_owned(),
+                reason: "a mounted node needs the address at which its server listens".to_owned(),
             });
         };
         program.config.validate()?;
@@ -181,7 +181,8 @@ impl Unstarted {
         })
     }
 
-    /// Runs the node and logs how it ended: the future is often spawned and looked at late.
+    /// Runs the node and logs how it ended, because the future is often spawned and its result read
+    /// late.
     pub(super) fn run(
         self,
         id: NodeId,
@@ -194,7 +195,7 @@ impl Unstarted {
             match &ended {
                 Ok(()) => info!(logger, "ended"; "node" => id),
                 Err(e @ Error::Removed { .. }) => {
-                    warn!(logger, "ended: no member any more"; "node" => id, "reason" => %e);
+                    warn!(logger, "stopped: no longer a member"; "node" => id, "reason" => %e);
                 }
                 Err(e) => error!(logger, "ended by a failure"; "node" => id, "error" => %e),
             }
@@ -257,7 +258,7 @@ impl Unstarted {
     }
 }
 
-/// What a node runs on.
+/// Everything that the driver needs to start.
 type Ready = (Boot, Storage, (Notes, Vec<Note>), IdempotentStore<dyn Store>);
 
 impl Core {
@@ -300,7 +301,8 @@ impl Core {
             storage.snapshots.prepare()?;
             let notes = Notes::new(vfs, storage.dir.clone());
             let found = notes.read()?;
-            // NB: if the start was dropped, the lock goes before the lifetime.
+            // NB: if the start was dropped, the directory lock must be released before the lifetime
+            // ends.
             Ok((boot, storage, (notes, found), lifetime))
         };
         let (boot, storage, notes, lifetime) = blocking(ready).await?;

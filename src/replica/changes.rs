@@ -1,7 +1,7 @@
-//! Membership changes across the wire, and what every one of them must be before it is looked at.
+//! Encodes, decodes and validates membership changes.
 //!
-//! Invariant: what a peer sends is checked as what a caller gives: no address, name or number
-//! reaches the node that could not be replicated.
+//! Invariant: a change from a peer is validated like one from a caller, so the node only gets
+//! changes that can be replicated.
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ use crate::pb::{self, change::Kind, request};
 use crate::protocol;
 use crate::types::{self, Incarnation, Member, NodeId, Progress};
 
-/// Node ids in one change, at most.
+/// The maximum number of node ids in one change.
 const MAX_NAMED: usize = 1 << 10;
 
 /// The request that asks the leader for this change.
@@ -57,7 +57,7 @@ pub(crate) fn to_request(change: &Change) -> request::Kind {
 /// The change that a peer asks for.
 ///
 /// # Errors
-/// `Membership` that says what is wrong with it.
+/// `Membership` with the reason.
 pub(crate) fn from_pb(change: pb::Change) -> Result<Change> {
     let change = match change.kind {
         Some(Kind::Remove(node_id)) => Change::Remove { node_id },
@@ -86,7 +86,7 @@ pub(crate) fn from_pb(change: pb::Change) -> Result<Change> {
     Ok(change)
 }
 
-/// The wish of a data directory to enter.
+/// Decodes a request to join.
 ///
 /// # Errors
 /// As [`from_pb`].
@@ -102,7 +102,7 @@ pub(crate) fn from_join(join: pb::Join) -> Result<Change> {
 }
 
 fn incarnation(bytes: &[u8]) -> Result<Incarnation> {
-    // 0 is nobody's: it stands for a directory that has not joined yet.
+    // 0 is reserved for a member that has not joined yet.
     Incarnation::from_slice(bytes)
         .filter(|i| *i != Incarnation::from_u128(0))
         .ok_or_else(|| Error::Membership("the incarnation is not 16 random bytes".to_owned()))
@@ -128,7 +128,7 @@ pub(crate) fn new_addr(change: &mut Change) -> Option<&mut String> {
 /// Whether a change can be replicated at all.
 ///
 /// # Errors
-/// `Membership` that says what is wrong with it.
+/// `Membership` with the reason.
 pub(crate) fn check(change: &Change) -> Result<()> {
     match change {
         Change::Join { node_id, addr, .. }
@@ -171,7 +171,7 @@ fn check_id(node_id: NodeId) -> Result<()> {
 /// Whether a member may have this address.
 ///
 /// # Errors
-/// `Membership` that says what an address looks like.
+/// `Membership` with the expected format.
 pub(crate) fn check_addr(addr: &str) -> Result<()> {
     types::check_addr(addr).map_err(Error::Membership)
 }
@@ -188,7 +188,7 @@ pub(crate) fn done(changed: &Changed) -> pb::Done {
     pb::Done { index: changed.membership.index, waits }
 }
 
-/// How far the change is that this answers.
+/// The progress that this answer reports.
 pub(crate) fn progress(done: &pb::Done) -> Progress {
     match &done.waits {
         None => Progress::Done,

@@ -1,6 +1,6 @@
-//! Errors and outcomes across the wire: what a node answers another, and how that reads there.
+//! Encodes and decodes errors and outcomes for requests between nodes.
 //!
-//! Invariant: an outcome never becomes more certain on its way. What is unknown stays unknown,
+//! Invariant: an outcome never becomes more certain in transit. What is unknown stays unknown,
 //! and a code that is not understood is unknown.
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::pb::refused::Code;
 use crate::types::NodeId;
 use crate::zoo::{self, Bug};
 
-/// Bytes of an answer beside its outcomes, and of an outcome beside itself, generously.
+/// Upper bounds for the encoding overhead of an answer, and of each outcome in it.
 const ANSWER_OVERHEAD: u64 = 1 << 10;
 const OUTCOME_OVERHEAD: usize = 16;
 
@@ -22,7 +22,7 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
     let code = match error {
         Error::NotLeader { .. } => Code::NotLeader,
         Error::NoLeader | Error::NotReady { .. } => Code::NoLeader,
-        // A peer that does not know of the room on a disk does right as well.
+        // An earlier release ignores `disk`, and correctly treats this as overload.
         Error::Overloaded { .. } | Error::DiskFull { .. } => Code::Overloaded,
         Error::TooLarge { .. } => Code::TooLarge,
         Error::Dropped => Code::Dropped,
@@ -74,13 +74,13 @@ pub(crate) fn respond(kind: pb::response::Kind) -> pb::Response {
     pb::Response { kind: Some(kind) }
 }
 
-/// What a refusal means here. `size` and `limit` are those of the request, for `TooLarge`.
+/// Decodes a refusal. `size` and `limit` are those of the request, for `TooLarge`.
 pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
     let message = refused.message.clone();
     if zoo::has(Bug::UnknownMeansNever) && refused.code == i32::from(Code::UnknownOutcome) {
         return Error::Dropped;
     }
-    // The leader's own limit counts; older peers do not tell it.
+    // The leader's own limit counts; older peers do not send it.
     let limit = if refused.limit == 0 { limit } else { refused.limit };
     match Code::try_from(refused.code) {
         Ok(Code::Overloaded) if refused.disk.is_some() => {
@@ -111,9 +111,9 @@ pub(crate) fn leader(refused: &pb::Refused) -> Option<Leader> {
         .then(|| Leader { id: refused.leader_id as NodeId, addr: refused.leader_addr.clone() })
 }
 
-/// The answer to forwarded proposals, within `most` bytes: an answer that is larger would not
-/// arrive at all, and leave every proposer of the request without an outcome. So a reply for which
-/// there is no room stays behind, and only its own proposer does not hear what became of it.
+/// The answer to forwarded proposals, limited to `most` bytes. A larger answer would be dropped,
+/// and no proposal would get an outcome. So a reply that does not fit is replaced by an error,
+/// which affects only its own proposer.
 pub(crate) fn proposed(mut outcomes: Vec<pb::Outcome>, most: u64) -> pb::response::Kind {
     let cost = |outcome: &pb::Outcome| outcome.encoded_len() + OUTCOME_OVERHEAD;
     let left_out = outcome(Err(Error::unknown("applied, but its reply is too large")), None);
@@ -156,8 +156,8 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
     }
 }
 
-/// The leader has answered, or no answer came: answers the caller of a proposal, or returns the proposal if it
-/// is to be sent again.
+/// The leader has answered, or no answer came: answers the caller of a proposal, or returns the
+/// proposal if it is to be sent again.
 pub(crate) fn settle(proposal: Proposal, answer: Result<Applied>) -> Option<Proposal> {
     let reply = &proposal.reply;
     let comes_again = matches!(proposal.again, Again::Of(..));
@@ -179,7 +179,7 @@ pub(crate) fn settle(proposal: Proposal, answer: Result<Applied>) -> Option<Prop
     Some(proposal)
 }
 
-/// Whether a refused request surely did nothing and may do better elsewhere or later.
+/// Whether a refused request certainly had no effect, and may succeed elsewhere or later.
 pub(crate) fn may_retry(error: &Error) -> bool {
     match error {
         Error::NotLeader { .. } | Error::NoLeader | Error::Unreachable { .. } => {

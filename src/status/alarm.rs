@@ -1,10 +1,10 @@
 //! Health problems for which [`Status`](super::Status) has no field.
 //!
-//! Programs build `Status` by literal, so it cannot get new fields. An alarm is therefore stored in the
-//! field `health`, as the problem `[code node] detail (remedy)`, and read back from there.
+//! Programs build `Status` by literal, so it cannot get new fields. An alarm is therefore stored in
+//! the field `health`, as the problem `[code node] detail (remedy)`, and parsed from there.
 //!
-//! Invariant: no other text of a `Health` contains [`START`], so a message of a Store or of a peer never
-//! becomes an alarm.
+//! Invariant: no other text of a `Health` contains [`START`], so a message of a Store or of a peer
+//! never becomes an alarm.
 
 use super::{Audience, Health, Level, Problem};
 use crate::types::NodeId;
@@ -59,14 +59,14 @@ impl Kind {
                 code: "calls-fail",
                 level: Level::Unavailable,
                 summary: "calls through this node fail",
-                remedy: "send calls to another node; if no other problem explains it, check firewalls, \
-                    certificates and DNS between this node and the leader",
+                remedy: "send calls to another node; if no other problem explains it, check \
+                    firewalls, certificates and DNS between this node and the leader",
             },
             Self::MemberCallsFail => Wording {
                 code: "member-calls-fail",
                 level: Level::Degraded,
                 summary: "calls through a member fail",
-                remedy: "the health of that node has the reason",
+                remedy: "see the health of that node for the reason",
             },
             Self::ClockSkew => Wording {
                 code: "clock-skew",
@@ -77,7 +77,7 @@ impl Kind {
             Self::TimeAhead => Wording {
                 code: "time-ahead",
                 level: Level::Degraded,
-                summary: "the agreed time stands still",
+                summary: "the agreed time is ahead of the clocks, and does not advance",
                 remedy: match audience {
                     Audience::Program => "if the clocks are correct, call Mailbox::reset_time",
                     Audience::Operator => "if the clocks are correct, run raftctl reset-time",
@@ -87,15 +87,16 @@ impl Kind {
                 code: "out-of-files",
                 level: Level::Unavailable,
                 summary: "this process has no free file descriptors",
-                remedy: "close connections, or raise the limit of open files, see ulimit -n; the node \
-                    recovers by itself",
+                remedy: "close connections, or raise the limit of open files, see ulimit -n; the \
+                    node recovers by itself",
             },
             Self::RestoredAlone => Wording {
                 code: "restored-alone",
                 level: Level::Unavailable,
                 summary: "this node was restored from a backup and has found another cluster",
-                remedy: "restore on one node only, and start the others with empty data directories; keep the \
-                    node that has taken writes, if there is one: docs/recovery.md",
+                remedy: "restore on one node only, and start the others with empty data \
+                    directories; keep the node that has taken writes, if there is one: \
+                    docs/recovery.md",
             },
             Self::StoreDiskFull => Wording {
                 code: "store-disk-full",
@@ -107,8 +108,8 @@ impl Kind {
                 code: "volatile-no-quorum",
                 level: Level::Unavailable,
                 summary: "no quorum is reachable",
-                remedy: "if the missing voters have stopped or restarted, stop all nodes, then start \
-                    them again; the new cluster is empty",
+                remedy: "if the missing voters have stopped or restarted, stop all nodes, then \
+                    start them again; the new cluster is empty",
             },
         }
     }

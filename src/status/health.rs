@@ -1,8 +1,8 @@
-//! Health in words: what is wrong, how much more may fail, and what to do about it.
+//! Health as text: what is wrong, how many more voters may fail, and what to do.
 //!
-//! A function of the [`Status`], so that words and figures never contradict each other. It says what
-//! this one node can know: who is reachable is the leader's to tell, a follower knows its leader, and
-//! a voter without a leader knows who has answered its campaigns.
+//! It is a function of the [`Status`], so text and numbers never contradict each other. It reports
+//! only what this node can know: a leader knows which members are reachable, a follower knows its
+//! leader, and a voter without a leader knows which voters answered its vote requests.
 
 mod own;
 
@@ -15,24 +15,24 @@ use super::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::NodeId;
 
 /// What to do if a node has joined and no snapshot arrives.
-pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to the address of this \
-    node, Config::advertise_addr; the health of the leader has the reason";
+pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to the address of \
+    this node, Config::advertise_addr; the health of the leader has the reason";
 
-/// How well a cluster is, the worst last.
+/// The health level of a cluster, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
-    /// Nothing is wrong that this node can know of; a follower repeats what its leader finds.
-    /// `Health::spare` tells how many voters may fail: of one or two that founded the cluster, none.
-    /// Two that are left of more are at risk.
+    /// This node knows of no problem; a follower repeats the level of its leader. `Health::spare`
+    /// is the number of voters that may fail, which is 0 in a cluster that was bootstrapped with
+    /// one or two. A cluster that has shrunk to two voters is at risk.
     Healthy,
-    /// Something is wrong, and the cluster stands the failure of another voter.
+    /// Something is wrong, and the cluster tolerates the failure of another voter.
     Degraded,
-    /// The cluster works, and stands no further failure.
+    /// The cluster works, and tolerates no further failure.
     AtRisk,
-    /// Seen from this node, there is no leader that could commit anything; or this node cannot answer,
-    /// because its Store hangs, restores a snapshot, or applies what was committed before the start; or
-    /// writes or reads through this node fail, for whatever reason.
+    /// Seen from this node, there is no leader that could commit anything; or this node cannot
+    /// answer, because its Store hangs, restores a snapshot, or applies what was committed before
+    /// the start; or writes or reads through this node fail, for whatever reason.
     Unavailable,
 }
 
@@ -50,11 +50,11 @@ impl fmt::Display for Level {
 /// One thing that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Problem {
-    /// The node that it is about; 0: the cluster, or the node that says so.
+    /// The node that it is about; 0: the cluster, or the reporting node.
     pub node: NodeId,
     /// What is wrong, and since when.
     pub what: String,
-    /// What to do; the call by its name, where there is one. Empty: nothing but to wait.
+    /// Suggested action, with the API call if there is one. Empty if waiting is enough.
     pub remedy: String,
 }
 
@@ -65,20 +65,22 @@ impl fmt::Display for Problem {
     }
 }
 
-/// How well a cluster is, as far as one node knows: [`Status::health()`]. Its `Display` is the
-/// field of that name.
+/// The health of a cluster, as far as one node knows: [`Status::health()`]. Its `Display` is the
+/// field `Status::health`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Health {
-    /// In a word.
+    /// The overall level.
     pub level: Level,
-    /// How many more voters may fail at once, whichever they are, and the rest still commits; while
-    /// members change by joint consensus, in the weaker half. A voter that is not heard from,
-    /// acknowledges nothing, or waits for a snapshot, counts as failed. None where this node does not lead: it cannot tell.
+    /// How many more voters, any of them, may fail without losing the quorum. During joint
+    /// consensus, it is the lower number of the two configurations. A voter that is silent,
+    /// acknowledges nothing or waits for a snapshot counts as failed. None unless this node is the
+    /// leader.
+    #[doc(alias = "quorum", alias = "fault_tolerance")]
     pub spare: Option<usize>,
-    /// In a sentence.
+    /// A summary in one sentence.
     pub summary: String,
-    /// What is wrong; the cluster first, then its members. At [`Level::Healthy`] nothing is, and this is
-    /// what could be better.
+    /// The problems of the cluster, then those of its members. At [`Level::Healthy`] these are only
+    /// suggestions.
     pub problems: Vec<Problem>,
 }
 
@@ -128,14 +130,14 @@ fn starting(s: &Status) -> Health {
 
 fn removed(s: &Status) -> Health {
     let mut health = summary_only(Level::Unavailable, "this node was removed from its cluster");
-    let what = "it ends once a majority of the others knows that, too".to_owned();
+    let what = "it stops once a quorum of the remaining voters knows of the removal".to_owned();
     let remedy =
-        "to enter again, start it with an empty data directory, or with Config::rejoin".to_owned();
+        "to rejoin, start it with an empty data directory, or with Config::rejoin".to_owned();
     health.problems.push(Problem { node: s.id, what, remedy });
     health
 }
 
-/// The sets of voters that each need a majority: one, or two while the configuration is joint.
+/// The sets of voters that each need a quorum: one, or two while the configuration is joint.
 fn halves(s: &Status) -> Vec<Vec<&MemberStatus>> {
     let of = |part: VotingRole| -> Vec<&MemberStatus> {
         s.members.iter().filter(|m| m.role == VotingRole::Voter || m.role == part).collect()
@@ -151,7 +153,8 @@ fn is_joint(s: &Status) -> bool {
     s.members.iter().any(|m| matches!(m.role, VotingRole::Incoming | VotingRole::Outgoing))
 }
 
-/// How many more may fail, in the weaker half; negative: so many are missing.
+/// How many more voters may fail, in the weaker half. If negative, that many are missing for a
+/// quorum.
 fn spare(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
     let spare = halves(s).into_iter().map(|half| {
         let alive = half.iter().filter(|m| counts(m)).count();
@@ -171,9 +174,10 @@ fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
     let there = |m: &MemberStatus| m.reachable != Some(false) && !receives(m);
     let sure = spare(s, |m| there(m) && m.acknowledges == Some(true));
     let hoped = spare(s, |m| there(m) && m.acknowledges != Some(false));
-    // Who has not answered a new leader yet is no lost majority.
+    // A voter that has not yet answered a new leader does not count as a lost quorum.
     let spare = sure.max(hoped.min(0));
-    // Whoever fails, one must remain whose Store keeps up: the others commit, and answer late.
+    // After any failure, one voter whose Store keeps up must remain. The others commit, but answer
+    // late.
     let keep_up = s.members.iter().filter(|m| m.voter && there(m) && !m.store_lags).count();
     let spare = spare.min((keep_up as i64 - 1).max(0));
     let mut problems: Vec<Problem> =
@@ -187,24 +191,25 @@ fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
     };
     let voters = s.members.iter().filter(|m| m.voter).count();
     let mut summary = match level {
-        Level::Unavailable => "this node leads, and nothing can be committed".to_owned(),
+        Level::Unavailable => "this node is the leader, but cannot commit".to_owned(),
         Level::Healthy if voters < 3 => format!(
-            "every member is reachable; voters that may fail: 0, with three of them 1 ({})",
+            "every member is reachable; voters that may fail: 0; three voters would tolerate one \
+             failure ({})",
             to.name(Action::AddVoter)
         ),
         Level::Healthy => format!("every member is reachable; voters that may fail: {spare}"),
-        Level::Degraded | Level::AtRisk => format!("voters that may fail besides: {spare}"),
+        Level::Degraded | Level::AtRisk => format!("further voters that may fail: {spare}"),
     };
     if is_joint(s) {
-        summary += ", while the members change: the old and the new voters each need a majority";
+        summary += ", during a membership change: the old and the new voters each need a quorum";
     }
     let lost = (spare < 0).then(|| quorum_missing(-spare, to, volatile));
     let problems = lost.into_iter().chain(problems).collect();
     Health { level, spare: Some(usize::try_from(spare).unwrap_or(0)), summary, problems }
 }
 
-/// Of one or two voters none may fail. Who founded so has chosen it; where there were more, one is
-/// missing, and whoever restarts the next node stops the cluster.
+/// With one or two voters, none may fail. That is a problem only if the cluster was larger before:
+/// an operator who restarts the next node would not expect an outage.
 fn shrunk_cluster(s: &Status, to: Audience) -> Option<Problem> {
     let voters = s.members.iter().filter(|m| m.voter).count();
     let what = match voters {
@@ -213,13 +218,13 @@ fn shrunk_cluster(s: &Status, to: Audience) -> Option<Problem> {
             .to_owned(),
         _ => return None,
     };
-    let remedy = format!("with three voters one may: {}", to.name(Action::AddVoter));
+    let remedy = format!("three voters tolerate one failure: {}", to.name(Action::AddVoter));
     (s.departed > 0).then_some(Problem { node: 0, what, remedy })
 }
 
 /// The leader reaches `lacking` voters fewer than a quorum.
 fn quorum_missing(lacking: i64, to: Audience, volatile: bool) -> Problem {
-    let what = format!("a majority of the voters is missing: {lacking} more must be reached");
+    let what = format!("no quorum of the voters is reachable: {lacking} more needed");
     Problem { node: 0, what, remedy: restore_quorum(to, volatile) }
 }
 
@@ -227,8 +232,8 @@ fn quorum_missing(lacking: i64, to: Audience, volatile: bool) -> Problem {
 /// voter that hears a leader ignores them.
 fn unanswered(lacking: i64, to: Audience, volatile: bool) -> Problem {
     let what = format!(
-        "too few voters answer this node, {lacking} more must: they are down, cannot be reached, or follow \
-         a leader that this node cannot hear"
+        "too few voters answer this node, {lacking} more needed: they are down, unreachable, or \
+         follow a leader that this node cannot hear"
     );
     let remedy = format!(
         "check the status of another node. If it has a leader, fix the network to this node; \
@@ -243,15 +248,15 @@ fn restore_quorum(to: Audience, volatile: bool) -> String {
         return "if the missing voters are running, fix the network".to_owned();
     }
     format!(
-        "start the missing voters, or fix the network; if their addresses have changed, set the new \
-         ones: {}; only if a quorum is permanently lost, stop all nodes and recover from the most \
-         up-to-date data directory: {}, docs/recovery.md",
+        "start the missing voters, or fix the network; if their addresses have changed, set the \
+         new ones: {}; only if a quorum is permanently lost, stop all nodes and recover from the \
+         most up-to-date data directory: {}, docs/recovery.md",
         to.name(Action::SetAddresses),
         to.name(Action::Recover)
     )
 }
 
-/// What the leader finds wrong with a member.
+/// The problem that the leader sees with a member, if any.
 fn member_problem(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Option<Problem> {
     let MemberStatus { id, addr, .. } = m;
     let remove = || to.name(Action::Remove(*id));
@@ -267,17 +272,17 @@ fn member_problem(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Opt
         if newer.is_some_and(|newer| newer.incarnation != m.incarnation) {
             return problem(
                 format!("the data directory that node {id} had before is lost"),
-                "its new one takes its place by itself, once it has caught up".to_owned(),
+                "its new one replaces it automatically once it has caught up".to_owned(),
             );
         }
         let remedy = match m.voter {
             true if spare < 0 => String::new(),
             true if m.role == VotingRole::Outgoing => {
-                "it goes with the change under way".to_owned()
+                "the membership change in progress removes it".to_owned()
             }
             true => format!(
-                "start it if it does not run, with an empty data directory only if its disk is lost; \
-                 if the machine does not come back, {} or {}",
+                "start it if it does not run, with an empty data directory only if its disk is \
+                 lost; if the machine does not come back, {} or {}",
                 to.name(Action::Replace(*id)),
                 remove()
             ),
@@ -289,19 +294,19 @@ fn member_problem(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Opt
         return problem(silence(s, m), String::new());
     }
     if m.voter && m.replication == Some(Replication::Snapshot) {
-        let percent = m.snapshot_percent.map_or(String::new(), |p| format!(", {p} % are sent"));
+        let percent = m.snapshot_percent.map_or(String::new(), |p| format!(", {p} % sent"));
         return problem(
             format!("node {id} at {addr} is behind the log and receives a snapshot{percent}"),
-            "it counts again once it has it".to_owned(),
+            "it counts towards the quorum again once it has the snapshot".to_owned(),
         );
     }
     if m.voter && m.acknowledges.is_none() {
         return problem(
             format!(
-                "node {id} at {addr} has not answered yet since this node leads, for {}",
+                "node {id} at {addr} has not answered yet since this node became leader, for {}",
                 time(s.leader_ms)
             ),
-            "look again in a moment".to_owned(),
+            "check again in a moment".to_owned(),
         );
     }
     if m.voter && m.acknowledges == Some(false) {
@@ -314,7 +319,8 @@ fn member_problem(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Opt
             format!(
                 "the Store of node {id} at {addr} does not keep up with what is committed{applied}"
             ),
-            "ask that node for its status, and restart no other before it has caught up".to_owned(),
+            "ask that node for its status, and do not restart another node until it has caught up"
+                .to_owned(),
         );
     }
     None
@@ -325,26 +331,27 @@ fn unacknowledged(m: &MemberStatus) -> Problem {
     let MemberStatus { id, addr, unreachable, .. } = m;
     let (what, remedy) = if !unreachable.is_empty() {
         let what = format!("the connection to node {id} at {addr} broke: {unreachable}");
-        (what, "wait a moment: it comes back, or counts as silent")
+        (what, "wait a moment: it either reconnects or is reported as unreachable")
     } else if m.disk_short {
         let what = format!(
-            "the disk of node {id} at {addr} is nearly full, or its process has no free file descriptors"
+            "the disk of node {id} at {addr} is nearly full, or its process has no free file \
+             descriptors"
         );
-        (what, "the health of that node says which: free some space or descriptors there")
+        (what, "see the health of that node, and free some space or descriptors there")
     } else {
         let lag = m.lag.map_or(String::new(), |lag| format!(", and is {lag} entries behind"));
         let what =
-            format!("node {id} at {addr} is heard, but does not acknowledge new entries{lag}");
-        (what, "look at its disk and its Store: one of them hangs or is too slow")
+            format!("node {id} at {addr} is reachable, but does not acknowledge new entries{lag}");
+        (what, "check its disk and its Store: one of them hangs or is too slow")
     };
     Problem { node: *id, what, remedy: remedy.to_owned() }
 }
 
-/// That a member is not heard, or what it says when it turns this node away.
+/// Describes a member that is silent, or that rejects this node.
 fn silence(s: &Status, m: &MemberStatus) -> String {
     let MemberStatus { id, addr, refusal, .. } = m;
     if refuses(s, m) {
-        return format!("this node is turned away where it looks for node {id}: {refusal}");
+        return format!("this node is rejected at the address of node {id}: {refusal}");
     }
     if m.reachable != Some(false) {
         return format!("node {id} at {addr} cannot be reached: {}", m.unreachable);
@@ -356,7 +363,7 @@ fn silence(s: &Status, m: &MemberStatus) -> String {
     let since = match m.last_contact_ms {
         Some(ms) => format!("for {}", time(ms)),
         None if s.role == Role::Leader => {
-            format!("since this node leads, for {}", time(s.leader_ms))
+            format!("since this node became leader, for {}", time(s.leader_ms))
         }
         None if s.leader_id == 0 && s.leader_ms < s.up_ms => {
             format!("for at least {}", time(s.leader_ms))
@@ -366,8 +373,8 @@ fn silence(s: &Status, m: &MemberStatus) -> String {
     format!("not heard from node {id} at {addr} {since}{reason}")
 }
 
-/// Whether a member turns this node away. What is at the address of a lost data directory, its
-/// successor or this node itself, does of course.
+/// Whether a member rejects this node. A lost data directory is ignored: its address now belongs to
+/// its successor or to this node, which reject it as expected.
 fn refuses(s: &Status, m: &MemberStatus) -> bool {
     let newest = s.members.iter().rfind(|other| other.id == m.id);
     !m.refusal.is_empty()
@@ -375,7 +382,7 @@ fn refuses(s: &Status, m: &MemberStatus) -> bool {
         && newest.is_some_and(|newest| newest.incarnation == m.incarnation)
 }
 
-/// Members that turn this node away.
+/// Members that reject this node.
 fn refusals(s: &Status) -> impl Iterator<Item = Problem> + '_ {
     let refusing = s.members.iter().filter(|m| refuses(s, m));
     refusing.map(|m| Problem { node: m.id, what: silence(s, m), remedy: String::new() })
@@ -386,7 +393,7 @@ fn following(s: &Status) -> Health {
     if let Some(leader) = leader.filter(|m| m.reachable == Some(false)) {
         let mut health = summary_only(Level::Degraded, "the leader is silent");
         let what = silence(s, leader);
-        let remedy = "see whether it runs, and the network to it".to_owned();
+        let remedy = "check that it is running, and the network to it".to_owned();
         health.problems.push(Problem { node: leader.id, what, remedy });
         return health;
     }
@@ -394,19 +401,19 @@ fn following(s: &Status) -> Health {
     if leader.is_some_and(|m| refuses(s, m)) {
         let mut health = summary_only(
             Level::Unavailable,
-            format!("hears node {id}, which leads and turns it away"),
+            format!("the leader, node {id}, rejects connections from this node"),
         );
         health.problems.extend(refusals(s));
         return health;
     }
     let (level, knows) = match s.leader_says {
         None | Some(Level::Healthy) => {
-            (Level::Healthy, "which knows who else is reachable".to_owned())
+            (Level::Healthy, "which knows which members are reachable".to_owned())
         }
-        Some(level) => (level, format!("which finds the cluster {level}")),
+        Some(level) => (level, format!("which reports the cluster as {level}")),
     };
     let mut health =
-        summary_only(level, format!("follows node {id} at {addr}, {knows}: ask its status"));
+        summary_only(level, format!("follows node {id} at {addr}, {knows}: see its status"));
     health.problems.extend(refusals(s));
     if !health.problems.is_empty() {
         health.level = health.level.max(Level::Degraded);
@@ -415,17 +422,18 @@ fn following(s: &Status) -> Health {
 }
 
 fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
-    // Before a restart there may have been none either.
+    // There may have been no leader before the restart either.
     let since = if s.leader_ms >= s.up_ms { " since this node started," } else { "" };
     let none = format!("no leader is known{since} for {}", time(s.leader_ms));
     let mut health = summary_only(Level::Unavailable, none);
     if s.awaits_members > 0 {
         let what = format!(
-            "the first election waits for {} members (Config::min_members), and fewer have founded \
-             the cluster",
+            "the first election waits for {} members (Config::min_members), and the cluster was \
+             bootstrapped with fewer",
             s.awaits_members
         );
-        let remedy = "lower it, or found again with more, all with empty data directories";
+        let remedy =
+            "lower it, or bootstrap again with more nodes, all with empty data directories";
         health.problems.push(Problem { node: 0, what, remedy: remedy.to_owned() });
         return health;
     }
@@ -433,11 +441,12 @@ fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
     health.problems.push(if lacking > 0 {
         unanswered(lacking, to, volatile)
     } else if s.role == Role::Learner {
-        let what = "a learner takes no part in elections and cannot tell why".to_owned();
+        let what =
+            "a learner takes no part in elections, so it does not know the reason".to_owned();
         Problem { node: 0, what, remedy: "ask a voter for its status".to_owned() }
     } else {
         let what = "an election is under way".to_owned();
-        let remedy = "should it stay so, see whether the voters reach each other".to_owned();
+        let remedy = "if this persists, check that the voters can reach each other".to_owned();
         Problem { node: 0, what, remedy }
     });
     let silent = s.members.iter().filter(|m| {
@@ -451,7 +460,7 @@ fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
     health
 }
 
-/// A span of time as a person says it.
+/// Formats a duration for people.
 pub(crate) fn time(ms: u64) -> String {
     match ms / 1000 {
         seconds @ 0..10 => format!("{seconds}.{} s", ms % 1000 / 100),

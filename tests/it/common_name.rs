@@ -103,8 +103,8 @@ async fn founding_members_that_lost_their_disks_found_nothing_while_others_call_
     let wiped = [room.start(1), room.start(2)];
     wiped[0].says("takes this node for a member").await;
     room.name_leads_to(&[1, 2]);
-    wiped[1].says("waiting for node 1 at n1:1, which founds").await;
-    wiped[0].says("all founding members are here").await;
+    wiped[1].says("waiting for node 1 at n1:1, which bootstraps").await;
+    wiped[0].says("all initial members are running").await;
     room.name_leads_to(&[1, 2, 3]);
     for node in wiped {
         assert_eq!(node.count().await, 1);
@@ -117,7 +117,7 @@ async fn nodes_found_only_when_the_name_leads_to_them() {
     let mut room = Room::new(Some(4));
     room.config.peers = (1..=4).map(addr).collect();
     let nodes = [1, 2, 3, 4].map(|id| room.start(id));
-    nodes[0].says("all founding members are here; all:1 has led to none").await;
+    nodes[0].says("all initial members are running; all:1 has not resolved to any").await;
     room.name_leads_to(&[1, 2]);
     assert_eq!(nodes[0].cluster(4).await, nodes[3].cluster(4).await);
 }

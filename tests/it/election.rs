@@ -164,7 +164,7 @@ async fn who_would_found_with_too_few_is_told_what_to_do() {
     let first = start(in_memory(&network, 1, volatile(3)), 1, &two);
     let second = start(in_memory(&network, 2, volatile(3)), 2, &two);
     let refused = error(first).await;
-    assert!(refused.contains("founded by 2 members could never elect"), "{refused}");
+    assert!(refused.contains("bootstrapped with 2 members could never elect"), "{refused}");
     // The other one, which would not have founded, waits and knows why.
     let waits = second.mailbox.wait_for(|s| s.health.contains("min_members")).await.unwrap();
     assert_eq!(waits.cluster_id, "");

@@ -79,7 +79,7 @@ async fn while_a_founding_member_is_missing_the_others_wait_and_say_for_whom() {
     let first = room.start(1, &[addr(2), addr(3)]);
     let second = room.start(2, &all(3));
     for node in [&first, &second] {
-        node.says("2 of 3 founding members are here").await;
+        node.says("2 of 3 initial members are running").await;
         node.says("waiting for n3:1 (no answer)").await;
         assert_eq!(node.mailbox.watch().borrow().cluster_id, "");
         let hurried = node.mailbox.with_timeout(Duration::from_millis(1));
@@ -200,8 +200,7 @@ async fn a_stranger_at_the_address_of_a_member_is_named_in_the_health() {
     room.disks.remove(&3);
     let stranger = room.start(3, &[addr(3)]);
     let theirs = stranger.cluster(1).await;
-    let said =
-        format!("turned away where it looks for node 3: n3:1 says: this is cluster {theirs}");
+    let said = format!("rejected at the address of node 3: n3:1 says: this is cluster {theirs}");
     // Whoever leads speaks to it.
     let leads = |s: &Status| [1, 2].contains(&s.leader_id);
     let leader = nodes[0].mailbox.wait_for(leads).await.unwrap().leader_id;
@@ -242,7 +241,7 @@ async fn so_many_as_are_expected_found_although_a_seed_is_down() {
     room.config.bootstrap_expect = Some(3);
     let seeds = all(4);
     let nodes: Vec<_> = [2, 4].map(|id| room.start(id, &seeds)).into();
-    nodes[0].says("2 of 3 founding members are here").await;
+    nodes[0].says("2 of 3 initial members are running").await;
     let third = room.start(1, &seeds);
     let cluster = third.cluster(3).await;
     for node in &nodes {
@@ -259,8 +258,8 @@ async fn those_that_were_given_different_lists_refuse_each_other() {
     let first = room.start(1, &all(3));
     let second = room.start(2, &all(2));
     for error in [first.error().await, second.error().await] {
-        assert!(error.contains("founds with [n1:1, n2:1, n3:1]"), "{error}");
-        assert!(error.contains("founds with [n1:1, n2:1]"), "{error}");
+        assert!(error.contains("has the initial members [n1:1, n2:1, n3:1]"), "{error}");
+        assert!(error.contains("has the initial members [n1:1, n2:1]"), "{error}");
         assert!(error.contains("Start every node with the same list"), "{error}");
     }
     let first = room.start(1, &all(3));
@@ -268,7 +267,7 @@ async fn those_that_were_given_different_lists_refuse_each_other() {
     let second = room.start(2, &all(3));
     for error in [first.error().await, second.error().await] {
         assert!(error.contains("config: bootstrap_expect: "), "{error}");
-        assert!(error.contains("expects 3 founding members"), "{error}");
+        assert!(error.contains("has bootstrap_expect = 3"), "{error}");
     }
     room.config.bootstrap_expect = Some(4);
     let error = room.start(3, &[addr(1)]).error().await;
@@ -313,7 +312,7 @@ async fn whoever_leads_warns_of_those_that_did_not_answer() {
     let cluster = first.cluster(2).await;
     assert_eq!(second.cluster(2).await, cluster);
     assert!(lines.has(slog::Level::Warning, "although not every address answered"));
-    assert!(lines.has(slog::Level::Warning, "although others are starting, too"));
+    assert!(lines.has(slog::Level::Warning, "although other nodes are starting"));
     assert!(lines.has(slog::Level::Warning, "Raft::start"));
     // And the other way round it is refused.
     let error = room.node(3, logger()).lead(3).await.unwrap_err();
@@ -347,8 +346,8 @@ async fn a_directory_that_agreed_to_found_with_others_is_bound_to_it() {
     let joined = room.node(2, logger()).join(2, addr(2), None, addr(1)).await;
     let led = room.node(2, logger()).lead(2).await;
     for error in [joined, led].map(|ended| ended.unwrap_err().to_string()) {
-        assert!(error.contains("agreed to found a cluster together with n1:1, n3:1"), "{error}");
-        assert!(error.contains("go on with start"), "{error}");
+        assert!(error.contains("agreed to bootstrap a cluster with n1:1, n3:1"), "{error}");
+        assert!(error.contains("continue with Raft::start"), "{error}");
     }
     let nodes: Vec<_> = (1..=4).map(|id| room.start(id, &all(3))).collect();
     for node in &nodes {

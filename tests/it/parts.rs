@@ -244,7 +244,10 @@ async fn a_directory_that_has_joined_and_holds_nothing_says_whom_it_needs() {
     };
     let (_, node) = joined("n4:1");
     let error = node.await.unwrap().unwrap_err().to_string();
-    assert!(error.contains("holds nothing of it yet; start it with start or join"), "{error}");
+    assert!(
+        error.contains("has received no data from it yet; start it with start or join"),
+        "{error}"
+    );
     let (mailbox, node) = joined("n1:1");
     let says = |s: &Status| s.health.contains("no member of that cluster answers at n1:1");
     let status = mailbox.wait_for(says).await.unwrap();

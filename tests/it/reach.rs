@@ -366,7 +366,7 @@ async fn a_store_that_keeps_its_state_and_forgets_applied_is_put_back_and_told_s
             node.mailbox.put("once").await;
         }
         assert_eq!(node.count().await, 1, "start {start}");
-        let warned = lines.has(Level::Warning, "its Store::applied says None");
+        let warned = lines.has(Level::Warning, "Store::applied returned None");
         assert_eq!(warned, start > 0, "start {start}");
         node.stop().await;
     }

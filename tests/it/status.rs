@@ -83,7 +83,8 @@ async fn a_follower_is_not_healthy_while_its_leader_finds_the_cluster_at_risk() 
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     cluster.crash(others[0]).await.unwrap();
     let follower = cluster.mailbox(others[1]).unwrap();
-    let told = |s: &Status| s.health.contains("which finds the cluster at risk: ask its status");
+    let told =
+        |s: &Status| s.health.contains("which reports the cluster as at risk: see its status");
     let status = follower.wait_for(told).await.unwrap();
     assert_eq!(status.health().level, Level::AtRisk, "{}", status.health);
     cluster.restart(others[0]).unwrap();

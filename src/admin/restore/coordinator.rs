@@ -1,8 +1,9 @@
 //! Replaces the state of a running cluster by a backup (R27).
 //!
-//! The node that was asked sends the file to every member, and then asks the leader for the entry that names it.
-//! [`staging`] is the other end. Invariant: the entry is asked for only after every member has confirmed that the
-//! whole file is durable there, and that its program can read it (`Store::check_snapshot`).
+//! The node that was asked sends the file to every member, and then asks the leader for the entry
+//! that names it. [`staging`] is the other end. Invariant: the entry is asked for only after every
+//! member has confirmed that the whole file is durable there, and that its program can read it
+//! (`Store::check_snapshot`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,11 +25,11 @@ use crate::retry::Retry;
 use crate::transport::TransportError;
 use crate::types::{Index, Member, Membership};
 
-/// Election timeouts that the leader gets beyond `Config::request_timeout`. Before it appends the entry for a backup
-/// of another cluster, it raises the term, which takes an election.
+/// Election timeouts that the leader gets beyond `Config::request_timeout`. Before it appends the
+/// entry for a backup of another cluster, it raises the term, which takes an election.
 const ELECTIONS: u32 = 10;
 
-/// One try to restore a backup. It runs in the node's runtime.
+/// One attempt to restore a backup. It runs in the node's runtime.
 pub(crate) struct Restore {
     shared: Arc<Shared>,
     caller: Caller,
@@ -45,15 +46,16 @@ impl Restore {
         let membership = shared.view().membership.clone().ok_or(Error::NoLeader)?;
         if let Some(Member { node_id, .. }) = membership.members.iter().find(|m| !m.has_joined()) {
             return Err(Error::Membership(format!(
-                "every member needs the backup, and node {node_id} has not joined: start it or remove it"
+                "every member needs the backup, and node {node_id} has not joined: start it or \
+                 remove it"
             )));
         }
         let number = random_number()?.max(1);
         Ok(Self { shared, caller, membership, number, lacks_space: AtomicBool::new(false) })
     }
 
-    /// Returns the index of the entry when that is committed. If `given_up` says so before the leader is asked,
-    /// nothing is replaced.
+    /// Returns the index of the entry when that is committed. If `given_up` returns true before the
+    /// leader is asked, nothing is replaced.
     ///
     /// # Errors
     /// `Unknown` if the entry may be committed; after any other error it is not.
@@ -70,7 +72,7 @@ impl Restore {
         if replaced.is_err() {
             // A member that misses this removes its part of the file later.
             join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
-            // The file of an earlier try may be what takes the room.
+            // The file of an earlier attempt may be what fills the disk.
             if finishes || self.lacks_space.load(Ordering::Relaxed) {
                 self.drop_files().await;
             }
@@ -78,13 +80,14 @@ impl Restore {
         replaced
     }
 
-    /// An entry without a file lets the members remove theirs. If the members have changed, they do it anyway.
+    /// Appends an entry without a file, which makes the members delete theirs. After a membership
+    /// change they do that anyway.
     async fn drop_files(&self) {
         match self.ask_leader(0, || false).await {
             Ok(_) | Err(Error::Membership(_)) => {}
             Err(error) => {
-                warn!(self.shared.logger, "the members keep their copy of the backup until the next \
-                restore or change of the members"; "reason" => %error)
+                warn!(self.shared.logger, "the members keep their copy of the backup until the \
+                    next restore or change of the members"; "reason" => %error)
             }
         }
     }
@@ -104,7 +107,8 @@ impl Restore {
         Err(Error::Timeout)
     }
 
-    /// Lets every member take a step. A step that comes twice counts once, so a lost answer is asked for again.
+    /// Runs one step on every member. Steps are idempotent, so they are retried after a lost
+    /// answer.
     async fn ask_all(&self, step: Step, given_up: &impl Fn() -> bool) -> Result<()> {
         let (config, step) = (&self.shared.config, &step);
         let insist = |member| async move {
@@ -192,7 +196,8 @@ fn refused(member: &Member, error: Error) -> Error {
     let why = match error {
         Error::Invalid(why) => {
             return Error::Invalid(format!(
-                "the program of node {node} cannot read the state in the backup, so nothing was replaced: {why}"
+                "the program of node {node} cannot read the state in the backup, so nothing was \
+                 replaced: {why}"
             ));
         }
         Error::Overloaded { .. } => "another backup is being restored".to_owned(),

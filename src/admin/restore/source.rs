@@ -1,4 +1,5 @@
-//! Reads the backup of a restore on a thread of its own, because a pipe or an upload may block for any time.
+//! Reads the backup of a restore on a thread of its own, because a pipe or an upload may block for
+//! any time.
 //!
 //! Invariant: the body ends without an error only if the whole backup was verified.
 

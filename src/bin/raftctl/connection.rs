@@ -1,8 +1,9 @@
-//! Finds a node that is in touch with its leader, and gives it orders.
+//! Finds a node that is connected to its leader, and sends it requests.
 //!
 //! Invariants:
-//! - An order goes to another node only if it certainly did nothing, or if a repetition does no harm.
-//! - All orders go to the cluster of the first node that answers.
+//! - A request goes to another node only if it certainly did nothing, or if a repetition does no
+//!   harm.
+//! - All requests go to the cluster of the first node that answers.
 
 use std::ffi::OsString;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ const QUICK: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
-    /// The raft address of any node, host:port. Of several, with commas, the first that reaches its leader is used.
+    /// The raft address of any node, host:port. Of several, with commas, the first that reaches its
+    /// leader is used.
     #[arg(long, global = true, env = "RAFTCTL_AT", value_delimiter = ',')]
     at: Vec<String>,
     /// Your certificate, if the cluster uses TLS.
@@ -56,7 +58,7 @@ pub(crate) struct Target {
     timeout: u32,
 }
 
-/// An order that may still take effect.
+/// A request that may still take effect.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Unknown(String);
@@ -75,7 +77,8 @@ pub(crate) struct Connection {
 }
 
 impl Target {
-    /// Connects to the first available node that reaches its leader, or else to the best node that answers.
+    /// Connects to the first available node that reaches its leader, or else to the best node that
+    /// answers.
     pub(crate) async fn connect(&self) -> Result<Connection, BoxError> {
         let options = GrpcOptions::from(&Config { tls: self.tls()?, ..Config::default() });
         let transport = Arc::new(GrpcTransport::mounted(options));
@@ -98,8 +101,8 @@ impl Target {
         best.ok_or_else(|| self.explain(&failures).into())
     }
 
-    /// Does `work` at `node`. If that fails and the node has lost its leader meanwhile, goes on with another one.
-    /// Returns the node that did the work.
+    /// Does `work` at `node`. If that fails and the node has lost its leader meanwhile, retries on
+    /// another one. Returns the node that did the work.
     pub(crate) async fn insist<T>(
         &self,
         mut node: Connection,
@@ -168,16 +171,17 @@ impl Target {
     }
 }
 
-/// When an order may go to another node after a failure.
+/// When a request may go to another node after a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// It changes the cluster. After an unknown outcome, a late repetition could undo what happened since.
+    /// It changes the cluster. After an unknown outcome, a late repetition could undo what happened
+    /// since.
     IfNotApplied,
     /// It changes nothing.
     Always,
 }
 
-/// How well a node can take orders, worst first.
+/// How well a node can serve requests, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
     NoLeader,
@@ -247,10 +251,11 @@ impl Connection {
         };
         match reply {
             Some(outcome::Kind::Reply(reply)) => Ok(reply),
-            _ => {
-                Err(format!("{} takes no orders: its raftline is older than raftctl", self.addr)
-                    .into())
-            }
+            _ => Err(format!(
+                "{} does not support raftctl: its raftline is older than raftctl",
+                self.addr
+            )
+            .into()),
         }
     }
 }

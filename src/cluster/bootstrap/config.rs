@@ -1,12 +1,13 @@
-//! Who founds: the part of a node's configuration in which all founding members must agree.
+//! The settings that select the initial members. They must be the same on all of them.
 //!
-//! Without `Config::bootstrap_expect` the addresses are the founding members, all of them. With
-//! it, they are seeds, some of which may be down, and any so many nodes found, provided that they
-//! have enough of the seeds among them: two groups that could found always share a majority of
-//! either, so that a second cluster takes the loss of a majority of the first one's disks.
+//! Without `Config::bootstrap_expect`, the addresses are exactly the initial members. With it, they
+//! are seeds, and some may be down. Any group of that size can bootstrap if it includes enough
+//! seeds. Two such groups always share a quorum of each, so a second cluster can arise only if a
+//! quorum of the first loses its disks.
 //!
-//! If every node has the same name as its only seed, the name may lead to all of them. Then the nodes with the
-//! ids from 1 to `bootstrap_expect` found. That is one group, whatever DNS tells each node.
+//! If every node has the same name as its only seed, that name may resolve to all of them. Then the
+//! initial members are the nodes with the ids from 1 to `bootstrap_expect`. That is a single group,
+//! whatever DNS returns to each node.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,20 +15,20 @@ use std::net::SocketAddr;
 use crate::error::{Error, Result};
 use crate::types::NodeId;
 
-/// See the module.
+/// Which nodes may bootstrap the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BootstrapConfig {
-    /// How many found; None: as many as there are addresses.
+    /// The number of initial members. None: one for each address.
     pub(crate) expect: Option<usize>,
-    /// The founding members, this node included; or the seeds.
+    /// The initial members, this node included; or the seeds.
     pub(crate) addrs: BTreeSet<String>,
 }
 
 impl BootstrapConfig {
-    /// The terms of a node that was given these addresses.
+    /// The configuration of a node that was given these addresses.
     ///
     /// # Errors
-    /// `Config` when no group of nodes could ever found by them.
+    /// `Config` if no group of nodes could ever bootstrap with it.
     pub(crate) fn new(own: &str, given: &[String], expect: Option<usize>) -> Result<Self> {
         let mut addrs: BTreeSet<String> = given.iter().cloned().collect();
         let Some(expect) = expect else {
@@ -38,50 +39,51 @@ impl BootstrapConfig {
         let config = Self { expect: Some(expect), addrs };
         let possible = |seeds: usize| needed(seeds, expect) <= seeds.min(expect);
         let seeds = config.addrs.len();
-        // NB: whoever leaves its own address out still means the same seeds as the others.
+        // NB: a node that omits its own address still means the same seeds as the others.
         let with_own = seeds + usize::from(!config.addrs.contains(own));
         if !possible(seeds) && !possible(with_own) {
             let (least, most) = (expect / 2 + 1, (2 * expect).saturating_sub(expect / 2 + 1));
             return Err(Error::Config {
                 field: "bootstrap_expect",
                 reason: format!(
-                    "with {expect} founding members, name {least} to {most} seed addresses, not \
-                     {seeds}: otherwise two groups of nodes could each found a cluster"
+                    "with bootstrap_expect = {expect}, name {least} to {most} seed addresses, not \
+                     {seeds}: otherwise two groups of nodes could each bootstrap a cluster"
                 ),
             });
         }
         Ok(config)
     }
 
-    /// The terms of a node whose only seed could be a name that leads to all nodes. None for other seeds.
+    /// The configuration of a node whose only seed may be a name for all nodes. None for other
+    /// seeds.
     pub(crate) fn behind_name(own: &str, given: &[String], expect: Option<usize>) -> Option<Self> {
         let config = Self { expect, addrs: given.iter().cloned().collect() };
         config.common_name(own).is_some().then_some(config)
     }
 
-    /// How many nodes found.
+    /// The number of initial members.
     pub(crate) fn count(&self) -> usize {
         self.expect.unwrap_or(self.addrs.len())
     }
 
-    /// The only seed, if it could be a name that leads to all nodes. A node that founds alone has none: it
-    /// would found again whenever it has lost its disk and DNS is late.
+    /// The only seed, if it may be a name for all nodes. A cluster of one has no such name: its
+    /// node would bootstrap again whenever it has lost its disk and DNS is late.
     pub(crate) fn common_name(&self, own: &str) -> Option<&str> {
         let only = self.addrs.first().filter(|_| self.addrs.len() == 1 && self.expect > Some(1))?;
         (only != own && only.parse::<SocketAddr>().is_err()).then_some(only)
     }
 
-    /// Whether these nodes, in the order of their ids, may found behind a common name. All of them must have
-    /// exactly these terms. Nodes whose seeds are machines never have: a node that names only one of two
-    /// seeds is the other one.
+    /// Whether these nodes, sorted by id, may bootstrap behind a common name. All of them must have
+    /// exactly this configuration. That never holds if the seeds are single machines: a node that
+    /// lists only one of two seeds is the other seed.
     pub(crate) fn allow_numbered(&self, nodes: &[(NodeId, &str)]) -> bool {
         nodes.iter().map(|(id, _)| *id).eq(1..=self.count() as NodeId)
             && nodes.iter().all(|(_, addr)| self.common_name(addr).is_some())
     }
 
-    /// Whether the terms of two nodes, at these addresses, are the same.
+    /// Whether the configurations of two nodes, at these addresses, are equivalent.
     pub(crate) fn fit(&self, own: &str, other: &Self, at: &str) -> bool {
-        // One that names seeds may leave its own address out.
+        // A node may omit its own address from the seeds.
         let own_left_out = |config: &Self| -> BTreeSet<String> {
             let both = [own, at].map(str::to_owned);
             config.addrs.iter().cloned().chain(both).collect()
@@ -93,7 +95,7 @@ impl BootstrapConfig {
         }
     }
 
-    /// Whether nodes at these addresses, the one at `own` among them, may found.
+    /// Whether nodes at these addresses, the one at `own`among them, may bootstrap.
     pub(crate) fn allow(&self, own: &str, addrs: &BTreeSet<&str>) -> bool {
         let Some(expect) = self.expect else {
             return addrs.len() == self.addrs.len()
@@ -102,15 +104,16 @@ impl BootstrapConfig {
         let seeds = addrs.iter().filter(|a| self.addrs.contains(**a)).count();
         let own_counts = usize::from(!self.addrs.contains(own));
         let all = self.addrs.len();
-        // NB: a seed that leaves its own address out judges as one that does not; for a node that
-        // is no seed the second view is too generous, which the seeds in the group make up for.
+        // NB: a seed that omits its own address must decide like one that lists it. For a node that
+        // is not a seed, the second condition is too lax, but the seeds in the group apply the
+        // strict one.
         let enough =
             seeds >= needed(all, expect) || seeds + own_counts >= needed(all + own_counts, expect);
         addrs.len() == expect && enough
     }
 }
 
-/// How many of so many seeds must found, so that two groups share a majority of `expect`.
+/// How many seeds a group needs, so that any two groups share a quorum of `expect`.
 fn needed(seeds: usize, expect: usize) -> usize {
     (seeds + expect / 2 + 2) / 2
 }
@@ -129,7 +132,7 @@ mod tests {
         sets.map(|bits| (0..all).filter(|i| bits >> i & 1 == 1).collect()).collect()
     }
 
-    /// Every pair of groups, for up to five founding members, six seeds and seven nodes.
+    /// Every pair of groups, for up to five initial members, six seeds and seven nodes.
     #[test]
     fn two_groups_that_may_found_share_a_majority() {
         let nodes = 7;

@@ -1,12 +1,12 @@
-//! What a node that is to found a cluster together with others does next: a function of what it
-//! is, what it has agreed to, and what the others answered in one round.
+//! Decides the next step of a bootstrap, as a pure function of this node's state, the record that
+//! it has agreed to, and the answers of one round.
 //!
 //! It reads no clock, no file and no socket, so that every order of events can be tried (the model
-//! in `tests`). [`super`] tells the protocol and why it is safe; the rules stand here:
-//! - whoever sees a cluster enters it, and founds none;
-//! - all founding members must be there, empty and with the same terms, before one is founded;
-//! - the one with the lowest node id proposes, and founds once every other one has agreed;
-//! - a node agrees to one record at a time, and to records of other founding members only once
+//! in `tests`). [`super`] describes the protocol and why it is safe. The rules:
+//! - a node that sees a cluster joins it, and does not bootstrap;
+//! - a bootstrap needs all initial members to be running, empty and configured alike;
+//! - the one with the lowest node id proposes, and commits once every other one has agreed;
+//! - a node agrees to one record at a time, and to records of other initial members only once
 //!   the earlier one can never take effect.
 
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ use crate::types::{ClusterId, ConfState, Incarnation, Member, Membership, NodeId
 /// What to do next.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// The cluster exists, and this node is one of its founding members: start from this record.
+    /// The cluster exists, and this node is one of its initial members: start from this record.
     Adopt(Membership),
     /// A cluster exists behind this address: join it.
     Join(String),
@@ -34,14 +34,15 @@ pub(crate) enum Step {
     Commit(Membership),
     /// What was agreed to can never take effect: forget it.
     Withdraw,
-    /// Nothing yet; for whom or what, in words.
+    /// Wait; the text describes for what.
     Wait(String),
     /// Waiting would not help.
     Refuse(Error),
 }
 
-/// Whether there is a cluster, and everybody who has not answered yet belongs to it: no answer of
-/// theirs would lead this node elsewhere, and one that is down would only keep it waiting.
+/// Whether the round can end early: a cluster was found, and every address that has not answered
+/// belongs to it. Their answers would change nothing, and one that is down would only cause a
+/// delay.
 pub(crate) fn is_conclusive(answers: &Answers, silent: &BTreeSet<String>) -> bool {
     answers.values().any(|answer| match answer {
         Answer::Member { membership: Some(m), .. } => {
@@ -51,7 +52,7 @@ pub(crate) fn is_conclusive(answers: &Answers, silent: &BTreeSet<String>) -> boo
     })
 }
 
-/// What a node does after a round. `fresh` names the cluster that it would found.
+/// What a node does after a round. `fresh` names the cluster that it would bootstrap.
 pub(crate) fn decide(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) -> Step {
     if let Some(step) = enter(me, answers) {
         return step;
@@ -72,12 +73,12 @@ pub(crate) fn decide(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) ->
         return propose(me, &group, fresh);
     };
     Step::Wait(format!(
-        "waiting for node {} at {}, which founds the cluster",
+        "waiting for node {} at {}, which bootstraps the cluster",
         proposer.node_id, proposer.addr
     ))
 }
 
-/// The record of a cluster that these found: in ascending order of their node ids. All of them must read the
+/// The bootstrap record for these initial members, sorted by node id. All of them must support the
 /// protocol version.
 pub(crate) fn record<'a>(
     cluster_id: ClusterId,
@@ -107,7 +108,7 @@ pub(crate) fn record<'a>(
 /// Whether a node may agree to a record that another one proposes.
 ///
 /// # Errors
-/// Why not, in words.
+/// The reason, as text.
 pub(crate) fn may_agree(
     me: &BootstrapPeer,
     from: &BootstrapPeer,
@@ -122,7 +123,7 @@ pub(crate) fn may_agree(
         return Err("the record is malformed".to_owned());
     }
     if proposer(proposed).is_none_or(|p| p.incarnation != from.incarnation) {
-        return Err("the record is not its sender's to propose".to_owned());
+        return Err("the sender is not the proposer of the record".to_owned());
     }
     if names(proposed, me).is_none_or(|m| m.addr != me.addr) {
         return Err("the record names another data directory or address for this node".to_owned());
@@ -130,7 +131,7 @@ pub(crate) fn may_agree(
     let nodes: Vec<_> = proposed.members.iter().map(|m| (m.node_id, m.addr.as_str())).collect();
     let numbered = me.config == from.config && me.config.allow_numbered(&nodes);
     if addrs.len() != count || !(numbered || me.config.allow(&me.addr, &addrs)) {
-        return Err("the record names other founding members".to_owned());
+        return Err("the record names other initial members".to_owned());
     }
     match &me.agreed {
         Some(agreed) if !same_places(agreed, proposed) => Err(messages::agreed_elsewhere(agreed)),
@@ -138,19 +139,19 @@ pub(crate) fn may_agree(
     }
 }
 
-/// Whether it is what nodes found with: any other is no beginning of a log.
+/// Whether this membership is a valid bootstrap record. No other may begin a log.
 fn is_record(m: &Membership) -> bool {
     let members = m.members.iter().map(|m| (m.node_id, m.incarnation, m.addr.as_str()));
     let ids: BTreeSet<NodeId> = m.members.iter().map(|m| m.node_id).collect();
     *m == record(m.cluster_id, m.protocol, members) && ids.len() == m.members.len()
 }
 
-/// This very data directory in a membership.
+/// The member with this node's id and incarnation.
 fn names<'a>(membership: &'a Membership, me: &BootstrapPeer) -> Option<&'a Member> {
     membership.by_node(me.node_id).filter(|m| m.incarnation == me.incarnation)
 }
 
-/// Whether two records have founding members at the same addresses: of two such records, one at
+/// Whether two records have initial members at the same addresses: of two such records, one at
 /// most takes effect, because either needs the agreement of all.
 fn same_places(a: &Membership, b: &Membership) -> bool {
     places(a) == places(b)
@@ -164,12 +165,13 @@ fn is_own(record: &Membership, me: &BootstrapPeer) -> bool {
     proposer(record).is_some_and(|p| p.incarnation == me.incarnation)
 }
 
-/// A cluster exists: into it.
+/// The step to take if an answer shows an existing cluster.
 fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
     let mut first: Option<(&String, ClusterId)> = None;
     for (addr, answer) in answers {
         let Answer::Member { cluster, membership, .. } = answer else { continue };
-        // A later membership does not say where the log begins; the leader knows.
+        // A later membership does not show where the log begins, so the node must join through the
+        // leader.
         let initial = membership.as_ref().filter(|m| is_record(m));
         if let Some(initial) = initial.filter(|m| names(m, me).is_some()) {
             return Some(Step::Adopt(initial.clone()));
@@ -186,16 +188,16 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
     let free = me.agreed.as_ref().is_none_or(|agreed| {
         agreed.cluster_id == cluster || is_own(agreed, me) || is_dead(agreed, me, answers)
     });
-    // NB: the agreement stays on the disk until the node belongs to the cluster: it must not found
-    // with others if the cluster is out of reach when it is started again.
+    // NB: the agreement stays on the disk until the node belongs to the cluster: it must not
+    // bootstrap if it restarts while the cluster is unreachable.
     match &me.agreed {
         Some(agreed) if !free => Some(Step::Wait(messages::may_be_founded(agreed, addr))),
         Some(_) | None => Some(Step::Join(addr.clone())),
     }
 }
 
-/// What the proposer of a record says: whether it has given it up. None when it cannot say: it has
-/// lost its disk.
+/// Whether the proposer of a record has withdrawn it. None if that is unknown, because it has lost
+/// its disk.
 fn is_withdrawn(agreed: &Membership, answers: &Answers) -> Option<bool> {
     let proposer = proposer(agreed)?;
     // It may have been started again at another address.
@@ -215,9 +217,9 @@ fn is_withdrawn(agreed: &Membership, answers: &Answers) -> Option<bool> {
     }
 }
 
-/// Whether nobody that answers has a record in force, so that a node that has agreed to it may
-/// enter a cluster that exists. To found another it would not do: one that has asked before its
-/// proposer lost its disk may be about to have it in force.
+/// Whether no node that answers has this record in effect, so that a node that agreed to it may
+/// join an existing cluster. That is not enough to bootstrap another one: a node that asked before
+/// the proposer lost its disk may be about to adopt the record.
 fn is_dead(agreed: &Membership, me: &BootstrapPeer, answers: &Answers) -> bool {
     is_withdrawn(agreed, answers).unwrap_or_else(|| {
         let mut others = agreed.members.iter().filter(|m| m.incarnation != me.incarnation);
@@ -229,7 +231,7 @@ fn is_dead(agreed: &Membership, me: &BootstrapPeer, answers: &Answers) -> bool {
     })
 }
 
-/// What no waiting would mend.
+/// Checks for configuration conflicts that waiting cannot fix.
 ///
 /// # Errors
 /// `Config`, with the remedy.
@@ -262,18 +264,18 @@ pub(crate) fn check(me: &BootstrapPeer, answers: &Answers) -> Result<(), Error> 
     Ok(())
 }
 
-/// Whether the record that was agreed to must be given up first; what to do then.
+/// The step to take if the agreed record must be withdrawn first.
 fn leave_agreement(me: &BootstrapPeer, agreed: &Membership, answers: &Answers) -> Option<Step> {
     let chosen = me.config.expect.is_some();
     let dead = if is_own(agreed, me) {
-        // Two that propose to groups that overlap would wait for each other for ever.
+        // Two proposers with overlapping groups would wait for each other forever.
         let gives_way = |a: &Answer| is_ahead(a, me, agreed) || is_stranded(a, me, agreed, answers);
         chosen && (answers.values().any(gives_way) || has_moved(agreed, me, answers))
     } else {
         is_withdrawn(agreed, answers) == Some(true)
     };
     let others = !chosen && !me.config.allow(&me.addr, &places(agreed));
-    // A new founding record of the same members takes the place of the old one.
+    // A new bootstrap record of the same members takes the place of the old one.
     match (dead, others) {
         (true, _) if chosen || others => Some(Step::Withdraw),
         (false, true) if is_own(agreed, me) => Some(Step::Withdraw),
@@ -282,13 +284,14 @@ fn leave_agreement(me: &BootstrapPeer, agreed: &Membership, answers: &Answers) -
     }
 }
 
-/// Whether a founding member is at another address than the record has, so that it cannot agree to it.
+/// Whether an initial member is at another address than the record has, so that it cannot agree to
+/// it.
 fn has_moved(agreed: &Membership, me: &BootstrapPeer, answers: &Answers) -> bool {
     let mut all = peers(answers).chain([me]);
     all.any(|c| agreed.by_node(c.node_id).is_some_and(|m| m.addr != c.addr))
 }
 
-/// Whether this node proposes a record with some of the same founding members, and comes first.
+/// Whether this peer proposes a record with some of the same initial members, and has priority.
 fn is_ahead(answer: &Answer, me: &BootstrapPeer, agreed: &Membership) -> bool {
     let Answer::Empty(c) = answer else { return false };
     let Some(theirs) = c.agreed.as_ref().filter(|r| is_own(r, c)) else { return false };
@@ -296,8 +299,8 @@ fn is_ahead(answer: &Answer, me: &BootstrapPeer, agreed: &Membership) -> bool {
     theirs.cluster_id != agreed.cluster_id && overlap && c.node_id < me.node_id
 }
 
-/// Whether a founding member has agreed to found with others, whose proposer has lost its disk:
-/// only the agreement of all of those frees it.
+/// Whether an initial member has agreed to another record whose proposer has lost its disk. Only a
+/// new agreement of all members of that record releases it.
 fn is_stranded(
     answer: &Answer,
     me: &BootstrapPeer,
@@ -312,12 +315,12 @@ fn is_stranded(
     lost && places(agreed).contains(c.addr.as_str())
 }
 
-/// The founding members, by node id, once all of them are there.
+/// The initial members, by node id, once all of them are there.
 fn group<'a>(
     me: &'a BootstrapPeer,
     answers: &'a Answers,
 ) -> Result<Vec<&'a BootstrapPeer>, String> {
-    // Only where it says that it is reached: that is what the record will say.
+    // Count a peer only at the address that it advertises, because the record will hold that one.
     let at = |addr: &str| match answers.get(addr) {
         Some(Answer::Empty(c)) if c.addr == addr && me.config.fit(&me.addr, &c.config, addr) => {
             Some(c)
@@ -348,7 +351,7 @@ fn group<'a>(
     Ok(group)
 }
 
-/// The record that binds this node to its founding members: its own, or that of one of them.
+/// The record that binds this node to its initial members: its own, or that of one of them.
 fn bound<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> Option<&'a Membership> {
     if me.agreed.is_some() {
         return me.agreed.as_ref();
@@ -360,8 +363,8 @@ fn bound<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> Option<&'a Membersh
         .min_by_key(|r| proposer(r).map(|p| (p.node_id, r.cluster_id)))
 }
 
-/// The addresses of the founding members, where they are not listed: as many of the seeds as
-/// there are, then others, each in the order of their node ids.
+/// Chooses the initial members if they are not listed: seeds first, then other nodes, each by node
+/// id.
 fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, String> {
     let count = me.config.count();
     let free = answers.iter().filter_map(|(addr, answer)| match answer {
@@ -381,7 +384,7 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
         return Err(messages::missing_ids(me, answers));
     }
     if !chosen.contains(me.addr.as_str()) {
-        return Err("waiting for the others to found the cluster".to_owned());
+        return Err("waiting for the others to bootstrap the cluster".to_owned());
     }
     if is_common || me.config.allow(&me.addr, &chosen) {
         return Ok(chosen.into_iter().map(str::to_owned).collect());
@@ -396,7 +399,7 @@ fn all_seeds<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> BTreeSet<&'a st
     theirs.chain([me]).flat_map(|c| c.config.addrs.iter().map(String::as_str)).collect()
 }
 
-/// This node comes first among the founding members: it has them agree, then founds.
+/// This node has the lowest id of the initial members: it collects their agreement, then commits.
 fn propose(me: &BootstrapPeer, group: &[&BootstrapPeer], fresh: ClusterId) -> Step {
     let protocol = group.iter().map(|c| c.protocol).min().unwrap_or(protocol::OLDEST);
     let members = |cluster| {

@@ -1,5 +1,4 @@
-//! What a node that founds together with others says to people: for whom it waits, and why it
-//! will not go on.
+//! The status and error texts of a bootstrap: what a node is waiting for, and why it stops.
 
 use litemap::LiteMap;
 
@@ -12,11 +11,12 @@ use crate::types::{ClusterId, Membership, NodeId};
 /// Why a request failed, by address.
 pub(super) type Failures = LiteMap<String, String>;
 
-/// Why nobody is expected at an address itself.
-pub(super) const COMMON: &str = "this name leads to several machines, which is enough to join a cluster; to \
-    found one, set Config::bootstrap_expect and list this name alone, or list every node by an address of its own";
+/// The cause for an address that resolves to several machines.
+pub(super) const COMMON: &str = "this name leads to several machines, which is enough to join a \
+    cluster; to bootstrap one, set Config::bootstrap_expect and list this name alone, or list \
+    every node by an address of its own";
 
-/// Addresses that are named in one sentence; of more, only how many.
+/// The maximum number of addresses in one message. The rest is only counted.
 const MAX_LISTED: usize = 16;
 
 fn list<'a>(addrs: impl Iterator<Item = &'a String>) -> String {
@@ -48,19 +48,19 @@ pub(super) fn with_failures(waiting: String, failures: &Failures) -> String {
     format!("{waiting}; {}. {CHECK_PEER}", causes.collect::<Vec<_>>().join("; "))
 }
 
-/// Two nodes were started with different lists, or numbers of founding members.
+/// Two nodes were started with different lists, or numbers of initial members.
 pub(super) fn config_mismatch(me: &BootstrapPeer, other: &BootstrapPeer) -> String {
     let config = |c: &BootstrapPeer| {
         let addrs = list(c.config.addrs.iter());
         match c.config.expect {
-            None => format!("founds with [{addrs}]"),
-            Some(n) => format!("expects {n} founding members behind [{addrs}]"),
+            None => format!("has the initial members [{addrs}]"),
+            Some(n) => format!("has bootstrap_expect = {n} and the seeds [{addrs}]"),
         }
     };
     format!(
-        "node {} at {} {}, but node {} at {} {}. Start every node with the same list, in which \
-         each one stands under the address that the others reach it at (Config::advertise_addr), \
-         and with the same bootstrap_expect",
+        "node {} at {} {}, but node {} at {} {}. Start every node with the same list, which names \
+         each node by the address at which the others reach it (Config::advertise_addr), and with \
+         the same bootstrap_expect",
         me.node_id,
         me.addr,
         config(me),
@@ -81,7 +81,7 @@ pub(super) fn itself(me: &BootstrapPeer, addr: &str) -> Error {
     Error::Config {
         field: "advertise_addr",
         reason: format!(
-            "{addr} is this node itself, which says that it is reached at {}; set advertise_addr \
+            "{addr} is this node itself, which advertises {}; set advertise_addr \
              to {addr}, or write the other one into the list of every node",
             me.addr
         ),
@@ -97,19 +97,19 @@ pub(super) fn twice(a: &str, b: &str) -> Error {
 
 pub(super) fn two_clusters(a: (&String, ClusterId), b: (&String, ClusterId)) -> Error {
     Error::WrongCluster(format!(
-        "{} belongs to cluster {}, but {} to cluster {}; leave the one that this node shall not \
-         enter out of its list",
+        "{} belongs to cluster {}, but {} to cluster {}; leave the one that this node must not \
+         join out of its list",
         a.0, a.1, b.0, b.1
     ))
 }
 
-/// A node has agreed to found with some, and is asked by others.
+/// A node has agreed to one record, and is asked for another.
 pub(super) fn agreed_elsewhere(agreed: &Membership) -> String {
     let members = agreed.members.iter().map(|m| &m.addr);
-    format!("it has agreed to found a cluster with [{}]", list(members))
+    format!("it has agreed to bootstrap a cluster with [{}]", list(members))
 }
 
-/// A node has agreed to found with some, and was given another list since.
+/// A node has agreed to a record, and was given another list since.
 pub(super) fn agreed_before(agreed: &Membership) -> String {
     let elsewhere = agreed_elsewhere(agreed);
     format!(
@@ -118,16 +118,16 @@ pub(super) fn agreed_before(agreed: &Membership) -> String {
     )
 }
 
-/// A cluster is there, but the one that this node agreed to found may be, too.
+/// A cluster exists, but the one that this node agreed to may exist too.
 pub(super) fn may_be_founded(agreed: &Membership, addr: &str) -> String {
     let (id, at) = proposer(agreed).map_or((0, ""), |p| (p.node_id, p.addr.as_str()));
     format!(
-        "{addr} belongs to a cluster, but this node has agreed to found another with node {id} at \
-         {at}; waiting for that node to say whether it did"
+        "{addr} belongs to a cluster, but this node has agreed to bootstrap another with node \
+         {id} at {at}; waiting for that node to report whether that happened"
     )
 }
 
-/// Founding members are missing.
+/// Initial members are missing.
 pub(super) fn missing<'a>(
     count: usize,
     here: usize,
@@ -139,28 +139,29 @@ pub(super) fn missing<'a>(
             None => format!("{addr} (no answer)"),
             Some(Answer::Other) => {
                 format!(
-                    "{addr} (answers, but does not found: it leads, joins or waits for a cluster. If all \
-                     data directories are lost, stop every node before the first starts again)"
+                    "{addr} (answers, but takes no part in a bootstrap: it was started with lead \
+                     or join, or is joining a cluster. If all data directories are lost, stop \
+                     every node before the first starts again)"
                 )
             }
             Some(Answer::Empty(c)) if c.addr != *addr => {
-                format!("{addr} (says that it is reached at {})", c.addr)
+                format!("{addr} (advertises {})", c.addr)
             }
             Some(Answer::Empty(c)) => match &c.agreed {
                 Some(agreed) => format!("{addr} ({})", agreed_elsewhere(agreed)),
-                None => format!("{addr} (not among the founding members)"),
+                None => format!("{addr} (not an initial member)"),
             },
             Some(Answer::Member { .. }) => format!("{addr} (belongs to a cluster)"),
         })
         .collect();
     format!(
-        "{here} of {count} founding members are here; a cluster is founded when all of them are; \
+        "{here} of {count} initial members are running; the bootstrap needs all of them; \
          waiting for {}. If there is a cluster already, give the address of one of its members",
         list(awaited.iter())
     )
 }
 
-/// Founding members are missing, and the only seed may be a name that leads to all nodes.
+/// Initial members are missing, and the only seed may be a name that leads to all nodes.
 pub(super) fn missing_ids(me: &BootstrapPeer, answers: &Answers) -> String {
     let count = me.config.count();
     let awaited = |id| match peers(answers).find(|c| c.node_id == id) {
@@ -175,8 +176,8 @@ pub(super) fn missing_ids(me: &BootstrapPeer, answers: &Answers) -> String {
         awaited.push("each of them to have an id and an address of its own".to_owned());
     }
     format!(
-        "the only seed is {}; if it leads to all nodes, the nodes 1 to {count} found the cluster when all \
-         of them are here; waiting for {}",
+        "the only seed is {}; if it resolves to all nodes, the nodes 1 to {count} bootstrap the \
+         cluster once all of them are running; waiting for {}",
         list(me.config.addrs.iter()),
         list(awaited.iter())
     )

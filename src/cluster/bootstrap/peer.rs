@@ -1,19 +1,19 @@
-//! The nodes that found a cluster together, and what they answer each other.
+//! The nodes that take part in a bootstrap, and their answers to each other.
 
 use litemap::LiteMap;
 
 use super::config::BootstrapConfig;
 use crate::types::{ClusterId, Incarnation, Member, Membership, NodeId};
 
-/// A node without a cluster that was started to found one with others, or to find it.
+/// A node without a cluster that was started with `Raft::start`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BootstrapPeer {
     pub(crate) node_id: NodeId,
     pub(crate) incarnation: Incarnation,
-    /// Where it says that it is reached.
+    /// The address that it advertises.
     pub(crate) addr: String,
     pub(crate) config: BootstrapConfig,
-    /// The newest protocol version with which it founds.
+    /// The highest protocol version that it allows for the new cluster.
     pub(crate) protocol: u32,
     /// The record that it has agreed to, on its disk.
     pub(crate) agreed: Option<Membership>,
@@ -26,21 +26,21 @@ pub(crate) struct BootstrapPeer {
 pub(crate) enum Answer {
     /// It belongs to a cluster.
     Member { node_id: NodeId, cluster: ClusterId, membership: Option<Membership> },
-    /// It founds together with others.
+    /// It is empty, and takes part in a bootstrap.
     Empty(BootstrapPeer),
-    /// It belongs to no cluster, and does not found together with others either.
+    /// It belongs to no cluster, and takes no part in a bootstrap.
     Other,
 }
 
 /// The answers of one round, by address. An address that did not answer is missing.
 pub(crate) type Answers = LiteMap<String, Answer>;
 
-/// Who proposed a record: the founding member with the lowest node id.
+/// The proposer of a record: the initial member with the lowest node id.
 pub(crate) fn proposer(record: &Membership) -> Option<&Member> {
     record.members.iter().min_by_key(|m| m.node_id)
 }
 
-/// The nodes that have answered that they found together with others.
+/// The peers that answered and take part in a bootstrap.
 pub(crate) fn peers(answers: &Answers) -> impl Iterator<Item = &BootstrapPeer> {
     answers.values().filter_map(|answer| match answer {
         Answer::Empty(c) => Some(c),

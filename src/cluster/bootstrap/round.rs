@@ -1,4 +1,4 @@
-//! One round of questions: every machine behind the known addresses is asked, all at once.
+//! One round of a bootstrap: asks every machine behind the known addresses, concurrently.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,16 +18,16 @@ use crate::protocol;
 use crate::replica::changes::check_addr;
 use crate::types::{ClusterId, Incarnation, Membership};
 
-/// What a round has brought.
+/// The result of a round.
 #[derive(Debug, Default)]
 pub(super) struct Round {
     pub(super) answers: Answers,
     pub(super) failures: Failures,
-    /// Whether the common name has led to a node that founds.
+    /// Whether the common name resolved to a bootstrapping node.
     pub(super) name_resolves: bool,
 }
 
-/// Asks these addresses what they are. If this node has a record of its own, it proposes that.
+/// Asks these addresses for their state. If this node has a record of its own, it proposes that.
 pub(super) async fn ask(
     caller: Caller,
     me: BootstrapPeer,
@@ -63,7 +63,7 @@ pub(super) async fn ask(
             // One of the machines behind a common name is this one.
             Ok(Answer::Empty(c))
                 if c.incarnation == me.incarnation && (by_common || !addrs.contains(&place)) => {}
-            // One of several IPs of a machine: it goes by its name.
+            // If this is one of several IP addresses of a machine, use the machine's name.
             Ok(Answer::Empty(c)) if is_behind(&c.addr) => {
                 round.failures.remove(&c.addr);
                 round.answers.insert(c.addr.clone(), Answer::Empty(c));
@@ -71,7 +71,7 @@ pub(super) async fn ask(
             Ok(answer) => drop(round.answers.insert(place, answer)),
             Err(cause) => round.failures.extend(cause.map(|cause| (place, cause))),
         }
-        // A node that has agreed to something has to hear what became of it.
+        // A node that has agreed to a record needs every answer, to learn whether it took effect.
         if me.agreed.is_none() && is_conclusive(&round.answers, &silent) {
             break;
         }
@@ -92,7 +92,7 @@ pub(super) fn to_pb(c: &BootstrapPeer) -> pb::Founder {
     }
 }
 
-/// A candidate as it describes itself; None when that makes no sense.
+/// Decodes a peer's description of itself. None if it is invalid.
 pub(super) fn peer_from_pb(p: pb::Founder) -> Option<BootstrapPeer> {
     check_addr(&p.addr).ok()?;
     let expect = (p.expect != 0).then_some(p.expect as usize);

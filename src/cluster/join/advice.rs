@@ -47,7 +47,8 @@ pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) ->
     let remedy = match shared.config.durability {
         Durability::Volatile => {
             "If a quorum of the voters has stopped or restarted, no leader can be elected again \
-             (Durability::Volatile): stop all nodes, then start them again; the new cluster is empty"
+             (Durability::Volatile): stop all nodes, then start them again; the new cluster is \
+             empty"
         }
         Durability::Fsync => {
             "If this persists, start a quorum of the voters with their data directories. If those \

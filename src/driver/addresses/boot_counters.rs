@@ -1,27 +1,27 @@
-//! Which start of each data directory was heard of last, and where it said that it is: an older copy
-//! of a directory has a lower boot counter, a copy that runs beside it is elsewhere.
+//! Detects copied data directories. It records the latest boot counter and address of each peer: an
+//! older copy has a lower counter, and a copy that runs at the same time has another address.
 
 use litemap::LiteMap;
 
 use crate::transport::Refusal;
 use crate::types::{Membership, RaftId};
 
-/// Raft ids that are remembered: members, earlier ones, and ids that are claimed to be newer than
-/// what this node has applied.
+/// The maximum number of raft ids that are tracked: current members, former ones, and ids newer
+/// than the applied membership.
 pub(crate) const MAX_SENDERS: usize = 4096;
 
-/// See the module.
+/// The latest boot counter and address of each peer.
 #[derive(Debug, Default)]
 pub(crate) struct BootCounters {
     by_raft: LiteMap<RaftId, (u64, String)>,
 }
 
 impl BootCounters {
-    /// Takes in what a start says in its hello. True when it has not said the same before; None when
-    /// it says less: where it is stays true when the same start says nothing.
+    /// Records the counter and address of a hello. Returns whether they are new; None if the hello
+    /// has no address and one is already known for this start.
     ///
     /// # Errors
-    /// `Sender` when it is not the start that runs; `Busy` when there is no room.
+    /// `Sender` if the directory is a copy; `Busy` if [`MAX_SENDERS`] is reached.
     pub(crate) fn take_in(
         &mut self,
         membership: Option<&Membership>,
@@ -30,7 +30,7 @@ impl BootCounters {
         addr: &str,
     ) -> Result<Option<bool>, Refusal> {
         if self.by_raft.len() >= MAX_SENDERS && !self.by_raft.contains_key(&from) {
-            // Those are refused before they come here.
+            // Removed members are rejected before this check, so their entries can go.
             self.by_raft.retain(|id, _| !membership.is_some_and(|m| m.was_removed(*id)));
         }
         if self.by_raft.len() >= MAX_SENDERS && !self.by_raft.contains_key(&from) {
@@ -47,10 +47,10 @@ impl BootCounters {
         Ok(Some(fresh))
     }
 
-    /// Whether this start of a data directory may be the one that runs, by what was heard.
+    /// Checks a boot counter and an address against those recorded.
     ///
     /// # Errors
-    /// Why it cannot be, and what to do.
+    /// Why the directory must be a copy, and what to do.
     pub(crate) fn judge(&self, from: RaftId, boot: u64, addr: &str) -> Result<(), String> {
         let Some((highest, at)) = self.by_raft.get(&from) else { return Ok(()) };
         if boot < *highest {

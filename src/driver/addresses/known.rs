@@ -1,21 +1,19 @@
-//! Where peers say that they are reached, while the membership does not know it yet.
+//! Addresses that peers report themselves (hints), used while the membership is out of date.
 //!
-//! A follower that lags does not know a leader that joined after what it has applied, or that it
-//! still expects to join, and nobody
-//! knows the new address of a member that moved until the change is committed, which may take that
-//! member's own vote. Both say hello with their address; it serves until the membership knows
-//! better. Invariants:
+//! A lagging follower does not know a leader that joined after its applied index, or that it still
+//! expects to join. No node knows the new address of a member until that change is committed, which
+//! may need that member's own vote. In both cases the peer sends its address in its hello, and that
+//! is used until the membership catches up. Invariants:
 //! - a hint is only ever about a member of the membership, or a raft id that is newer than it;
-//! - a member that was added and has joined since is who it says that it is: its raft id was kept
-//!   for it, and only the cluster gives it away;
-//! - it stays until the membership says the same, or that the member is gone: what a running
-//!   process says of itself is newer than any log, and the membership of a node that lags changes
-//!   to what has long been out of date;
-//! - where a member was found by asking counts for more than what it said before, until another start
-//!   of it says hello, it is not there any more, or the membership has a new address for it;
-//! - a member that answers where it is looked for is looked for there, whatever else it is called;
+//! - a member that was added and has joined since is trusted about its identity: its raft id was
+//!   reserved for it, and only the cluster assigns it;
+//! - a hint stays until the membership has the same address or removes the member: a running
+//!   process is more current than any log, and a lagging node may still apply outdated addresses;
+//! - an address found by discovery overrides an earlier hint, until the member restarts, stops
+//!   answering there, or gets a new address in the membership;
+//! - a member that answers at its current address keeps it, even if it has other names;
 //! - of ids that the membership does not know, at most [`MAX_UNKNOWN`], the lowest ones: ids are
-//!   handed out one after the other.
+//!   assigned in sequence.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -26,27 +24,27 @@ use crate::error::Leader;
 use crate::transport::Peer;
 use crate::types::{Member, Membership, RaftId};
 
-/// Peers that the membership does not know and whose address is remembered.
+/// The maximum number of hints for peers that are not in the membership.
 const MAX_UNKNOWN: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Found {
     at: String,
-    /// Where the membership had it.
+    /// The address in the membership at that time.
     recorded: String,
 }
 
-/// See the module.
+/// The hints and the discovered addresses, by raft id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KnownAddresses {
     by_raft: LiteMap<RaftId, Peer>,
-    /// Where members have answered when all places were asked who is there.
+    /// The addresses at which discovery found members.
     found: LiteMap<RaftId, Found>,
 }
 
 impl KnownAddresses {
-    /// A peer said hello, and was let in; `fresh` when this start of it has not said the same before.
-    /// True when that tells something new.
+    /// Records the address of an accepted hello. `fresh`: this start of the peer has not sent it
+    /// before. Returns whether anything changed.
     pub(crate) fn heard(
         &mut self,
         membership: Option<&Membership>,
@@ -58,7 +56,7 @@ impl KnownAddresses {
         }
         let found = fresh && self.found.remove(&peer.raft_id).is_some();
         let known = membership.and_then(|m| joined(m, peer.raft_id));
-        // An earlier release does not say where it is: where the membership has it.
+        // An earlier release sends no address, so the one in the membership applies.
         if peer.addr.is_empty() || known.is_some_and(|m| m.addr == peer.addr) {
             return self.by_raft.remove(&peer.raft_id).is_some() || found;
         }
@@ -72,8 +70,8 @@ impl KnownAddresses {
         (news || found) && self.by_raft.contains_key(&id)
     }
 
-    /// Every known place was asked, and these members answered there. True when some member is looked
-    /// for elsewhere from now on.
+    /// Records the result of discovery: these members answered at these addresses. Returns whether
+    /// the address of any member changed.
     pub(crate) fn found(&mut self, m: &Membership, there: &BTreeSet<(RaftId, String)>) -> bool {
         let before = mem::take(&mut self.found);
         for member in m.members.iter().filter(|member| member.has_joined()) {
@@ -95,8 +93,8 @@ impl KnownAddresses {
         before != self.found
     }
 
-    /// One that this membership does not know, or still expects, answered as a member. True when it is
-    /// spoken to from now on: it may need this node, and not know where it is.
+    /// Records a peer that answered as a member, but is unknown or not yet joined in this
+    /// membership. Returns whether it was added. It may need this node without knowing its address.
     pub(crate) fn met(&mut self, m: &Membership, peer: Peer) -> bool {
         let id = peer.raft_id;
         joined(m, id).is_none()
@@ -104,18 +102,19 @@ impl KnownAddresses {
             && self.heard(Some(m), peer, false)
     }
 
-    /// Every address at which a member may be: a place where it is not may be another one's.
+    /// Every address at which a member may be, including old ones, which another member may have
+    /// now.
     pub(crate) fn places<'a>(&'a self, m: &'a Membership) -> impl Iterator<Item = &'a str> + 'a {
         m.members.iter().map(|member| member.addr.as_str()).chain(self.beside())
     }
 
-    /// Those that the membership does not tell.
+    /// The addresses that are not in the membership.
     pub(crate) fn beside(&self) -> impl Iterator<Item = &str> {
         let said = self.by_raft.values().map(|peer| &peer.addr);
         said.chain(self.found.values().map(|found| &found.at)).map(String::as_str)
     }
 
-    /// Another membership is in force.
+    /// Drops the entries that a new membership makes obsolete.
     pub(crate) fn settle(&mut self, new: &Membership) {
         self.by_raft.retain(|id, hint| match joined(new, *id) {
             None => !new.was_removed(*id),
@@ -132,23 +131,24 @@ impl KnownAddresses {
         found.or_else(said).unwrap_or(&member.addr)
     }
 
-    /// A leader, where it is reached: it may have moved, and the membership lag behind.
+    /// The leader with its current address, which the membership may not have yet.
     pub(crate) fn reach(&self, membership: Option<&Membership>, leader: Leader) -> Leader {
         let member = membership.and_then(|m| m.by_node(leader.id));
-        // Elsewhere by a newer membership: it may be another data directory.
+        // If the addresses differ, the leader comes from a newer membership, and may be another
+        // data directory.
         match member.filter(|member| member.addr == leader.addr) {
             Some(member) => Leader { addr: self.addr(member).to_owned(), ..leader },
             None => leader,
         }
     }
 
-    /// Whom a node can speak to, itself included, and where.
+    /// All peers with their current addresses, including this node.
     pub(crate) fn peers<'a>(
         &'a self,
         membership: Option<&'a Membership>,
     ) -> impl Iterator<Item = Peer> + 'a {
         let members = membership.into_iter().flat_map(|m| &m.members);
-        // A member that was added and has not joined cannot be spoken to.
+        // A member that was added and has not joined cannot be contacted.
         let known = members.filter(|m| m.has_joined()).map(|m| Peer {
             raft_id: m.raft_id,
             node_id: m.node_id,
@@ -169,7 +169,7 @@ impl KnownAddresses {
     }
 }
 
-/// A member whose data directory is known: one that is only expected says itself where it is.
+/// The member with this id, if it has joined. One that is only expected reports its own address.
 fn joined(m: &Membership, id: RaftId) -> Option<&Member> {
     m.by_raft(id).filter(|member| member.has_joined())
 }

@@ -1,5 +1,5 @@
-//! Where peers' questions wait for the task that founds: it alone owns the data directory, so that
-//! what it answers and what it does next never contradict each other.
+//! Passes the bootstrap requests of peers to the bootstrap task. That task alone owns the data
+//! directory, so its answers and its next steps never contradict each other.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -7,23 +7,23 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::pb;
 
-/// Questions that may wait; a peer whose question does not fit is told nothing, and asks again.
+/// The queue limit. Above it, a peer gets a plain `Info` answer, and retries.
 const MAX_WAITING: usize = 64;
 
-/// A question and the way back.
+/// A request, and the channel for its answer.
 #[derive(Debug)]
 pub(crate) struct BootstrapRequest {
     pub(crate) found: pb::Found,
     pub(crate) reply: oneshot::Sender<pb::InfoAnswer>,
 }
 
-/// Where questions are put; cheap to clone.
+/// The sending side; cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BootstrapInbox {
     open: Arc<RwLock<Option<mpsc::Sender<BootstrapRequest>>>>,
 }
 
-/// Whoever answers. The desk is closed when it goes.
+/// The receiving side. Dropping it closes the inbox.
 #[derive(Debug)]
 pub(crate) struct BootstrapRequests {
     inbox: BootstrapInbox,
@@ -31,14 +31,14 @@ pub(crate) struct BootstrapRequests {
 }
 
 impl BootstrapInbox {
-    /// Answers from now on.
+    /// Opens the inbox.
     pub(crate) fn open(&self) -> BootstrapRequests {
         let (sender, receiver) = mpsc::channel(MAX_WAITING);
         self.set(Some(sender));
         BootstrapRequests { inbox: self.clone(), receiver }
     }
 
-    /// The answer to a question; None when nobody sits there.
+    /// Waits for the answer. None if the inbox is closed or full.
     pub(crate) async fn ask(&self, found: pb::Found) -> Option<pb::InfoAnswer> {
         let sender = self.open.read().unwrap_or_else(PoisonError::into_inner).clone()?;
         let (reply, answer) = oneshot::channel();
@@ -52,10 +52,10 @@ impl BootstrapInbox {
 }
 
 impl BootstrapRequests {
-    /// The next question.
+    /// The next request.
     ///
     /// # Cancel safety
-    /// No question is lost when the future is dropped.
+    /// No request is lost when the future is dropped.
     pub(crate) async fn next(&mut self) -> Option<BootstrapRequest> {
         self.receiver.recv().await
     }

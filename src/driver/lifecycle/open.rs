@@ -1,13 +1,14 @@
-//! From a data directory to a node's boot record: who it is, what it holds, founding.
+//! Reads a data directory into the boot record of a node, and writes the records of a bootstrap.
 //!
 //! Every call blocks on the disk; the caller keeps it off the runtimes. Invariants:
 //! - nothing is written before it is certain that the node can start on what is there;
 //! - the identity of a member is durable before anything is sent in its name, and its boot counter
 //!   grows at each start;
-//! - a directory belongs to one node id for ever, and to one cluster once it has one;
-//! - founding writes the founding snapshot before the identity that names the cluster: what was
+//! - a directory belongs to one node id forever, and to one cluster once it has one;
+//! - a bootstrap writes its record before the identity that names the cluster, so one that is
 //!   interrupted in between has acknowledged nothing;
-//! - a record that was agreed to, but is not in force, has index 0: it is no membership.
+//! - a record that was agreed to, but is not in effect, has index 0, and does not count as a
+//!   membership.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::types::{
 /// Where a cluster begins: before its first entry.
 pub(crate) const FOUNDING: Position = Position { index: 1, term: 1 };
 
-/// Where a node keeps what it must not forget.
+/// The durable storage of a node.
 #[derive(Debug)]
 pub(crate) struct Storage {
     pub(crate) log: Box<dyn LogStorage>,
@@ -45,13 +46,14 @@ pub(crate) struct Storage {
 pub(crate) struct Opened {
     pub(crate) storage: Storage,
     pub(crate) recovered: Recovered,
-    /// With this start counted.
+    /// Its boot counter includes this start.
     pub(crate) identity: Identity,
     /// The incarnation that the directory had before it first came back as a new member (R25).
     pub(crate) first: Option<Incarnation>,
-    /// What [`Opened::check`] found the Store to start from.
+    /// The recovery point that [`Opened::check`] found for the Store.
     reach: Option<RecoveryPoint>,
-    /// The node has not ended while the log holds the lock of the directory. NB: dropped after `storage`.
+    /// The node has not ended while the log holds the lock of the directory. NB: dropped after
+    /// `storage`.
     pub(crate) lifetime: Option<Arc<Lifetime>>,
 }
 
@@ -102,12 +104,13 @@ impl Opened {
         Ok(opened)
     }
 
-    /// Checks, before anything is written, that a node can start here with a Store that has applied this
-    /// much. Returns the snapshot that is damaged or missing, if the node can start without it.
+    /// Checks, before anything is written, that a node can start here with a Store that has applied
+    /// this much. Returns the snapshot that is damaged or missing, if the node can start without
+    /// it.
     ///
     /// # Errors
     /// `DataDir` when log and Store do not belong together; `Storage` when the state that the log
-    /// goes on from is damaged, and nothing else reaches the log.
+    /// continues from is damaged, and no other snapshot can replace it.
     pub(crate) fn check(&mut self, store_applied: Option<Index>) -> Result<Option<Lost<'_>>> {
         let held = self.held(store_applied)?.unwrap_or(0);
         let membership = self.membership()?;
@@ -122,8 +125,8 @@ impl Opened {
         let known = r.hard_state.commit.max(membership.map_or(0, |m| m.index));
         if known > last || r.entries.last().is_some_and(|e| e.term > r.hard_state.term) {
             let reason = format!(
-                "its log ends at index {last}, but index {known} is known to be committed, in term {}: \
-                 a part of the log is missing. {remedy}",
+                "its log ends at index {last}, but index {known} is known to be committed, in \
+                 term {}: a part of the log is missing. {remedy}",
                 r.hard_state.term
             );
             return Err(refuse(&self.storage, &reason));
@@ -144,7 +147,7 @@ impl Opened {
         self.identity.cluster.map_or(0, |(_, raft_id)| raft_id)
     }
 
-    /// Counts this start, durably: from here on the node may speak.
+    /// Makes the new boot counter durable. Only then may the node send messages.
     ///
     /// # Errors
     /// Those of the log.
@@ -163,8 +166,7 @@ impl Opened {
         Ok(())
     }
 
-    /// Makes this directory a founding member of the cluster of this record, from its first index
-    /// on.
+    /// Makes this directory an initial member of the cluster that this record describes.
     ///
     /// # Errors
     /// Those of the log; `DataDir` when the record does not name this directory.
@@ -174,7 +176,8 @@ impl Opened {
         let Some(raft_id) = own.map(|m| m.raft_id) else {
             return Err(refuse(
                 &self.storage,
-                "the founding record does not name it: it was copied from another node; empty it",
+                "this directory was copied from another node (the bootstrap record does not name \
+                 it); empty it",
             ));
         };
         if self.membership()?.as_ref() != Some(record) {
@@ -193,7 +196,7 @@ impl Opened {
         self.belong(record.cluster_id, raft_id)
     }
 
-    /// The record of a founding that was interrupted before the identity was written.
+    /// The record of a bootstrap that was interrupted before the identity was written.
     ///
     /// # Errors
     /// `DataDir` when it does not decode.
@@ -204,8 +207,7 @@ impl Opened {
         self.membership()
     }
 
-    /// The record of a cluster that this directory has agreed to found with others, and that is
-    /// not in force here.
+    /// The bootstrap record that this directory has agreed to, if it is not in effect here.
     ///
     /// # Errors
     /// `DataDir` when it does not decode.
@@ -214,7 +216,7 @@ impl Opened {
         Ok(agreed.map(|m| Membership { index: FOUNDING.index, ..m }))
     }
 
-    /// Agrees to a record, durably, or to none.
+    /// Durably agrees to a bootstrap record. None withdraws the agreement.
     ///
     /// # Errors
     /// Those of the log.
@@ -248,11 +250,13 @@ impl Opened {
         Ok(self.record()?.filter(|m| m.index >= FOUNDING.index))
     }
 
-    /// How far a Store is that has applied this much. If it lacks no command where the log begins, it is there.
+    /// The effective applied index of a Store. If it misses no command before the start of the log,
+    /// that is the start of the log.
     fn held(&self, store_applied: Option<Index>) -> Result<Option<Index>> {
         let Some(applied) = store_applied else { return Ok(None) };
         let begin = self.recovered.compacted.index;
-        // The Store holds what the removed member applied. The first snapshot of the new member replaces it.
+        // The Store holds what the removed member applied. The first snapshot of the new member
+        // replaces it.
         if self.first.is_some() && begin == 0 {
             return Ok(Some(0));
         }
@@ -282,7 +286,7 @@ impl Opened {
         }
     }
 
-    /// The boot record, and the storage that goes on.
+    /// The boot record, and the storage for the driver.
     ///
     /// # Errors
     /// Those of [`Opened::check`].
@@ -296,7 +300,7 @@ impl Opened {
         let sessions = self.sessions()?;
         let mut r = self.recovered;
         if let Some(record) = r.snapshot {
-            // There is a snapshot of committed entries only.
+            // A snapshot holds only committed entries.
             r.hard_state.commit = r.hard_state.commit.max(record.position.index);
         }
         let boot = Boot {
@@ -334,21 +338,22 @@ fn ahead(held: Index, last: Index, in_store: bool) -> String {
         ),
         last if in_store => (
             format!("its log ends at index {last}"),
-            "they do not belong together. The directory holds no state of its own, so put back a directory and a \
-             Store of the same moment",
+            "they do not belong together. The directory holds no state of its own, so put back a \
+             directory and a Store of the same moment",
         ),
         last => (
             format!("its log ends at index {last}"),
             "they do not belong together, or an older copy of the directory was put back. Put the \
-             directory back that belongs to this Store. If the directory is the right one, because it was \
-             restored from a backup or belongs to a newer cluster, empty the Store alone",
+             directory back that belongs to this Store. If the directory is the right one, \
+             because it was restored from a backup or belongs to a newer cluster, empty the Store \
+             alone",
         ),
     };
     format!(
-        "{what}, but the Store has applied entries up to index {held} (Store::applied): {back}. If it \
-         is lost for good and other members run, empty both the directory and the Store: then this \
-         node takes the state from them. If there are no others, the Store is the last copy: keep \
-         it. Nothing was changed"
+        "{what}, but the Store has applied entries up to index {held} (Store::applied): {back}. \
+         If it is permanently lost and other members run, empty both the directory and the Store: \
+         then this node takes the state from them. If there are no others, the Store is the last \
+         copy: keep it. Nothing was changed"
     )
 }
 

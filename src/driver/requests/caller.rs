@@ -18,7 +18,7 @@ use crate::tasks::{self, Spawner};
 use crate::transport::{Transport, TransportError};
 use crate::types::ClusterId;
 
-/// Asks nodes by address; cheap to clone.
+/// Sends requests to nodes by address; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     group: Spawner,
@@ -54,7 +54,7 @@ impl Caller {
         self.transport.has_common_names()
     }
 
-    /// An address for each machine behind these, all looked up at once.
+    /// Resolves these addresses concurrently, to one address for each machine.
     pub(crate) async fn places(&self, addrs: impl IntoIterator<Item = String>) -> Vec<String> {
         let look_up = |addr: String| {
             let transport = self.transport.clone();
@@ -74,9 +74,9 @@ impl Caller {
         places
     }
 
-    /// Tells the transport who the peers are, as of the moment when it is told: before there is a
-    /// loop that does, and when a peer has said where it is. In the node's group of tasks, where the
-    /// loop does the same, the newest view is always told last.
+    /// Passes the current peers to the transport: before the event loop runs, and when a peer
+    /// reports its address. It reads the view in the same task set as the event loop, which also
+    /// does this, so the newest view is always passed last.
     pub(crate) fn set_peers(&self, shared: Arc<Shared>) {
         let transport = self.transport.clone();
         self.detach(async move {
@@ -98,7 +98,8 @@ impl Caller {
         self.send(addr, cluster, request, timeout).await
     }
 
-    /// Runs work in the node's runtime. It goes on if this future is dropped. None: the node has ended.
+    /// Runs work in the node's runtime. It continues if this future is dropped. None: the node has
+    /// ended.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -128,7 +129,8 @@ impl Caller {
         }
     }
 
-    /// Asks all of these at once who they are; the answers as they come, silence left out.
+    /// Sends `Info` to all of these concurrently. Returns the answers in order of arrival, and
+    /// omits nodes that did not answer.
     pub(crate) async fn infos(
         &self,
         addrs: &[String],
@@ -137,8 +139,7 @@ impl Caller {
         self.infos_until(addrs, timeout, |_| false).await
     }
 
-    /// As [`Caller::infos`], up to the first answer that is enough: who is silent is not waited
-    /// for then.
+    /// As [`Caller::infos`], but returns after the first answer that satisfies `enough`.
     pub(crate) async fn infos_until(
         &self,
         addrs: &[String],
@@ -157,7 +158,7 @@ impl Caller {
         while let Some((addr, answer)) = asked.next().await {
             if let Ok(Some(Answer::Info(info))) = answer {
                 let last = enough(&info);
-                // One of several IPs of a machine: it goes by its name.
+                // If this is one of several IP addresses of a machine, use the machine's name.
                 let name = addrs.iter().find(|given| **given == info.addr);
                 answers.push((name.unwrap_or(addr).clone(), info));
                 if last {

@@ -1,10 +1,11 @@
-//! Takes the backup that another member sends, piece by piece, and keeps it for the entry that will name it.
+//! Receives the backup that another member sends in chunks, and keeps it for the entry that will
+//! name it.
 //!
 //! Invariants:
-//! - One backup arrives at a time. If its sender is silent for [`SILENCE`], the partial file is removed. Another
-//!   backup takes its place after [`takeover`] already.
+//! - One backup arrives at a time. If its sender is silent for [`SILENCE`], the partial file is
+//!   removed. Another backup takes its place after [`takeover`] already.
 //! - The leader appends no entry for a backup that has not passed its [`Trial`].
-//! - A step that comes twice counts once.
+//! - Every step is idempotent.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -29,7 +30,7 @@ const SILENCE: Duration = Duration::from_secs(60);
 
 const LATE: &str = "the members have changed meanwhile: restore it again";
 
-/// See the module documentation.
+/// The backup that this member is receiving, or has received.
 #[derive(Debug, Default)]
 pub(crate) struct Staging {
     /// [`Store::restores_at_any_index`](crate::Store::restores_at_any_index) at the start.
@@ -39,7 +40,7 @@ pub(crate) struct Staging {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The backup that arrives, its file, and when the last piece came.
+    /// The backup being received, its file, and the time of its last chunk.
     partial: Option<(BackupId, SnapshotWriter, Instant)>,
     /// The last backup that is durable here.
     finished: Option<Finished>,
@@ -49,7 +50,8 @@ struct State {
 struct Finished {
     backup: BackupId,
     trial: Trial,
-    /// The least term of its entry. For a backup of another cluster, it lies above the terms of that one.
+    /// The minimum term of its entry. For a backup of another cluster, it lies above the terms of
+    /// that one.
     term: Term,
 }
 
@@ -76,11 +78,11 @@ pub(crate) async fn respond(shared: &Arc<Shared>, request: pb::Restore) -> pb::R
     })
 }
 
-/// Takes one step. Returns the index of the entry if that was asked for, otherwise 0.
+/// Executes one step. Returns the index of the entry for `Step::Commit`, otherwise 0.
 ///
 /// # Errors
-/// `Membership` says why this node does not take the backup, and `Invalid` why its Store cannot read it.
-/// `Overloaded`: repeat the step later. Any other is the leader's answer.
+/// `Membership` or `DiskFull` if this node refuses the backup; `Invalid` if its Store cannot read
+/// it. `Overloaded`: repeat the step later. Any other is the leader's answer.
 async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<Index> {
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
@@ -91,11 +93,12 @@ async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<Index> {
     if let Step::Commit(number) = step {
         return commit(shared, BackupId { membership, number }).await;
     }
-    // Some durable Stores say that they are in memory while they are empty.
+    // Some durable Stores report that they are in memory while they are empty.
     let has_turned = matches!(shared.keeper, Keeper::Library(_)) && shared.keeper.check().is_err();
     if !shared.staging.store_takes_it || has_turned {
         return refuse(
-            "its Store would take its applied index from the backup: see Store::restores_at_any_index",
+            "its Store would take its applied index from the backup: see \
+             Store::restores_at_any_index",
         );
     }
     let Some(dir) = shared.snapshots.get().cloned() else {
@@ -143,7 +146,8 @@ async fn commit(shared: &Arc<Shared>, backup: BackupId) -> Result<Index> {
         let held = shared.clone();
         let finished = blocking(move || Ok(lock(&held.staging.state).finished.clone())).await?;
         let Some(Finished { trial, term, .. }) = finished.filter(|f| f.backup == backup) else {
-            let reason = "the leader has not got this backup since its start: restore it again";
+            let reason =
+                "the leader has not received this backup since it started: restore it again";
             return Err(Error::Membership(reason.to_owned()));
         };
         trial.passed(timeout / 2).await?;
@@ -193,7 +197,8 @@ impl State {
             }
             (Step::Finish(_), Some(writer)) => {
                 let meta = dir.keep_backup(backup, writer)?;
-                // After the rename: the removal that a change orders may have come before it.
+                // Check after the rename: a membership change may have deleted the backup files
+                // just before it.
                 if is_late() {
                     dir.drop_backup(backup)?;
                     return Err(LATE.into());

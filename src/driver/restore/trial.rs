@@ -1,7 +1,8 @@
-//! Tries a received backup with `Store::check_snapshot`, before an entry makes the Store restore it.
+//! Checks a received backup with `Store::check_snapshot`, before an entry makes the Store restore
+//! it.
 //!
-//! Every member does this itself, because members may run different versions of the program. It never touches the
-//! running Store.
+//! Every member does this itself, because members may run different versions of the program. It
+//! never touches the running Store.
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ pub(super) struct Trial(watch::Receiver<Option<Result<(), String>>>);
 
 impl Trial {
     /// # Errors
-    /// The operating system gives no thread.
+    /// If no thread can be started.
     pub(super) fn begin(
         check: fn(&mut Snapshot) -> Result<()>,
         dir: SnapshotDir,
@@ -41,7 +42,8 @@ impl Trial {
     /// Waits for the result.
     ///
     /// # Errors
-    /// `Invalid` if the Store cannot read the backup; `Overloaded` if the check is still running after `patience`.
+    /// `Invalid` if the Store cannot read the backup; `Overloaded` if the check is still running
+    /// after `patience`.
     pub(super) async fn passed(mut self, patience: Duration) -> Result<()> {
         let Ok(ended) = timeout(patience, self.0.wait_for(Option::is_some)).await else {
             return Err(Error::Overloaded { what: "the check of a backup", bound: 1 });

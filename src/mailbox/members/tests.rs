@@ -19,7 +19,7 @@ const LONG: Duration = Duration::from_secs(3600);
 /// One answer.
 type Says = fn() -> Result<Progress>;
 
-/// A leader that gives these answers, one after the other; for ever the last.
+/// A leader that gives these answers, one after the other; forever the last.
 async fn answer(shared: Arc<Shared>, mut answers: VecDeque<Says>) {
     let mut taken = Input::default();
     let mut added = false;
@@ -86,7 +86,7 @@ fn done() -> Result<Progress> {
 enum Call {
     Add,
     Replace,
-    /// Of the learner: in force already.
+    /// Of the learner: in effect already.
     Demote,
     Promote,
 }
@@ -157,7 +157,7 @@ async fn a_refusal_is_definite_while_nothing_was_done() {
 #[tokio::test(start_paused = true)]
 async fn it_ends_when_it_is_done() {
     outcome(Call::Add, &[no_leader, expected, lost, done]).await.expect("done in the end");
-    // Nothing is asked for again: it is in force, or not known to be.
+    // Nothing is asked for again: it is in effect, or not known to be.
     outcome(Call::Demote, &[lost, refused]).await.expect("in force");
 }
 

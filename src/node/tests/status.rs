@@ -82,7 +82,7 @@ fn a_leader_tells_how_much_of_a_snapshot_has_left() {
     assert_eq!(third(&mut c).snapshot_percent, Some(40));
     let health = c.node(1).status().health();
     assert_eq!((health.level, health.spare), (Level::AtRisk, Some(0)));
-    assert!(health.to_string().contains("receives a snapshot, 40 % are sent"), "{health}");
+    assert!(health.to_string().contains("receives a snapshot, 40 % sent"), "{health}");
     c.deliver(packet);
     c.stabilize();
     c.tick_all(3);

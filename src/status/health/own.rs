@@ -1,5 +1,5 @@
-//! What is wrong with the node that tells: its Store, its disk, its snapshots, its directory. It comes on
-//! top of what the node knows of its cluster.
+//! Problems of the reporting node itself: its Store, disk, snapshots and directory. They are added
+//! to the problems of the cluster.
 
 use super::{Health, Level, Problem, time};
 use crate::status::remedy::Action;
@@ -18,7 +18,7 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
     certificate(s, health);
 }
 
-/// The node is no better than this, for that reason. The worst reason is the summary.
+/// Lowers the health to at most this level. The worst problem becomes the summary.
 fn worsen(health: &mut Health, level: Level, summary: &str) {
     if health.level < level {
         health.level = level;
@@ -38,31 +38,33 @@ fn store(s: &Status, health: &mut Health) {
             Level::Unavailable,
             "this node cannot answer yet: its Store restores a snapshot",
             format!("the Store restores the snapshot at index {}, for {since}", s.snapshot),
-            "wait until it is done, and restart no other node before",
+            "wait until it is done, and do not restart another node until then",
         ),
         StoreState::Replaying => (
             Level::Unavailable,
             "this node cannot answer yet: its Store applies the log since the last snapshot",
             format!("the Store has applied {applied} of {commit} entries, in {since}"),
-            "wait until it is done, and restart no other node before",
+            "wait until it is done, and do not restart another node until then",
         ),
         StoreState::Behind => (
             Level::Degraded,
             "the Store of this node does not keep up",
             format!("the Store has applied {applied} of {commit} entries, and is late for {since}"),
-            "after a start wait until it has caught up; else make Store::apply faster, or write less",
+            "after a start wait until it has caught up; else make Store::apply faster, or write \
+             less",
         ),
         StoreState::Hanging => (
             Level::Unavailable,
             match s.role {
-                Role::Leader => "this node leads and answers nobody: its Store hangs",
+                Role::Leader => "this node is the leader and cannot answer: its Store hangs",
                 _ => "this node cannot answer: its Store hangs",
             },
             format!(
-                "the Store has finished nothing for {since}, and has applied {applied} of {commit} entries"
+                "the Store has finished nothing for {since}, and has applied {applied} of \
+                 {commit} entries"
             ),
-            "see what Store::apply waits for, a lock, a lost mount or a slow call; if it does not end, \
-             restart the process",
+            "find out what Store::apply waits for, such as a lock, a lost mount or a slow call; \
+             if it stays blocked, restart the process",
         ),
     };
     health.problems.insert(0, problem(s, what, remedy));
@@ -71,8 +73,10 @@ fn store(s: &Status, health: &mut Health) {
 
 fn incoming(s: &Status, health: &mut Health) {
     let Some(percent) = s.receives_percent else { return };
-    let what = format!("a snapshot is on its way to this node, {percent} % are here");
-    health.problems.insert(0, problem(s, what, "wait until it has come and is restored"));
+    let what = format!("a snapshot is on its way to this node, {percent} % received");
+    health
+        .problems
+        .insert(0, problem(s, what, "wait until the snapshot has been received and restored"));
     let summary = "this node cannot answer yet: it is behind the log and receives a snapshot";
     worsen(health, Level::Unavailable, summary);
 }
@@ -81,10 +85,10 @@ fn elsewhere(s: &Status, health: &mut Health) {
     if s.elsewhere.is_empty() {
         return;
     }
-    let remedy = "if this node is in the wrong cluster, back it up and start it on the right directory, or on an \
-        empty one; otherwise correct the addresses";
+    let remedy = "if this node is in the wrong cluster, back it up and start it on the right \
+        directory, or on an empty one; otherwise correct the addresses";
     health.problems.insert(0, problem(s, s.elsewhere.clone(), remedy));
-    worsen(health, Level::Degraded, "this node has to do with two clusters");
+    worsen(health, Level::Degraded, "this node has found a second cluster");
 }
 
 fn disk(s: &Status, to: Audience, health: &mut Health) {
@@ -95,8 +99,8 @@ fn disk(s: &Status, to: Audience, health: &mut Health) {
                 format!("the log of this node can write {free} KiB more, less than its reserve")
             }
             false => format!(
-                "the log of this node can write {free} KiB more: a command of {lacks} KiB did not fit in \
-                 beside its reserve"
+                "the log of this node can write {free} KiB more: a command of {lacks} KiB would \
+                 have used its reserve"
             ),
         };
         let remedy = format!(
@@ -109,19 +113,24 @@ fn disk(s: &Status, to: Audience, health: &mut Health) {
         let none = leads && s.disk_short;
         health.level = health.level.max(if none { Level::Unavailable } else { Level::AtRisk });
         health.summary = match (leads, s.disk_short) {
-            (true, true) => "this node leads and takes no proposals: its disk is nearly full",
-            (true, false) => "this node leads and refuses large proposals: its disk is nearly full",
+            (true, true) => {
+                "this node is the leader and refuses proposals: its disk is nearly full"
+            }
+            (true, false) => {
+                "this node is the leader and refuses large proposals: its disk is nearly full"
+            }
             (false, _) => "the disk of this node is nearly full",
         }
         .to_owned();
     }
     if s.disk_stalled {
         let what = "the disk has not finished a write for longer than a heartbeat".to_owned();
-        let remedy = "look at the disk of this machine, a leader is replaced meanwhile";
+        let remedy = "check the disk of this machine; if this node is the leader, another one \
+            takes over meanwhile";
         health.problems.insert(0, problem(s, what, remedy));
         health.level = health.level.max(Level::AtRisk);
         if health.problems.len() == 1 {
-            health.summary = "this node is held up".to_owned();
+            health.summary = "this node is blocked by its disk".to_owned();
         }
     }
 }
@@ -136,7 +145,7 @@ fn certificate(s: &Status, health: &mut Health) {
     worsen(health, Level::Degraded, "the certificate of this node has to be renewed");
 }
 
-/// A hint, and no reason to worry: a change to TLS has come to its last step.
+/// Only a hint: a migration to TLS has reached its last step.
 fn plain(s: &Status, health: &mut Health) {
     if s.plain_unneeded {
         let what = "every member speaks TLS, and this node still accepts connections without it";
@@ -151,7 +160,8 @@ fn snapshots(s: &Status, health: &mut Health) {
         return;
     }
     let what = format!("no snapshot could be taken: {}", s.snapshot_failure);
-    let remedy = "the log grows until one is: see to the cause, it is tried again by itself";
+    let remedy =
+        "the log grows until a snapshot succeeds: fix the cause; the node retries automatically";
     health.problems.push(problem(s, what, remedy));
     worsen(health, Level::Degraded, "this node cannot take a snapshot");
 }

@@ -64,7 +64,9 @@ fn a_whole_cluster_tells_how_many_may_fail() {
         let (level, told, words) = judged(&leads((1..=voters).map(member).collect()));
         assert_eq!((level, told), (Level::Healthy, Some(0)));
         assert!(
-            words.contains("may fail: 0, with three of them 1 (Mailbox::add_voter)"),
+            words.contains(
+                "may fail: 0; three voters would tolerate one failure (Mailbox::add_voter)"
+            ),
             "{words}"
         );
     }
@@ -76,9 +78,9 @@ fn a_silent_voter_is_named_with_what_to_do() {
     assert_eq!((level, spare), (Level::AtRisk, Some(0)));
     assert_eq!(
         words,
-        "at risk: voters that may fail besides: 0; not heard from node 3 at n3:1 for 12 s (start it \
-         if it does not run, with an empty data directory only if its disk is lost; if the machine \
-         does not come back, Mailbox::replace(3, another) or Mailbox::remove(3))"
+        "at risk: further voters that may fail: 0; not heard from node 3 at n3:1 for 12 s (start \
+         it if it does not run, with an empty data directory only if its disk is lost; if the \
+         machine does not come back, Mailbox::replace(3, another) or Mailbox::remove(3))"
     );
     let unreachable = "its certificate has expired".to_owned();
     let (.., words) =
@@ -90,7 +92,7 @@ fn a_silent_voter_is_named_with_what_to_do() {
     assert!(words.contains("node 5 at n5:1 for 3 min"), "{words}");
     let never = MemberStatus { last_contact_ms: None, ..silent(3, 0) };
     let (.., words) = judged(&leads(vec![member(1), member(2), never]));
-    assert!(words.contains("n3:1 since this node leads, for 8.0 s"), "{words}");
+    assert!(words.contains("n3:1 since this node became leader, for 8.0 s"), "{words}");
 }
 
 #[test]
@@ -98,10 +100,7 @@ fn a_lost_majority_is_not_offered_a_removal() {
     let (level, spare, words) =
         judged(&leads(vec![member(1), silent(2, 1500), silent(3, 7_300_000)]));
     assert_eq!((level, spare), (Level::Unavailable, Some(0)));
-    assert!(
-        words.contains("a majority of the voters is missing: 1 more must be reached"),
-        "{words}"
-    );
+    assert!(words.contains("no quorum of the voters is reachable: 1 more needed"), "{words}");
     assert!(words.contains("for 1.5 s") && words.contains("for 2 h"), "{words}");
     assert!(words.contains("offline::recover") && !words.contains("Mailbox::"), "{words}");
 }
@@ -123,10 +122,13 @@ fn a_joint_configuration_is_as_strong_as_its_weaker_half() {
     };
     let (level, spare, words) = judged(&leads(members(member(2), member(3))));
     assert_eq!((level, spare), (Level::Healthy, Some(1)));
-    assert!(words.contains("the old and the new voters each need a majority"), "{words}");
+    assert!(words.contains("the old and the new voters each need a quorum"), "{words}");
     let (level, spare, words) = judged(&leads(members(member(2), silent(3, 20_000))));
     assert_eq!((level, spare), (Level::AtRisk, Some(0)));
-    assert!(words.contains("it goes with the change") && !words.contains("Mailbox"), "{words}");
+    assert!(
+        words.contains("change in progress removes it") && !words.contains("Mailbox"),
+        "{words}"
+    );
     let (level, ..) = judged(&leads(members(silent(2, 20_000), silent(3, 20_000))));
     assert_eq!(level, Level::Unavailable, "three of five are there, but one of three old ones");
 }
@@ -158,9 +160,9 @@ fn a_voter_that_waits_for_a_snapshot_does_not_count() {
     };
     let (level, spare, words) = judged(&leads(vec![member(1), member(2), waits(Some(40))]));
     assert_eq!((level, spare), (Level::AtRisk, Some(0)));
-    assert!(words.contains("receives a snapshot, 40 % are sent"), "{words}");
+    assert!(words.contains("receives a snapshot, 40 % sent"), "{words}");
     let (.., words) = judged(&leads(vec![member(1), member(2), waits(None)]));
-    assert!(words.contains("receives a snapshot (it counts again"), "{words}");
+    assert!(words.contains("receives a snapshot (it counts towards the quorum"), "{words}");
 }
 
 #[test]
@@ -175,7 +177,7 @@ fn who_does_not_lead_says_what_it_knows() {
     let (level, spare, words) = judged(&follows);
     assert_eq!((level, spare), (Level::Healthy, None));
     let expected =
-        "healthy: follows node 2 at n2:1, which knows who else is reachable: ask its status";
+        "healthy: follows node 2 at n2:1, which knows which members are reachable: see its status";
     assert_eq!(words, expected);
     let deaf = Status { members: vec![member(1), silent(2, 5_000), unknown(3)], ..follows };
     let (level, _, words) = judged(&deaf);
@@ -188,8 +190,11 @@ fn a_voter_that_acknowledges_nothing_does_not_count() {
     let hangs = MemberStatus { acknowledges: Some(false), lag: Some(7), ..member(3) };
     let (level, spare, words) = judged(&leads(vec![member(1), member(2), hangs]));
     assert_eq!((level, spare), (Level::AtRisk, Some(0)));
-    assert!(words.contains("is heard, but does not acknowledge new entries, and is 7"), "{words}");
-    assert!(words.contains("look at its disk and its Store"), "{words}");
+    assert!(
+        words.contains("is reachable, but does not acknowledge new entries, and is 7"),
+        "{words}"
+    );
+    assert!(words.contains("check its disk and its Store"), "{words}");
 }
 
 #[test]
@@ -197,7 +202,10 @@ fn a_new_leader_does_not_say_that_all_is_well() {
     let unheard = |id| MemberStatus { acknowledges: None, ..member(id) };
     let (level, spare, words) = judged(&leads(vec![member(1), member(2), unheard(3)]));
     assert_eq!((level, spare), (Level::AtRisk, Some(0)));
-    assert!(words.contains("node 3 at n3:1 has not answered yet since this node leads"), "{words}");
+    assert!(
+        words.contains("node 3 at n3:1 has not answered yet since this node became leader"),
+        "{words}"
+    );
     let (level, ..) = judged(&leads(vec![member(1), unheard(2), unheard(3)]));
     assert_eq!(level, Level::AtRisk, "it may still be that nobody is lost");
 }
@@ -208,7 +216,7 @@ fn without_a_leader_it_says_who_is_missing() {
         judged(&knows_none(vec![member(1), silent(2, 9_000), silent(3, 60_000)]));
     assert_eq!(level, Level::Unavailable);
     assert!(words.starts_with("unavailable: no leader is known for 8.0 s;"), "{words}");
-    assert!(words.contains("too few voters answer this node, 1 more must"), "{words}");
+    assert!(words.contains("too few voters answer this node, 1 more needed"), "{words}");
     assert!(words.contains("a leader that this node cannot hear"), "it cannot tell: {words}");
     assert!(words.contains("not heard from node 2 at n2:1 for 9.0 s"), "{words}");
     assert!(words.contains("not heard from node 3 at n3:1 for 60 s"), "{words}");
@@ -250,7 +258,8 @@ fn another_cluster_at_a_given_address_is_said() {
     let health = Status { elsewhere, ..leads((1..=3).map(member).collect()) }.health();
     assert_eq!((health.level, health.spare), (Level::Degraded, Some(1)));
     let words = health.to_string();
-    let said = "degraded: this node has to do with two clusters; n9:1 belongs to cluster 7 (if this node is in the wrong cluster";
+    let said = "degraded: this node has found a second cluster; n9:1 belongs to cluster 7 (if \
+        this node is in the wrong cluster";
     assert!(words.starts_with(said), "{words}");
     let elsewhere = "n9:1 belongs to cluster 7".to_owned();
     let stopped = Status { elsewhere, role: Role::Stopped, ..Status::default() }.health();
@@ -278,12 +287,15 @@ fn before_and_after_its_membership_it_says_so() {
 fn whoever_is_turned_away_says_so_and_why() {
     let refusing =
         |m: MemberStatus| MemberStatus { refusal: "n2:9 says: an older copy".to_owned(), ..m };
-    let said = "this node is turned away where it looks for node 2: n2:9 says: an older copy";
+    let said = "this node is rejected at the address of node 2: n2:9 says: an older copy";
     let follows = |members| Status { role: Role::Follower, leader_id: 2, ..leads(members) };
 
     let (level, _, words) = judged(&follows(vec![member(1), refusing(member(2)), member(3)]));
     assert_eq!(level, Level::Unavailable);
-    assert_eq!(words, format!("unavailable: hears node 2, which leads and turns it away; {said}"));
+    assert_eq!(
+        words,
+        format!("unavailable: the leader, node 2, rejects connections from this node; {said}")
+    );
 
     let status =
         Status { leader_id: 3, ..follows(vec![member(1), refusing(member(2)), member(3)]) };
@@ -314,7 +326,7 @@ fn a_lost_directory_that_turns_this_node_away_is_no_news() {
         of(follows(vec![member(1), lost(2), again(2), member(3)])),
         of(knows_none(vec![lost(1), member(1), member(2), member(3)])),
     ] {
-        assert!(!words.contains("turned away"), "{words}");
+        assert!(!words.contains("is rejected"), "{words}");
     }
 }
 
@@ -356,7 +368,7 @@ fn a_node_whose_store_cannot_answer_says_so_whatever_its_role() {
     for (store, level, words) in [
         (StoreState::Current, Level::Healthy, "follows node 2"),
         (StoreState::Restoring, Level::Unavailable, "restores the snapshot at index 0, for 12 s"),
-        (StoreState::Replaying, Level::Unavailable, "restart no other node before"),
+        (StoreState::Replaying, Level::Unavailable, "do not restart another node until then"),
         (StoreState::Behind, Level::Degraded, "does not keep up"),
         (StoreState::Hanging, Level::Unavailable, "finished nothing for 12 s"),
     ] {
@@ -365,11 +377,13 @@ fn a_node_whose_store_cannot_answer_says_so_whatever_its_role() {
         assert!(said.contains(words), "{said}");
     }
     let leader = Status { store: StoreState::Hanging, ..leads((1..=3).map(member).collect()) };
-    assert!(judged(&leader).2.starts_with("unavailable: this node leads and answers nobody"));
+    assert!(
+        judged(&leader).2.starts_with("unavailable: this node is the leader and cannot answer")
+    );
     let comes = Status { receives_percent: Some(40), ..follows(StoreState::Current) };
     let (level, _, said) = judged(&comes);
     assert_eq!(level, Level::Unavailable);
-    assert!(said.contains("40 % are here"), "{said}");
+    assert!(said.contains("40 % received"), "{said}");
 }
 
 /// The leader knows more than its followers.

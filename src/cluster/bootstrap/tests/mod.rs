@@ -66,12 +66,12 @@ fn member(cluster: u128, membership: Option<Membership>) -> Answer {
 #[test]
 fn nobody_founds_while_a_founding_member_is_missing_and_all_say_for_whom() {
     let text = waits(decide(&node(1), &answers([node(2)]), FRESH));
-    assert!(text.contains("2 of 3 founding members are here"), "{text}");
+    assert!(text.contains("2 of 3 initial members are running"), "{text}");
     assert!(text.contains("n3:1 (no answer)"), "{text}");
     let mut idle = answers([node(2)]);
     idle.insert(addr(3), Answer::Other);
     let text = waits(decide(&node(1), &idle, FRESH));
-    assert!(text.contains("n3:1 (answers, but does not found"), "{text}");
+    assert!(text.contains("n3:1 (answers, but takes no part"), "{text}");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn a_cluster_that_exists_is_entered() {
     let step = decide(&node(2), &seen, FRESH);
     assert!(matches!(&step, Step::Join(at) if *at == addr(3)), "{step:?}");
     seen.insert(addr(3), member(5, Some(initial.clone())));
-    // A wiped founding member is another than the record names.
+    // A wiped initial member is another than the record names.
     let wiped = BootstrapPeer { incarnation: Incarnation::from_u128(22), ..node(2) };
     let step = decide(&wiped, &seen, FRESH);
     assert!(matches!(&step, Step::Join(at) if *at == addr(3)), "{step:?}");
@@ -132,7 +132,7 @@ fn what_was_agreed_to_is_settled_before_another_cluster_is_joined() {
     let me = BootstrapPeer { agreed: Some(agreed.clone()), ..node(2) };
     let mut seen = Answers::from_iter([(addr(3), member(6, None))]);
     let text = waits(decide(&me, &seen, FRESH));
-    assert!(text.contains("waiting for that node to say whether it did"), "{text}");
+    assert!(text.contains("waiting for that node to report whether that happened"), "{text}");
     seen.insert(addr(1), Answer::Empty(BootstrapPeer { agreed: Some(agreed), ..node(1) }));
     waits(decide(&me, &seen, FRESH));
     seen.insert(addr(1), Answer::Empty(node(1)));
@@ -144,12 +144,15 @@ fn what_was_agreed_to_is_settled_before_another_cluster_is_joined() {
 fn other_lists_are_refused_with_both_of_them() {
     let other = with(2, &all(4), None);
     let error = refused(decide(&node(1), &answers([other, node(3)]), FRESH));
-    assert!(error.contains("node 1 at n1:1 founds with [n1:1, n2:1, n3:1]"), "{error}");
-    assert!(error.contains("node 2 at n2:1 founds with [n1:1, n2:1, n3:1, n4:1]"), "{error}");
+    assert!(error.contains("node 1 at n1:1 has the initial members [n1:1, n2:1, n3:1]"), "{error}");
+    assert!(
+        error.contains("node 2 at n2:1 has the initial members [n1:1, n2:1, n3:1, n4:1]"),
+        "{error}"
+    );
     assert!(error.contains("Start every node with the same list"), "{error}");
     let other = with(2, &all(3), Some(3));
     let error = refused(decide(&node(1), &answers([other]), FRESH));
-    assert!(error.contains("expects 3 founding members"), "{error}");
+    assert!(error.contains("has bootstrap_expect = 3"), "{error}");
     // Whoever stands in nobody's list hinders nobody.
     let mut seen = answers([node(2)]);
     seen.insert(addr(9), Answer::Empty(with(9, &all(2), None)));
@@ -209,10 +212,10 @@ fn only_a_record_of_the_own_founding_is_agreed_to() {
     let good = of(5, &[&first, &second, &third]);
     may_agree(&second, &first, &good).unwrap();
     let spoilt: [(&str, BootstrapPeer, Membership); 6] = [
-        ("not its sender's", node(3), good.clone()),
+        ("not the proposer", node(3), good.clone()),
         ("malformed", node(1), Membership { next_raft_id: 9, ..good.clone() }),
         ("malformed", node(1), Membership { index: 2, ..good.clone() }),
-        ("other founding members", node(1), of(5, &[&first, &second])),
+        ("other initial members", node(1), of(5, &[&first, &second])),
         ("names another data directory", node(1), of(5, &[&first, &third])),
         ("Start every node with the same", with(1, &all(2), None), good.clone()),
     ];
@@ -220,14 +223,14 @@ fn only_a_record_of_the_own_founding_is_agreed_to() {
         let error = may_agree(&second, &from, &proposed).unwrap_err();
         assert!(error.contains(reason), "{reason}: {error}");
     }
-    // Of the same founding members a newer record takes the older one's place, of others not.
+    // Of the same initial members a newer record takes the older one's place, of others not.
     let second = BootstrapPeer { agreed: Some(of(4, &[&first, &second, &third])), ..second };
     may_agree(&second, &first, &good).unwrap();
     let seeds = |n| with(n, &all(4), Some(3));
     let (one, two, four) = (seeds(1), seeds(2), seeds(4));
     let two = BootstrapPeer { agreed: Some(of(4, &[&two, &seeds(3), &four])), ..two };
     let error = may_agree(&two, &one, &of(5, &[&one, &two, &four])).unwrap_err();
-    assert!(error.contains("has agreed to found a cluster with [n2:1, n3:1, n4:1]"), "{error}");
+    assert!(error.contains("has agreed to bootstrap a cluster with [n2:1, n3:1, n4:1]"), "{error}");
 }
 
 #[test]

@@ -105,7 +105,8 @@ impl fmt::Debug for World {
 }
 
 impl World {
-    /// Nodes 1 to `count` with these seeds, or all of them listed. With no seeds, one name leads to all.
+    /// Nodes 1 to `count` with these seeds, or all of them listed. With no seeds, one name leads to
+    /// all.
     pub(super) fn new(count: u64, expect: Option<(usize, u64)>, broken: Broken) -> Self {
         let list: Vec<String> = match expect.map_or(count, |e| e.1) {
             0 => vec!["all:1".to_owned()],
@@ -293,7 +294,7 @@ impl World {
         match &self.nodes[i].disk {
             Disk::Empty(_) => self.me(i).map_or(Answer::Other, Answer::Empty),
             Disk::Founder(r) => {
-                // Once a majority has it in force, the membership may have moved on.
+                // Once a majority has it in effect, the membership may have moved on.
                 let index = if self.leads(r) && i.is_multiple_of(2) { 7 } else { r.index };
                 let membership = Some(Membership { index, ..r.clone() });
                 Answer::Member { node_id, cluster: r.cluster_id, membership }
@@ -304,7 +305,7 @@ impl World {
         }
     }
 
-    /// Whether a majority of the founding members has a record in force.
+    /// Whether a majority of the initial members has a record in effect.
     fn leads(&self, r: &Membership) -> bool {
         let named = |n: &Node| r.members.iter().any(|m| m.incarnation == n.incarnation);
         let in_force = |n: &&Node| match &n.disk {

@@ -13,7 +13,7 @@ use crate::rng::Rng;
 #[derive(Clone, Copy)]
 struct Kind {
     nodes: u64,
-    /// Founding members and seeds; None: all are listed.
+    /// Initial members and seeds; None: all are listed.
     expect: Option<(usize, u64)>,
     crashes: usize,
     wipes: usize,
@@ -23,9 +23,10 @@ struct Kind {
 const THREE: Kind = Kind { nodes: 3, expect: None, crashes: 6, wipes: 3, steps: 220 };
 const FIVE: Kind = Kind { nodes: 5, expect: None, crashes: 6, wipes: 4, steps: 700 };
 /// Five nodes of which any three found, with four seeds. One disk in three may be lost: a second
-/// cluster takes the loss of a majority of the founding members' disks.
+/// cluster takes the loss of a majority of the initial members' disks.
 const SEEDS: Kind = Kind { nodes: 5, expect: Some((3, 4)), crashes: 6, wipes: 1, steps: 500 };
-/// Four nodes behind one name, of which two found: enough for two groups that never hear of each other.
+/// Four nodes behind one name, of which two found: enough for two groups that never hear of each
+/// other.
 const COMMON: Kind = Kind { nodes: 4, expect: Some((2, 0)), crashes: 6, wipes: 1, steps: 300 };
 
 /// One order of events, drawn by a seed. Whether a cluster was founded before everything healed.

@@ -45,7 +45,8 @@ impl Rig {
         Self(Arc::new(shared), vfs)
     }
 
-    /// Gives the steps to `serve` until it refuses one, and returns its error as text. Returns "" if it takes all.
+    /// Gives the steps to `serve` until it refuses one, and returns its error as text. Returns ""
+    /// if it takes all.
     async fn take(&self, number: u64, steps: impl IntoIterator<Item = Step>) -> String {
         for step in steps {
             let request = pb::Restore { membership: 5, number, to: 1, step: Some(step) };
@@ -81,7 +82,7 @@ async fn a_backup_that_is_not_whole_leaves_no_file_and_gets_no_entry() {
         let rig = Rig::new();
         let refusal = rig.take(7, [begin(), step, Step::Finish(true)]).await;
         assert!(refusal.contains(why) && rig.files().is_empty(), "{refusal}");
-        assert!(rig.take(7, [Step::Commit(7)]).await.contains("has not got this backup"));
+        assert!(rig.take(7, [Step::Commit(7)]).await.contains("has not received this backup"));
     }
 }
 
