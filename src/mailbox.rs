@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::LONGEST_TIMEOUT;
-use crate::driver::applier::reentry::{self, Access};
+use crate::driver::applier::reentry;
 use crate::driver::metrics::spans;
 use crate::driver::reachability::outcomes::Path;
 use crate::driver::reachability::patience;
@@ -74,9 +74,10 @@ impl From<Applied> for Answer {
 /// # Calls from the Store
 /// If the Store of this node makes a call that would wait for that Store, the call fails at once
 /// with [`Error::Reentrant`], on a leader and on a follower alike. These are proposals, reads
-/// (including [`Mailbox::members`]), snapshots, backups and restores. `Store::query` may make
-/// reads. Tasks that the Store spawns may make any call, but if the Store waits for such a task,
-/// the call times out.
+/// (including [`Mailbox::members`]), snapshots, backups and restores, also from `Store::query`.
+/// Tasks that the Store spawns may make any call, but if the Store waits for such a task, the call
+/// times out. The Store must not await an item of [`Mailbox::changes`]: that stream cannot return
+/// the error, and would wait forever.
 #[derive(Clone, Debug)]
 pub struct Mailbox {
     pub(crate) shared: Arc<Shared>,
@@ -159,7 +160,7 @@ impl Mailbox {
     /// Waits until every member knows these versions of the protocol and of the user's program.
     /// Returns what is left of the deadline.
     pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
-        self.check_caller(Access::Exclusive)?;
+        self.check_caller()?;
         let knows = |s: &Status| s.protocol >= protocol && s.program_version >= program;
         if knows(&self.shared.status.borrow()) {
             return Ok(self.timeout);
@@ -346,8 +347,8 @@ impl Mailbox {
     }
 
     /// Fails if the caller is this node's Store, and the call would wait for it.
-    pub(crate) fn check_caller(&self, access: Access) -> Result<()> {
-        reentry::check(&self.shared.inbox, access)
+    pub(crate) fn check_caller(&self) -> Result<()> {
+        if reentry::is_store(&self.shared.inbox) { Err(Error::Reentrant) } else { Ok(()) }
     }
 
     fn submit(&self, data: Bytes) -> Result<Waiter<Applied>> {
@@ -377,7 +378,7 @@ impl Mailbox {
     }
 
     fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
-        self.check_caller(Access::Exclusive)?;
+        self.check_caller()?;
         let (size, limit) = (data.len() as u64, self.shared.config.max_entry_size);
         if size > limit {
             return Err(Error::TooLarge { size, limit });
@@ -399,7 +400,7 @@ impl Mailbox {
         query: Option<Vec<u8>>,
         freshness: Freshness,
     ) -> Result<Applied> {
-        self.check_caller(Access::Shared)?;
+        self.check_caller()?;
         let size = query.as_ref().map_or(0, Vec::len) as u64;
         let needs_leader = freshness == Freshness::Linearizable;
         let read = self.shared.post(size, |reply| Event::Read(Read { query, freshness, reply }));

@@ -16,7 +16,7 @@ use std::io::Read as _;
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, TryLockError};
 
 use async_trait::async_trait;
 use serde::Serialize;
@@ -387,8 +387,13 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// # Errors
     /// `ShuttingDown` if [`StateMachine::apply`] has panicked: the state may be inconsistent, and
     /// the node is stopping.
+    /// `Reentrant` if [`StateMachine::apply`] of the same node calls it.
     #[doc(alias = "stale_read")]
     pub fn peek<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<R> {
+        // Only the Store takes the write lock, so if the Store cannot read, it holds that lock.
+        if matches!(self.state.try_read(), Err(TryLockError::WouldBlock)) {
+            self.mailbox.check_caller()?;
+        }
         Ok(inspect(&self.state.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 
 use crate::config::LONGEST_TIMEOUT;
-use crate::driver::applier::reentry::Access;
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
@@ -75,7 +74,7 @@ impl Mailbox {
     }
 
     async fn take_snapshot(&self) -> Result<SnapshotMeta> {
-        self.check_caller(Access::Exclusive)?;
+        self.check_caller()?;
         self.ask(|reply| Event::Snapshot { reply }).await
     }
 

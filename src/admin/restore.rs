@@ -8,7 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::config::LONGEST_TIMEOUT;
-use crate::driver::applier::reentry::Access;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::node::envelope::V2;
@@ -79,7 +78,7 @@ impl Mailbox {
     }
 
     async fn restore_file(&self, path: &Path, foreign: bool) -> Result<Index> {
-        self.check_caller(Access::Exclusive)?;
+        self.check_caller()?;
         let path = path.to_owned();
         self.replace_state(Source::open(move || BackupReader::open(&path)).await?, foreign).await
     }
@@ -89,7 +88,7 @@ impl Mailbox {
         backup: impl Read + Send + 'static,
         foreign: bool,
     ) -> Result<Index> {
-        self.check_caller(Access::Exclusive)?;
+        self.check_caller()?;
         let source = Source::open(move || BackupReader::new(backup, Path::new(STREAM))).await?;
         self.replace_state(source, foreign).await
     }

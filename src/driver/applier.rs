@@ -59,7 +59,6 @@ use crate::types::Index;
 use capture::Desk;
 use notes::{Note, Notes};
 use queue::StoreQueue;
-use reentry::Access;
 use slow_calls::Patience;
 
 /// Proposals and queries after which the task lets others of its runtime run.
@@ -165,7 +164,7 @@ impl Applier {
             parts,
         };
         let task = supervise(task, ending);
-        let task = reentry::scope(applier.inbox.clone(), Access::Exclusive, task).boxed();
+        let task = reentry::scope(applier.inbox.clone(), task).boxed();
         let handle = match blocks {
             true => thread::spawn(runtime, task, &fatal, holds),
             false => runtime.spawn(task),
@@ -374,7 +373,7 @@ impl<S: Store> Task<S> {
         };
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
-        let mut call = Box::pin(reentry::scope(self.parts.inbox.clone(), Access::Shared, call));
+        let mut call = Box::pin(reentry::scope(self.parts.inbox.clone(), call));
         // Whoever polls it next registers its own waker, so this one need not wake anybody.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {

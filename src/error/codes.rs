@@ -68,8 +68,8 @@ mod tests {
     #[test]
     fn any_error_becomes_a_rejection_with_its_text() {
         let boxed: Box<dyn std::error::Error> = "no such key".into();
-        let rejected = Err::<(), _>(boxed).map_err(Error::reject);
-        assert!(matches!(&rejected, Err(Error::Rejected(text)) if text == "no such key"));
+        let rejected = Error::reject(boxed);
+        assert!(matches!(&rejected, Error::Rejected(text) if text == "no such key"));
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::cluster::enter::{StartMode, enter, unique};
 use crate::cluster::{discovery, join, leave, rejoin};
 use crate::config::Config;
 use crate::driver::applier::notes::{Note, Notes};
-use crate::driver::applier::reentry::{self, Access};
+use crate::driver::applier::reentry;
 use crate::driver::applier::thread::lend;
 use crate::driver::host::Host;
 use crate::driver::lifecycle::open::{Opened, Storage, blocking};
@@ -308,9 +308,8 @@ impl Core {
         let (boot, storage, notes, lifetime) = blocking(ready).await?;
         let start = Start::new(&boot, &storage, directory, &self.shared.logger);
         let inbox = self.shared.inbox.clone();
-        let prepared = lend(store, lifetime, |store| {
-            reentry::scope(inbox, Access::Exclusive, prepare(store, start)).boxed()
-        });
+        let prepared =
+            lend(store, lifetime, |store| reentry::scope(inbox, prepare(store, start)).boxed());
         let (store, prepared) = prepared.await?;
         prepared.map(|()| (boot, storage, notes, store))
     }

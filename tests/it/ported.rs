@@ -163,14 +163,13 @@ async fn a_call_that_would_wait_for_the_calling_store_fails_and_others_work() {
         let own = start(node(&network, 1, store.clone(), volatile()), 1, &[]);
         store.own.set(own.mailbox.clone()).unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        for (names, in_apply, in_query) in [
-            ("propose once many block_on snapshot backup restore", "reentrant", "reentrant"),
-            ("read members", "reentrant", "ok"),
-            ("status change other", "ok", "ok"),
+        for (names, expected) in [
+            ("propose once many block_on snapshot backup restore read members", "reentrant"),
+            ("status change other", "ok"),
         ] {
             for name in names.split(' ') {
-                assert_eq!(text(own.mailbox.put(name).await), in_apply, "{name}");
-                assert_eq!(text(own.mailbox.query(name.into()).await.unwrap()), in_query, "{name}");
+                assert_eq!(text(own.mailbox.put(name).await), expected, "{name}");
+                assert_eq!(text(own.mailbox.query(name.into()).await.unwrap()), expected, "{name}");
             }
         }
         let mut applied = other.mailbox.changes(other.mailbox.read_index().await.unwrap());
@@ -193,7 +192,8 @@ async fn a_state_machine_that_blocks_on_its_own_handle_gets_an_error() {
 
         fn apply(&mut self, nests: bool, _: &Context) -> bool {
             let inner = || futures::executor::block_on(OWN.get().unwrap().propose(false));
-            nests && matches!(inner(), Err(Error::Reentrant))
+            let peeked = OWN.get().unwrap().peek(|_| ());
+            nests && matches!((inner(), peeked), (Err(Error::Reentrant), Err(Error::Reentrant)))
         }
     }
     let (raft, handle) = Raft::typed("127.0.0.1:0", Nested, logger(), volatile()).unwrap();
@@ -212,6 +212,7 @@ async fn after_two_of_three_restart_empty_every_node_has_the_remedy() {
     }
     two.crash().await;
     three.crash().await;
+    one.mailbox.wait_for(|s| !s.has_leader()).await.unwrap();
     let nodes = [one, run(2), run(3)];
     for node in &nodes {
         node.says("stop all nodes, then start them again; the new cluster is empty").await;
