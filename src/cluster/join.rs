@@ -298,7 +298,8 @@ async fn attempt(
     match caller.call(target, cluster, kind, timeout).await {
         Ok(Some(Answer::Joined(joined))) => read(joined).map(Attempt::Joined),
         Ok(Some(Answer::Refused(refused))) if names_no_leader(&refused) => {
-            Ok(advice::no_leader(shared, caller, target).await)
+            let reason = advice::no_leader(shared, caller, target).await;
+            Ok(reason.unwrap_or_else(|| Attempt::Later("that node knows no leader".to_owned())))
         }
         Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
             // Another cluster may have got the address of one member. The others can still answer.
@@ -312,7 +313,14 @@ async fn attempt(
             Err(Error::WrongCluster(format!("{target}: {r}")))
         }
         Err(e @ TransportError::Refused(_)) => Ok(Attempt::Later(e.to_string())),
-        Err(e) => Ok(Attempt::Later(format!("{e}. {CHECK_PEER}"))),
+        Err(e) => {
+            // A leader that loses its quorum holds the request until it times out.
+            let reason = match e {
+                TransportError::Lost { .. } => advice::no_leader(shared, caller, target).await,
+                _ => None,
+            };
+            Ok(reason.unwrap_or_else(|| Attempt::Later(format!("{e}. {CHECK_PEER}"))))
+        }
     }
 }
 

@@ -19,15 +19,14 @@ pub(crate) const CHECK_PEER: &str = "Check that a raftline node is running there
 /// Election timeouts after a join until a missing first snapshot is logged.
 const SNAPSHOT_OVERDUE: u32 = 10;
 
-/// The node at `target` knows no leader. Asks it for its membership, to find out why.
-pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) -> Attempt {
-    let Some((_, info)) = caller.infos(&[target.to_owned()], INFO_TIMEOUT).await.pop() else {
-        return Attempt::Later("that node knows no leader".to_owned());
-    };
+/// Asks the node at `target` why it has no leader. None if it has one, or does not answer.
+pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) -> Option<Attempt> {
+    let answer = caller.infos(&[target.to_owned()], INFO_TIMEOUT).await.pop();
+    let (_, info) = answer.filter(|(_, info)| info.leader_id == 0)?;
     if info.cluster_id.is_empty() {
         let reason = "that node is not in a cluster either. If no node is, stop all nodes, then \
                       start them again with Raft::start, or one of them with Raft::lead";
-        return Attempt::Later(reason.to_owned());
+        return Some(Attempt::Later(reason.to_owned()));
     }
     let own = shared.view().identity;
     let was_voter = |m: Membership| {
@@ -55,9 +54,9 @@ pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) ->
              are lost, stop all nodes and recover from a remaining one: see docs/recovery.md"
         }
     };
-    Attempt::NoLeader(format!(
+    Some(Attempt::NoLeader(format!(
         "the cluster has no leader, and only a leader can admit a node.{history} {remedy}"
-    ))
+    )))
 }
 
 /// Logs a warning if this node has joined and then receives nothing: it can reach the leader, but
