@@ -60,7 +60,11 @@ impl Remote {
                  Config::tls without allow_plain, or Config::admin_without_tls"
                     .to_owned(),
             )),
-            ["piece", id] => self.download.exchange(number(id)?, Bytes::new()).await,
+            ["piece", id] => match self.download.exchange(number(id)?, Bytes::new()).await {
+                // A download changes nothing, so its outcome is never unknown.
+                Err(Error::Unknown { reason }) => Err(Error::Invalid(reason)),
+                chunk => chunk,
+            },
             ["upload", id] => {
                 let chunk = Bytes::copy_from_slice(piece.ok_or_else(unknown)?);
                 self.upload.exchange(number(id)?, chunk).await

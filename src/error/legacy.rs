@@ -1,4 +1,4 @@
-//! Causes that earlier releases send only as text. No other code recognises an error by its text.
+//! Translates the causes that earlier releases send only as text.
 //!
 //! Those releases also match these texts in what they receive, so the texts must never change.
 

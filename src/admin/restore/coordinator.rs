@@ -157,20 +157,23 @@ impl Restore {
     }
 
     async fn ask(&self, member: &Member, step: Step) -> Result<Index> {
+        let begins = matches!(step, Step::Begin(_));
         let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
         let request = pb::Restore { membership, number, to, step: Some(step) };
         let view = self.shared.view();
-        let response = if view.cluster().is_some_and(|(_, me)| me == to) {
-            Ok(staging::respond(&self.shared, request).await.kind)
-        } else {
-            let addr = view.reach(Leader { id: member.node_id, addr: member.addr.clone() }).addr;
-            let request =
-                pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
-            let (cluster, timeout) =
-                (self.membership.cluster_id, self.shared.config.request_timeout);
-            self.caller.send(&addr, Some(cluster), request, timeout).await
-        };
-        match response {
+        if view.cluster().is_some_and(|(_, me)| me == to) {
+            return match staging::serve(&self.shared, request).await {
+                Err(Error::DiskFull { reserve, .. }) if begins => {
+                    self.lacks_space.store(true, Ordering::Relaxed);
+                    Err(staging::no_space(reserve))
+                }
+                result => result,
+            };
+        }
+        let addr = view.reach(Leader { id: member.node_id, addr: member.addr.clone() }).addr;
+        let request = pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
+        let (cluster, timeout) = (self.membership.cluster_id, self.shared.config.request_timeout);
+        match self.caller.send(&addr, Some(cluster), request, timeout).await {
             Ok(Some(Answer::Done(done))) => Ok(done.index),
             Ok(Some(Answer::Refused(refused))) if refused.code() == Code::Invalid => {
                 Err(Error::Invalid(refused.message))
@@ -185,7 +188,7 @@ impl Restore {
                 Err(Error::Unreachable { addr, reason })
             }
             Err(TransportError::Refused(r)) => {
-                Err(Error::Unreachable { addr: member.addr.clone(), reason: r.to_string() })
+                Err(Error::Unreachable { addr, reason: r.to_string() })
             }
         }
     }

@@ -67,8 +67,7 @@ pub(crate) async fn respond(shared: &Arc<Shared>, request: pb::Restore) -> pb::R
         Ok(index) => Answer::Done(pb::Done { index, waits: None }),
         // Release 0.2 expects this code and this text, and ignores `disk`.
         Err(Error::DiskFull { node, free, reserve }) if begins => {
-            let text = format!("{NO_SPACE_FOR_BACKUP}, {reserve} bytes: free some space");
-            let refused = outcomes::refuse(&Error::Membership(text), None);
+            let refused = outcomes::refuse(&no_space(reserve), None);
             Answer::Refused(pb::Refused {
                 disk: Some(pb::DiskFull { node, free, reserve }),
                 ..refused
@@ -78,12 +77,17 @@ pub(crate) async fn respond(shared: &Arc<Shared>, request: pb::Restore) -> pb::R
     })
 }
 
+/// The refusal of a backup that needs this many free bytes.
+pub(crate) fn no_space(needed: u64) -> Error {
+    Error::Membership(format!("{NO_SPACE_FOR_BACKUP}, {needed} bytes: free some space"))
+}
+
 /// Executes one step. Returns the index of the entry for `Step::Commit`, otherwise 0.
 ///
 /// # Errors
 /// `Membership` or `DiskFull` if this node refuses the backup; `Invalid` if its Store cannot read
 /// it. `Overloaded`: repeat the step later. Any other is the leader's answer.
-async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<Index> {
+pub(crate) async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<Index> {
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
     if shared.view().cluster().is_none_or(|(_, me)| me != to) {
