@@ -86,8 +86,8 @@ fn unreadable(path: PathBuf, reason: String) -> StorageError {
     StorageError::Foreign {
         path,
         reason: format!(
-            "{reason}; rewrite it with raftline::offline::set_addresses, or remove it if the \
-             addresses in the membership are correct"
+            "{reason}; rewrite it with raftline::offline::set_addresses or raftctl addresses, or \
+             remove it if the addresses in the membership are correct"
         ),
     }
 }

@@ -188,7 +188,8 @@ fn lost_identity(dir: &Path, node_id: NodeId) -> StorageError {
             "this file, which identifies the data directory, is missing or damaged, and the other \
              members cannot replace this node. Do NOT empty the directory: put back a copy of the \
              file, or create a new cluster from the remaining data with \
-             raftline::offline::recover_as and node id {node_id}. Nothing was changed"
+             raftline::offline::recover_as, or raftctl recover --node, and node id {node_id}. \
+             Nothing was changed"
         ),
     }
 }

@@ -133,16 +133,8 @@ fn report(
     json: bool,
     out: &mut impl Write,
 ) -> Result<u8, BoxError> {
-    let mut output = result.map_err(|error| as_commands(&error.to_string()))?;
-    output.text = as_commands(&output.text);
+    let mut output = result?;
     output.facts["text"] = output.text.clone().into();
     writeln!(out, "{}", if json { output.facts.to_string() } else { output.text })?;
     Ok(output.code)
-}
-
-/// Replaces the names of library functions in a message by the equivalent raftctl commands.
-fn as_commands(text: &str) -> String {
-    let text =
-        text.replace("::set_addresses", "::addresses").replace("::recover_as", "::recover --node");
-    text.replace("raftline::offline::", "raftctl ")
 }

@@ -48,8 +48,8 @@ impl From<Remedy> for &'static str {
             Remedy::Needed => {
                 "Do NOT empty the data directory yet: the others cannot elect a leader without \
                  this node. Put back an intact copy of the file. If there is none, recreate the \
-                 cluster from the directory of another member, with raftline::offline::recover, \
-                 and let this node join it with an empty directory"
+                 cluster from the directory of another member, with raftline::offline::recover or \
+                 raftctl recover, and let this node join it with an empty directory"
             }
             Remedy::Replaceable => {
                 "Put back an intact copy of the file, or start with an empty data directory, and \
