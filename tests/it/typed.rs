@@ -126,7 +126,7 @@ async fn an_older_program_stops_at_a_command_that_it_does_not_know() {
     let (stock, task) = start::<Stock>(dir.path());
     let error = task.await.unwrap().unwrap_err();
     assert!(matches!(error, Error::StoreFailed { .. }), "{error:?}");
-    assert!(error.to_string().contains("a newer version of it, or another"), "{error}");
+    assert!(error.to_string().contains("an older or newer version of this one"), "{error}");
     drop(stock);
     let (stock, task) = start::<NextStock>(dir.path());
     assert_eq!(stock.read(|s| s.0.len()).await.unwrap(), 0);
