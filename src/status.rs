@@ -311,7 +311,7 @@ impl Status {
     }
 
     /// Updates the health text. Must follow every change of another field.
-    pub(crate) fn reword(&mut self) {
+    pub(crate) fn update_health(&mut self) {
         self.health = self.health().to_string();
     }
 }

@@ -358,7 +358,7 @@ impl Bootstrap<'_> {
         shared.say_waiting("");
         info!(shared.logger, "{} a cluster together with others", how;
             "cluster" => %record.cluster_id, "members" => members.join(" "));
-        Ok(End::Bootstrapped(blocking(move || opened.found(&record).map(|()| opened)).await?))
+        Ok(End::Bootstrapped(blocking(move || opened.bootstrap(&record).map(|()| opened)).await?))
     }
 
     fn join(self, through: String, answers: &Answers) -> End {

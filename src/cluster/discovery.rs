@@ -145,7 +145,7 @@ async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answe
     answers.extend(ask(&caller, cluster, &named, timeout).await);
 
     let boot_counters = shared.boot_counters();
-    let runs = |info: &InfoAnswer| boot_counters.judge(info.raft_id, info.boot, &info.addr).is_ok();
+    let runs = |info: &InfoAnswer| boot_counters.check(info.raft_id, info.boot, &info.addr).is_ok();
     let running = || answers.iter().filter(|(_, info)| info.raft_id != me && runs(info));
     if !shared.was_removed() && running().any(|(_, info)| removes(info, me)) {
         // The leader may not know this node's address, so no peer would report the removal in a

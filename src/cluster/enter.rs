@@ -238,7 +238,7 @@ fn warn_of_unseen(shared: &Shared, probe: &Probe) {
 }
 
 async fn commit_record(mut opened: Opened, record: Membership) -> Result<Opened> {
-    blocking(move || opened.found(&record).map(|()| opened)).await
+    blocking(move || opened.bootstrap(&record).map(|()| opened)).await
 }
 
 /// Joins an existing cluster.

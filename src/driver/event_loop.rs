@@ -260,7 +260,7 @@ impl EventLoop {
         }
         self.shared.update_view(|view| {
             view.said += 1;
-            view.addresses.settle(&membership);
+            view.addresses.prune(&membership);
             view.membership = Some(membership);
         });
         if let Some(peers) = self.shared.view().peers() {

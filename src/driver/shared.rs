@@ -232,7 +232,7 @@ impl Shared {
     pub(crate) fn say_waiting(&self, words: &str) {
         self.status.send_modify(|s| {
             words.clone_into(&mut s.waiting);
-            s.reword();
+            s.update_health();
         });
     }
 
@@ -240,7 +240,7 @@ impl Shared {
     pub(crate) fn say_stalled(&self, stalled: bool) {
         self.status.send_modify(|s| {
             s.disk_stalled = stalled;
-            s.reword();
+            s.update_health();
         });
     }
 
@@ -257,7 +257,7 @@ impl Shared {
         }
         self.status.send_modify(|s| {
             (s.certificate, s.plain_unneeded) = now;
-            s.reword();
+            s.update_health();
         });
     }
 
@@ -296,7 +296,7 @@ impl Shared {
             (status.elsewhere, more) = (elsewhere, true);
         }
         if more {
-            status.reword();
+            status.update_health();
         }
         self.alarms.complete(status);
         if self.config.durability == Durability::Volatile {
@@ -444,7 +444,7 @@ impl Shared {
 /// What a node tells before it knows anything.
 fn before(reason: &str) -> Status {
     let mut status = Status { waiting: reason.to_owned(), ..Status::default() };
-    status.reword();
+    status.update_health();
     status
 }
 
@@ -479,7 +479,7 @@ impl Drop for Lifetime {
             s.role = Role::Stopped;
             s.leader_id = 0;
             s.leader_addr.clear();
-            s.reword();
+            s.update_health();
         });
         self.shared.enter(Phase::Ended);
     }

@@ -18,7 +18,7 @@ use futures::FutureExt;
 use slog::{Logger, debug, warn};
 
 use crate::driver::applier::capture::write_snapshot;
-use crate::driver::lifecycle::open::{FOUNDING, Storage, blocking};
+use crate::driver::lifecycle::open::{BOOTSTRAP, Storage, blocking};
 use crate::error::{Error, Result};
 use crate::node::Boot;
 use crate::replica::batch::{panicked, reason_of};
@@ -59,8 +59,8 @@ impl Start {
         Self {
             dir: storage.dir.clone(),
             directory,
-            is_first: boot.snapshot.is_none() && boot.compacted == FOUNDING,
-            fills_a_store: boot.snapshot.is_some() || boot.compacted.index <= FOUNDING.index,
+            is_first: boot.snapshot.is_none() && boot.compacted == BOOTSTRAP,
+            fills_a_store: boot.snapshot.is_some() || boot.compacted.index <= BOOTSTRAP.index,
             is_new: boot.membership.clone().filter(|_| boot.entries.is_empty()),
             snapshots: storage.snapshots.clone(),
             logger: logger.clone(),
@@ -105,7 +105,7 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     let Start { snapshots, logger, is_new, .. } = start;
     if let Some(membership) = is_new {
         let Some(capture) = capture(store).await? else { return Ok(()) };
-        let write = move || write_snapshot(&snapshots, FOUNDING, membership, capture, |_| Ok(()));
+        let write = move || write_snapshot(&snapshots, BOOTSTRAP, membership, capture, |_| Ok(()));
         if let Err(error) = blocking(write).await {
             debug!(logger, "could not save the initial state of the Store"; "error" => %error);
         }
@@ -114,8 +114,8 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     let read = move || {
         let mut hashing = Hashing::default();
         // Reading to the end verifies the checksum.
-        io::copy(&mut snapshots.open_snapshot(FOUNDING)?.into_body(), &mut hashing)?;
-        Ok((snapshots.open_snapshot(FOUNDING)?, hashing.fingerprint()))
+        io::copy(&mut snapshots.open_snapshot(BOOTSTRAP)?.into_body(), &mut hashing)?;
+        Ok((snapshots.open_snapshot(BOOTSTRAP)?, hashing.fingerprint()))
     };
     let Some(now) = fingerprint_of(store).await? else { return Ok(()) };
     let Ok((reader, first)) = blocking(read).await else { return Ok(()) };
@@ -150,7 +150,7 @@ async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
     match call.await {
         Ok(Ok(capture)) => Ok(Some(capture)),
         Ok(Err(e)) if Missing::is_in(&e) => {
-            let index = FOUNDING.index;
+            let index = BOOTSTRAP.index;
             Err(Error::StoreFailed { index, reason: reason_of(e), remedy: MISSING_REMEDY })
         }
         Ok(Err(_)) | Err(_) => Ok(None),
@@ -200,7 +200,7 @@ impl Write for Hashing {
 }
 
 async fn restore<S: Store>(store: &mut S, first: SnapshotReader) -> Result<()> {
-    let mut first = Snapshot::new(FOUNDING.index, first.meta().size, first.into_body());
+    let mut first = Snapshot::new(BOOTSTRAP.index, first.meta().size, first.into_body());
     let call = AssertUnwindSafe(async { store.restore_from(&mut first).await }).catch_unwind();
     let restored = call.await;
     let reason = match (restored, first.failure()) {
@@ -209,5 +209,5 @@ async fn restore<S: Store>(store: &mut S, first: SnapshotReader) -> Result<()> {
         (Ok(Err(e)), _) => format!("restore failed: {}", reason_of(e)),
         (Err(panic), _) => panicked("restore", &*panic),
     };
-    Err(Error::StoreFailed { index: FOUNDING.index, reason, remedy: REMEDY })
+    Err(Error::StoreFailed { index: BOOTSTRAP.index, reason, remedy: REMEDY })
 }

@@ -124,7 +124,7 @@ impl Forwarding {
         let events = match work {
             Work::Commands(proposals) => {
                 let answered = commands::answers(proposals, response, max_entry_size).into_iter();
-                answered.filter_map(|(p, a)| outcomes::settle(p, a)).map(Event::Propose).collect()
+                answered.filter_map(|(p, a)| outcomes::resolve(p, a)).map(Event::Propose).collect()
             }
             Work::Ordered(current, mut later) => {
                 let (mut again, in_doubt) =
@@ -199,7 +199,7 @@ fn finish_ordered(mut answered: Vec<(Proposal, Result<Applied>)>) -> (Vec<Propos
         in_doubt |= answer.as_ref().is_err_and(Error::outcome_unknown);
         proposal.reply.send(answer);
     }
-    (refused.into_iter().filter_map(|(p, answer)| outcomes::settle(p, answer)).collect(), in_doubt)
+    (refused.into_iter().filter_map(|(p, answer)| outcomes::resolve(p, answer)).collect(), in_doubt)
 }
 
 /// Answers the caller, or returns its reply, unclaimed, if the request can be retried.

@@ -158,7 +158,7 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
 
 /// The leader has answered, or no answer came: answers the caller of a proposal, or returns the
 /// proposal if it is to be sent again.
-pub(crate) fn settle(proposal: Proposal, answer: Result<Applied>) -> Option<Proposal> {
+pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Proposal> {
     let reply = &proposal.reply;
     let comes_again = matches!(proposal.again, Again::Of(..));
     match &answer {

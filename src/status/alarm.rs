@@ -183,7 +183,7 @@ mod tests {
             let mut status = follower();
             status.set_alarms(&alarms);
             status.snapshot_failure = "no space".to_owned();
-            status.reword();
+            status.update_health();
             assert_eq!(status.alarms(), alarms);
             assert_eq!(status.health().level, kind.wording(Audience::Program).level);
             assert_eq!(status.health().to_string(), status.health);
@@ -200,7 +200,7 @@ mod tests {
         let mut status = follower();
         status.snapshot_failure = real.health.clone();
         status.certificate = real.health[start..].to_owned();
-        status.reword();
+        status.update_health();
         assert_eq!((status.alarms(), status.health().level), (vec![], Level::Degraded));
     }
 }

@@ -16,7 +16,7 @@ use litemap::LiteMap;
 
 use super::messages;
 use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
-use crate::driver::lifecycle::open::FOUNDING;
+use crate::driver::lifecycle::open::BOOTSTRAP;
 use crate::error::Error;
 use crate::protocol;
 use crate::types::{ClusterId, ConfState, Incarnation, Member, Membership, NodeId, RaftId};
@@ -102,7 +102,7 @@ pub(crate) fn record<'a>(
     let voters: Vec<RaftId> = members.iter().map(|m| m.raft_id).collect();
     let next_raft_id = voters.last().map_or(1, |last| last + 1);
     let conf_state = ConfState { voters, ..ConfState::default() };
-    Membership { cluster_id, index: FOUNDING.index, conf_state, members, next_raft_id, protocol }
+    Membership { cluster_id, index: BOOTSTRAP.index, conf_state, members, next_raft_id, protocol }
 }
 
 /// Whether a node may agree to a record that another one proposes.

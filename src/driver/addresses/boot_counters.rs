@@ -36,7 +36,7 @@ impl BootCounters {
         if self.by_raft.len() >= MAX_SENDERS && !self.by_raft.contains_key(&from) {
             return Err(Refusal::Busy(format!("{MAX_SENDERS} senders were heard of already")));
         }
-        self.judge(from, boot, addr).map_err(Refusal::Sender)?;
+        self.check(from, boot, addr).map_err(Refusal::Sender)?;
         let said = (boot, addr.to_owned());
         let known = self.by_raft.get(&from);
         if known.is_some_and(|(b, at)| *b == boot && addr.is_empty() && !at.is_empty()) {
@@ -51,7 +51,7 @@ impl BootCounters {
     ///
     /// # Errors
     /// Why the directory must be a copy, and what to do.
-    pub(crate) fn judge(&self, from: RaftId, boot: u64, addr: &str) -> Result<(), String> {
+    pub(crate) fn check(&self, from: RaftId, boot: u64, addr: &str) -> Result<(), String> {
         let Some((highest, at)) = self.by_raft.get(&from) else { return Ok(()) };
         if boot < *highest {
             return Err(format!(

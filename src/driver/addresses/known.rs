@@ -115,7 +115,7 @@ impl KnownAddresses {
     }
 
     /// Drops the entries that a new membership makes obsolete.
-    pub(crate) fn settle(&mut self, new: &Membership) {
+    pub(crate) fn prune(&mut self, new: &Membership) {
         self.by_raft.retain(|id, hint| match joined(new, *id) {
             None => !new.was_removed(*id),
             Some(now) => now.addr != hint.addr,
@@ -227,7 +227,7 @@ mod tests {
         assert!(addresses.heard(Some(&old), peer(4, "d:1"), true));
         assert!(!addresses.heard(Some(&old), peer(4, "d:1"), true), "nothing new");
         assert_eq!(reached(&addresses, &old), owned(&[(1, "a:1"), (4, "d:1")]));
-        addresses.settle(&members(&[(1, "a:1"), (4, "d:1")], 5));
+        addresses.prune(&members(&[(1, "a:1"), (4, "d:1")], 5));
         assert_eq!(addresses, KnownAddresses::default());
     }
 
@@ -236,7 +236,7 @@ mod tests {
         let (mut addresses, old) = (KnownAddresses::default(), members(&[(1, "a:1")], 2));
         assert!(addresses.heard(Some(&old), peer(4, "d:1"), true));
         let new = members(&[(1, "a:1")], 5);
-        addresses.settle(&new);
+        addresses.prune(&new);
         assert_eq!(addresses, KnownAddresses::default());
         assert!(!addresses.heard(Some(&new), peer(4, "d:1"), true));
     }
@@ -248,9 +248,9 @@ mod tests {
         assert!(addresses.heard(Some(&old), peer(2, "b:3"), true));
         assert_eq!(reached(&addresses, &old), owned(&[(1, "a:1"), (2, "b:3")]));
         // A log that lags tells of an earlier move.
-        addresses.settle(&members(&[(1, "a:1"), (2, "b:2")], 3));
+        addresses.prune(&members(&[(1, "a:1"), (2, "b:2")], 3));
         assert_eq!(addresses.addr(&member(2, "b:2")), "b:3");
-        addresses.settle(&members(&[(1, "a:1"), (2, "b:3")], 3));
+        addresses.prune(&members(&[(1, "a:1"), (2, "b:3")], 3));
         assert_eq!(addresses, KnownAddresses::default());
     }
 
@@ -259,7 +259,7 @@ mod tests {
         let (mut addresses, old) = (KnownAddresses::default(), members(&[(1, "a:1")], 2));
         assert!(addresses.heard(Some(&old), peer(4, "d:2"), true));
         let joined = members(&[(1, "a:1"), (4, "d:1")], 5);
-        addresses.settle(&joined);
+        addresses.prune(&joined);
         assert_eq!(reached(&addresses, &joined), owned(&[(1, "a:1"), (4, "d:2")]));
     }
 
@@ -286,9 +286,9 @@ mod tests {
         assert!(addresses.heard(Some(&old), peer(4, "d:1"), true));
         assert_eq!(others(&addresses), Some(peer(4, "d:1")));
         // A change of something else comes first.
-        addresses.settle(&old);
+        addresses.prune(&old);
         assert_eq!(others(&addresses), Some(peer(4, "d:1")));
-        addresses.settle(&members(&[(1, "a:1"), (4, "d:1")], 5));
+        addresses.prune(&members(&[(1, "a:1"), (4, "d:1")], 5));
         assert_eq!(addresses, KnownAddresses::default());
     }
 
@@ -321,9 +321,9 @@ mod tests {
         assert_eq!(addresses, KnownAddresses::default());
 
         assert!(addresses.found(&m, &there(&["d"])));
-        addresses.settle(&m);
+        addresses.prune(&m);
         assert_eq!(at(&addresses), "d");
-        addresses.settle(&members(&[(1, "a"), (2, "f"), (3, "c")], 4));
+        addresses.prune(&members(&[(1, "a"), (2, "f"), (3, "c")], 4));
         assert_eq!(addresses, KnownAddresses::default());
     }
 

@@ -14,7 +14,7 @@ use super::super::applier::Parts;
 use super::*;
 use crate::cluster::bootstrap::decide::record;
 use crate::config::Config;
-use crate::driver::lifecycle::open::{FOUNDING, Opened, Storage};
+use crate::driver::lifecycle::open::{BOOTSTRAP, Opened, Storage};
 use crate::log::memory::MemoryLog;
 use crate::node::Boot;
 use crate::node::event::Event;
@@ -82,12 +82,12 @@ fn boot(log: &MemoryLog) -> (Boot, Storage) {
     let mut opened = Opened::open(storage, 1).unwrap();
     let own = (1, opened.identity.incarnation, "n1:1");
     let others = [2, 3].map(|id| (id, Incarnation::from_u128(id.into()), "n:1"));
-    opened.found(&record(ClusterId::from_u128(9), 2, others.into_iter().chain([own]))).unwrap();
+    opened.bootstrap(&record(ClusterId::from_u128(9), 2, others.into_iter().chain([own]))).unwrap();
     opened.into_boot(None).unwrap()
 }
 
 fn heartbeat() -> Message {
-    let mut inner = eraftpb::Message { from: 2, to: 1, term: FOUNDING.term, ..Default::default() };
+    let mut inner = eraftpb::Message { from: 2, to: 1, term: BOOTSTRAP.term, ..Default::default() };
     inner.set_msg_type(MessageType::MsgHeartbeat);
     Message::new(inner)
 }

@@ -30,7 +30,7 @@ use crate::types::{
 };
 
 /// Where a cluster begins: before its first entry.
-pub(crate) const FOUNDING: Position = Position { index: 1, term: 1 };
+pub(crate) const BOOTSTRAP: Position = Position { index: 1, term: 1 };
 
 /// The durable storage of a node.
 #[derive(Debug)]
@@ -170,7 +170,7 @@ impl Opened {
     ///
     /// # Errors
     /// Those of the log; `DataDir` when the record does not name this directory.
-    pub(crate) fn found(&mut self, record: &Membership) -> Result<()> {
+    pub(crate) fn bootstrap(&mut self, record: &Membership) -> Result<()> {
         let incarnation = self.identity.incarnation;
         let own = record.members.iter().find(|m| m.incarnation == incarnation);
         let Some(raft_id) = own.map(|m| m.raft_id) else {
@@ -181,15 +181,15 @@ impl Opened {
             ));
         };
         if self.membership()?.as_ref() != Some(record) {
-            let hard_state = HardState { term: FOUNDING.term, vote: 0, commit: FOUNDING.index };
+            let hard_state = HardState { term: BOOTSTRAP.term, vote: 0, commit: BOOTSTRAP.index };
             self.storage.log.use_protocol(record.protocol);
             self.storage.log.append(&[LogBatch {
-                reset: Some(FOUNDING),
+                reset: Some(BOOTSTRAP),
                 hard_state: Some(hard_state),
                 membership: Some(record.encode()),
                 ..LogBatch::default()
             }])?;
-            self.recovered.compacted = FOUNDING;
+            self.recovered.compacted = BOOTSTRAP;
             self.recovered.hard_state = hard_state;
             self.recovered.membership = Some(record.encode());
         }
@@ -212,8 +212,8 @@ impl Opened {
     /// # Errors
     /// `DataDir` when it does not decode.
     pub(crate) fn agreed(&self) -> Result<Option<Membership>> {
-        let agreed = self.record()?.filter(|m| m.index < FOUNDING.index);
-        Ok(agreed.map(|m| Membership { index: FOUNDING.index, ..m }))
+        let agreed = self.record()?.filter(|m| m.index < BOOTSTRAP.index);
+        Ok(agreed.map(|m| Membership { index: BOOTSTRAP.index, ..m }))
     }
 
     /// Durably agrees to a bootstrap record. None withdraws the agreement.
@@ -247,7 +247,7 @@ impl Opened {
     /// # Errors
     /// `DataDir` when the record does not decode.
     pub(crate) fn membership(&self) -> Result<Option<Membership>> {
-        Ok(self.record()?.filter(|m| m.index >= FOUNDING.index))
+        Ok(self.record()?.filter(|m| m.index >= BOOTSTRAP.index))
     }
 
     /// The effective applied index of a Store. If it misses no command before the start of the log,

@@ -178,7 +178,7 @@ impl PeerHandler {
             view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
         match member.filter(|_| boot != 0) {
             Some(m) => {
-                self.shared.boot_counters().judge(m.raft_id, boot, addr).map_err(Error::Membership)
+                self.shared.boot_counters().check(m.raft_id, boot, addr).map_err(Error::Membership)
             }
             None => Ok(()),
         }

@@ -434,7 +434,7 @@ impl Cluster {
                 self.tell(packet.from, Event::SnapshotSent { to: message.to(), how });
             }
             Load::Forward(Forward::Propose(all)) => {
-                let again = all.into_iter().filter_map(|p| outcomes::settle(p, Err(unsure())));
+                let again = all.into_iter().filter_map(|p| outcomes::resolve(p, Err(unsure())));
                 again.for_each(|p| self.tell(packet.from, Event::Propose(p)));
             }
             Load::Forward(Forward::Change { reply, .. }) => reply.send(Err(unsure())),

@@ -448,7 +448,7 @@ impl World {
         let disk = &self.machines[&id];
         let remembers = |leader: NodeId| match &self.machines[&leader].life {
             Life::Running(r) => disk.raft_id.is_some_and(|raft_id| {
-                let accepts = |boot| r.boot_counters.judge(raft_id, boot, "").is_ok();
+                let accepts = |boot| r.boot_counters.check(raft_id, boot, "").is_ok();
                 accepts(disk.boots) && !accepts(disk.boots.saturating_sub(1))
             }),
             Life::Down | Life::Joining | Life::Out => false,

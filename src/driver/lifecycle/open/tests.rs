@@ -34,7 +34,7 @@ fn an_agreement_is_durable_and_is_no_membership() {
     let mut again = opened();
     assert_eq!(again.agreed().unwrap(), None);
     again.agree(Some(&founding)).unwrap();
-    again.found(&founding).unwrap();
+    again.bootstrap(&founding).unwrap();
     let again = opened();
     assert_eq!(again.identity.cluster, Some((founding.cluster_id, 2)));
     assert_eq!(again.membership().unwrap().as_ref(), Some(&founding));
@@ -42,7 +42,7 @@ fn an_agreement_is_durable_and_is_no_membership() {
 
     let mut stranger = record(ClusterId::from_u128(9), 2, others.into_iter());
     stranger.members[0].node_id = 2;
-    let error = opened().found(&stranger).unwrap_err().to_string();
+    let error = opened().bootstrap(&stranger).unwrap_err().to_string();
     assert!(error.contains("does not name it"), "{error}");
 }
 
@@ -63,7 +63,7 @@ impl World {
         let own = (1, first.identity.incarnation, "a:1");
         let others = (2..=voters).map(|id| (id, Incarnation::from_u128(id.into()), "b:1"));
         let founding = record(ClusterId::from_u128(9), 2, [own].into_iter().chain(others));
-        first.found(&founding).unwrap();
+        first.bootstrap(&founding).unwrap();
         let entries = (2..=10).map(|index| Entry {
             term: 1,
             index,
