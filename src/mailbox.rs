@@ -23,9 +23,9 @@ use tokio::time::Instant;
 use crate::config::LONGEST_TIMEOUT;
 use crate::driver::applier::reentry;
 use crate::driver::metrics::spans;
+use crate::driver::reachability::failure_period;
 use crate::driver::reachability::outcomes::Path;
-use crate::driver::reachability::patience;
-use crate::driver::shared::{Keeper, Phase, Shared};
+use crate::driver::shared::{KeyTracking, Phase, Shared};
 use crate::error::{Error, Result, legacy};
 use crate::node::envelope::{self, V2};
 use crate::node::event::{Again, Applied, Event, Freshness, Proposal, Read};
@@ -148,9 +148,9 @@ impl Mailbox {
         let message = message.into();
         self.check(&message)?;
         let data = envelope::with_key(key.as_ref(), &message).map_err(Error::Invalid)?;
-        self.shared.keeper.check()?;
-        let is_first =
-            matches!(self.shared.keeper, Keeper::Store) && !self.shared.status.borrow().uses_keys;
+        self.shared.key_tracking.check()?;
+        let is_first = matches!(self.shared.key_tracking, KeyTracking::Store)
+            && !self.shared.status.borrow().uses_keys;
         let program = if is_first { self.shared.config.program_version } else { 0 };
         let left = self.await_versions(V2, program).await?;
         let waiter = self.post(data, true)?;
@@ -419,7 +419,8 @@ impl Mailbox {
         match read {
             Ok(_) => self.shared.calls.succeeded(Path::Read),
             Err(Error::Timeout)
-                if self.timeout >= patience(&self.shared) && self.shared.leader().is_some() =>
+                if self.timeout >= failure_period(&self.shared)
+                    && self.shared.leader().is_some() =>
             {
                 let now = Instant::now();
                 let began = now.checked_sub(self.timeout).unwrap_or(now);

@@ -29,7 +29,7 @@ use tokio::task::coop::{has_budget_remaining, unconstrained};
 
 use crate::lock::lock;
 
-/// How often the futures of a group are polled in one turn of the runtime, at most.
+/// How often the futures of a set are polled in one turn of the runtime, at most.
 const ROUNDS: usize = 16;
 /// So many tasks are polled in one round, at most.
 const TASKS_PER_ROUND: usize = 64;
@@ -46,7 +46,7 @@ thread_local! {
     static CURRENT: RefCell<Option<Spawner>> = const { RefCell::new(None) };
 }
 
-/// Starts a task in the group of the caller. If the caller is in no group, the task goes to the current runtime.
+/// Starts a task in the set of the caller. If the caller is in no set, the task goes to the current runtime.
 pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
     spawn_boxed(Box::pin(task))
 }
@@ -55,7 +55,7 @@ fn spawn_boxed(task: Task) -> AbortHandle {
     let (task, handle) = abortable(task);
     let task = task.map(drop).boxed();
     match CURRENT.with_borrow(Clone::clone) {
-        Some(group) => group.spawn(task),
+        Some(set) => set.spawn(task),
         None => drop(tokio::spawn(task)),
     }
     handle
@@ -114,14 +114,14 @@ pub(crate) async fn give_way() {
     poll_fn(once).await;
 }
 
-/// Adds tasks to a group from any thread. Cheap to clone.
+/// Adds tasks to a set from any thread. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Spawner(Arc<State>);
 
 struct State {
     due: AtomicU8,
     runtime: AtomicWaker,
-    /// Tasks that the group has not taken yet. None: the group has ended.
+    /// Tasks that the set has not taken yet. None: the set has ended.
     spawned: Mutex<Option<Vec<Task>>>,
     /// The keys of the tasks that were woken.
     woken: Mutex<VecDeque<usize>>,
@@ -134,7 +134,7 @@ impl fmt::Debug for Spawner {
 }
 
 impl Spawner {
-    /// If the group has ended, the task is dropped.
+    /// If the set has ended, the task is dropped.
     pub(crate) fn spawn(&self, task: Task) {
         match lock(&self.0.spawned).as_mut() {
             Some(spawned) => spawned.push(task),
@@ -143,7 +143,7 @@ impl Spawner {
         self.mark(SPAWNED);
     }
 
-    /// During this call, [`spawn`] adds to this group.
+    /// During this call, [`spawn`] adds to this set.
     pub(crate) fn enter<T>(&self, call: impl FnOnce() -> T) -> T {
         let _outer = Outer(CURRENT.replace(Some(self.clone())));
         call()
@@ -161,7 +161,7 @@ impl Spawner {
     }
 }
 
-/// Makes the earlier group the current one again, also after a panic.
+/// Makes the earlier set the current one again, also after a panic.
 struct Outer(Option<Spawner>);
 
 impl Drop for Outer {
@@ -178,28 +178,28 @@ impl Wake for Spawner {
 }
 
 /// Wakes a task.
-struct Bell {
-    group: Spawner,
+struct TaskWaker {
+    set: Spawner,
     key: usize,
     is_queued: AtomicBool,
 }
 
-impl Wake for Bell {
+impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
         if !self.is_queued.swap(true, Ordering::AcqRel) {
-            lock(&self.group.0.woken).push_back(self.key);
-            self.group.mark(OTHERS);
+            lock(&self.set.0.woken).push_back(self.key);
+            self.set.mark(OTHERS);
         }
     }
 }
 
 /// See the module documentation. Dropping it drops its tasks.
-pub(crate) struct Group {
+pub(crate) struct TaskSet {
     spawner: Spawner,
-    tasks: Slab<(Task, Arc<Bell>, Waker)>,
+    tasks: Slab<(Task, Arc<TaskWaker>, Waker)>,
 }
 
-impl Group {
+impl TaskSet {
     pub(crate) fn new() -> Self {
         let (spawned, woken) = (Mutex::new(Some(Vec::new())), Mutex::default());
         let state = State { due: MAIN.into(), runtime: AtomicWaker::new(), spawned, woken };
@@ -212,21 +212,20 @@ impl Group {
 
     /// Runs `main` to its end, and the tasks beside it.
     pub(crate) async fn run(mut self, main: BoxFuture<'_, ()>) {
-        let group = self.spawner.clone();
-        let (state, for_main) = (&group.0, Waker::from(Arc::new(group.clone())));
+        let set = self.spawner.clone();
+        let (state, for_main) = (&set.0, Waker::from(Arc::new(set.clone())));
         let mut main = unconstrained(main);
         let mut rounds = |context: &mut Context<'_>| {
             state.runtime.register(context.waker());
             state.due.fetch_or(POLLING, Ordering::AcqRel);
             for _ in 0..ROUNDS {
-                if group.take(SPAWNED) {
+                if set.take(SPAWNED) {
                     self.adopt();
                 }
-                if group.take(OTHERS) {
+                if set.take(OTHERS) {
                     self.poll_tasks();
                 }
-                if group.take(MAIN)
-                    && main.poll_unpin(&mut Context::from_waker(&for_main)).is_ready()
+                if set.take(MAIN) && main.poll_unpin(&mut Context::from_waker(&for_main)).is_ready()
                 {
                     return Poll::Ready(());
                 }
@@ -244,24 +243,24 @@ impl Group {
             context.waker().wake_by_ref();
             Poll::Pending
         };
-        poll_fn(|context| group.enter(|| rounds(context))).await;
+        poll_fn(|context| set.enter(|| rounds(context))).await;
     }
 
     fn adopt(&mut self) {
         let spawned = lock(&self.spawner.0.spawned).as_mut().map(mem::take);
         for task in spawned.into_iter().flatten() {
-            let (group, key) = (self.spawner.clone(), self.tasks.vacant_key());
-            let bell = Arc::new(Bell { group, key, is_queued: false.into() });
-            self.tasks.insert((task, bell.clone(), bell.clone().into()));
-            bell.wake();
+            let (set, key) = (self.spawner.clone(), self.tasks.vacant_key());
+            let task_waker = Arc::new(TaskWaker { set, key, is_queued: false.into() });
+            self.tasks.insert((task, task_waker.clone(), task_waker.clone().into()));
+            task_waker.wake();
         }
     }
 
     fn poll_tasks(&mut self) {
         for _ in (0..TASKS_PER_ROUND).take_while(|_| has_budget_remaining()) {
             let Some(key) = lock(&self.spawner.0.woken).pop_front() else { return };
-            let Some((task, bell, waker)) = self.tasks.get_mut(key) else { continue };
-            bell.is_queued.swap(false, Ordering::AcqRel);
+            let Some((task, task_waker, waker)) = self.tasks.get_mut(key) else { continue };
+            task_waker.is_queued.swap(false, Ordering::AcqRel);
             let polled =
                 catch_unwind(AssertUnwindSafe(|| task.poll_unpin(&mut Context::from_waker(waker))));
             if !matches!(polled, Ok(Poll::Pending)) {
@@ -272,12 +271,12 @@ impl Group {
     }
 }
 
-/// If the drop of a task panics, the panic hook has reported it, and the group goes on.
+/// If the drop of a task panics, the panic hook has reported it, and the set goes on.
 fn end(task: Task) {
     let _ = catch_unwind(AssertUnwindSafe(|| drop(task)));
 }
 
-impl Drop for Group {
+impl Drop for TaskSet {
     fn drop(&mut self) {
         // The tasks are dropped outside the lock, because their drop may spawn.
         let waiting = lock(&self.spawner.0.spawned).take();
@@ -293,9 +292,9 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_panic_ends_one_task_and_the_others_end_with_the_group() {
-        let group = Group::new();
-        let spawner = group.spawner().clone();
+    async fn a_panic_ends_one_task_and_the_others_end_with_the_set() {
+        let set = TaskSet::new();
+        let spawner = set.spawner().clone();
         let (endless, mut ended) = with_result(pending::<()>());
         let main = async {
             spawn(endless);
@@ -305,7 +304,7 @@ mod tests {
             give_way().await;
             assert_eq!(result.try_recv(), Ok(7));
         };
-        group.run(main.boxed()).await;
+        set.run(main.boxed()).await;
         assert_eq!(ended.try_recv(), Err(oneshot::error::TryRecvError::Closed));
         let (late, mut result) = with_result(async {});
         spawner.spawn(late);
@@ -313,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_busy_group_lets_the_runtime_run() {
+    async fn a_busy_set_lets_the_runtime_run() {
         let outside = tokio::spawn(async {});
         let main = async {
             for _ in 0..10 * ROUNDS {
@@ -321,7 +320,7 @@ mod tests {
             }
             assert!(outside.is_finished());
         };
-        Group::new().run(main.boxed()).await;
+        TaskSet::new().run(main.boxed()).await;
     }
 
     #[tokio::test]
@@ -340,14 +339,14 @@ mod tests {
             assert_eq!(modest.await, Ok(()));
             assert_eq!(greedy.try_recv(), Err(oneshot::error::TryRecvError::Empty));
         };
-        Group::new().run(main.boxed()).await;
+        TaskSet::new().run(main.boxed()).await;
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn no_wake_up_from_another_thread_is_lost() {
-        let group = Group::new();
-        let spawner = group.spawner().clone();
-        tokio::spawn(group.run(pending().boxed()));
+        let set = TaskSet::new();
+        let spawner = set.spawner().clone();
+        tokio::spawn(set.run(pending().boxed()));
         for n in 0..20_000 {
             let (task, result) = with_result(async move { n });
             spawner.spawn(task);

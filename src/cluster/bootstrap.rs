@@ -355,7 +355,7 @@ impl Bootstrap<'_> {
     async fn commit(self, record: Membership, how: &'static str) -> Result<End> {
         let Self { mut opened, shared, .. } = self;
         let members: Vec<String> = record.members.iter().map(|m| m.addr.clone()).collect();
-        shared.say_waiting("");
+        shared.set_waiting("");
         info!(shared.logger, "{} a cluster together with others", how;
             "cluster" => %record.cluster_id, "members" => members.join(" "));
         Ok(End::Bootstrapped(blocking(move || opened.bootstrap(&record).map(|()| opened)).await?))
@@ -366,7 +366,7 @@ impl Bootstrap<'_> {
         let others = members.map(|(addr, _)| addr.clone()).filter(|addr| *addr != through);
         let known = [through.clone()].into_iter().chain(others).collect();
         let text = format!("joins the cluster through {through}");
-        self.shared.say_waiting(&text);
+        self.shared.set_waiting(&text);
         info!(self.shared.logger, "discovered a cluster, and asks to join"; "through" => through);
         End::Join(self.opened, known)
     }
@@ -386,7 +386,7 @@ impl Bootstrap<'_> {
             } else {
                 info!(self.shared.logger, "no cluster yet"; "reason" => &text);
             }
-            self.shared.say_waiting(&text);
+            self.shared.set_waiting(&text);
             self.reported = Some((text, now));
         }
         news

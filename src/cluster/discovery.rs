@@ -156,9 +156,9 @@ async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answe
     }
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut news = false;
-    shared.update_view(|View { membership, addresses, said, .. }| {
+    shared.update_view(|View { membership, addresses, generation, .. }| {
         // A hello that arrived meanwhile may be newer than the answers.
-        let same = *said == view.said;
+        let same = *generation == view.generation;
         let Some(m) = membership.as_ref().filter(|_| same) else { return };
         news = addresses.found(m, &there);
         for peer in running().filter_map(|(at, info)| answering_peer(at, info)) {

@@ -105,7 +105,7 @@ pub(crate) async fn enter(
             return join(shared, caller, opened, addr, &all).await;
         }
     };
-    shared.know(opened.identity, opened.membership()?);
+    shared.set_identity(opened.identity, opened.membership()?);
     Ok(opened)
 }
 
@@ -288,7 +288,7 @@ async fn start(
         // NB: while `requests` lives, the bootstrap task answers the other initial members;
         // afterwards the node does. So the node must know its cluster before `requests` is dropped.
         End::Bootstrapped(opened) => {
-            shared.know(opened.identity, opened.membership()?);
+            shared.set_identity(opened.identity, opened.membership()?);
             Ok(opened)
         }
         End::Join(opened, through) => {
@@ -323,7 +323,7 @@ pub(crate) fn announce_peers(
     opened: &Opened,
     membership: Membership,
 ) {
-    shared.know(opened.identity, Some(membership));
+    shared.set_identity(opened.identity, Some(membership));
     caller.set_peers(shared.clone());
 }
 
@@ -356,14 +356,14 @@ async fn warn_of_other_cluster(
             found = join::find_cluster(&caller, &addrs, shared.config.request_timeout) => found,
         };
         let Some((addr, theirs)) = found.cluster.filter(|(_, theirs)| *theirs != own) else {
-            return shared.note_elsewhere(String::new());
+            return shared.set_foreign_cluster(String::new());
         };
         if known.replace(theirs) != Some(theirs) {
             warn!(shared.logger, "the data directory belongs to another cluster than an address \
                 that was given; it resumes its own. To join the other, start with an empty data \
                 directory";
                 "addr" => &addr, "own" => %own, "other" => %theirs);
-            shared.note_elsewhere(format!(
+            shared.set_foreign_cluster(format!(
                 "the data directory belongs to cluster {own}, and {addr}, which was given, to \
                  cluster {theirs}"
             ));

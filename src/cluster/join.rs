@@ -135,7 +135,7 @@ pub(crate) async fn find_membership(
         let answers =
             caller.infos_until(addrs, INFO_TIMEOUT, |info| membership_in(info).is_some()).await;
         if let Some(membership) = answers.iter().find_map(|(_, info)| membership_in(info)) {
-            shared.say_waiting("");
+            shared.set_waiting("");
             return membership;
         }
         let reason = format!(
@@ -145,7 +145,7 @@ pub(crate) async fn find_membership(
         );
         if shared.status.borrow().waiting != reason {
             warn!(shared.logger, "waiting for a member of the cluster"; "reason" => &reason);
-            shared.say_waiting(&reason);
+            shared.set_waiting(&reason);
         }
         retry.wait().await;
     }
@@ -261,7 +261,7 @@ impl Attempts<'_> {
             Ok(Attempt::Joined(joined)) => {
                 info!(shared.logger, "joined the cluster"; "through" => target,
                     "cluster" => %joined.cluster_id);
-                shared.say_waiting("");
+                shared.set_waiting("");
                 tasks::spawn(advice::warn_without_snapshot(shared.clone()));
                 return Ok(Some(joined));
             }
@@ -282,7 +282,7 @@ impl Attempts<'_> {
         }
         // A member without a leader explains more than an address that is down or empty.
         let shown = self.reasons.values().find(|(no_leader, _)| *no_leader).unwrap_or(&current);
-        shared.say_waiting(&shown.1);
+        shared.set_waiting(&shown.1);
         Ok(None)
     }
 }

@@ -60,7 +60,7 @@ async fn rejoin(
 ) -> Result<Opened> {
     let reason = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
     info!(shared.logger, "{}", reason);
-    shared.say_waiting(reason);
+    shared.set_waiting(reason);
     let (old, addr) = (opened.identity, shared.view().addr.clone());
     let incarnation = Incarnation::random().map_err(random_failed)?;
     let mut new = Identity { incarnation, boot: 0, ..old };

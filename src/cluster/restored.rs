@@ -39,7 +39,7 @@ pub(super) async fn guard(shared: &Arc<Shared>, caller: &Caller, addrs: Vec<Stri
     let mut guard = Guard { shared: shared.clone(), caller: caller.clone(), addrs, rounds_left: 0 };
     let period = shared.config.election_timeout();
     while guard.round().await {
-        shared.say_waiting(WAITING);
+        shared.set_waiting(WAITING);
         sleep(period).await;
     }
     tasks::spawn(async move {

@@ -56,10 +56,10 @@ use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::{SnapshotCheck, Store};
 use crate::types::Index;
-use capture::Desk;
+use capture::SnapshotSlot;
 use notes::{Note, Notes};
 use queue::StoreQueue;
-use slow_calls::Patience;
+use slow_calls::SlowCallMonitor;
 
 /// Proposals and queries after which the task lets others of its runtime run.
 const WORK_PER_TURN: usize = 4096;
@@ -94,8 +94,8 @@ pub(crate) struct Origin {
 #[derive(Clone, Debug)]
 pub(crate) struct Applier {
     queue: Arc<StoreQueue>,
-    patience: Patience,
-    desk: Arc<Desk>,
+    slow_calls: SlowCallMonitor,
+    slot: Arc<SnapshotSlot>,
     inbox: Arc<Inbox>,
 }
 
@@ -128,14 +128,14 @@ impl Applier {
         let skip: BTreeSet<Index> = config.skip_apply.iter().chain(&recorded).copied().collect();
         let applier = Self {
             queue: Arc::default(),
-            patience: Patience::new(config.slow_apply, parts.logger.clone()),
-            desk: Arc::new(Desk::new(config.capture_rate)),
+            slow_calls: SlowCallMonitor::new(config.slow_apply, parts.logger.clone()),
+            slot: Arc::new(SnapshotSlot::new(config.capture_rate)),
             inbox: parts.inbox.clone(),
         };
         // Made here, so that a runtime that never polls the task is noticed as well.
-        let ending = Ending {
+        let exit = ExitGuard {
             queue: applier.queue.clone(),
-            desk: applier.desk.clone(),
+            slot: applier.slot.clone(),
             fatal: parts.fatal.clone(),
             finished: false,
         };
@@ -150,20 +150,20 @@ impl Applier {
             skip,
             suspects: Suspects::new(&found, last),
             notes,
-            unnoted: Throttle::default(),
-            little_space: config.disk_reserve.max(recording::LITTLE_SPACE),
+            note_warnings: Throttle::default(),
+            low_space: config.disk_reserve.max(recording::LOW_SPACE),
             check_snapshot,
             request_timeout: config.request_timeout,
             queries: JoinSet::new(),
             writes: JoinSet::new(),
-            desk: applier.desk.clone(),
-            patience: applier.patience.clone(),
+            slot: applier.slot.clone(),
+            slow_calls: applier.slow_calls.clone(),
             cancelled: Throttle::default(),
             work: 0,
             queue: applier.queue.clone(),
             parts,
         };
-        let task = supervise(task, ending);
+        let task = supervise(task, exit);
         let task = reentry::scope(applier.inbox.clone(), task).boxed();
         let handle = match blocks {
             true => thread::spawn(runtime, task, &fatal, holds),
@@ -180,9 +180,9 @@ impl Applier {
 
     /// Warns when the Store, or the runtime that it runs in, has been busy for too long, and gives up a
     /// view that hangs. For another thread than theirs, now and then.
-    pub(crate) fn look(&self) {
-        self.patience.look(self.queue.waits_since());
-        self.desk.look();
+    pub(crate) fn check_progress(&self) {
+        self.slow_calls.check_progress(self.queue.waits_since());
+        self.slot.check_progress();
     }
 
     /// The stop mark: what was pushed before is done, then the task ends; what comes later is
@@ -195,14 +195,14 @@ impl Applier {
 /// Notices every end of the task: when it is dropped unfinished, user's runtime or our own code
 /// has ended it.
 #[derive(Debug)]
-struct Ending {
+struct ExitGuard {
     queue: Arc<StoreQueue>,
-    desk: Arc<Desk>,
+    slot: Arc<SnapshotSlot>,
     fatal: FatalSink,
     finished: bool,
 }
 
-impl Drop for Ending {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
         if !self.finished {
             let reason = if std::thread::panicking() {
@@ -214,25 +214,25 @@ impl Drop for Ending {
             self.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
         }
         drop(self.queue.close_and_clear());
-        self.desk.give_up("the node has ended");
+        self.slot.cancel("the node has ended");
     }
 }
 
-async fn supervise<S: Store>(mut task: Task<S>, mut ending: Ending) -> Option<S> {
+async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
     let result = task.run().await;
     if let Err(error) = result {
-        ending.fatal.report(error);
-        ending.finished = true;
+        exit.fatal.report(error);
+        exit.finished = true;
         task.end_writes().await;
         return None;
     }
     match task.finish().await {
         Ok(store) => {
-            ending.finished = true;
+            exit.finished = true;
             Some(store)
         }
         Err(error) => {
-            ending.fatal.report(error);
+            exit.fatal.report(error);
             None
         }
     }
@@ -251,17 +251,17 @@ struct Task<S> {
     suspects: Suspects,
     notes: Notes,
     /// Limits the warnings about notes that cannot be written.
-    unnoted: Throttle,
+    note_warnings: Throttle,
     /// With less free space, a failure of the Store counts as one of the disk.
-    little_space: u64,
+    low_space: u64,
     check_snapshot: SnapshotCheck,
     request_timeout: Duration,
     /// Queries that did not answer at once; true: cancelled at the timeout.
     queries: JoinSet<bool>,
     /// Snapshots on their way to the disk.
     writes: JoinSet<()>,
-    desk: Arc<Desk>,
-    patience: Patience,
+    slot: Arc<SnapshotSlot>,
+    slow_calls: SlowCallMonitor,
     cancelled: Throttle,
     /// Proposals and queries since the task last let others run.
     work: usize,
@@ -295,7 +295,7 @@ impl<S: Store> Task<S> {
 
     /// A file that is being written must not outlive the lock of its directory. Nobody would use it.
     async fn end_writes(&mut self) {
-        self.desk.give_up("the node ends");
+        self.slot.cancel("the node ends");
         while self.writes.join_next().await.is_some() {}
     }
 
@@ -329,8 +329,10 @@ impl<S: Store> Task<S> {
                 let call = async { store.apply_commands(&proposals).await };
                 let call = AssertUnwindSafe(call).catch_unwind();
                 let begin = Instant::now();
-                let answers =
-                    self.patience.watch("apply", first.context.index, proposals.len(), call).await;
+                let answers = self
+                    .slow_calls
+                    .watch("apply", first.context.index, proposals.len(), call)
+                    .await;
                 self.parts.metrics.apply.record(begin.elapsed());
                 self.parts.metrics.history.applied(proposals.len());
                 answers
@@ -347,7 +349,7 @@ impl<S: Store> Task<S> {
         }
         self.applied = last;
         self.parts.inbox.applied(last);
-        self.breathe().await;
+        self.yield_if_busy().await;
         Ok(counts.len())
     }
 
@@ -360,7 +362,7 @@ impl<S: Store> Task<S> {
                 self.start_query(read);
             }
             self.work += 1;
-            self.breathe().await;
+            self.yield_if_busy().await;
         }
     }
 
@@ -405,24 +407,25 @@ impl<S: Store> Task<S> {
         if self.queries.is_empty() {
             return;
         }
-        let (patience, index, count) = (self.patience.clone(), self.applied, self.queries.len());
+        let (slow_calls, index, count) =
+            (self.slow_calls.clone(), self.applied, self.queries.len());
         let drained = async {
             while let Some(ended) = self.queries.join_next().await {
                 self.note_query(ended.unwrap_or(false));
             }
         };
-        patience.watch("query", index, count, drained).await;
+        slow_calls.watch("query", index, count, drained).await;
     }
 
     fn note_query(&mut self, cancelled: bool) {
-        if cancelled && let Some(unsaid) = self.cancelled.admit() {
+        if cancelled && let Some(suppressed) = self.cancelled.admit() {
             warn!(self.parts.logger, "query cancelled: it took longer than request_timeout";
-                "limit" => ?self.request_timeout, "applied" => self.applied, "left_out_before" => unsaid);
+                "limit" => ?self.request_timeout, "applied" => self.applied, "left_out_before" => suppressed);
         }
     }
 
     /// Lets the other tasks of the user's runtime run when much was done in one go.
-    async fn breathe(&mut self) {
+    async fn yield_if_busy(&mut self) {
         if self.work >= WORK_PER_TURN {
             self.work = 0;
             tokio::task::yield_now().await;

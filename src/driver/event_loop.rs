@@ -141,7 +141,7 @@ impl EventLoop {
         let now = Now { uptime: self.started.elapsed(), wall_millis: now_in_millis() };
         let mut effects = std::mem::take(&mut self.effects);
         if self.replica.step(now, &mut self.input, &mut effects) {
-            self.ports.apply.look();
+            self.ports.apply.check_progress();
         }
         for effect in effects.drain(..) {
             self.observer.ordered(&effect, self.replica.node());
@@ -259,7 +259,7 @@ impl EventLoop {
             self.shared.departure.notify_one();
         }
         self.shared.update_view(|view| {
-            view.said += 1;
+            view.generation += 1;
             view.addresses.prune(&membership);
             view.membership = Some(membership);
         });

@@ -17,14 +17,14 @@ use super::requests::caller::Caller;
 use super::shared::{Lifetime, Phase, Shared};
 use crate::error::{Error, Result};
 use crate::store::panic_text;
-use crate::tasks::{self, Group};
+use crate::tasks::{self, TaskSet};
 use crate::transport::{Handler, Transport};
 
 /// How long the transport may take to close its connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What runs once there is a node.
-pub(crate) struct Order {
+pub(crate) struct Launch {
     /// Makes and runs the event loop.
     pub(crate) main: BoxFuture<'static, Result<()>>,
     /// The log thread, waited for at the end.
@@ -35,7 +35,7 @@ pub(crate) struct Order {
 
 /// The thread or the task. Dropping it without an order ends it.
 pub(crate) struct Host {
-    order: oneshot::Sender<Order>,
+    launch: oneshot::Sender<Launch>,
     ended: oneshot::Receiver<()>,
 }
 
@@ -51,33 +51,33 @@ impl Host {
         handler: Arc<dyn Handler>,
         lifetime: Arc<Lifetime>,
     ) -> Result<Self> {
-        let (order, orders) = oneshot::channel();
+        let (launch, launches) = oneshot::channel();
         let (end, ended) = oneshot::channel();
-        let life = Life {
+        let state = HostState {
             shared: shared.clone(),
             transport,
-            orders,
+            launches,
             parts: None,
             end,
             _lifetime: lifetime,
         };
         match shared.config.own_thread {
-            true => life.on_thread(&name, handler)?,
-            false => life.in_runtime(handler)?,
+            true => state.on_thread(&name, handler)?,
+            false => state.in_runtime(handler)?,
         }
-        Ok(Self { order, ended })
+        Ok(Self { launch, ended })
     }
 
     /// Hands the node over; the receiver hears when loop, transport and log have ended.
-    pub(crate) fn run(self, order: Order) -> oneshot::Receiver<()> {
+    pub(crate) fn run(self, launch: Launch) -> oneshot::Receiver<()> {
         // NB: a host that is gone has reported why; `ended` says so at once.
-        let _ = self.order.send(order);
+        let _ = self.launch.send(launch);
         self.ended
     }
 
     /// Ends the host without a node, and waits until it has ended.
     pub(crate) async fn cancel(self) -> Result<()> {
-        drop(self.order);
+        drop(self.launch);
         // NB: a host that is gone already is as good.
         let _ = self.ended.await;
         Ok(())
@@ -96,17 +96,17 @@ fn needs_runtime(found: &str) -> Error {
 }
 
 /// What a host owns.
-struct Life {
+struct HostState {
     shared: Arc<Shared>,
     transport: Arc<dyn Transport>,
-    orders: oneshot::Receiver<Order>,
-    /// `log_thread` and `store_gone` of the order.
+    launches: oneshot::Receiver<Launch>,
+    /// `log_thread` and `store_gone` of the launch.
     parts: Option<(JoinHandle<()>, mpsc::Receiver<()>)>,
     end: oneshot::Sender<()>,
     _lifetime: Arc<Lifetime>,
 }
 
-impl Life {
+impl HostState {
     fn on_thread(mut self, name: &str, handler: Arc<dyn Handler>) -> Result<()> {
         let (failed, failure) = mpsc::channel();
         let run = move || {
@@ -115,12 +115,12 @@ impl Life {
                 Err(error) => return drop(failed.send(internal(error))),
             };
             let inside = runtime.enter();
-            let group = match self.serve(handler) {
-                Ok(group) => group,
+            let task_set = match self.serve(handler) {
+                Ok(task_set) => task_set,
                 Err(error) => return drop(failed.send(error)),
             };
             drop((failed, inside));
-            runtime.block_on(group.run(self.run().boxed()));
+            runtime.block_on(task_set.run(self.run().boxed()));
             runtime.shutdown_timeout(CLOSE_TIMEOUT);
             self.wait_for_parts();
         };
@@ -130,21 +130,21 @@ impl Life {
 
     fn in_runtime(self, handler: Arc<dyn Handler>) -> Result<()> {
         let runtime = Handle::try_current().map_err(|_| needs_runtime("there is none here"))?;
-        let group = self.serve(handler)?;
-        let mut guest = Guest(Some(self));
+        let task_set = self.serve(handler)?;
+        let mut guard = HostGuard(Some(self));
         let task = async move {
-            if let Some(life) = &mut guest.0 {
-                group.run(life.run().boxed()).await;
+            if let Some(state) = &mut guard.0 {
+                task_set.run(state.run().boxed()).await;
             }
-            drop(guest);
+            drop(guard);
         };
         runtime.spawn(task.boxed());
         Ok(())
     }
 
-    fn serve(&self, handler: Arc<dyn Handler>) -> Result<Group> {
-        let group = Group::new();
-        let start = || group.spawner().enter(|| self.transport.start(handler));
+    fn serve(&self, handler: Arc<dyn Handler>) -> Result<TaskSet> {
+        let task_set = TaskSet::new();
+        let start = || task_set.spawner().enter(|| self.transport.start(handler));
         match catch_unwind(AssertUnwindSafe(start)) {
             Ok(started) => started.map_err(internal)?,
             Err(panic) if self.shared.config.own_thread => {
@@ -152,21 +152,22 @@ impl Life {
             }
             Err(panic) => return Err(needs_runtime(&panic_text(&*panic))),
         }
-        self.shared.set_caller(Some(Caller::new(group.spawner().clone(), self.transport.clone())));
-        Ok(group)
+        self.shared
+            .set_caller(Some(Caller::new(task_set.spawner().clone(), self.transport.clone())));
+        Ok(task_set)
     }
 
     async fn run(&mut self) {
-        if let Ok(order) = (&mut self.orders).await {
-            self.parts = Some((order.log_thread, order.store_gone));
-            contain(&self.shared, "event loop", order.main).await;
+        if let Ok(launch) = (&mut self.launches).await {
+            self.parts = Some((launch.log_thread, launch.store_gone));
+            contain(&self.shared, "event loop", launch.main).await;
         }
         self.shared.enter(Phase::Stopping);
         self.shared.inbox.close();
         self.shared.set_caller(None);
         let transport = &self.transport;
         let close = async {
-            // If the transport does not close in time, the group drops the tasks that still run in it.
+            // If the transport does not close in time, the task_set drops the tasks that still run in it.
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, transport.close()).await;
             Ok(())
         };
@@ -176,14 +177,15 @@ impl Life {
     /// Blocks until the log thread and the Store are gone.
     fn wait_for_parts(mut self) {
         // The caller's runtime may end before the order was taken.
-        let untaken = self.orders.try_recv().ok().map(|order| (order.log_thread, order.store_gone));
+        let untaken =
+            self.launches.try_recv().ok().map(|launch| (launch.log_thread, launch.store_gone));
         drop(self.transport);
         let Some((log_thread, store_gone)) = self.parts.or(untaken) else { return };
         // The log thread holds the directory's lock. It reports its own panic.
         let _ = log_thread.join();
         drop(self.end);
         // NB: nothing is ever sent; a Store that hangs is left behind.
-        let _ = store_gone.recv_timeout(super::patience(&self.shared));
+        let _ = store_gone.recv_timeout(super::shutdown_timeout(&self.shared));
     }
 }
 
@@ -197,17 +199,17 @@ async fn contain(shared: &Shared, part: &'static str, work: BoxFuture<'_, Result
 }
 
 /// A host in the caller's runtime. That runtime may drop it at any moment, and must not wait for a disk.
-struct Guest(Option<Life>);
+struct HostGuard(Option<HostState>);
 
-impl Drop for Guest {
+impl Drop for HostGuard {
     fn drop(&mut self) {
-        let Some(life) = self.0.take() else { return };
-        let shared = life.shared.clone();
+        let Some(state) = self.0.take() else { return };
+        let shared = state.shared.clone();
         if shared.caller().is_some() {
             shared.set_caller(None);
             shared.fatal.report(needs_runtime("it was shut down"));
         }
-        if let Err(error) = tasks::thread("raftline-end", move || life.wait_for_parts()) {
+        if let Err(error) = tasks::thread("raftline-end", move || state.wait_for_parts()) {
             shared.fatal.report(internal(error));
         }
     }

@@ -58,7 +58,7 @@ use crate::transport::Transport;
 use applier::Applier;
 use applier::notes::{Note, Notes};
 use event_loop::{EventLoop, Ports};
-use host::{Host, Order};
+use host::{Host, Launch};
 use lifecycle::open::{self, Storage};
 use log_writer::LogQueue;
 use requests::forwarder::Forwarder;
@@ -99,23 +99,23 @@ pub(crate) struct Start<S> {
 /// Runs a node that belongs to a cluster, until it ends.
 ///
 /// # Errors
-/// What ended it, unless it was told to stop or to leave.
+/// What ended it, unless it was reported to stop or to leave.
 pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
     let shared = start.shared.clone();
     let _abort = AbortOnDrop(shared.clone());
     let transport = start.transport.clone();
     let oldest_key = start.oldest_key.clone();
-    let (order, applying, log) = match launch(start) {
+    let (launched, applying, log) = match launch(start) {
         Ok(parts) => parts,
         Err(e) => return host.cancel().await.and(Err(e)),
     };
-    let ended = host.run(order);
+    let ended = host.run(launched);
     let result = watch(&shared, &log, &*transport, &oldest_key).await;
     match &result {
         Ok(()) => drain(&shared).await,
         Err(_) => shared.abort(),
     }
-    settle(&shared, ended, applying).await;
+    join_parts(&shared, ended, applying).await;
     // A failure on the way down is a failure.
     let result = result.and_then(|()| shared.fatal.wait().now_or_never().map_or(Ok(()), Err));
     match result {
@@ -125,7 +125,7 @@ pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
 }
 
 /// Starts the log thread and the apply task; the order is for the host.
-fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQueue>)> {
+fn launch<S: Store>(start: Start<S>) -> Result<(Launch, JoinHandle<()>, Arc<LogQueue>)> {
     let Start { shared, transport, handler, store, boot, storage, notes: (notes, found), .. } =
         start;
     let Storage { log, snapshots, dir: _ } = storage;
@@ -175,7 +175,7 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Order, JoinHandle<()>, Arc<LogQu
     let forwarder = Forwarder::new(shared.clone(), transport.clone());
     let ports = Ports::new(transport, queue.clone(), apply, forwarder, snapshotter);
     let main = main(shared, config, boot, seed, window, ports);
-    Ok((Order { main, log_thread, store_gone }, applying, queue))
+    Ok((Launch { main, log_thread, store_gone }, applying, queue))
 }
 
 /// Builds the node and runs its event loop, on the host.
@@ -209,7 +209,7 @@ async fn watch(
         pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
         pace
     };
-    let mut reports = pin!(look_around(shared, log, transport, oldest_key, pace()));
+    let mut reports = pin!(monitor(shared, log, transport, oldest_key, pace()));
     let mut calls = pin!(reachability::watch(shared, pace()));
     loop {
         tokio::select! {
@@ -224,24 +224,25 @@ async fn watch(
 
 /// Reports a disk that hangs, because the event loop waits for it and cannot; and a certificate that has to
 /// be renewed. Also sets the gauges, and removes a partial backup whose sender is silent. Never ends.
-async fn look_around(
+async fn monitor(
     shared: &Shared,
     log: &LogQueue,
     transport: &dyn Transport,
     oldest_key: &OldestKey,
     mut pace: Interval,
 ) {
-    let mut told = false;
+    let mut reported = false;
     let mut gauges = metrics::gauges::Gauges::new(shared.metrics());
     loop {
         pace.tick().await;
-        shared.say_tls(transport.notice().unwrap_or_default(), transport.plain_is_unneeded());
-        shared.say_elsewhere();
+        shared
+            .set_tls_status(transport.notice().unwrap_or_default(), transport.plain_is_unneeded());
+        shared.publish_foreign_cluster();
         shared.staging.expire();
         let hangs = log.holds_up(shared.config.heartbeat);
-        if hangs != told {
-            told = hangs;
-            shared.say_stalled(hangs);
+        if hangs != reported {
+            reported = hangs;
+            shared.set_disk_stalled(hangs);
         }
         // A copy, so that the event loop never waits for the recorder.
         let status = shared.status.borrow().clone();
@@ -268,17 +269,17 @@ fn has_other_voters(shared: &Shared) -> bool {
 }
 
 /// How long a part that hangs is waited for.
-fn patience(shared: &Shared) -> Duration {
+fn shutdown_timeout(shared: &Shared) -> Duration {
     shared.config.request_timeout + GRACE
 }
 
 /// Waits until the parts are gone; a part that hangs is left behind with a warning.
-async fn settle(shared: &Arc<Shared>, ended: oneshot::Receiver<()>, applying: JoinHandle<()>) {
-    let patience = patience(shared);
-    if timeout(patience, ended).await.is_err() {
+async fn join_parts(shared: &Arc<Shared>, ended: oneshot::Receiver<()>, applying: JoinHandle<()>) {
+    let limit = shutdown_timeout(shared);
+    if timeout(limit, ended).await.is_err() {
         warn!(shared.logger, "the node's threads hang in the disk and are left behind");
     }
-    if timeout(patience, applying).await.is_err() {
+    if timeout(limit, applying).await.is_err() {
         warn!(shared.logger, "the store hangs and is left behind");
     }
 }

@@ -14,12 +14,12 @@ use crate::transport::Refusal;
 use crate::types::{self, ClusterId, Member, NodeId, RaftId};
 
 /// A refusal is told for so long after it was heard. Transports try again sooner.
-const REFUSED_LATELY: Duration = Duration::from_secs(5);
+const REFUSAL_TTL: Duration = Duration::from_secs(5);
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct PeerReports {
-    refusals: LiteMap<RaftId, Told>,
+    refusals: LiteMap<RaftId, RefusalRecord>,
     /// Why the last attempt to connect failed.
     failures: LiteMap<RaftId, String>,
     /// The last member of another cluster that called, and when.
@@ -46,22 +46,22 @@ impl fmt::Display for Foreign {
 
 /// What a peer said when it turned this node away.
 #[derive(Debug)]
-struct Told {
+struct RefusalRecord {
     at: Instant,
     /// Where.
     addr: String,
     reason: String,
     /// Whether trying again may help.
-    passing: bool,
+    transient: bool,
     /// Since when it has been saying so, or something else.
     since: Instant,
     /// What was logged of it last, and when.
     logged: Option<(String, Instant)>,
 }
 
-impl Told {
+impl RefusalRecord {
     fn is_recent(&self) -> bool {
-        self.at.elapsed() < REFUSED_LATELY
+        self.at.elapsed() < REFUSAL_TTL
     }
 }
 
@@ -71,22 +71,22 @@ impl PeerReports {
     /// reason, now that one, gets a line every few seconds.
     pub(crate) fn refused(&mut self, view: &View, peer: RaftId, refusal: &Refusal) -> bool {
         let known = view.addresses.peers(view.membership.as_ref()).find(|p| p.raft_id == peer);
-        let passing = matches!(refusal, Refusal::Busy(_) | Refusal::Malformed(_));
+        let transient = matches!(refusal, Refusal::Busy(_) | Refusal::Malformed(_));
         let (at, addr) = (Instant::now(), known.map_or_else(String::new, |p| p.addr));
         let reason = refusal.to_string();
-        self.refusals.retain(|_, told| told.is_recent());
+        self.refusals.retain(|_, record| record.is_recent());
         let (since, mut logged) = match self.refusals.remove(&peer) {
             Some(before) => (before.since, before.logged),
             None => (at, None),
         };
         let known = logged
             .as_ref()
-            .is_some_and(|(last, when)| *last == reason || when.elapsed() < REFUSED_LATELY);
-        let news = !known && (!passing || since.elapsed() >= REFUSED_LATELY);
+            .is_some_and(|(last, when)| *last == reason || when.elapsed() < REFUSAL_TTL);
+        let news = !known && (!transient || since.elapsed() >= REFUSAL_TTL);
         if news {
             logged = Some((reason.clone(), at));
         }
-        self.refusals.insert(peer, Told { at, addr, reason, passing, since, logged });
+        self.refusals.insert(peer, RefusalRecord { at, addr, reason, transient, since, logged });
         news
     }
 
@@ -120,7 +120,7 @@ impl PeerReports {
     pub(crate) fn callers(&self, view: &View) -> Option<&Foreign> {
         let ours = view.cluster().map(|(cluster, _)| cluster);
         let (at, who) = self.foreign.as_ref()?;
-        (at.elapsed() < REFUSED_LATELY && Some(who.cluster) != ours).then_some(who)
+        (at.elapsed() < REFUSAL_TTL && Some(who.cluster) != ours).then_some(who)
     }
 
     /// Puts into the status what the node itself cannot know; whether that was anything.
@@ -129,15 +129,18 @@ impl PeerReports {
             return false;
         }
         for member in view.membership.iter().flat_map(|m| &m.members) {
-            let Some(m) = status.members.iter_mut().find(|m| is(m, member)) else { continue };
+            let Some(m) = status.members.iter_mut().find(|m| is_same_member(m, member)) else {
+                continue;
+            };
             if let Some(reason) = self.failures.get(&member.raft_id) {
                 m.unreachable.clone_from(reason);
             }
-            let told = self.refusals.get(&member.raft_id);
+            let record = self.refusals.get(&member.raft_id);
             // Elsewhere: it is looked for at another address by now.
-            let elsewhere = |told: &Told| told.addr != view.addresses.addr(member);
-            if let Some(told) = told.filter(|t| t.is_recent() && !t.passing && !elsewhere(t)) {
-                m.refusal = format!("{} says: {}", told.addr, told.reason);
+            let elsewhere = |record: &RefusalRecord| record.addr != view.addresses.addr(member);
+            if let Some(record) = record.filter(|t| t.is_recent() && !t.transient && !elsewhere(t))
+            {
+                m.refusal = format!("{} says: {}", record.addr, record.reason);
             }
         }
         true
@@ -145,7 +148,7 @@ impl PeerReports {
 }
 
 /// Whether both are the same data directory.
-fn is(status: &MemberStatus, member: &Member) -> bool {
+fn is_same_member(status: &MemberStatus, member: &Member) -> bool {
     status.id == member.node_id && status.incarnation == member.incarnation.to_string()
 }
 
@@ -154,7 +157,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_refusal_is_logged_once_and_a_passing_one_when_it_lasts() {
+    async fn a_refusal_is_logged_once_and_a_transient_one_when_it_lasts() {
         let (mut reports, view) = (PeerReports::default(), View::default());
         let (busy, other) =
             (Refusal::Busy("no cluster yet".to_owned()), Refusal::Malformed("what?".to_owned()));

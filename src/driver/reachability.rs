@@ -24,11 +24,11 @@ use outcomes::Path;
 const QUIET_TIMEOUTS: u32 = 3;
 
 /// The longest time for which calls may fail unreported, unless the election timeout is longer than half of it.
-const MAX_PATIENCE: Duration = Duration::from_secs(10);
+const MAX_FAILURE_PERIOD: Duration = Duration::from_secs(10);
 
 /// For how long calls must fail before health reports it: about as long as a caller waits.
-pub(crate) fn patience(shared: &Shared) -> Duration {
-    shared.config.request_timeout.min(MAX_PATIENCE).max(2 * shared.config.election_timeout())
+pub(crate) fn failure_period(shared: &Shared) -> Duration {
+    shared.config.request_timeout.min(MAX_FAILURE_PERIOD).max(2 * shared.config.election_timeout())
 }
 
 /// Probes, and sets the alarm. Never ends.
@@ -40,9 +40,9 @@ pub(super) async fn watch(shared: &Shared, mut pace: Interval) {
         if rounds == 0 || shared.calls.has_failures() {
             probe(shared).await;
         }
-        let (now, patience) = (Instant::now(), patience(shared));
-        shared.set_alarm(Kind::CallsFail, shared.calls.failure(now, patience));
-        let calls_fail = shared.calls.probe_fails(Path::Forward, patience);
+        let (now, period) = (Instant::now(), failure_period(shared));
+        shared.set_alarm(Kind::CallsFail, shared.calls.failure(now, period));
+        let calls_fail = shared.calls.probe_fails(Path::Forward, period);
         let found = Links { calls_fail, unreached: shared.reports().unreached() };
         if found != links {
             links = found;
@@ -58,7 +58,7 @@ async fn probe(shared: &Shared) {
         let now = status.borrow();
         (now.id, now.leader_id, now.term)
     };
-    shared.calls.follow(term, leader_id == own, patience(shared));
+    shared.calls.follow(term, leader_id == own, failure_period(shared));
     let Some(leader) = shared.leader() else { return };
     let paths = async {
         tokio::join!(
@@ -97,7 +97,7 @@ async fn forward(shared: &Shared, Leader { id, addr }: &Leader) -> Result<(), St
     let Some(caller) = shared.caller() else { return Ok(()) };
     let cluster = shared.view().cluster().map(|(cluster, _)| cluster);
     let request = pb::request::Kind::Propose(pb::Propose::default());
-    let reason = match caller.call(addr, cluster, request, patience(shared)).await {
+    let reason = match caller.call(addr, cluster, request, failure_period(shared)).await {
         Ok(Some(Answer::Proposed(_))) => return Ok(()),
         Ok(Some(Answer::Refused(refused))) => format!("{addr} refuses: {}", refused.message),
         Ok(_) => format!("{addr} gives an answer that does not fit"),
@@ -114,7 +114,7 @@ async fn read(shared: &Shared) -> Result<(), String> {
         freshness: Freshness::Linearizable,
         reply,
     }));
-    match waiter.wait(patience(shared)).await {
+    match waiter.wait(failure_period(shared)).await {
         Ok(_) => Ok(()),
         Err(error) => Err(format!("linearizable reads fail: {error}")),
     }

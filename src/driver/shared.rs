@@ -4,7 +4,7 @@
 //! before the node starts, so that a `Mailbox` works early: its requests wait in the inbox.
 
 mod alarms;
-mod keeper;
+mod idempotency;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -39,7 +39,7 @@ use crate::store::feed::Feed;
 use crate::store::stream::Snapshot;
 use crate::transport::{Peer, Peers};
 use crate::types::{ClusterId, Identity, Member, Membership, RaftId};
-pub(crate) use keeper::Keeper;
+pub(crate) use idempotency::KeyTracking;
 
 /// `Store::check` of the user's Store.
 pub(crate) type Check = fn(&[u8]) -> Result<()>;
@@ -78,7 +78,7 @@ pub(crate) struct View {
     /// Addresses that a person gave, to be asked for members.
     pub(crate) seeds: Vec<String>,
     /// How often a peer has said something new, or the membership has changed.
-    pub(crate) said: u64,
+    pub(crate) generation: u64,
 }
 
 impl View {
@@ -122,7 +122,7 @@ pub(crate) struct Shared {
     /// What the Store has applied.
     pub(crate) feed: Arc<Feed>,
     /// Who keeps the answers to commands with a key.
-    pub(crate) keeper: Keeper,
+    pub(crate) key_tracking: KeyTracking,
     pub(crate) status: watch::Sender<Status>,
     /// Where peers ask while this node founds together with others.
     pub(crate) bootstrap: BootstrapInbox,
@@ -161,8 +161,8 @@ impl Shared {
             alarms: alarms::Alarms::default(),
             calls: Outcomes::default(),
             feed: Arc::default(),
-            keeper: Keeper::Library(Arc::new(true.into())),
-            status: watch::Sender::new(before(NOT_STARTED)),
+            key_tracking: KeyTracking::Library(Arc::new(true.into())),
+            status: watch::Sender::new(initial_status(NOT_STARTED)),
             bootstrap: BootstrapInbox::default(),
             phase: watch::Sender::new(Phase::Idle),
             elsewhere: Mutex::default(),
@@ -190,7 +190,7 @@ impl Shared {
     }
 
     /// Who this node is, and who the others are.
-    pub(crate) fn know(&self, identity: Identity, membership: Option<Membership>) {
+    pub(crate) fn set_identity(&self, identity: Identity, membership: Option<Membership>) {
         self.update_view(|view| {
             view.identity = Some(identity);
             view.membership = membership;
@@ -199,7 +199,7 @@ impl Shared {
 
     /// Where members are reached, by what a person noted while no node ran: until they say so
     /// themselves, or the membership does.
-    pub(crate) fn assume(&self, membership: Option<&Membership>, moved: Vec<Moved>) {
+    pub(crate) fn override_addresses(&self, membership: Option<&Membership>, moved: Vec<Moved>) {
         for Moved { node_id, current, .. } in moved {
             let Some(member) = membership.and_then(|m| m.by_node(node_id)) else { continue };
             info!(self.logger, "a member is reached where it was noted";
@@ -229,15 +229,15 @@ impl Shared {
     }
 
     /// Says for what this node waits before it belongs to a cluster.
-    pub(crate) fn say_waiting(&self, words: &str) {
+    pub(crate) fn set_waiting(&self, reason: &str) {
         self.status.send_modify(|s| {
-            words.clone_into(&mut s.waiting);
+            reason.clone_into(&mut s.waiting);
             s.update_health();
         });
     }
 
     /// Says whether the disk holds the node itself up.
-    pub(crate) fn say_stalled(&self, stalled: bool) {
+    pub(crate) fn set_disk_stalled(&self, stalled: bool) {
         self.status.send_modify(|s| {
             s.disk_stalled = stalled;
             s.update_health();
@@ -246,7 +246,7 @@ impl Shared {
 
     /// Says what is wrong with the certificate of this node, empty: nothing; and whether connections without
     /// TLS are still accepted and not needed any more.
-    pub(crate) fn say_tls(&self, certificate: String, plain_unneeded: bool) {
+    pub(crate) fn set_tls_status(&self, certificate: String, plain_unneeded: bool) {
         let now = (certificate, plain_unneeded);
         let before = std::mem::replace(&mut *lock(&self.tls), now.clone());
         if before == now {
@@ -262,13 +262,13 @@ impl Shared {
     }
 
     /// A given address belongs to another cluster than the data directory, as this says; empty: it does not.
-    pub(crate) fn note_elsewhere(&self, what: String) {
+    pub(crate) fn set_foreign_cluster(&self, what: String) {
         *lock(&self.elsewhere) = what;
-        self.say_elsewhere();
+        self.publish_foreign_cluster();
     }
 
     /// Puts into the status what there is to say of another cluster, if that has changed.
-    pub(crate) fn say_elsewhere(&self) {
+    pub(crate) fn publish_foreign_cluster(&self) {
         if self.status.borrow().elsewhere != self.other_cluster() {
             self.status.send_modify(|s| self.complete(s));
         }
@@ -285,9 +285,9 @@ impl Shared {
     /// What the node itself cannot know of its status.
     pub(crate) fn complete(&self, status: &mut Status) {
         let tls = lock(&self.tls).clone();
-        let said = tls != (String::new(), false);
+        let has_tls_status = tls != (String::new(), false);
         (status.certificate, status.plain_unneeded) = tls;
-        let mut more = self.reports().complete(status, &self.view()) || said;
+        let mut more = self.reports().complete(status, &self.view()) || has_tls_status;
         if self.was_removed() {
             (status.removed, more) = (true, true);
         }
@@ -328,7 +328,7 @@ impl Shared {
     /// Moves on; a phase never goes back.
     pub(crate) fn enter(&self, phase: Phase) {
         if phase == Phase::Running && self.phase() < phase {
-            self.say_waiting(JUST_STARTED);
+            self.set_waiting(JUST_STARTED);
         }
         self.phase.send_if_modified(|p| {
             let later = phase > *p;
@@ -385,7 +385,7 @@ impl Shared {
     ///
     /// # Errors
     /// `Membership`: the transport could never reach it, and why.
-    pub(crate) fn spell(&self, mut change: Change) -> Result<Change> {
+    pub(crate) fn normalize_addr(&self, mut change: Change) -> Result<Change> {
         if let Some((caller, addr)) = self.caller().zip(changes::new_addr(&mut change)) {
             *addr = caller.check_addr(addr).map_err(Error::Membership)?;
         }
@@ -442,7 +442,7 @@ impl Shared {
 }
 
 /// What a node tells before it knows anything.
-fn before(reason: &str) -> Status {
+fn initial_status(reason: &str) -> Status {
     let mut status = Status { waiting: reason.to_owned(), ..Status::default() };
     status.update_health();
     status

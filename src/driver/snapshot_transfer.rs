@@ -140,17 +140,17 @@ impl Snapshotter {
         self.expiry
             .call_once(|| drop(lock(&self.tasks).spawn(self.incoming.clone().expire().boxed())));
         let (position, sender) = (meta.position, node_of(&meta, from));
-        let coming = Coming { from, inbox: &self.inbox };
+        let progress = ReceiveProgress { from, inbox: &self.inbox };
         let offset = message.resume.offset;
         let is_long = meta.size >= 100 * CHUNK as u64;
         let body = watched(body, offset, meta.size, |percent| {
             if is_long && percent.is_multiple_of(10) {
                 info!(self.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
             }
-            coming.tell(Some(percent));
+            progress.report(Some(percent));
         });
         let stored = receiving.store(self.snapshots.clone(), meta, body).await;
-        drop(coming);
+        drop(progress);
         match stored {
             Ok(meta) => {
                 info!(self.logger, "snapshot received"; "from" => sender,
@@ -221,8 +221,8 @@ impl Sending {
     /// The same body, and the node hears how much of it has left.
     fn watch(&self, body: SnapshotStream, offset: u64, size: u64) -> SnapshotStream {
         let (to, inbox) = (self.to, self.inbox.clone());
-        let tell = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
-        watched(body, offset, size, tell).boxed()
+        let report = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
+        watched(body, offset, size, report).boxed()
     }
 }
 
@@ -232,34 +232,34 @@ fn watched<'a>(
     body: SnapshotStream,
     offset: u64,
     size: u64,
-    tell: impl Fn(u8) + Send + 'a,
+    report: impl Fn(u8) + Send + 'a,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'a {
-    let (mut passed, mut told) = (offset, None);
+    let (mut passed, mut reported) = (offset, None);
     body.inspect(move |chunk| {
         passed += chunk.as_ref().map_or(0, |c| c.len() as u64);
         let percent = u8::try_from(passed.saturating_mul(100) / size.max(1)).unwrap_or(100);
-        if Some(percent) > told {
-            told = Some(percent);
-            tell(percent);
+        if Some(percent) > reported {
+            reported = Some(percent);
+            report(percent);
         }
     })
 }
 
 /// A snapshot that is on its way here; the node hears when that is over, however it ends.
-struct Coming<'a> {
+struct ReceiveProgress<'a> {
     from: RaftId,
     inbox: &'a Inbox,
 }
 
-impl Coming<'_> {
-    fn tell(&self, percent: Option<u8>) {
-        self.inbox.complete(Event::SnapshotComes { from: self.from, percent });
+impl ReceiveProgress<'_> {
+    fn report(&self, percent: Option<u8>) {
+        self.inbox.complete(Event::SnapshotReceiving { from: self.from, percent });
     }
 }
 
-impl Drop for Coming<'_> {
+impl Drop for ReceiveProgress<'_> {
     fn drop(&mut self) {
-        self.tell(None);
+        self.report(None);
     }
 }
 

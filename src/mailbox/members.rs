@@ -191,7 +191,7 @@ impl Mailbox {
     /// Requests a change that does not wait for a node to catch up.
     async fn change(&self, change: Change) -> Result<()> {
         changes::check(&change)?;
-        let change = self.shared.spell(change)?;
+        let change = self.shared.normalize_addr(change)?;
         let retry = self.retry();
         match self.ask_change(change.clone(), self.timeout).await {
             Err(e) if e.outcome_unknown() => self.poll_until_in_effect(&change, retry, e).await,
@@ -240,7 +240,7 @@ impl Mailbox {
         mut on_progress: impl FnMut(Progress) + Send,
     ) -> Result<()> {
         changes::check(&change)?;
-        change = self.shared.spell(change)?;
+        change = self.shared.normalize_addr(change)?;
         let mut retry = self.retry();
         let mut known = None;
         let mut last = None;

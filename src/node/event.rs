@@ -69,7 +69,7 @@ pub(crate) enum Event {
     /// This percentage of a snapshot has been sent to a peer.
     SnapshotProgress { to: RaftId, percent: u8 },
     /// This percentage of a snapshot has arrived from a peer. None: the transfer has ended.
-    SnapshotComes { from: RaftId, percent: Option<u8> },
+    SnapshotReceiving { from: RaftId, percent: Option<u8> },
     /// A snapshot of this node's Store was not taken, because a newer one from a peer arrived first.
     CaptureReplaced,
     /// Asks for a snapshot that holds everything that the Store has been given until now.

@@ -7,7 +7,7 @@ use crate::types::{ConfState, Index, Membership, RaftId, Term};
 
 /// The role and the indices of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Probe {
+pub(crate) struct NodeState {
     pub(crate) raft_id: RaftId,
     pub(crate) term: Term,
     pub(crate) leads: bool,
@@ -24,9 +24,9 @@ pub(crate) struct Probe {
 }
 
 impl Node {
-    pub(crate) fn probe(&self) -> Probe {
+    pub(crate) fn inspect(&self) -> NodeState {
         let raft = &self.core.raw.raft;
-        Probe {
+        NodeState {
             raft_id: self.core.raft_id(),
             term: raft.term,
             leads: self.is_leader(),

@@ -136,7 +136,7 @@ impl Node {
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),
             E::SnapshotSent { to, how } => snapshots.on_sent(core, to, how),
             E::SnapshotProgress { to, percent } => snapshots::on_send_progress(core, to, percent),
-            E::SnapshotComes { from, percent } => snapshots.on_receiving(core, from, percent),
+            E::SnapshotReceiving { from, percent } => snapshots.on_receiving(core, from, percent),
             E::SnapshotUnreadable { position } => snapshots::on_unreadable(core, position),
             E::Snapshot { reply } => snapshots.request(core, reply),
             E::Propose(proposal) => proposals.propose(core, proposal),

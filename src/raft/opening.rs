@@ -152,7 +152,7 @@ pub(super) fn open(
     }
     opened.count()?;
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
-    shared.assume(membership.as_ref(), moved);
+    shared.override_addresses(membership.as_ref(), moved);
     Ok(opened)
 }
 

@@ -24,7 +24,7 @@ use crate::driver::host::Host;
 use crate::driver::lifecycle::open::{Opened, Storage, blocking};
 use crate::driver::requests::caller::Caller;
 use crate::driver::requests::handler::PeerHandler;
-use crate::driver::shared::{Keeper, Lifetime, Phase, Shared};
+use crate::driver::shared::{KeyTracking, Lifetime, Phase, Shared};
 use crate::driver::{self, AbortOnDrop};
 use crate::error::{Error, Result};
 use crate::lock::lock;
@@ -143,10 +143,10 @@ impl Unstarted {
         let mut shared = Shared::new(config.effective(), logger::harmless(logger), check);
         shared.check_snapshot = check_snapshot;
         let store = IdempotentStore::new(store, shared.feed.clone());
-        shared.keeper = match (store.applied(), store.remembers_answers()) {
-            (None, _) => Keeper::Library(store.in_memory.clone()),
-            (Some(_), true) => Keeper::Store,
-            (Some(_), false) => Keeper::Nobody,
+        shared.key_tracking = match (store.applied(), store.remembers_answers()) {
+            (None, _) => KeyTracking::Library(store.in_memory.clone()),
+            (Some(_), true) => KeyTracking::Store,
+            (Some(_), false) => KeyTracking::Unsupported,
         };
         shared.staging.store_takes_it = store.restores_at_any_index();
         let shared = Arc::new(shared);
@@ -236,7 +236,7 @@ impl Unstarted {
             view.may_rejoin = shared.config.rejoin;
             view.seeds = [mode.given(), &peers].concat();
         });
-        shared.know(opened.identity, opened.membership()?);
+        shared.set_identity(opened.identity, opened.membership()?);
         let caller = core.serve(format!("raftline-{id}"))?;
         let entering = async {
             let opened = match shared.config.rejoin {

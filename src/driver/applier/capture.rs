@@ -72,10 +72,10 @@ impl Drop for Pending {
 
 /// The place of the view that is being written.
 #[derive(Debug, Default)]
-pub(crate) struct Desk {
+pub(crate) struct SnapshotSlot {
     state: Mutex<State>,
     /// Ends the rest of a view that keeps to its pace.
-    given_up: Condvar,
+    cancelled: Condvar,
     pace: Pace,
 }
 
@@ -86,17 +86,17 @@ struct State {
     /// None once the view was given up.
     pending: Option<Pending>,
     /// When it wrote something last.
-    moved: Option<Instant>,
+    last_progress: Option<Instant>,
 }
 
-impl Desk {
+impl SnapshotSlot {
     /// Views are written at so many bytes a second at most. 0: no limit.
     pub(crate) fn new(rate: u64) -> Self {
         Self { pace: Pace::new(rate), ..Self::default() }
     }
 
     /// Takes the place for a view, until the answer is dropped. None if another one is still being written.
-    pub(crate) fn sit(self: &Arc<Self>, pending: Pending) -> Option<Seat> {
+    pub(crate) fn acquire(self: &Arc<Self>, pending: Pending) -> Option<SlotGuard> {
         let mut state = lock(&self.state);
         if state.taken {
             drop(state);
@@ -106,26 +106,26 @@ impl Desk {
             pending.written = Err(reason.to_owned());
             return None;
         }
-        *state = State { taken: true, pending: Some(pending), moved: Some(Instant::now()) };
-        Some(Seat(self.clone()))
+        *state = State { taken: true, pending: Some(pending), last_progress: Some(Instant::now()) };
+        Some(SlotGuard(self.clone()))
     }
 
     /// Gives up a view that has written nothing for too long. For another thread, now and then.
-    pub(crate) fn look(&self) {
-        let stalled = lock(&self.state).moved.is_some_and(|moved| moved.elapsed() > STALL);
+    pub(crate) fn check_progress(&self) {
+        let stalled = lock(&self.state).last_progress.is_some_and(|at| at.elapsed() > STALL);
         if stalled {
-            self.give_up(&format!("the Store's view has written nothing for {STALL:?}"));
+            self.cancel(&format!("the Store's view has written nothing for {STALL:?}"));
         }
     }
 
     /// The view fails as soon as it writes again. The node hears of it now.
-    pub(crate) fn give_up(&self, reason: &str) {
+    pub(crate) fn cancel(&self, reason: &str) {
         let pending = {
             let mut state = lock(&self.state);
-            state.moved = None;
+            state.last_progress = None;
             state.pending.take()
         };
-        self.given_up.notify_all();
+        self.cancelled.notify_all();
         if let Some(mut pending) = pending {
             pending.written = Err(reason.to_owned());
         }
@@ -133,24 +133,25 @@ impl Desk {
 
     /// Whether a view waits for its turn.
     #[cfg(test)]
-    pub(crate) fn rests(&self) -> bool {
+    pub(crate) fn is_throttled(&self) -> bool {
         self.pace.rest(0) > Duration::ZERO
     }
 
     /// Waits until the view may write so many more bytes. Fails if it was given up.
-    fn go_on(&self, bytes: usize) -> io::Result<()> {
+    fn throttle(&self, bytes: usize) -> io::Result<()> {
         let (state, rest) = (lock(&self.state), self.pace.rest(bytes));
-        let rested = self.given_up.wait_timeout_while(state, rest, |state| state.pending.is_some());
+        let rested =
+            self.cancelled.wait_timeout_while(state, rest, |state| state.pending.is_some());
         let (mut state, _) = rested.unwrap_or_else(PoisonError::into_inner);
-        moved(&mut state)
+        record_progress(&mut state)
     }
 }
 
 /// The right to write a view.
 #[derive(Debug)]
-pub(crate) struct Seat(Arc<Desk>);
+pub(crate) struct SlotGuard(Arc<SnapshotSlot>);
 
-impl Seat {
+impl SlotGuard {
     /// Writes the view to a file, and tells. Blocks on the disk and on the view.
     pub(crate) fn write(
         self,
@@ -162,10 +163,10 @@ impl Seat {
         let pending = lock(&self.0.state).pending.as_ref().map(|p| (p.position, p.logger.clone()));
         let Some((position, logger)) = pending else { return };
         info!(logger, "writing a snapshot"; "index" => position.index);
-        let go_on = |bytes| self.0.go_on(bytes);
+        let throttle = |bytes| self.0.throttle(bytes);
         let write = || {
             let is_checked = capture.is_checked();
-            let writer = write_view(dir, position, membership, capture, go_on)?;
+            let writer = write_view(dir, position, membership, capture, throttle)?;
             if !is_checked {
                 self.check(&writer, position, check)?;
             }
@@ -189,7 +190,7 @@ impl Seat {
     ) -> Result<()> {
         let reader = writer.read_back()?;
         let size = reader.meta().size;
-        let body = Watched { body: reader.into_body(), desk: self.0.clone() };
+        let body = Watched { body: reader.into_body(), slot: self.0.clone() };
         check(&mut Snapshot::new(position.index, size, body)).map_err(|error| {
             Error::fatal(format!("the Store cannot read it back: {}", reason_of(error)))
         })
@@ -199,33 +200,33 @@ impl Seat {
 /// The body of a snapshot that is being checked. A read counts as progress, and fails once the view was given up.
 struct Watched<R> {
     body: R,
-    desk: Arc<Desk>,
+    slot: Arc<SnapshotSlot>,
 }
 
 impl<R: Read> Read for Watched<R> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        moved(&mut lock(&self.desk.state))?;
+        record_progress(&mut lock(&self.slot.state))?;
         self.body.read(buf)
     }
 }
 
 /// Notes that a view has made progress. Fails if it was given up.
-fn moved(state: &mut State) -> io::Result<()> {
+fn record_progress(state: &mut State) -> io::Result<()> {
     if state.pending.is_none() {
         return Err(io::Error::other("the snapshot was given up"));
     }
-    state.moved = Some(Instant::now());
+    state.last_progress = Some(Instant::now());
     Ok(())
 }
 
-impl Drop for Seat {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
         // NB: a pending one is dropped after the lock is.
         let _ended = std::mem::take(&mut *lock(&self.0.state));
     }
 }
 
-/// Writes a view to a file, which is complete and durable then. `go_on` is asked before each piece,
+/// Writes a view to a file, which is complete and durable then. `throttle` is asked before each piece,
 /// with its size, and at the end.
 ///
 /// # Errors
@@ -235,9 +236,9 @@ pub(crate) fn write_snapshot(
     position: Position,
     membership: Membership,
     capture: Capture,
-    go_on: impl Fn(usize) -> io::Result<()>,
+    throttle: impl Fn(usize) -> io::Result<()>,
 ) -> Result<SnapshotMeta> {
-    Ok(write_view(dir, position, membership, capture, go_on)?.finish()?)
+    Ok(write_view(dir, position, membership, capture, throttle)?.finish()?)
 }
 
 /// As [`write_snapshot`], but the file is not finished.
@@ -246,14 +247,14 @@ fn write_view(
     position: Position,
     membership: Membership,
     capture: Capture,
-    go_on: impl Fn(usize) -> io::Result<()>,
+    throttle: impl Fn(usize) -> io::Result<()>,
 ) -> Result<SnapshotWriter> {
     let capture = capture.for_protocol(membership.protocol);
     let mut writer = dir.create(position, membership)?;
     if let Some(size) = capture.size() {
         writer.require_room(size)?;
     }
-    let file = File { writer, failure: None, go_on };
+    let file = File { writer, failure: None, throttle };
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let viewed = capture.write_to(&mut out);
     let flushed = if viewed.is_ok() { out.flush() } else { Ok(()) };
@@ -267,7 +268,7 @@ fn write_view(
         viewed.map_err(Error::Fatal)?;
     }
     flushed?;
-    (file.go_on)(0)?;
+    (file.throttle)(0)?;
     Ok(file.writer)
 }
 
@@ -275,7 +276,7 @@ fn write_view(
 struct File<F> {
     writer: SnapshotWriter,
     failure: Option<StorageError>,
-    go_on: F,
+    throttle: F,
 }
 
 impl<F: Fn(usize) -> io::Result<()>> Write for File<F> {
@@ -284,7 +285,7 @@ impl<F: Fn(usize) -> io::Result<()>> Write for File<F> {
             return Err(io::Error::other("the snapshot could not be written"));
         }
         let bytes = bytes.get(..PIECE).unwrap_or(bytes);
-        (self.go_on)(bytes.len())?;
+        (self.throttle)(bytes.len())?;
         let mut written = self.writer.write(bytes);
         if written.is_ok() && zoo::has(Bug::SnapshotDoubled) {
             written = self.writer.write(bytes);

@@ -12,7 +12,7 @@ use crate::tasks;
 use crate::types::Index;
 
 /// With less free space than this, or than `Config::disk_reserve`, a full disk is the likely cause of any failure.
-pub(super) const LITTLE_SPACE: u64 = 1 << 20;
+pub(super) const LOW_SPACE: u64 = 1 << 20;
 
 impl<S: Store> Task<S> {
     /// Warns if the last run ended inside a call of the Store: an abort leaves no other trace.
@@ -63,7 +63,7 @@ impl<S: Store> Task<S> {
     /// Records a failure for the next run, and returns the remedy; none if the entry may be skipped.
     pub(super) async fn note_failure(&mut self, mut failure: Failure) -> Option<&'static str> {
         let free = self.on_disk(|notes| Ok(notes.free_space())).await;
-        if matches!(free, Ok(Some(free)) if free < self.little_space) {
+        if matches!(free, Ok(Some(free)) if free < self.low_space) {
             failure.cause = Cause::Resource;
         }
         let (note, remedy) = self.suspects.failed(failure, self.is_durable);
@@ -84,7 +84,7 @@ impl<S: Store> Task<S> {
             added
         });
         if let Err(error) = written.await
-            && self.unnoted.admit().is_some()
+            && self.note_warnings.admit().is_some()
         {
             warn!(self.parts.logger, "cannot record which entries the Store applies"; "error" => %error);
         }

@@ -13,7 +13,7 @@ use slog::{Logger, warn};
 use tokio::time::Instant;
 
 /// The shortest patience; a shorter one would be all warnings.
-const MIN_PATIENCE: Duration = Duration::from_millis(1);
+const MIN_THRESHOLD: Duration = Duration::from_millis(1);
 
 /// A call of the Store.
 #[derive(Clone, Copy, Debug)]
@@ -24,12 +24,12 @@ struct Call {
     proposals: usize,
     started: Instant,
     /// How long it may take before the next warning.
-    patience: Duration,
+    warn_after: Duration,
 }
 
 /// Cheap to clone; one for the apply task, one for who looks.
 #[derive(Clone, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct SlowCallMonitor {
     slow: Duration,
     logger: Logger,
     state: Arc<Mutex<State>>,
@@ -44,9 +44,9 @@ struct State {
     blocked: Throttle,
 }
 
-impl Patience {
+impl SlowCallMonitor {
     pub(crate) fn new(slow: Duration, logger: Logger) -> Self {
-        Self { slow: slow.max(MIN_PATIENCE), logger, state: Arc::default() }
+        Self { slow: slow.max(MIN_THRESHOLD), logger, state: Arc::default() }
     }
 
     /// Runs a call of the Store to its end, and warns after it was slow.
@@ -57,16 +57,16 @@ impl Patience {
         proposals: usize,
         future: F,
     ) -> F::Output {
-        let call = Call { name, index, proposals, started: Instant::now(), patience: self.slow };
+        let call = Call { name, index, proposals, started: Instant::now(), warn_after: self.slow };
         self.lock().call = Some(call);
         let output = future.await;
         self.lock().call = None;
         if call.started.elapsed() > self.slow {
-            let unsaid = self.lock().slow.admit();
-            self.say(
+            let suppressed = self.lock().slow.admit();
+            self.warn(
                 "a call of the Store was slow, and nothing else was applied meanwhile",
                 call,
-                unsaid,
+                suppressed,
             );
         }
         output
@@ -74,36 +74,36 @@ impl Patience {
 
     /// Warns of a call that takes too long; or of work that has been waiting since then without any
     /// call, because the user's runtime does not get to it.
-    pub(crate) fn look(&self, waits_since: Option<Instant>) {
+    pub(crate) fn check_progress(&self, waits_since: Option<Instant>) {
         let mut state = self.lock();
         let Some(call) = &mut state.call else {
             let late = waits_since.is_some_and(|since| since.elapsed() > self.slow);
-            if late && let Some(unsaid) = state.blocked.admit() {
+            if late && let Some(suppressed) = state.blocked.admit() {
                 warn!(self.logger, "the runtime that this node was started in does not get to the Store: \
                     something blocks its threads, which belongs into spawn_blocking";
-                    "waits" => ?waits_since.map(|since| since.elapsed()), "left_out_before" => unsaid);
+                    "waits" => ?waits_since.map(|since| since.elapsed()), "left_out_before" => suppressed);
             }
             return;
         };
-        if call.started.elapsed() > call.patience {
-            call.patience *= 2;
+        if call.started.elapsed() > call.warn_after {
+            call.warn_after *= 2;
             let call = *call;
-            let unsaid = state.busy.admit();
+            let suppressed = state.busy.admit();
             drop(state);
-            self.say(
+            self.warn(
                 "the Store is still busy with one call, and nothing else is applied meanwhile: see what \
                  it waits for",
                 call,
-                unsaid,
+                suppressed,
             );
         }
     }
 
-    fn say(&self, what: &'static str, call: Call, unsaid: Option<u64>) {
-        if let Some(unsaid) = unsaid {
+    fn warn(&self, what: &'static str, call: Call, suppressed: Option<u64>) {
+        if let Some(suppressed) = suppressed {
             warn!(self.logger, "{}", what; "call" => call.name, "index" => call.index,
                 "proposals" => call.proposals, "elapsed" => ?call.started.elapsed(),
-                "left_out_before" => unsaid);
+                "left_out_before" => suppressed);
         }
     }
 

@@ -36,20 +36,20 @@ impl<S: Store> Task<S> {
         while self.writes.try_join_next().is_some() {}
         let parts = &self.parts;
         let pending = Pending::new(position, &parts.inbox, &parts.logger);
-        let Some(seat) = self.desk.sit(pending) else { return };
+        let Some(guard) = self.slot.acquire(pending) else { return };
         // A database may write even for a view.
         if let Some(reason) = self.parts.disk.lack() {
-            return self.desk.give_up(&reason);
+            return self.slot.cancel(&reason);
         }
         let call = async { self.store.capture().await };
         let call = AssertUnwindSafe(call).catch_unwind();
-        let capture = match self.patience.watch("capture", position.index, 0, call).await {
+        let capture = match self.slow_calls.watch("capture", position.index, 0, call).await {
             Ok(Ok(capture)) => capture,
-            Ok(Err(error)) => return self.desk.give_up(&none(&reason_of(error))),
-            Err(panic) => return self.desk.give_up(&none(&panicked("capture", &*panic))),
+            Ok(Err(error)) => return self.slot.cancel(&capture_failed(&reason_of(error))),
+            Err(panic) => return self.slot.cancel(&capture_failed(&panicked("capture", &*panic))),
         };
         let (dir, check) = (parts.snapshots.clone(), self.check_snapshot);
-        let write = move || seat.write(&dir, membership, capture, check);
+        let write = move || guard.write(&dir, membership, capture, check);
         self.writes.spawn_blocking(tasks::boxed(write));
     }
 
@@ -65,7 +65,7 @@ impl<S: Store> Task<S> {
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = async { Ok((store.sync_through(index).await?, store.applied())) };
         let call = AssertUnwindSafe(call).catch_unwind();
-        match check_sync(index, self.patience.watch("sync_through", index, 0, call).await)? {
+        match check_sync(index, self.slow_calls.watch("sync_through", index, 0, call).await)? {
             true => self.report_sync(position),
             false => self.parts.inbox.complete(Event::SyncDeclined),
         }
@@ -74,7 +74,7 @@ impl<S: Store> Task<S> {
 
     fn report_sync(&mut self, position: Position) {
         let (inbox, logger) = (self.parts.inbox.clone(), self.parts.logger.clone());
-        self.beside(move |dir| match dir.note_in_store() {
+        self.in_background(move |dir| match dir.note_in_store() {
             Ok(()) => inbox.complete(Event::Synced { position }),
             Err(error) => {
                 warn!(logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
@@ -85,7 +85,7 @@ impl<S: Store> Task<S> {
 
     pub(super) fn drop_backups(&mut self, below: Index) {
         let logger = self.parts.logger.clone();
-        self.beside(move |dir| {
+        self.in_background(move |dir| {
             if let Err(error) = dir.drop_backups(below) {
                 warn!(logger, "old backups could not be removed; the next start tries again"; "error" => %error);
             }
@@ -93,7 +93,7 @@ impl<S: Store> Task<S> {
     }
 
     /// Works on the files while the Store goes on.
-    fn beside(&mut self, work: impl FnOnce(&SnapshotDir) + Send + 'static) {
+    fn in_background(&mut self, work: impl FnOnce(&SnapshotDir) + Send + 'static) {
         while self.writes.try_join_next().is_some() {}
         let dir = self.parts.snapshots.clone();
         self.writes.spawn_blocking(tasks::boxed(move || work(&dir)));
@@ -171,7 +171,7 @@ impl<S: Store> Task<S> {
         let mut snapshot = Snapshot::new(index, size, reader.into_body());
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
-        let restored = self.patience.watch("restore", index, 0, call.catch_unwind()).await;
+        let restored = self.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;
         if let Err(failed) = check_restore(&snapshot, restored) {
             return Ok(Restored::Failed(failed));
         }
@@ -180,6 +180,6 @@ impl<S: Store> Task<S> {
     }
 }
 
-fn none(reason: &str) -> String {
+fn capture_failed(reason: &str) -> String {
     format!("the Store gave none: {reason}")
 }

@@ -64,7 +64,7 @@ impl PeerHandler {
 
     /// Judges a start of a data directory by those that were heard of, and notes where its peer
     /// says that it is.
-    fn take_in(&self, view: &View, hello: &pb::Hello) -> std::result::Result<(), Refusal> {
+    fn record_hello(&self, view: &View, hello: &pb::Hello) -> std::result::Result<(), Refusal> {
         let (from, boot, addr) = (hello.from, hello.from_boot, &hello.from_addr);
         // Held until the address is noted: an older hello must not come last.
         let mut boot_counters = self.shared.boot_counters();
@@ -90,7 +90,7 @@ impl PeerHandler {
         // The same as before in most cases, and then nobody has to wait for it.
         if fresh || view.addresses.clone().heard(view.membership.as_ref(), peer.clone(), fresh) {
             self.shared.update_view(|view| {
-                view.said += u64::from(fresh);
+                view.generation += u64::from(fresh);
                 news = view.addresses.heard(view.membership.as_ref(), peer, fresh);
             });
         }
@@ -146,7 +146,7 @@ impl PeerHandler {
         if join.program < program {
             return Err(Error::Membership(versions::too_old(join.program, program).to_string()));
         }
-        let change = self.shared.spell(changes::from_join(join)?)?;
+        let change = self.shared.normalize_addr(changes::from_join(join)?)?;
         let Change::Join { node_id, incarnation, .. } = change else {
             return Err(Error::Membership("a request to join of an unknown kind".to_owned()));
         };
@@ -164,14 +164,14 @@ impl PeerHandler {
 
     async fn change(&self, change: pb::Change) -> Result<Answer> {
         let boot = change.boot;
-        let change = self.shared.spell(changes::from_pb(change)?)?;
-        self.check_start(&change, boot)?;
+        let change = self.shared.normalize_addr(changes::from_pb(change)?)?;
+        self.check_boot(&change, boot)?;
         let changed = self.ask(|reply| Event::Change { change, reply }).await?;
         Ok(Answer::Done(changes::done(&changed)))
     }
 
     /// A copy of a data directory that runs beside the original does not get its address recorded.
-    fn check_start(&self, change: &Change, boot: u64) -> Result<()> {
+    fn check_boot(&self, change: &Change, boot: u64) -> Result<()> {
         let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
         let view = self.shared.view();
         let member =
@@ -212,7 +212,7 @@ impl PeerHandler {
         Ok(())
     }
 
-    fn hint(&self) -> Option<crate::error::Leader> {
+    fn leader_hint(&self) -> Option<crate::error::Leader> {
         self.shared.leader()
     }
 }
@@ -221,12 +221,12 @@ impl PeerHandler {
 impl Handler for PeerHandler {
     fn admit(&self, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refusal> {
         let view = self.shared.view();
-        let back = judge(&view, hello).inspect_err(|refusal| {
+        let back = validate_hello(&view, hello).inspect_err(|refusal| {
             if matches!(refusal, Refusal::Cluster { .. } | Refusal::Busy(_)) {
                 self.shared.reports().called(hello);
             }
         })?;
-        self.take_in(&view, hello)?;
+        self.record_hello(&view, hello)?;
         Ok(back)
     }
 
@@ -288,12 +288,12 @@ impl Handler for PeerHandler {
 
     async fn call(&self, request: pb::Request) -> pb::Response {
         if let Err(e) = self.check_request(&request, &self.shared.view()) {
-            return outcomes::refused(&e, self.hint());
+            return outcomes::refused(&e, self.leader_hint());
         }
         if request.order == RESET_TIME && !request.cluster_id.is_empty() {
             return match self.ask(|reply| Event::ResetTime { reply }).await {
                 Ok(Applied { index, .. }) => respond(Answer::Done(pb::Done { index, waits: None })),
-                Err(e) => outcomes::refused(&e, self.hint()),
+                Err(e) => outcomes::refused(&e, self.leader_hint()),
             };
         }
         if let Some(orders) = self.orders.as_ref().filter(|_| is_order(&request)) {
@@ -307,7 +307,7 @@ impl Handler for PeerHandler {
             return outcomes::refused(&e, None);
         };
         if !matches!(kind, Kind::Info(_) | Kind::Found(_)) && !self.shared.leads() {
-            return outcomes::refused(&Error::NotLeader { leader: self.hint() }, None);
+            return outcomes::refused(&Error::NotLeader { leader: self.leader_hint() }, None);
         }
         let answer = match kind {
             Kind::Info(_) => return self.info(),
@@ -319,7 +319,7 @@ impl Handler for PeerHandler {
         };
         match answer {
             Ok(kind) => respond(kind),
-            Err(e) => outcomes::refused(&e, self.hint()),
+            Err(e) => outcomes::refused(&e, self.leader_hint()),
         }
     }
 }
@@ -329,7 +329,7 @@ fn is_order(request: &pb::Request) -> bool {
 }
 
 /// Whether a hello fits who we are and whom we know; our own hello, if so.
-fn judge(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refusal> {
+fn validate_hello(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refusal> {
     let used = view.protocol();
     if hello.protocol > protocol::NEWEST {
         return Err(Refusal::Protocol { theirs: hello.protocol });

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use super::trial::Trial;
 use crate::config::Config;
 use crate::driver::lifecycle::open::blocking;
-use crate::driver::shared::{Keeper, Phase, Shared};
+use crate::driver::shared::{KeyTracking, Phase, Shared};
 use crate::error::legacy::NO_SPACE_FOR_BACKUP;
 use crate::error::{Error, Result};
 use crate::lock::lock;
@@ -98,7 +98,8 @@ pub(crate) async fn serve(shared: &Arc<Shared>, request: pb::Restore) -> Result<
         return commit(shared, BackupId { membership, number }).await;
     }
     // Some durable Stores report that they are in memory while they are empty.
-    let has_turned = matches!(shared.keeper, Keeper::Library(_)) && shared.keeper.check().is_err();
+    let has_turned = matches!(shared.key_tracking, KeyTracking::Library(_))
+        && shared.key_tracking.check().is_err();
     if !shared.staging.store_takes_it || has_turned {
         return refuse(
             "its Store would take its applied index from the backup: see \

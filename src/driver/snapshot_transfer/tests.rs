@@ -345,7 +345,7 @@ async fn a_received_snapshot_is_durable_before_the_node_hears_of_it() {
     let Input { messages, completions, .. } = rig.take();
     assert_eq!(messages, [(2, message(meta))]);
     let told = completions.iter().filter_map(|event| match event {
-        Event::SnapshotComes { from: 2, percent } => Some(*percent),
+        Event::SnapshotReceiving { from: 2, percent } => Some(*percent),
         _ => None,
     });
     let told: Vec<Option<u8>> = told.collect();

@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::node::effect::{Effect, Forward, Job};
 use crate::node::event::{Event, Transferred};
-use crate::node::inspect::Probe;
+use crate::node::inspect::NodeState;
 use crate::node::{Boot, Node};
 use crate::replica::outcomes;
 use crate::types::eraftpb::MessageType;
@@ -196,7 +196,8 @@ impl Cluster {
     }
 
     pub(super) fn leader(&self) -> Option<NodeId> {
-        let leads = |m: &Machine| m.node.as_ref().filter(|n| n.is_leader()).map(|n| n.probe().term);
+        let leads =
+            |m: &Machine| m.node.as_ref().filter(|n| n.is_leader()).map(|n| n.inspect().term);
         let all = self.machines.iter().filter_map(|(id, m)| Some((leads(m)?, *id)));
         all.max().map(|(_, id)| id)
     }
@@ -375,7 +376,7 @@ impl Cluster {
     /// Checks I1, and the node's own state.
     fn check(&mut self, id: NodeId) {
         let Some(node) = &self.at(id).node else { return };
-        let Probe { term, raft_id, leads, commit, emitted, compacted, .. } = node.probe();
+        let NodeState { term, raft_id, leads, commit, emitted, compacted, .. } = node.inspect();
         assert!(emitted <= commit, "I8: emitted above commit");
         assert!(compacted <= emitted, "I8: compacted above emitted");
         if leads {

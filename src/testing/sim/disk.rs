@@ -94,7 +94,7 @@ impl World {
         let Some(r) = self.alive(id, epoch) else { return };
         let read = r.log.read_back(from).map_or(Ok(Vec::new()), |read| read());
         // The file layer may have been told to fail.
-        if from > r.replica.node().probe().compacted
+        if from > r.replica.node().inspect().compacted
             && !matches!(read, Err(StorageError::Io { .. }))
         {
             let first = read.iter().flatten().next().map(|entry| (entry.index, Some(entry.term)));

@@ -372,7 +372,7 @@ impl World {
         let noted = durable.snapshot.is_some_and(|s| s.installing);
         let membership = self.oracle.membership_record(id);
         let node = self.machines.get(&id).and_then(Machine::node);
-        let commit = node.map_or(0, |n| n.probe().commit);
+        let commit = node.map_or(0, |n| n.inspect().commit);
         let in_change = self.oracle.is_between_commit_and_apply(id, commit);
         if leads {
             self.oracle.leader_crashes(node.and_then(|n| n.members()));
@@ -415,7 +415,7 @@ impl World {
             return;
         }
         let Some(r) = self.alive(id, epoch) else { return };
-        let commit = r.replica.node().probe().commit;
+        let commit = r.replica.node().inspect().commit;
         if self.oracle.is_between_commit_and_apply(id, commit) && self.chance.fault.one_in(2) {
             self.nemesis.crashed_in_change();
             let how = [Crash::Kill, Crash::Power][self.chance.fault.below(2) as usize];

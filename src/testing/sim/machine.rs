@@ -246,7 +246,7 @@ impl Machine {
     }
 
     pub(super) fn leads(&self) -> bool {
-        self.node().is_some_and(|n| n.probe().leads)
+        self.node().is_some_and(|n| n.inspect().leads)
     }
 
     pub(super) fn incarnation(&self) -> Incarnation {

@@ -205,7 +205,7 @@ impl World {
         let over = |s: &&(NodeId, u64, u64)| s.2 == fault;
         let stalled: Vec<_> = self.nemesis.stalled.iter().filter(over).copied().collect();
         for (id, epoch, _) in stalled {
-            let deposed = self.alive(id, epoch).is_some_and(|r| !r.replica.node().probe().leads);
+            let deposed = self.alive(id, epoch).is_some_and(|r| !r.replica.node().inspect().leads);
             self.marks.hit_if(Mark::StallDeposes, deposed);
         }
         self.nemesis.stalled.retain(|s| s.2 != fault);
@@ -440,8 +440,8 @@ impl World {
             let held = m.paused_until.max(m.stalled_until) > now;
             // An acknowledged entry that is not committed yet could be committed later by counting
             // the acknowledgement of this disk.
-            let settled = |p: crate::node::inspect::Probe| p.commit >= last && p.last == last;
-            let knows = m.node().is_some_and(|n| settled(n.probe()));
+            let settled = |p: crate::node::inspect::NodeState| p.commit >= last && p.last == last;
+            let knows = m.node().is_some_and(|n| settled(n.inspect()));
             let holds = self.oracle.durable(m.id).last_index() >= last;
             m.id == id || !takes_part(m) || (!held && knows && holds)
         };

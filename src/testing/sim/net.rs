@@ -93,7 +93,7 @@ impl World {
     /// A node sends a raft message.
     pub(super) fn send(&mut self, id: NodeId, message: Message) {
         // In a later term, the node's log may no longer be the one that the message is about.
-        let speaks = |n: &&crate::node::Node| n.probe().term == message.inner.term;
+        let speaks = |n: &&crate::node::Node| n.inspect().term == message.inner.term;
         let node = self.machines.get(&id).and_then(Machine::node).filter(speaks);
         let term = node.and_then(|n| n.term_at(message.inner.index));
         self.oracle.leaves(id, &message, self.is_stalled(id), term);

@@ -13,7 +13,7 @@ use super::marks::{Mark, Marks};
 use super::schedule::Time;
 use super::subject::{DIGEST, mix};
 use crate::error::Error;
-use crate::node::inspect::Probe;
+use crate::node::inspect::NodeState;
 use crate::node::{Node, envelope};
 use crate::replica::batch::{Answers, Batch};
 use crate::store::Context;
@@ -72,7 +72,7 @@ pub(super) struct Oracle {
     /// The configuration by which each node counted votes at the last check.
     confs: BTreeMap<NodeId, ConfState>,
     /// Each node at the last check, with the number of its process.
-    pub(super) last: BTreeMap<NodeId, (u64, Probe)>,
+    pub(super) last: BTreeMap<NodeId, (u64, NodeState)>,
     /// Whether an older copy of a disk was restored.
     pub(super) put_back: bool,
     /// Since when a leader has waited for the transfer of a snapshot (I16).
@@ -89,7 +89,7 @@ impl Oracle {
         node: &Node,
         marks: &mut Marks,
     ) {
-        let new = node.probe();
+        let new = node.inspect();
         let old = self.last.insert(id, (epoch, new)).filter(|(e, _)| *e == epoch).map(|(_, p)| p);
         if let Some(old) = old {
             self.forward_only(id, &old, &new);
@@ -117,7 +117,7 @@ impl Oracle {
     }
 
     /// I7: checks that nothing decreases.
-    pub(super) fn forward_only(&self, id: NodeId, old: &Probe, new: &Probe) {
+    pub(super) fn forward_only(&self, id: NodeId, old: &NodeState, new: &NodeState) {
         assert!(new.term >= old.term, "I7: node {id}: term {} after {}", new.term, old.term);
         assert!(
             new.commit >= old.commit,
@@ -131,19 +131,19 @@ impl Oracle {
 
     /// Every member is correct, and messages arrive undamaged, so no message may look like an
     /// attack. Late messages are stale, which is not counted.
-    fn refuses_nobody(id: NodeId, p: &Probe) {
+    fn refuses_nobody(id: NodeId, p: &NodeState) {
         assert_eq!(p.refused, 0, "gate: node {id} calls a message of a correct member hostile");
     }
 
     /// I8: checks the order of the indices of a node.
-    pub(super) fn bounds(&self, id: NodeId, p: &Probe) {
+    pub(super) fn bounds(&self, id: NodeId, p: &NodeState) {
         assert!(p.compacted <= p.emitted, "I8: node {id}: compacted above emitted: {p:?}");
         assert!(p.emitted <= p.commit, "I8: node {id}: emitted above commit: {p:?}");
         assert!(p.commit <= p.last, "I8: node {id}: commit above the log: {p:?}");
     }
 
     /// Checks a leader: I1, I4, H1.
-    fn leads(&mut self, id: NodeId, p: &Probe, node: &Node, marks: &mut Marks) {
+    fn leads(&mut self, id: NodeId, p: &NodeState, node: &Node, marks: &mut Marks) {
         let known = self.leaders.insert(p.term, p.raft_id);
         assert!(
             known.is_none_or(|k| k == p.raft_id),
@@ -176,7 +176,7 @@ impl Oracle {
 
     /// I1: a leader has durable votes of a majority, in a joint configuration of both halves. Its own vote
     /// may not be on disk yet. A disk that was restored from a copy has forgotten its votes.
-    pub(super) fn require_votes(&self, id: NodeId, p: &Probe, conf: &ConfState) {
+    pub(super) fn require_votes(&self, id: NodeId, p: &NodeState, conf: &ConfState) {
         let voted = |voter: &&RaftId| {
             let disk = self.disk_of(**voter).map(|d| &d.durable);
             let mut held = disk.into_iter().chain(self.given_up.get(voter)).map(|c| c.hard_state);
@@ -209,7 +209,7 @@ impl Oracle {
     }
 
     /// I3, I6: a committed entry is on the disks of a majority and never changes.
-    fn commits(&mut self, id: NodeId, before: Index, p: &Probe, node: &Node) {
+    fn commits(&mut self, id: NodeId, before: Index, p: &NodeState, node: &Node) {
         // An entry that changes the configuration is committed by the configuration before it.
         let confs = [self.confs.get(&id).cloned().unwrap_or_default(), node.conf()];
         for index in before + 1..=p.commit {

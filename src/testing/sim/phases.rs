@@ -259,7 +259,7 @@ impl World {
         let Some(leader) = self.settled_leader().and_then(|id| self.machines[&id].node()) else {
             return false;
         };
-        let last = leader.probe().last;
+        let last = leader.inspect().last;
         let Some(members) = leader.members() else { return false };
         let settled = !members.is_joint() && self.has_risen(members);
         if !settled || (self.whole && !self.is_whole(members)) {
@@ -269,7 +269,7 @@ impl World {
         let member = |m: &&Machine| m.raft_id.is_some_and(|r| members.by_raft(r).is_some());
         self.machines.values().filter(member).all(|m| match &m.life {
             Life::Running(r) => {
-                let p = r.replica.node().probe();
+                let p = r.replica.node().inspect();
                 let emitted = p.commit == last && p.emitted == last && !p.installing;
                 emitted && r.pending_jobs().next().is_none() && r.applied >= commands
             }
@@ -311,7 +311,7 @@ impl World {
         let lines = self.machines.values().map(|m| {
             let state = match &m.life {
                 Life::Running(r) => {
-                    format!("{:?} jobs {}", r.replica.node().probe(), r.pending_jobs().count())
+                    format!("{:?} jobs {}", r.replica.node().inspect(), r.pending_jobs().count())
                 }
                 Life::Down => "down".to_owned(),
                 Life::Joining => "joining".to_owned(),

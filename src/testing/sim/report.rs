@@ -7,7 +7,7 @@ use super::marks::{Mark, Marks};
 use super::plan::{FAULTS, Knob, Plan};
 use super::schedule::{SECOND, Time};
 use super::subject::mix;
-use crate::node::inspect::Probe;
+use crate::node::inspect::NodeState;
 use crate::testing::again;
 use crate::types::NodeId;
 
@@ -48,7 +48,7 @@ impl Stats {
         }
     }
 
-    pub(super) fn digest(&mut self, now: Time, id: NodeId, p: &Probe) {
+    pub(super) fn digest(&mut self, now: Time, id: NodeId, p: &NodeState) {
         let all = [now, id, p.term, p.commit, p.last, p.emitted, p.leader, p.compacted];
         self.digest = all.iter().fold(self.digest, |d, n| mix(d, &n.to_le_bytes()));
     }

@@ -149,7 +149,7 @@ impl World {
     }
 
     pub(super) fn leader(&self) -> Option<NodeId> {
-        let leads = |m: &Machine| m.node().map(|n| n.probe()).filter(|p| p.leads).map(|p| p.term);
+        let leads = |m: &Machine| m.node().map(|n| n.inspect()).filter(|p| p.leads).map(|p| p.term);
         self.machines.values().filter_map(|m| Some((leads(m)?, m.id))).max().map(|(_, id)| id)
     }
 
@@ -285,7 +285,7 @@ impl World {
         let Some(m) = self.machines.get(&id).filter(|m| m.epoch == epoch) else { return };
         if let Some(node) = m.node() {
             self.oracle.look(now, id, epoch, node, &mut self.marks);
-            self.stats.digest(now, id, &node.probe());
+            self.stats.digest(now, id, &node.inspect());
             self.require_transfers(id);
         }
     }

@@ -66,7 +66,7 @@ async fn a_slow_store_is_warned_about_but_not_over_and_over() {
     // Somebody else looks: a Store that blocks its thread can say nothing itself.
     for _ in 0..390 {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        rig.applier.look();
+        rig.applier.check_progress();
     }
     assert_eq!(answers(slow).await.len(), 1);
     // At 1 s, 16 s and 32 s; those at 2 s, 4 s and 8 s are too many. And at its end.
@@ -85,13 +85,13 @@ fn a_runtime_that_does_not_get_to_the_store_is_warned_about() {
     let config = Config { slow_apply: Duration::from_millis(1), ..Config::default() };
     let logger = Logger::root(warnings.clone(), o!());
     let rig = users.block_on(async { Rig::with(Scripted::default(), &config, logger) });
-    rig.applier.look();
+    rig.applier.check_progress();
     assert!(warnings.0.lock().unwrap().is_empty(), "nothing waits");
     let _waiters = rig.apply(2, &["a"]);
     let began = Instant::now();
     while warnings.0.lock().unwrap().is_empty() {
         assert!(began.elapsed() < LONG);
-        rig.applier.look();
+        rig.applier.check_progress();
     }
     let said = warnings.0.lock().unwrap().join("");
     assert!(said.contains("something blocks its threads"), "{said}");

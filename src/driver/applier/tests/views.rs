@@ -163,7 +163,7 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     let store = Viewed { state: Arc::new(vec![7; 1000]), ..Viewed::default() };
     let mut rig = Rig::with(store, &config, Logger::root(Discard, o!()));
     rig.capture(1);
-    while !rig.applier.desk.rests() {
+    while !rig.applier.slot.is_throttled() {
         assert!(rig.parts.snapshots.positions().unwrap().is_empty(), "it has not rested");
         tokio::task::yield_now().await;
     }
@@ -171,7 +171,7 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     assert_eq!(applied(rig.event().await), 2);
     rig.applier.finish();
     assert!((&mut rig.task).await.unwrap().is_some());
-    assert!(rig.applier.desk.rests(), "the end has waited for the view's turn");
+    assert!(rig.applier.slot.is_throttled(), "the end has waited for the view's turn");
     assert_eq!(reason(rig.event().await), "the node ends");
     assert!(rig.disk.names().is_empty(), "{:?}", rig.disk.names());
 }
@@ -221,10 +221,10 @@ async fn a_view_that_hangs_is_given_up_and_is_the_only_one() {
     hangs.recv().unwrap();
     assert_eq!(applied(rig.event().await), 3);
     tokio::time::advance(Duration::from_secs(599)).await;
-    rig.applier.look();
+    rig.applier.check_progress();
     tokio::time::advance(Duration::from_secs(2)).await;
-    rig.applier.look();
-    rig.applier.look();
+    rig.applier.check_progress();
+    rig.applier.check_progress();
     let first = reason(rig.event().await);
     assert!(first.contains("has written nothing for 600s"), "{first}");
     rig.capture(3);

@@ -32,14 +32,14 @@ impl PeerHandler {
                 Err(e) => Err(e),
             };
             spans::ended(&span, &result);
-            outcomes.push(outcomes::outcome(result, self.hint()));
+            outcomes.push(outcomes::outcome(result, self.leader_hint()));
         }
         outcomes::proposed(outcomes, self.shared.config.message_size())
     }
 
     fn admit_command(&self, data: &[u8], keyed: bool) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         if keyed {
-            self.shared.keeper.check()?;
+            self.shared.key_tracking.check()?;
         }
         let size = data.len() as u64;
         let limit = self.shared.config.max_entry_size;

@@ -100,7 +100,7 @@ fn what_a_copy_of_a_directory_announces_is_not_recorded() {
     let said = |addr: &str, boot| {
         let Member { node_id, incarnation, .. } = Member::numbered(2);
         let change = Change::Announce { node_id, incarnation, addr: addr.to_owned() };
-        handler.check_start(&change, boot).map_err(|e| e.to_string())
+        handler.check_boot(&change, boot).map_err(|e| e.to_string())
     };
     assert_eq!(said("n9:1", 1), Ok(()), "nothing was heard of it");
     handler.admit(&pb::Hello { from_boot: 2, ..hello() }).unwrap();
@@ -224,10 +224,10 @@ async fn peers_take_permits_like_everybody() {
 
 #[test]
 fn a_fitting_hello_is_answered_with_our_own() {
-    let back = judge(&view(), &hello()).unwrap();
+    let back = validate_hello(&view(), &hello()).unwrap();
     assert_eq!((back.from, back.to, back.from_boot), (1, 2, 4));
     let newcomer = pb::Hello { from: 4, from_node: 7, ..hello() };
-    judge(&view(), &newcomer).unwrap();
+    validate_hello(&view(), &newcomer).unwrap();
 }
 
 /// A node of another cluster at a reused address, a lost disk at a known one, an older copy: what
@@ -314,11 +314,11 @@ fn each_field_that_does_not_fit_is_refused_by_its_name() {
     for (i, (spoil, fits)) in cases.into_iter().enumerate() {
         let mut h = hello();
         spoil(&mut h);
-        let refusal = judge(&view(), &h).unwrap_err();
+        let refusal = validate_hello(&view(), &h).unwrap_err();
         assert!(fits(&refusal), "case {i}: {refusal}");
     }
     let homeless = View::default();
-    assert!(matches!(judge(&homeless, &hello()), Err(Refusal::Busy(_))));
+    assert!(matches!(validate_hello(&homeless, &hello()), Err(Refusal::Busy(_))));
 }
 
 /// Release 0.1 says only `protocol`, which is 1, and shows the text of such a refusal.
@@ -326,10 +326,10 @@ fn each_field_that_does_not_fit_is_refused_by_its_name() {
 fn a_node_that_is_too_old_for_the_cluster_is_told_which_release_it_needs() {
     let mut used = view();
     used.membership.as_mut().unwrap().protocol = 2;
-    let Err(Refusal::Sender(text)) = judge(&used, &hello()) else { panic!("let in") };
+    let Err(Refusal::Sender(text)) = validate_hello(&used, &hello()) else { panic!("let in") };
     assert!(text.contains("raftline 0.2.0 or newer"), "{text}");
     // One that lags behind the cluster says the old version, and speaks the new one.
     let lags = pb::Hello { newest: 2, ..hello() };
-    assert_eq!(judge(&used, &lags).unwrap().protocol, 2);
-    assert_eq!(judge(&view(), &pb::Hello { protocol: 2, ..lags }).unwrap().protocol, 1);
+    assert_eq!(validate_hello(&used, &lags).unwrap().protocol, 2);
+    assert_eq!(validate_hello(&view(), &pb::Hello { protocol: 2, ..lags }).unwrap().protocol, 1);
 }

@@ -41,7 +41,10 @@ impl Rig {
         shared.snapshots.set(SnapshotDir::open(Arc::new(vfs.clone()), "/s").unwrap()).unwrap();
         let (incarnation, cluster) =
             (Incarnation::from_u128(1), Some((ClusterId::from_u128(9), 1)));
-        shared.know(Identity { node_id: 1, incarnation, cluster, boot: 1 }, Some(membership(5)));
+        shared.set_identity(
+            Identity { node_id: 1, incarnation, cluster, boot: 1 },
+            Some(membership(5)),
+        );
         Self(Arc::new(shared), vfs)
     }
 

@@ -136,7 +136,7 @@ async fn r24_a_transfer_and_its_progress_go_on_where_it_broke_off() {
     assert_eq!(pair.sender.progress, [25, 50, 75, 100].map(|percent| (3, percent)));
     let Input { messages, completions, .. } = pair.receiver.take();
     let told = completions.iter().filter_map(|event| match event {
-        Event::SnapshotComes { percent, .. } => *percent,
+        Event::SnapshotReceiving { percent, .. } => *percent,
         _ => None,
     });
     assert_eq!((told.collect::<Vec<_>>(), messages.len()), (vec![25, 50, 75, 100], 1));

@@ -213,7 +213,7 @@ fn who_leads_has_the_votes_of_both_halves() {
         seen.writes(id, LogBatch { hard_state, ..LogBatch::default() });
     };
     let leads = |seen: &Seen, conf: &ConfState| {
-        let probe = node(1, 5, &[], &[1, 2, 3]).probe();
+        let probe = node(1, 5, &[], &[1, 2, 3]).inspect();
         seen.oracle.require_votes(1, &probe, conf);
     };
     let simple = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
@@ -232,20 +232,23 @@ fn nothing_of_a_node_goes_back_while_it_runs() {
     let mut seen = Seen::three();
     seen.looks(1, &node(1, 5, &[], &[1, 2, 3]));
     fires("I7: node 1: term 4 after 5", || seen.looks(1, &node(1, 4, &[], &[1, 2, 3])));
-    let old = node(1, 5, &[], &[1, 2, 3]).probe();
+    let old = node(1, 5, &[], &[1, 2, 3]).inspect();
     let (oracle, up) = (Oracle::default(), |p| p + 1);
     for (mend, text) in [
-        (crate::node::inspect::Probe { commit: up(old.commit), ..old }, "I7: node 1: commit"),
-        (crate::node::inspect::Probe { emitted: up(old.emitted), ..old }, "I7: node 1 emits again"),
-        (crate::node::inspect::Probe { compacted: up(old.compacted), ..old }, "come back"),
+        (crate::node::inspect::NodeState { commit: up(old.commit), ..old }, "I7: node 1: commit"),
+        (
+            crate::node::inspect::NodeState { emitted: up(old.emitted), ..old },
+            "I7: node 1 emits again",
+        ),
+        (crate::node::inspect::NodeState { compacted: up(old.compacted), ..old }, "come back"),
     ] {
         oracle.forward_only(1, &old, &mend);
         fires(text, || oracle.forward_only(1, &mend, &old));
     }
     for (broken, text) in [
-        (crate::node::inspect::Probe { compacted: up(old.emitted), ..old }, "compacted above"),
-        (crate::node::inspect::Probe { emitted: up(old.commit), ..old }, "emitted above"),
-        (crate::node::inspect::Probe { commit: up(old.last), ..old }, "commit above"),
+        (crate::node::inspect::NodeState { compacted: up(old.emitted), ..old }, "compacted above"),
+        (crate::node::inspect::NodeState { emitted: up(old.commit), ..old }, "emitted above"),
+        (crate::node::inspect::NodeState { commit: up(old.last), ..old }, "commit above"),
     ] {
         oracle.bounds(1, &old);
         fires(text, || oracle.bounds(1, &broken));
@@ -463,10 +466,10 @@ fn a_snapshot_is_one_cut_and_arrives_as_it_was_taken() {
 #[test]
 fn a_sole_voter_leads_at_its_start_and_one_of_three_does_not() {
     let roles: BTreeMap<bool, bool> = [(true, &[1][..]), (false, &[1, 2, 3])]
-        .map(|(leads, voters)| (leads, node(1, 4, &[], voters).probe().leads))
+        .map(|(leads, voters)| (leads, node(1, 4, &[], voters).inspect().leads))
         .into();
     assert!(roles.iter().all(|(wanted, leads)| wanted == leads), "{roles:?}");
     let held = [entry(2, 1, NOTHING)];
-    let p = node(1, 4, &held, &[1, 2, 3]).probe();
+    let p = node(1, 4, &held, &[1, 2, 3]).inspect();
     assert_eq!((p.term, p.commit, p.emitted, p.last, p.compacted), (4, 2, 2, 2, 1));
 }

@@ -7,15 +7,15 @@ use crate::error::{Error, Result};
 
 /// Who keeps the answers to commands with a key.
 #[derive(Clone, Debug)]
-pub(crate) enum Keeper {
+pub(crate) enum KeyTracking {
     /// The library, as long as the Store says that its state lives in memory.
     Library(Arc<AtomicBool>),
     /// `Store::remembers_answers` of a Store that is durable by itself.
     Store,
-    Nobody,
+    Unsupported,
 }
 
-impl Keeper {
+impl KeyTracking {
     /// # Errors
     /// `Invalid` if a command with a key would stop this node.
     pub(crate) fn check(&self) -> Result<()> {
@@ -24,7 +24,7 @@ impl Keeper {
         match self {
             Self::Library(in_memory) if in_memory.load(Ordering::Relaxed) => Ok(()),
             Self::Store => Ok(()),
-            Self::Library(_) | Self::Nobody => Err(Error::Invalid(reason.to_owned())),
+            Self::Library(_) | Self::Unsupported => Err(Error::Invalid(reason.to_owned())),
         }
     }
 }
