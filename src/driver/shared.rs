@@ -5,6 +5,7 @@
 
 mod alarms;
 mod idempotency;
+mod view;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,7 +16,6 @@ use slog::{Logger, info, warn};
 use tokio::sync::{Notify, watch};
 
 use super::addresses::boot_counters::BootCounters;
-use super::addresses::known::KnownAddresses;
 use super::fatal::FatalSink;
 use super::inbox::Inbox;
 use super::lifecycle::bootstrap_inbox::BootstrapInbox;
@@ -29,7 +29,6 @@ use crate::error::{Error, Leader, Result};
 use crate::lock::lock;
 use crate::node::event::{Change, Event};
 use crate::offline::Moved;
-use crate::protocol;
 use crate::replica::changes;
 use crate::replica::input::Stop;
 use crate::reply::{Admission, Reply, Waiter, reply};
@@ -37,9 +36,10 @@ use crate::snapshot::dir::SnapshotDir;
 use crate::status::{Role, Status};
 use crate::store::feed::Feed;
 use crate::store::stream::Snapshot;
-use crate::transport::{Peer, Peers};
-use crate::types::{ClusterId, Identity, Member, Membership, RaftId};
+use crate::transport::Peer;
+use crate::types::{Identity, Member, Membership, RaftId};
 pub(crate) use idempotency::KeyTracking;
+pub(crate) use view::View;
 
 /// `Store::check` of the user's Store.
 pub(crate) type Check = fn(&[u8]) -> Result<()>;
@@ -59,52 +59,6 @@ pub(crate) enum Phase {
     Stopping,
     /// Every part of it has gone: threads, listener, lock.
     Ended,
-}
-
-/// Who this node is, and who else belongs to its cluster, as far as it has applied.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct View {
-    pub(crate) identity: Option<Identity>,
-    pub(crate) membership: Option<Membership>,
-    /// Where this node is reached.
-    pub(crate) addr: String,
-    /// Where peers say that they are.
-    pub(crate) addresses: KnownAddresses,
-    /// Whether others may know this node's address from an earlier run.
-    pub(crate) is_known: bool,
-    /// Whether the node may still give its identity up (R25). It names its cluster to all who ask, but takes no
-    /// messages: if it connected to peers under that identity, they would end it.
-    pub(crate) may_rejoin: bool,
-    /// Addresses that a person gave, to be asked for members.
-    pub(crate) seeds: Vec<String>,
-    /// How often a peer has said something new, or the membership has changed.
-    pub(crate) generation: u64,
-}
-
-impl View {
-    /// The cluster and our raft id in it.
-    pub(crate) fn cluster(&self) -> Option<(ClusterId, RaftId)> {
-        self.identity.as_ref()?.cluster
-    }
-
-    /// The protocol version that the cluster uses.
-    pub(crate) fn protocol(&self) -> u32 {
-        self.membership.as_ref().map_or(protocol::OLDEST, |m| m.protocol)
-    }
-
-    /// A leader, where it is reached: it may have moved, and the membership lag behind.
-    pub(crate) fn reach(&self, leader: Leader) -> Leader {
-        self.addresses.reach(self.membership.as_ref(), leader)
-    }
-
-    /// The peers as the transport wants them; None before there is a cluster.
-    pub(crate) fn peers(&self) -> Option<Peers> {
-        let identity = self.identity?;
-        let (cluster_id, raft_id) = identity.cluster?;
-        let all = self.addresses.peers(self.membership.as_ref());
-        let others = all.filter(|peer| peer.raft_id != raft_id).collect();
-        Some(Peers { cluster_id, raft_id, identity, addr: self.addr.clone(), others })
-    }
 }
 
 pub(crate) struct Shared {
