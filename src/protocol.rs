@@ -1,9 +1,9 @@
 //! Protocol versions: one number for everything that nodes send to each other and write to disk.
 //!
 //! A release reads every version up to [`NEWEST`]. The version that a cluster uses is part of its
-//! replicated membership. It rises by itself once every member can read the next one, and never falls.
-//! Until then, newer releases write what the oldest member can read. `docs/upgrading.md` says what
-//! each version has brought, and how to hold one back.
+//! replicated membership. It rises by itself once every member can read the next one, and never
+//! falls. Until then, newer releases write what the oldest member can read. `docs/upgrading.md`
+//! says what each version has brought, and how to hold one back.
 
 /// The newest version that this release reads and writes.
 pub(crate) const NEWEST: u32 = 3;
@@ -11,15 +11,17 @@ pub(crate) const NEWEST: u32 = 3;
 /// The oldest version. It is in force where nothing names another one.
 pub(crate) const OLDEST: u32 = 1;
 
-/// The first version in which members report their clocks and links, and the agreed time can be set back.
+/// The first version in which members report their clocks and links, and the agreed time can be set
+/// back.
 pub(crate) const VITALS: u32 = 3;
 
 /// The first release that reads version 1, version 2, and so on.
 const RELEASES: [Release; NEWEST as usize] =
     [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000)];
 
-/// A release: major and minor number in a byte each, then the patch. 0: not known. What is written with a new
-/// protocol version says which release reads it, so that an older one can name it.
+/// A release number: one byte each for major and minor, then two for the patch. 0: unknown. Data in
+/// a new protocol version records the first release that reads it, so that an older release can
+/// name that one in its error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Release(pub(crate) u32);
 
@@ -41,7 +43,7 @@ impl std::fmt::Display for Release {
     }
 }
 
-/// A field that holds a version. Release 0.1 does not write it.
+/// The version in a message field. Release 0.1 leaves the field at 0.
 pub(crate) fn or_oldest(field: u32) -> u32 {
     field.max(OLDEST)
 }
@@ -51,7 +53,7 @@ pub(crate) fn of_entry(payload: &[u8]) -> u32 {
     payload.first().map_or(OLDEST, |version| u32::from(*version))
 }
 
-/// Why a program that reads versions up to `spoken` cannot read what was written with this version.
+/// The error text for data in a `version` above `spoken`, the newest that this program reads.
 pub(crate) fn too_new(version: u32, spoken: u32, needs: Release) -> String {
     format!(
         "was written with protocol version {version}, and this program reads versions up to {spoken}: start \
@@ -59,7 +61,7 @@ pub(crate) fn too_new(version: u32, spoken: u32, needs: Release) -> String {
     )
 }
 
-/// What to say to a node that speaks versions up to `spoken` where `needed` is in force.
+/// The error text for a node whose newest version, `spoken`, is below the cluster's, `needed`.
 pub(crate) fn too_old(spoken: u32, needed: u32) -> String {
     format!(
         "this cluster uses protocol version {needed}, and the node speaks versions up to {spoken}: start \

@@ -1,12 +1,12 @@
-//! The way back to a caller: an answer that is given exactly once and is never lost silently.
+//! One-shot reply channels that always deliver exactly one result, and admission control.
 //!
 //! Invariants:
-//! - Every [`Reply`] and its twins answer exactly once together. If the last of them is dropped, it answers
-//!   `ShuttingDown` if nothing was appended, `ReplyLost` if the command is known to be applied, otherwise
-//!   `Unknown`.
+//! - A [`Reply`] and its twins (copies for the same caller) together answer exactly once. If the
+//!   last one is dropped, it answers `ShuttingDown` if nothing was appended, `ReplyLost` if the
+//!   command is known to be applied, otherwise `Unknown`.
 //! - A caller may go away at any time.
-//! - Either the caller gives up first, or the command is appended first, never both. So a timeout
-//!   can say for certain that a command was *not* applied.
+//! - Either the caller gives up first, or the command is appended first, never both. So `Timeout`
+//!   guarantees that a command was *not* applied.
 
 pub(crate) mod clock;
 
@@ -23,7 +23,7 @@ use crate::zoo::{self, Bug};
 const WAITING: u8 = 0;
 const APPENDED: u8 = 1;
 const ABANDONED: u8 = 2;
-/// It was sent, and nobody knows whether it was appended.
+/// The request was sent, and it is unknown whether it was appended.
 const IN_DOUBT: u8 = 3;
 /// The command was applied, and the Store's answer is not known here.
 const APPLIED: u8 = 4;
@@ -31,7 +31,7 @@ const APPLIED: u8 = 4;
 /// The end that sends the answer.
 #[derive(Debug)]
 pub(crate) struct Reply<T> {
-    /// None: it goes to nobody, or has answered.
+    /// None if there is no caller, or after the answer was sent.
     call: Option<Arc<Call<T>>>,
     is_twin: bool,
 }
@@ -68,7 +68,7 @@ pub(crate) fn reply<T>(permit: Option<Permit>) -> (Reply<T>, Waiter<T>) {
 }
 
 impl<T> Call<T> {
-    /// A reply ends, with an answer or without one.
+    /// Consumes one reply, which was either sent (`Some`) or dropped.
     fn end(&self, answer: Option<Result<T>>) {
         let mut slot = lock(&self.slot);
         if slot.replies == 0 {
@@ -96,7 +96,7 @@ impl<T> Call<T> {
     }
 }
 
-/// Nobody has answered, and nobody will.
+/// The error for a call whose replies were all dropped.
 fn unanswered(fate: u8) -> Error {
     match fate {
         APPENDED => Error::unknown("the node stopped before the entry was decided"),
@@ -107,7 +107,7 @@ fn unanswered(fate: u8) -> Error {
 }
 
 impl<T> Reply<T> {
-    /// A reply to nobody.
+    /// A reply without a caller.
     pub(crate) fn to_nobody() -> Self {
         Self { call: None, is_twin: true }
     }
@@ -129,7 +129,7 @@ impl<T> Reply<T> {
         Self { call: self.call.clone(), is_twin: true }
     }
 
-    /// Whether somebody else may answer as well.
+    /// Whether another reply may answer the same caller.
     pub(crate) fn is_twin(&self) -> bool {
         self.is_twin
     }
@@ -145,8 +145,7 @@ impl<T> Reply<T> {
         self.change(APPENDED, WAITING);
     }
 
-    /// The request was sent, and nobody knows what became of it. Nothing makes it certain again that it did
-    /// nothing.
+    /// Marks the outcome of a sent request as unknown. [`Reply::retract`] cannot undo this.
     pub(crate) fn doubt(&self) {
         self.change(APPENDED, IN_DOUBT);
     }
@@ -205,7 +204,8 @@ impl<T> Waiter<T> {
         let Some(answer) = clock::timeout(timeout, answer).await else {
             return self.give_up(timeout);
         };
-        // A caller that asks an ended node again and again must not keep its thread for ever.
+        // Yield occasionally, so that a caller that retries on a stopped node does not monopolize
+        // its thread.
         if matches!(answer, Err(Error::ShuttingDown)) {
             clock::timeout(timeout, tokio::task::coop::consume_budget()).await;
         }
@@ -236,7 +236,8 @@ impl<T> Drop for Waiter<T> {
     }
 }
 
-/// How many requests other than proposals and reads are allowed when the limit for those is reached.
+/// How many requests other than proposals and reads are allowed when the limit for those is
+/// reached.
 const RESERVED: u64 = 1024;
 
 /// Limits the number and the size of the requests in flight. Clones share the limits and are cheap.

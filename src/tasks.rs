@@ -1,14 +1,16 @@
-//! Runs the event loop and the small tasks around it as one future, and starts threads.
+//! A small executor that runs the event loop and its helper tasks as one future. Also starts
+//! threads.
 //!
-//! The tasks take turns on one thread in any runtime, wake each other without a system call, and end together.
-//! Invariants:
-//! - The main future is polled after the tasks that were woken, as far as budget and [`TASKS_PER_ROUND`] reach.
-//! - Tasks run in the order in which they were woken. They share tokio's budget for one task, so if one uses it up,
-//!   the next ones are the first in the next turn. The main future needs no budget.
+//! In any runtime, the tasks run on one thread at a time, wake each other without a system call,
+//! and end together. Invariants:
+//! - The main future is polled after the woken tasks, as far as tokio's cooperative budget and
+//!   [`TASKS_PER_ROUND`] allow.
+//! - Tasks run in the order in which they were woken. They share the budget of one tokio task. If
+//!   one exhausts it, the remaining ones run first in the next turn. The main future is exempt.
 //! - If a task panics, only that task ends.
-//! - After [`ROUNDS`] rounds, the other tasks of the runtime get their turn.
+//! - After [`ROUNDS`] rounds, the set yields to the runtime.
 //!
-//! All work is boxed before it is spawned, because the compiler builds tokio's whole task code once for each type.
+//! All work is boxed before it is spawned, because tokio's task code is instantiated for each type.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -29,9 +31,9 @@ use tokio::task::coop::{has_budget_remaining, unconstrained};
 
 use crate::lock::lock;
 
-/// How often the futures of a set are polled in one turn of the runtime, at most.
+/// Maximum number of polling rounds before a [`TaskSet`] yields to the runtime.
 const ROUNDS: usize = 16;
-/// So many tasks are polled in one round, at most.
+/// Maximum number of tasks that are polled in one round.
 const TASKS_PER_ROUND: usize = 64;
 
 // The bits of `State::due`.
@@ -46,7 +48,7 @@ thread_local! {
     static CURRENT: RefCell<Option<Spawner>> = const { RefCell::new(None) };
 }
 
-/// Starts a task in the set of the caller. If the caller is in no set, the task goes to the current runtime.
+/// Spawns a task in the caller's [`TaskSet`], or outside one on the current runtime.
 pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
     spawn_boxed(Box::pin(task))
 }
@@ -61,7 +63,7 @@ fn spawn_boxed(task: Task) -> AbortHandle {
     handle
 }
 
-/// A task that does this work, and where its result arrives. If the task is dropped or panics, none does.
+/// Returns a task and the receiver of its result, which closes if the task is dropped or panics.
 pub(crate) fn with_result<T: Send + 'static>(
     work: impl Future<Output = T> + Send + 'static,
 ) -> (Task, oneshot::Receiver<T>) {
@@ -69,7 +71,7 @@ pub(crate) fn with_result<T: Send + 'static>(
     (Box::pin(async move { drop(done.send(work.await)) }), result)
 }
 
-/// Work for a thread, as the one type that all such work has.
+/// Erases the type of a closure, so that the code that spawns it is instantiated less often.
 pub(crate) fn boxed<T>(work: impl FnOnce() -> T + Send + 'static) -> Box<dyn FnOnce() -> T + Send> {
     Box::new(work)
 }
@@ -77,7 +79,7 @@ pub(crate) fn boxed<T>(work: impl FnOnce() -> T + Send + 'static) -> Box<dyn FnO
 /// Starts a thread with this name.
 ///
 /// # Errors
-/// The operating system gives no thread. The work is dropped then.
+/// If the operating system cannot create the thread. The work is dropped then.
 pub(crate) fn thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
@@ -85,10 +87,10 @@ pub(crate) fn thread<T: Send + 'static>(
     std::thread::Builder::new().name(name.to_owned()).spawn(boxed(work))
 }
 
-/// Starts work on a thread that may block. It goes on if the returned future is dropped.
+/// Starts work on a blocking thread. It continues if the returned future is dropped.
 ///
 /// # Errors
-/// In words: the work has panicked, or the runtime ends.
+/// A message, if the work panicked or the runtime is shutting down.
 pub(crate) fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = Result<T, String>> {
@@ -101,7 +103,8 @@ pub(crate) fn blocking<T: Send + 'static>(
     }
 }
 
-/// For the main future: lets the tasks run that it has woken. Unlike tokio's `yield_now`, it makes no system call.
+/// Yields from the main future to the tasks that it has woken. Unlike tokio's `yield_now`, it makes
+/// no system call.
 pub(crate) async fn give_way() {
     let mut given = false;
     let once = |context: &mut Context<'_>| {
@@ -150,7 +153,8 @@ impl Spawner {
     }
 
     fn mark(&self, bit: u8) {
-        // If tokio hears of a task that it is polling, it wakes another worker for it.
+        // Wake only an idle set: if a task is woken while it is being polled, tokio wakes another
+        // worker for it.
         if self.0.due.fetch_or(bit, Ordering::AcqRel) == 0 {
             self.0.runtime.wake();
         }
@@ -161,7 +165,7 @@ impl Spawner {
     }
 }
 
-/// Makes the earlier set the current one again, also after a panic.
+/// Restores the previous current set when dropped, also after a panic.
 struct Outer(Option<Spawner>);
 
 impl Drop for Outer {
@@ -193,7 +197,7 @@ impl Wake for TaskWaker {
     }
 }
 
-/// See the module documentation. Dropping it drops its tasks.
+/// Tasks that are polled together with one main future. Dropping the set drops its tasks.
 pub(crate) struct TaskSet {
     spawner: Spawner,
     tasks: Slab<(Task, Arc<TaskWaker>, Waker)>,
@@ -210,7 +214,7 @@ impl TaskSet {
         &self.spawner
     }
 
-    /// Runs `main` to its end, and the tasks beside it.
+    /// Runs `main` to completion, and the tasks concurrently with it.
     pub(crate) async fn run(mut self, main: BoxFuture<'_, ()>) {
         let set = self.spawner.clone();
         let (state, for_main) = (&set.0, Waker::from(Arc::new(set.clone())));
@@ -271,7 +275,7 @@ impl TaskSet {
     }
 }
 
-/// If the drop of a task panics, the panic hook has reported it, and the set goes on.
+/// Drops a task. A panic in its drop is ignored, because the panic hook has reported it.
 fn end(task: Task) {
     let _ = catch_unwind(AssertUnwindSafe(|| drop(task)));
 }

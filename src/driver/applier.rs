@@ -1,24 +1,25 @@
-//! The apply task: owns the Store, and does what the node emits for it, strictly in order.
+//! The apply task: owns the Store and runs the node's jobs on it, strictly in order.
 //!
-//! It runs in the user's runtime, or on a thread of its own if the Store blocks, so that user code can
-//! neither stall heartbeats nor take the node down. It answers the callers itself; the event loop only
-//! hears how far it is.
+//! It runs in the user's runtime, or on its own thread if the Store blocks, so that user code can
+//! neither stall heartbeats nor crash the node. It replies to callers directly, and reports only
+//! its progress to the event loop.
 //!
 //! Invariants:
-//! - jobs are done in the order they were pushed, but for those that a newer snapshot from a peer takes
-//!   the place of before they are begun ([`StoreQueue`]); an `apply` is never cancelled or timed out, and none
-//!   is given to the Store twice;
+//! - jobs run in the order they were pushed, except those that a newer snapshot from a peer
+//!   supersedes before they start ([`StoreQueue`]). An `apply` is never cancelled, timed out or
+//!   repeated;
 //! - the Store is not called again after it has failed to apply, restore or sync;
-//! - an entry is skipped only after a note of that is durable, and then in every later run;
-//! - a batch ends with the last proposal of a log entry; an entry counts as applied, and its
-//!   proposers are answered, only when the Store has answered for all of it;
-//! - queries run with each other, never beside an apply: an apply waits for those before it, those
-//!   behind it wait for it. No query holds an apply up for longer than `Config::request_timeout`;
-//! - a snapshot is captured between two entries, so that position, membership and data are one
-//!   cut; its bytes are written while applies go on;
-//! - the Store is given no byte of a snapshot before all of them were checked;
-//! - when the task ends other than by [`Applier::finish`], the node ends too: the fatal sink is
-//!   told, also when the user's runtime is dropped under it.
+//! - an entry is skipped only after the skip is recorded durably, and then in every later run;
+//! - a batch never splits a log entry. An entry counts as applied, and its proposers get their
+//!   replies, only when the Store has returned a result for all of its commands;
+//! - queries run concurrently with each other, but never with an apply: an apply waits for earlier
+//!   queries, and later ones wait for it. No query delays an apply for longer than
+//!   `Config::request_timeout`;
+//! - a snapshot is captured between two entries, so that position, membership and data are
+//!   consistent. It is written while applies continue;
+//! - a snapshot is verified completely before the Store reads any of it;
+//! - if the task ends other than by [`Applier::finish`], it reports a fatal error, which stops the
+//!   node. That includes a shutdown of the user's runtime.
 
 pub(crate) mod capture;
 pub(crate) mod notes;
@@ -61,10 +62,10 @@ use notes::{Note, Notes};
 use queue::StoreQueue;
 use slow_calls::SlowCallMonitor;
 
-/// Proposals and queries after which the task lets others of its runtime run.
+/// The task yields to its runtime after this many proposals and queries.
 const WORK_PER_TURN: usize = 4096;
 
-/// What the apply task works with.
+/// The dependencies of the apply task.
 #[derive(Clone, Debug)]
 pub(crate) struct Parts {
     pub(crate) inbox: Arc<Inbox>,
@@ -72,12 +73,12 @@ pub(crate) struct Parts {
     pub(crate) disk: StoreDisk,
     pub(crate) fatal: FatalSink,
     pub(crate) logger: Logger,
-    /// Disconnected once the Store is gone, if it blocks.
+    /// Dropped after a blocking Store, which signals that the Store is gone.
     pub(crate) holds: mpsc::Sender<()>,
     pub(crate) metrics: Metrics,
 }
 
-/// What the apply task starts from.
+/// The initial state of the apply task.
 #[derive(Debug)]
 pub(crate) struct Origin {
     /// The Store holds everything up to this index.
@@ -90,7 +91,7 @@ pub(crate) struct Origin {
     pub(crate) check_snapshot: SnapshotCheck,
 }
 
-/// The handle of the apply task; cheap to clone, knows nothing of the Store's type.
+/// A handle to the apply task. Cheap to clone, and independent of the Store's type.
 #[derive(Clone, Debug)]
 pub(crate) struct Applier {
     queue: Arc<StoreQueue>,
@@ -114,8 +115,8 @@ impl Applier {
 
     /// Starts the task in this runtime.
     ///
-    /// The task gives the Store back after [`Applier::finish`], and None after a failure, which
-    /// the fatal sink has been told. A Store that blocks ends on its own thread, and is not given back.
+    /// The task returns the Store after [`Applier::finish`], or None after a failure, which it
+    /// reports to the fatal sink. A blocking Store is dropped on its own thread and never returned.
     pub(crate) fn start<S: Store>(
         runtime: &Handle,
         store: S,
@@ -132,7 +133,7 @@ impl Applier {
             slot: Arc::new(SnapshotSlot::new(config.capture_rate)),
             inbox: parts.inbox.clone(),
         };
-        // Made here, so that a runtime that never polls the task is noticed as well.
+        // Created outside the task, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard {
             queue: applier.queue.clone(),
             slot: applier.slot.clone(),
@@ -172,28 +173,27 @@ impl Applier {
         (applier, handle)
     }
 
-    /// Queues jobs. After the task has ended they are dropped, which answers their callers. Returns
-    /// the index below which snapshot files can be deleted, if a job has replaced a restore.
+    /// Queues jobs. After the task has ended they are dropped, which fails their callers. If a job
+    /// supersedes a restore, returns the index below which snapshot files can be deleted.
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Option<Index> {
         self.queue.push(jobs).finish(|event| self.inbox.complete(event))
     }
 
-    /// Warns when the Store, or the runtime that it runs in, has been busy for too long, and gives up a
-    /// view that hangs. For another thread than theirs, now and then.
+    /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
+    /// snapshot. Call it periodically, from a thread that the Store cannot block.
     pub(crate) fn check_progress(&self) {
         self.slow_calls.check_progress(self.queue.waits_since());
         self.slot.check_progress();
     }
 
-    /// The stop mark: what was pushed before is done, then the task ends; what comes later is
-    /// dropped.
+    /// Ends the task after the jobs that are already queued. Later jobs are dropped.
     pub(crate) fn finish(&self) {
         self.queue.close();
     }
 }
 
-/// Notices every end of the task: when it is dropped unfinished, user's runtime or our own code
-/// has ended it.
+/// Cleans up however the task ends. If it is dropped unfinished, the task has panicked or the
+/// user's runtime was shut down, and it reports a fatal error.
 #[derive(Debug)]
 struct ExitGuard {
     queue: Arc<StoreQueue>,
@@ -239,31 +239,31 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
 }
 
 struct Task<S> {
-    /// Shared with the queries that wait for something; alone whenever those are drained.
+    /// Shared with running queries. The only reference once they are drained.
     store: Arc<S>,
     blocks: bool,
     is_durable: bool,
     applied: Index,
     /// `Config::skip_apply`, and the entries that earlier runs have skipped.
     skip: BTreeSet<Index>,
-    /// Those of them that the directory has no note of yet.
+    /// The part of `skip` that is not yet recorded in the data directory.
     unrecorded: BTreeSet<Index>,
     suspects: Suspects,
     notes: Notes,
     /// Limits the warnings about notes that cannot be written.
     note_warnings: Throttle,
-    /// With less free space, a failure of the Store counts as one of the disk.
+    /// With less free space than this, a failure of the Store is attributed to the disk.
     low_space: u64,
     check_snapshot: SnapshotCheck,
     request_timeout: Duration,
-    /// Queries that did not answer at once; true: cancelled at the timeout.
+    /// Queries that did not complete on their first poll. Each returns whether it timed out.
     queries: JoinSet<bool>,
-    /// Snapshots on their way to the disk.
+    /// Background file operations, such as writing a snapshot.
     writes: JoinSet<()>,
     slot: Arc<SnapshotSlot>,
     slow_calls: SlowCallMonitor,
     cancelled: Throttle,
-    /// Proposals and queries since the task last let others run.
+    /// Proposals and queries since the task last yielded.
     work: usize,
     queue: Arc<StoreQueue>,
     parts: Parts,
@@ -286,14 +286,15 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    /// Waits for everything that still runs and gives the Store back.
+    /// Waits for running queries and writes, and returns the Store.
     async fn finish(mut self) -> Result<S> {
         self.drain_queries().await;
         self.end_writes().await;
         Arc::try_unwrap(self.store).map_err(|_| still_shared())
     }
 
-    /// A file that is being written must not outlive the lock of its directory. Nobody would use it.
+    /// Cancels the snapshot in progress and waits for all writes, which must not outlive the
+    /// directory lock.
     async fn end_writes(&mut self) {
         self.slot.cancel("the node ends");
         while self.writes.join_next().await.is_some() {}
@@ -303,7 +304,7 @@ impl<S: Store> Task<S> {
         self.drain_queries().await;
         let mut done = 0;
         while let Some(first) = entries.get(done) {
-            // A snapshot that came meanwhile holds the rest.
+            // A snapshot that arrived meanwhile covers the remaining entries.
             if self.queue.covers(first.index) {
                 skip_covered(entries.drain(done..));
                 break;
@@ -316,7 +317,7 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    /// Applies one batch off the front; the number of entries in it.
+    /// Applies one batch from the front of `entries`, and returns how many entries it held.
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
         let batch = Batch::new(entries, &self.skip, self.applied)?;
         let Batch { proposals, counts, last, bytes } = batch;
@@ -366,7 +367,7 @@ impl<S: Store> Task<S> {
         }
     }
 
-    /// Answers a query that needs not wait at once, without a task of its own.
+    /// Polls a query once, and spawns a task for it only if it is not ready.
     fn start_query(&mut self, Read { query, reply, .. }: Read) {
         let index = self.applied;
         let Some(query) = query else {
@@ -376,7 +377,7 @@ impl<S: Store> Task<S> {
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
         let mut call = Box::pin(reentry::scope(self.parts.inbox.clone(), call));
-        // Whoever polls it next registers its own waker, so this one need not wake anybody.
+        // A no-op waker is enough: the next poll registers the real one.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
             send_query_answer(reply, index, answer);
@@ -424,7 +425,7 @@ impl<S: Store> Task<S> {
         }
     }
 
-    /// Lets the other tasks of the user's runtime run when much was done in one go.
+    /// Yields to the user's runtime after [`WORK_PER_TURN`] proposals and queries.
     async fn yield_if_busy(&mut self) {
         if self.work >= WORK_PER_TURN {
             self.work = 0;
@@ -434,7 +435,7 @@ impl<S: Store> Task<S> {
 }
 
 fn send_query_answer(reply: Reply<Applied>, index: Index, answer: Result<Result<Vec<u8>>, Panic>) {
-    // A query changes nothing, so a panic in one concerns its caller only.
+    // A query changes nothing, so a panic in it fails only its caller.
     let answer = answer.unwrap_or_else(|panic| Err(Error::Invalid(panicked("query", &*panic))));
     reply.send(answer.map(|data| Applied { index, data }));
 }

@@ -1,10 +1,10 @@
 //! The event loop: waits for input, steps the [`Replica`], and carries out its effects.
 //!
-//! It takes turns with the tasks of the transport ([`super::host`]). Invariants:
+//! It shares a thread with the transport's tasks ([`super::host`]). Invariants:
 //! - it awaits only the inbox, until the replica's deadline at the latest (R13), and yields once
 //!   between handing messages to the network and waking the log and the Store;
-//! - it awaits no effect. It writes the log itself only while nothing else waits (R12: a follower
-//!   that waits for its disk need not tick).
+//! - it awaits no effect. It writes the log inline only while no other work is pending (R12: a
+//!   follower that waits for its disk need not tick).
 
 mod timer;
 
@@ -30,8 +30,8 @@ use crate::transport::Transport;
 use crate::types::Membership;
 use timer::Timer;
 
-/// Where effects go. Dropping it ends the log and the apply task: what that was given is applied,
-/// and the log is left unsealed unless it was sealed before.
+/// The components that carry out effects. Dropping it stops the log writer and the apply task.
+/// Queued jobs are still applied, and the log stays unsealed unless it was sealed before.
 #[derive(Debug)]
 pub(crate) struct Ports {
     transport: Arc<dyn Transport>,
@@ -70,13 +70,13 @@ pub(crate) struct EventLoop {
     observer: Observer,
     input: Input,
     effects: Vec<Effect>,
-    /// Jobs for the Store, until the network and the log have their work.
+    /// Jobs for the Store, held until the network and the log have been given their work.
     jobs: Vec<Job>,
-    /// The loop has written the log itself in the last turn.
+    /// The loop wrote the log inline in the last turn.
     wrote_log: bool,
     /// The last turn began without reading the sockets.
     hurried: bool,
-    /// Tasks of this runtime were given work, and wait for the loop to yield.
+    /// Other tasks on this thread have been given work, and run when the loop yields.
     sent: bool,
 }
 
@@ -97,13 +97,13 @@ impl EventLoop {
         }
     }
 
-    /// Runs until it is told to stop, or cannot go on, which it reports.
+    /// Runs until it is stopped or fails. Reports a failure to the fatal sink.
     pub(crate) async fn run(mut self) {
         let end = self.turns().await;
         self.jobs.extend(self.replica.last_jobs());
         self.wake_store();
         let end = end.map_err(|error| self.shared.fatal.report(error));
-        // A transfer must not touch the disk once the directory's lock is gone.
+        // Snapshot transfers must end before the directory lock is released.
         self.ports.snapshotter.close().await;
         let shared = self.shared.clone();
         // If this fails, the next start removes the partial backup.
@@ -154,10 +154,12 @@ impl EventLoop {
     /// Waits until there is something to do.
     async fn wait(&mut self, timer: &mut Timer) {
         let until = self.started + self.replica.deadline();
-        // If a tick is due already, the loop first yields, so that the transport reads its sockets (H15).
+        // If a tick is due already, the loop first yields, so that the transport reads its sockets
+        // (H15).
         let now = Instant::now();
         let busy = until <= now;
-        // The loop acknowledges its own write at once. It reads the sockets before every second turn at least.
+        // After an inline write, skip the wait to acknowledge it immediately. Never skip twice in a
+        // row, so that the sockets are still read.
         self.hurried = self.wrote_log && !busy && !self.hurried;
         if self.hurried {
             return;
@@ -173,7 +175,7 @@ impl EventLoop {
         self.warn_if_late(until.max(now));
     }
 
-    /// Tells if the caller's runtime has kept the loop waiting for long after this time.
+    /// Warns if the user's runtime resumed the loop long after `due`.
     fn warn_if_late(&self, due: Instant) {
         let late = due.elapsed();
         if late > self.shared.config.election_timeout() / 4 {
@@ -182,9 +184,10 @@ impl EventLoop {
         }
     }
 
-    /// Starts the work of a step: the network, then the log, then the Store. Waking another thread
-    /// costs as much as sending to all peers, and a leader's own disk is nearer than theirs. If a
-    /// follower writes the log itself, it first acknowledges that, in a turn that follows at once.
+    /// Starts the work of a step: the network, then the log, then the Store. The network is first
+    /// because waking another thread costs as much as sending to all peers, and the followers'
+    /// writes take longer to complete than the leader's own. A follower that writes the log inline
+    /// acknowledges it in an immediate next turn, before it wakes the Store.
     async fn start_work(&mut self) -> Result<(), Error> {
         let sent = std::mem::take(&mut self.sent);
         if sent && (self.ports.log.is_asleep() || !self.jobs.is_empty()) {
@@ -242,7 +245,7 @@ impl EventLoop {
                 ports.forwarder.forward(&leader, work);
             }
             Effect::SetPeers(membership) => self.set_peers(membership),
-            // Completed under the lock, so that nothing is lost that another task says meanwhile.
+            // Completed under the lock, so that concurrent updates by other tasks are not lost.
             Effect::Publish(status) => self.shared.status.send_modify(|s| {
                 *s = *status;
                 self.shared.complete(s);
@@ -269,7 +272,7 @@ impl EventLoop {
     }
 }
 
-/// The clock of this machine, in milliseconds since 1970.
+/// The wall clock, in milliseconds since the Unix epoch.
 fn now_in_millis() -> u64 {
     let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(0)

@@ -1,6 +1,6 @@
-//! What ends the node: the first part that cannot go on says why, and everything stops.
+//! Carries the first fatal error of any component to the supervisor.
 //!
-//! It never decides what is fatal, and never stops anything itself: the supervisor waits for it.
+//! The components decide what is fatal, and the supervisor stops the node.
 
 use std::sync::{Arc, Mutex};
 
@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use crate::error::Error;
 use crate::lock::lock;
 
-/// Where every part of the node reports that it cannot go on; cheap to clone.
+/// Receives fatal errors. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FatalSink {
     shared: Arc<Shared>,
@@ -28,8 +28,8 @@ struct State {
 }
 
 impl FatalSink {
-    /// Reports; the first report is the cause, later ones are its consequences and are dropped.
-    /// Never blocks; from any thread.
+    /// Keeps the first error and drops later ones, which are its consequences. Never blocks, and
+    /// may be called from any thread.
     pub(crate) fn report(&self, error: Error) {
         let mut state = lock(&self.shared.state);
         if !state.reported {
@@ -45,10 +45,10 @@ impl FatalSink {
         lock(&self.shared.state).reported
     }
 
-    /// Waits for the report and takes it. For one waiter: nobody else gets it.
+    /// Waits for the error and takes it, so only one waiter gets it.
     ///
     /// # Cancel safety
-    /// A report is not lost when the future is dropped.
+    /// The error is not lost when the future is dropped.
     pub(crate) async fn wait(&self) -> Error {
         loop {
             let woken = self.shared.wake.notified();

@@ -1,7 +1,8 @@
-//! Runs the event loop and the transport's tasks: on a thread of their own, or as one task of the caller's runtime.
+//! Runs the event loop and the transport's tasks, on a dedicated thread or as one task of the
+//! user's runtime.
 //!
-//! It serves peers before there is a node, so that others get an answer while this one still looks for its
-//! cluster. A panic is caught and reported; it never reaches the host program.
+//! It serves peers before the node exists, so that they get responses during bootstrap and join.
+//! Panics are caught and reported, and never reach the user's program.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, mpsc};
@@ -23,27 +24,27 @@ use crate::transport::{Handler, Transport};
 /// How long the transport may take to close its connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What runs once there is a node.
+/// What the host takes over once the node exists.
 pub(crate) struct Launch {
-    /// Makes and runs the event loop.
+    /// Creates and runs the event loop.
     pub(crate) main: BoxFuture<'static, Result<()>>,
-    /// The log thread, waited for at the end.
+    /// The log thread, which is joined at shutdown.
     pub(crate) log_thread: JoinHandle<()>,
-    /// Disconnected once the apply task and its Store are gone; waited for last of all.
+    /// Disconnects once the apply task and its Store are dropped. The host waits for it last.
     pub(crate) store_gone: mpsc::Receiver<()>,
 }
 
-/// The thread or the task. Dropping it without an order ends it.
+/// A handle to the thread or task. Dropping it before [`Host::run`] stops the host.
 pub(crate) struct Host {
     launch: oneshot::Sender<Launch>,
     ended: oneshot::Receiver<()>,
 }
 
 impl Host {
-    /// Serves peers from now on.
+    /// Starts serving peers.
     ///
     /// # Errors
-    /// If there is no thread or runtime, or the transport cannot serve.
+    /// If there is no thread or runtime, or the transport fails to start.
     pub(crate) fn start(
         name: String,
         shared: &Arc<Shared>,
@@ -68,17 +69,17 @@ impl Host {
         Ok(Self { launch, ended })
     }
 
-    /// Hands the node over; the receiver hears when loop, transport and log have ended.
+    /// Starts the node. The receiver resolves when event loop, transport and log have stopped.
     pub(crate) fn run(self, launch: Launch) -> oneshot::Receiver<()> {
-        // NB: a host that is gone has reported why; `ended` says so at once.
+        // If the host has already failed, it has reported why, and `ended` resolves immediately.
         let _ = self.launch.send(launch);
         self.ended
     }
 
-    /// Ends the host without a node, and waits until it has ended.
+    /// Stops a host that has no node, and waits for it.
     pub(crate) async fn cancel(self) -> Result<()> {
         drop(self.launch);
-        // NB: a host that is gone already is as good.
+        // An error also means that the host has stopped.
         let _ = self.ended.await;
         Ok(())
     }
@@ -95,12 +96,12 @@ fn needs_runtime(found: &str) -> Error {
     Error::Config { field: "own_thread", reason }
 }
 
-/// What a host owns.
+/// The state that the host's thread or task owns.
 struct HostState {
     shared: Arc<Shared>,
     transport: Arc<dyn Transport>,
     launches: oneshot::Receiver<Launch>,
-    /// `log_thread` and `store_gone` of the launch.
+    /// `log_thread` and `store_gone` of the [`Launch`].
     parts: Option<(JoinHandle<()>, mpsc::Receiver<()>)>,
     end: oneshot::Sender<()>,
     _lifetime: Arc<Lifetime>,
@@ -167,7 +168,7 @@ impl HostState {
         self.shared.set_caller(None);
         let transport = &self.transport;
         let close = async {
-            // If the transport does not close in time, the task_set drops the tasks that still run in it.
+            // If the transport does not close in time, the task set drops its remaining tasks.
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, transport.close()).await;
             Ok(())
         };
@@ -176,7 +177,7 @@ impl HostState {
 
     /// Blocks until the log thread and the Store are gone.
     fn wait_for_parts(mut self) {
-        // The caller's runtime may end before the order was taken.
+        // The user's runtime may have shut down before the `Launch` was received.
         let untaken =
             self.launches.try_recv().ok().map(|launch| (launch.log_thread, launch.store_gone));
         drop(self.transport);
@@ -184,12 +185,12 @@ impl HostState {
         // The log thread holds the directory's lock. It reports its own panic.
         let _ = log_thread.join();
         drop(self.end);
-        // NB: nothing is ever sent; a Store that hangs is left behind.
+        // Nothing is ever sent. A Store that hangs is abandoned after the timeout.
         let _ = store_gone.recv_timeout(super::shutdown_timeout(&self.shared));
     }
 }
 
-/// Reports the failure or the panic of a part.
+/// Runs a component, and reports its error or panic as fatal.
 async fn contain(shared: &Shared, part: &'static str, work: BoxFuture<'_, Result<()>>) {
     match AssertUnwindSafe(work).catch_unwind().await {
         Ok(Ok(())) => {}
@@ -198,7 +199,8 @@ async fn contain(shared: &Shared, part: &'static str, work: BoxFuture<'_, Result
     }
 }
 
-/// A host in the caller's runtime. That runtime may drop it at any moment, and must not wait for a disk.
+/// Cleans up a host that runs in the user's runtime. That runtime may drop it at any time and must
+/// not block on the disk, so the cleanup runs on a new thread.
 struct HostGuard(Option<HostState>);
 
 impl Drop for HostGuard {

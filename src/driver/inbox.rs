@@ -14,12 +14,12 @@ use crate::replica::forward::Retry;
 use crate::replica::input::{Input, Stop};
 use crate::types::{Index, Message, RaftId};
 
-/// Bytes of peers' messages that may wait for the loop.
+/// Maximum total size of the peer messages that wait for the loop, in bytes.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
-/// How often the loop lets callers go first before a turn, at most.
+/// How often [`Inbox::gather`] yields at most.
 const GATHERINGS: usize = 4;
-/// After this time it does not do so again, because messages and ticks wait meanwhile.
+/// [`Inbox::gather`] stops yielding after this time, because it delays messages and ticks.
 const GATHER_FOR: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Default)]
@@ -38,14 +38,14 @@ struct State {
 }
 
 impl Inbox {
-    /// Posts something that was done.
+    /// Posts a completion.
     pub(crate) fn complete(&self, event: Event) {
         self.post(|c| c.input.completions.push(event));
     }
 
-    /// Tells what the Store has applied. Does not wake the loop, which learns of it on its next
-    /// turn, at the tick at the latest: a wake-up for every batch would cost more than it tells.
-    /// During the replay after a start it does wake the loop, because commands wait for that.
+    /// Posts the applied index without waking the loop, because a wake-up per batch is too costly.
+    /// The loop sees it in its next turn, at the next tick at the latest. During the log replay
+    /// after a start it does wake the loop, because commands wait for the replay.
     pub(crate) fn applied(&self, index: Index) {
         match self.replayed.load(Ordering::Relaxed) {
             true => self.lock().input.completions.push(Event::Applied { index }),
@@ -60,7 +60,7 @@ impl Inbox {
         }
     }
 
-    /// Posts messages of an admitted peer; false when the bound dropped them.
+    /// Posts messages of an admitted peer. Returns false if the size limit dropped them.
     pub(crate) fn deliver(&self, from: RaftId, messages: Vec<Message>) -> bool {
         self.post(|c| c.input.deliver(from, messages, MAX_MESSAGE_BYTES))
     }
@@ -70,7 +70,7 @@ impl Inbox {
         self.post_unless_closed(event, |input| &mut input.requests);
     }
 
-    /// As [`Inbox::request`], for requests that were forwarded in vain.
+    /// As [`Inbox::request`], for forwarded requests that had no effect.
     pub(crate) fn retry(&self, retry: Retry) {
         self.post_unless_closed(retry, |input| &mut input.retries);
     }
@@ -95,14 +95,13 @@ impl Inbox {
         drop(dropped);
     }
 
-    /// Tells the loop to end; the more urgent order wins.
+    /// Asks the loop to stop. The more urgent [`Stop`] wins.
     pub(crate) fn stop(&self, how: Stop) {
         self.post(|c| c.input.stop = c.input.stop.max(Some(how)));
     }
 
-    /// The loop's only await: until something is there or the deadline has come. When there is work
-    /// already (`busy`: the loop kept some), the other tasks of the runtime get one turn, so that
-    /// every ready socket is served before the loop runs again.
+    /// Waits for input or the deadline. If there is input already, or the loop has work left
+    /// (`busy`), it only yields once, so that every ready socket is read before the next turn.
     pub(crate) async fn turn(&self, deadline: impl Future<Output = ()>, busy: bool) {
         if busy || self.lock().news {
             tokio::task::yield_now().await;
@@ -115,8 +114,8 @@ impl Inbox {
         }
     }
 
-    /// Lets the other tasks of the runtime run while they bring more requests. tokio runs a task right after the one
-    /// that has woken it, so without this each batch would hold one request.
+    /// Yields for as long as other tasks keep adding requests. tokio runs a woken task right after
+    /// the one that woke it, so without this each batch would hold a single request.
     pub(crate) async fn gather(&self) {
         let (mut seen, began) = (0, Instant::now());
         for _ in 0..GATHERINGS {

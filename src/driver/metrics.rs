@@ -1,7 +1,9 @@
-//! Names the metrics of a node, and counts the calls of its mailbox. `docs/monitoring.md` explains each.
+//! Names the metrics of a node, and counts the calls of its mailbox. `docs/monitoring.md` explains
+//! each.
 //!
-//! All go to the recorder of the crate `metrics`. Invariant: a handle is registered once, so a call costs one atomic
-//! addition and no lookup. Durations are recorded for each batch, not for each call.
+//! All go to the recorder of the crate `metrics`. Invariant: a handle is registered once, so a call
+//! costs one atomic addition and no lookup. Durations are recorded for each batch, not for each
+//! call.
 
 pub(crate) mod gauges;
 mod history;
@@ -41,7 +43,7 @@ impl Labels {
     }
 }
 
-/// See the module documentation.
+/// The registered metric handles of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     labels: Labels,
@@ -80,7 +82,7 @@ impl Metrics {
         }
     }
 
-    /// Metrics that go nowhere.
+    /// Metrics that record nothing.
     pub(crate) fn off() -> &'static Self {
         static OFF: LazyLock<Metrics> =
             LazyLock::new(|| metrics::with_local_recorder(&NoopRecorder, || Metrics::register(0)));

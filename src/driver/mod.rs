@@ -1,4 +1,4 @@
-//! The driver does: it starts the parts of a node, watches over them, and ends them.
+//! Starts, supervises and stops the components of a node, which do all of its IO.
 //!
 //! ```text
 //! user's runtime   lead/join future (supervisor)   apply task (owns the Store)
@@ -7,12 +7,12 @@
 //! ```
 //!
 //! Invariants:
-//! - whatever part fails or panics, the node stops, every waiter is answered, and the cause is
-//!   returned by `lead` or `join`; nothing unwinds into the host program;
-//! - the supervisor waits for no part for ever: a disk or a Store that hangs delays the end, and
-//!   cannot prevent it;
-//! - dropping the supervisor's future ends every part, too; the node has not ended before the Store
-//!   is gone, so that it can be opened again.
+//! - if any component fails or panics, the node stops, every waiting caller gets a reply, and
+//!   `lead` or `join` returns the cause. No panic unwinds into the user's program;
+//! - the supervisor never waits without a timeout: a disk or Store that hangs delays the shutdown,
+//!   but cannot prevent it;
+//! - dropping the supervisor's future also stops every component. The node counts as ended only
+//!   after the Store is dropped, so that the Store can be opened again.
 
 pub(crate) mod addresses;
 pub(crate) mod applier;
@@ -67,13 +67,13 @@ use resources::{Monitor, StoreDisk};
 use shared::{Phase, Shared};
 use snapshot_transfer::Snapshotter;
 
-/// How long a part that hangs may delay the end, beyond `Config::request_timeout`.
+/// How long a component that hangs may delay the shutdown, beyond `Config::request_timeout`.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// At least so many bytes of applied entries stay in memory, for peers that lag a little (R28).
+/// At least this many bytes of applied entries stay in memory, for slightly lagging peers (R28).
 const WINDOW: u64 = 16 << 20;
 
-/// Ends every part when the supervisor goes away, however it does.
+/// Stops every component when the supervisor returns or is dropped.
 #[derive(Debug)]
 pub(crate) struct AbortOnDrop(pub(crate) Arc<Shared>);
 
@@ -96,10 +96,10 @@ pub(crate) struct Start<S> {
     pub(crate) oldest_key: Arc<OldestKey>,
 }
 
-/// Runs a node that belongs to a cluster, until it ends.
+/// Runs a node that belongs to a cluster, until it stops.
 ///
 /// # Errors
-/// What ended it, unless it was reported to stop or to leave.
+/// The error that stopped it. A requested shutdown or leave is not an error.
 pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
     let shared = start.shared.clone();
     let _abort = AbortOnDrop(shared.clone());
@@ -116,7 +116,7 @@ pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
         Err(_) => shared.abort(),
     }
     join_parts(&shared, ended, applying).await;
-    // A failure on the way down is a failure.
+    // Also report a failure during the shutdown.
     let result = result.and_then(|()| shared.fatal.wait().now_or_never().map_or(Ok(()), Err));
     match result {
         Err(Error::Removed { .. }) if shared.is_leaving() => Ok(()),
@@ -124,7 +124,7 @@ pub(crate) async fn run<S: Store>(start: Start<S>, host: Host) -> Result<()> {
     }
 }
 
-/// Starts the log thread and the apply task; the order is for the host.
+/// Starts the log thread and the apply task. The caller passes the [`Launch`] to the host.
 fn launch<S: Store>(start: Start<S>) -> Result<(Launch, JoinHandle<()>, Arc<LogQueue>)> {
     let Start { shared, transport, handler, store, boot, storage, notes: (notes, found), .. } =
         start;
@@ -143,10 +143,10 @@ fn launch<S: Store>(start: Start<S>) -> Result<(Launch, JoinHandle<()>, Arc<LogQ
     let queue = Arc::new(queue.timed(shared.metrics().log_write.clone()));
     let log_thread = log_writer::spawn(queue.clone(), shared.clone())
         .map_err(|e| Error::Internal { part: "log writer", reason: e.to_string() })?;
-    // NB: it is set once, by the only start that a node has.
+    // A node starts only once, so this cannot fail.
     let _ = shared.snapshots.set(snapshots.clone());
-    // Nobody awaits the apply task when the supervisor is dropped; the node's thread hears of its end all
-    // the same.
+    // If the supervisor is dropped, nothing awaits the apply task. This channel lets the host wait
+    // for it anyway.
     let (holds, store_gone) = mpsc::channel::<()>();
     let parts = applier::Parts {
         inbox: shared.inbox.clone(),
@@ -194,7 +194,7 @@ fn main(
     })
 }
 
-/// Waits for what ends the node: a failure, or an order.
+/// Runs the periodic checks until a fatal error or a request to stop.
 async fn watch(
     shared: &Arc<Shared>,
     log: &LogQueue,
@@ -202,7 +202,7 @@ async fn watch(
     oldest_key: &OldestKey,
 ) -> Result<()> {
     let period = shared.config.election_timeout();
-    // Both at the same times: the user's runtime wakes up once for them.
+    // Both intervals share their phase, so that the user's runtime wakes up once for both.
     let start = Instant::now() + period;
     let pace = || {
         let mut pace = interval_at(start, period);
@@ -222,8 +222,9 @@ async fn watch(
     }
 }
 
-/// Reports a disk that hangs, because the event loop waits for it and cannot; and a certificate that has to
-/// be renewed. Also sets the gauges, and removes a partial backup whose sender is silent. Never ends.
+/// Periodically reports a stalled disk, which a blocked event loop cannot do, and a certificate
+/// that needs renewal. Also updates the gauges, and removes a partial backup whose upload has timed
+/// out. Never returns.
 async fn monitor(
     shared: &Shared,
     log: &LogQueue,
@@ -251,7 +252,8 @@ async fn monitor(
     }
 }
 
-/// Ends the node in good order: nothing new, leadership elsewhere, what is in flight finished.
+/// Begins a graceful shutdown: refuses new requests, transfers leadership, and lets the requests in
+/// flight finish.
 async fn drain(shared: &Arc<Shared>) {
     shared.inbox.close();
     if shared.leads() && has_other_voters(shared) {
@@ -268,12 +270,12 @@ fn has_other_voters(shared: &Shared) -> bool {
     shared.view().membership.as_ref().is_some_and(|m| m.conf_state.voters.len() > 1)
 }
 
-/// How long a part that hangs is waited for.
+/// How long the shutdown waits for each component.
 fn shutdown_timeout(shared: &Shared) -> Duration {
     shared.config.request_timeout + GRACE
 }
 
-/// Waits until the parts are gone; a part that hangs is left behind with a warning.
+/// Waits for the components to stop. One that hangs is abandoned with a warning.
 async fn join_parts(shared: &Arc<Shared>, ended: oneshot::Receiver<()>, applying: JoinHandle<()>) {
     let limit = shutdown_timeout(shared);
     if timeout(limit, ended).await.is_err() {

@@ -1,8 +1,8 @@
-//! Limits how fast snapshots leave this node, to all peers together (`Config::snapshot_rate`), and how fast a view
-//! is written (`Config::capture_rate`).
+//! Rate limits for sending snapshots to all peers together (`Config::snapshot_rate`), and for
+//! writing one (`Config::capture_rate`).
 //!
-//! A low rate makes the chunks small, never the pauses long. So no timer on either end takes a slow
-//! transfer for a stalled one.
+//! A low rate shrinks the chunks instead of lengthening the pauses, so that neither end mistakes a
+//! slow transfer for a stalled one.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,18 +13,18 @@ use tokio::time::{Instant, sleep_until};
 use crate::lock::lock;
 use crate::transport::SnapshotStream;
 
-/// The bytes of one second leave in at least so many chunks.
+/// Minimum number of chunks per second.
 const CHUNKS_PER_SECOND: u64 = 32;
-/// Transfers make up for this much lost time, because reads take time and timers are late. Time
-/// beyond that is not saved up, so no burst follows a pause.
+/// A transfer may catch up on this much lost time, because reads take time and timers fire late.
+/// Longer idle time earns no credit, so no burst follows a pause.
 const SLACK: Duration = Duration::from_millis(20);
 
-/// Clones share the rate.
+/// A rate limiter. Clones share the limit.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pace {
-    /// In bytes a second. 0: no limit.
+    /// In bytes per second. 0: unlimited.
     rate: u64,
-    /// When the last chunk may leave.
+    /// When the most recently scheduled chunk may be sent.
     booked: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -41,7 +41,7 @@ impl Pace {
         }
     }
 
-    /// The same body, each chunk of which waits for its turn.
+    /// Delays the chunks of `body` to keep to the rate.
     pub(super) fn limit(&self, body: SnapshotStream) -> SnapshotStream {
         if self.rate == 0 {
             return body;
@@ -57,7 +57,7 @@ impl Pace {
         .boxed()
     }
 
-    /// How long a thread must rest before so many more bytes, by the clock of the system.
+    /// How long a thread must sleep before it writes `bytes` more. Ignores a paused tokio clock.
     pub(super) fn rest(&self, bytes: usize) -> Duration {
         if self.rate == 0 {
             return Duration::ZERO;
@@ -66,7 +66,7 @@ impl Pace {
         self.book(now, bytes).saturating_duration_since(now)
     }
 
-    /// When so many more bytes may leave.
+    /// Reserves `bytes`, and returns when they may be sent.
     fn book(&self, now: Instant, bytes: usize) -> Instant {
         let earliest = now.checked_sub(SLACK).unwrap_or(now);
         let mut booked = lock(&self.booked);

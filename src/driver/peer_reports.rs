@@ -1,5 +1,5 @@
-//! Why peers do not answer this node: what they said when they turned it away, and why no connection to
-//! them could be made. For its log and its status.
+//! Records why peers are unreachable, for the log and the status: their handshake refusals, and
+//! connection errors.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,20 +13,20 @@ use crate::status::{MemberStatus, Status};
 use crate::transport::Refusal;
 use crate::types::{self, ClusterId, Member, NodeId, RaftId};
 
-/// A refusal is told for so long after it was heard. Transports try again sooner.
+/// How long a refusal is reported. Transports reconnect sooner, which renews it.
 const REFUSAL_TTL: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// The latest refusal and connection error of each peer.
 #[derive(Debug, Default)]
 pub(crate) struct PeerReports {
     refusals: LiteMap<RaftId, RefusalRecord>,
     /// Why the last attempt to connect failed.
     failures: LiteMap<RaftId, String>,
-    /// The last member of another cluster that called, and when.
+    /// The last member of another cluster that connected, and when.
     foreign: Option<(Instant, Foreign)>,
 }
 
-/// A member of another cluster that takes this node for a member, too.
+/// A member of another cluster that treats this node as its peer.
 #[derive(Clone, Debug)]
 pub(crate) struct Foreign {
     pub(crate) cluster: ClusterId,
@@ -44,18 +44,18 @@ impl fmt::Display for Foreign {
     }
 }
 
-/// What a peer said when it turned this node away.
+/// The latest refusal by a peer.
 #[derive(Debug)]
 struct RefusalRecord {
     at: Instant,
-    /// Where.
+    /// The address that refused.
     addr: String,
     reason: String,
     /// Whether trying again may help.
     transient: bool,
-    /// Since when it has been saying so, or something else.
+    /// Since when the peer has been refusing, for any reason.
     since: Instant,
-    /// What was logged of it last, and when.
+    /// The reason that was last logged, and when.
     logged: Option<(String, Instant)>,
 }
 
@@ -66,9 +66,9 @@ impl RefusalRecord {
 }
 
 impl PeerReports {
-    /// A peer, or whoever is at its address, turned this node away. True when that is worth a line in
-    /// the log: it is news, and not only what nodes say that start together. A peer that gives now this
-    /// reason, now that one, gets a line every few seconds.
+    /// Records a refusal from a peer's address. Returns whether to log it: the reason is new, and
+    /// is not a brief transient one, as is normal when nodes start together. A peer that alternates
+    /// between reasons is logged every few seconds.
     pub(crate) fn refused(&mut self, view: &View, peer: RaftId, refusal: &Refusal) -> bool {
         let known = view.addresses.peers(view.membership.as_ref()).find(|p| p.raft_id == peer);
         let transient = matches!(refusal, Refusal::Busy(_) | Refusal::Malformed(_));
@@ -90,8 +90,8 @@ impl PeerReports {
         news
     }
 
-    /// The transport is connected to a peer, or failed to connect for this reason. True when that is
-    /// another reason than before.
+    /// Records the result of a connection attempt; None means success. Returns whether it differs
+    /// from the previous result.
     pub(crate) fn connected(&mut self, view: &View, peer: RaftId, failure: Option<String>) -> bool {
         let known = |id: RaftId| view.membership.as_ref().is_some_and(|m| m.by_raft(id).is_some());
         self.failures.retain(|id, _| known(*id));
@@ -107,7 +107,7 @@ impl PeerReports {
         self.failures.keys().copied().collect()
     }
 
-    /// A member of another cluster than this node's, if it has one, has said hello.
+    /// Records a handshake from a node that may belong to another cluster.
     pub(crate) fn called(&mut self, hello: &pb::Hello) {
         let Some(cluster) = ClusterId::from_slice(&hello.cluster_id) else { return };
         if types::check_addr(&hello.from_addr).is_ok() {
@@ -116,14 +116,14 @@ impl PeerReports {
         }
     }
 
-    /// A member of another cluster than this node's that has called a moment ago.
+    /// The member of another cluster that connected recently, if any.
     pub(crate) fn callers(&self, view: &View) -> Option<&Foreign> {
         let ours = view.cluster().map(|(cluster, _)| cluster);
         let (at, who) = self.foreign.as_ref()?;
         (at.elapsed() < REFUSAL_TTL && Some(who.cluster) != ours).then_some(who)
     }
 
-    /// Puts into the status what the node itself cannot know; whether that was anything.
+    /// Adds refusals and connection errors to the status. Returns false if there are none.
     pub(crate) fn complete(&self, status: &mut Status, view: &View) -> bool {
         if self.refusals.is_empty() && self.failures.is_empty() {
             return false;
@@ -136,7 +136,7 @@ impl PeerReports {
                 m.unreachable.clone_from(reason);
             }
             let record = self.refusals.get(&member.raft_id);
-            // Elsewhere: it is looked for at another address by now.
+            // Ignore a refusal from an address that the member no longer has.
             let elsewhere = |record: &RefusalRecord| record.addr != view.addresses.addr(member);
             if let Some(record) = record.filter(|t| t.is_recent() && !t.transient && !elsewhere(t))
             {

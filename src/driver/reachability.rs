@@ -1,8 +1,8 @@
-//! Finds out whether calls through this node work, from the outcomes of real calls and of a periodic probe.
+//! Detects whether calls through this node work, from real calls and a periodic probe.
 //!
-//! It knows no causes: a firewall, a refused certificate and a wrong address all show as calls that fail, and
-//! health gets the error of the last one. It judges only while the node follows one leader, because the status
-//! shows everything else.
+//! It does not diagnose causes: a firewall, a rejected certificate and a wrong address all appear
+//! as failed calls, and the health report gets the last error. It probes only while the leader is
+//! known and unchanged, because the status already covers the other cases.
 
 pub(crate) mod outcomes;
 
@@ -20,10 +20,10 @@ use crate::status::alarm::Kind;
 use crate::status::{Status, StoreState};
 use outcomes::Path;
 
-/// While all is well, a probe is sent after so many election timeouts, unless a real call has succeeded.
+/// Without failures, probe once per this many election timeouts, unless a real call has succeeded.
 const QUIET_TIMEOUTS: u32 = 3;
 
-/// The longest time for which calls may fail unreported, unless the election timeout is longer than half of it.
+/// Upper limit of [`failure_period`], unless two election timeouts are longer.
 const MAX_FAILURE_PERIOD: Duration = Duration::from_secs(10);
 
 /// For how long calls must fail before health reports it: about as long as a caller waits.
@@ -31,7 +31,7 @@ pub(crate) fn failure_period(shared: &Shared) -> Duration {
     shared.config.request_timeout.min(MAX_FAILURE_PERIOD).max(2 * shared.config.election_timeout())
 }
 
-/// Probes, and sets the alarm. Never ends.
+/// Probes periodically, and raises or clears the alarm. Never returns.
 pub(super) async fn watch(shared: &Shared, mut pace: Interval) {
     let (mut links, mut rounds) = (Links::default(), 0);
     loop {
@@ -68,7 +68,8 @@ async fn probe(shared: &Shared) {
                 }
             },
             async {
-                // A read would make a starting node restore a snapshot that is about to be replaced.
+                // A read would make a starting node restore a snapshot that is about to be
+                // replaced.
                 if shared.status.borrow().store == StoreState::Current {
                     try_path(shared, Path::Read, read(shared)).await;
                 } else {
@@ -92,7 +93,7 @@ async fn try_path(shared: &Shared, path: Path, call: impl Future<Output = Result
     }
 }
 
-/// Forwards a request without commands, on the connection that real ones take.
+/// Forwards an empty proposal request, on the same connection as real ones.
 async fn forward(shared: &Shared, Leader { id, addr }: &Leader) -> Result<(), String> {
     let Some(caller) = shared.caller() else { return Ok(()) };
     let cluster = shared.view().cluster().map(|(cluster, _)| cluster);
@@ -106,7 +107,7 @@ async fn forward(shared: &Shared, Leader { id, addr }: &Leader) -> Result<(), St
     Err(format!("writes do not reach the leader, node {id}: {reason}"))
 }
 
-/// Passes the barrier of a linearizable read. It takes no permit, so it also works under overload.
+/// Does a linearizable read without a query. It takes no permit, so it also works under overload.
 async fn read(shared: &Shared) -> Result<(), String> {
     let (reply, waiter) = reply(None);
     shared.inbox.request(Event::Read(Read {

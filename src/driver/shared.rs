@@ -1,7 +1,8 @@
-//! What the parts of one node share: inbox, admission, status, and who the node is right now.
+//! The state that the components of one node share: inbox, admission control, status and [`View`].
 //!
-//! It decides nothing. The event loop alone replaces the view; everybody reads it. It exists
-//! before the node starts, so that a `Mailbox` works early: its requests wait in the inbox.
+//! Startup, the event loop, the peer handler and discovery all update the view; readers get an
+//! immutable copy. This state exists before the node starts, so that a `Mailbox` works early: its
+//! requests wait in the inbox.
 
 mod alarms;
 mod idempotency;
@@ -44,20 +45,20 @@ pub(crate) use view::View;
 /// `Store::check` of the user's Store.
 pub(crate) type Check = fn(&[u8]) -> Result<()>;
 
-/// For what a node waits before anybody else can tell.
+/// The initial values of [`Status::waiting`].
 const NOT_STARTED: &str = "this node was not started yet: call start, lead or join";
 const JUST_STARTED: &str = "this node has just started, and opens its data directory";
 
-/// How far a node has come.
+/// The lifecycle phase of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     /// None of `start`, `lead` and `join` has been called.
     Idle,
     /// It runs, or is about to.
     Running,
-    /// It was told to stop.
+    /// A shutdown has begun.
     Stopping,
-    /// Every part of it has gone: threads, listener, lock.
+    /// All of its threads have ended, and its listener and directory lock are released.
     Ended,
 }
 
@@ -71,14 +72,14 @@ pub(crate) struct Shared {
     /// `Store::check_snapshot` of the user's Store.
     pub(crate) check_snapshot: fn(&mut Snapshot) -> Result<()>,
     alarms: alarms::Alarms,
-    /// What happens to calls through this node.
+    /// The recent outcomes of calls through this node.
     pub(crate) calls: Outcomes,
-    /// What the Store has applied.
+    /// The feed of changes that the Store has applied.
     pub(crate) feed: Arc<Feed>,
-    /// Who keeps the answers to commands with a key.
+    /// Which component remembers the replies to commands with an idempotency key.
     pub(crate) key_tracking: KeyTracking,
     pub(crate) status: watch::Sender<Status>,
-    /// Where peers ask while this node founds together with others.
+    /// Receives the requests of peers during a bootstrap.
     pub(crate) bootstrap: BootstrapInbox,
     phase: watch::Sender<Phase>,
     /// See [`Status::elsewhere`].
@@ -91,7 +92,7 @@ pub(crate) struct Shared {
     /// Calls of `leave` whose removal is under way, or may still happen.
     leaving: AtomicUsize,
     removed: AtomicBool,
-    /// Notified when this node learns that it was removed. The node then ends, once its peers know.
+    /// Notified when this node learns that it was removed. It stops once its peers know that too.
     pub(crate) departure: Notify,
     caller: RwLock<Option<Caller>>,
     /// None until the node runs.
@@ -138,12 +139,12 @@ impl Shared {
         self.metrics.get().unwrap_or_else(|| Metrics::off())
     }
 
-    /// Who the node is, right now.
+    /// The current view.
     pub(crate) fn view(&self) -> Arc<View> {
         self.view.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Who this node is, and who the others are.
+    /// Sets the identity and the membership of the view.
     pub(crate) fn set_identity(&self, identity: Identity, membership: Option<Membership>) {
         self.update_view(|view| {
             view.identity = Some(identity);
@@ -151,8 +152,8 @@ impl Shared {
         });
     }
 
-    /// Where members are reached, by what a person noted while no node ran: until they say so
-    /// themselves, or the membership does.
+    /// Uses the addresses that an operator recorded offline, until a member's hello or the
+    /// membership supersedes them.
     pub(crate) fn override_addresses(&self, membership: Option<&Membership>, moved: Vec<Moved>) {
         for Moved { node_id, current, .. } in moved {
             let Some(member) = membership.and_then(|m| m.by_node(node_id)) else { continue };
@@ -172,7 +173,7 @@ impl Shared {
         change(Arc::make_mut(&mut view));
     }
 
-    /// The leader and where it is reached, where both are known.
+    /// The leader and its current address, if both are known.
     pub(crate) fn leader(&self) -> Option<Leader> {
         let known = leader_of(&self.status.borrow());
         known.map(|leader| self.view().reach(leader))
@@ -182,7 +183,7 @@ impl Shared {
         self.status.borrow().role == Role::Leader
     }
 
-    /// Says for what this node waits before it belongs to a cluster.
+    /// Publishes what this node is waiting for before it belongs to a cluster.
     pub(crate) fn set_waiting(&self, reason: &str) {
         self.status.send_modify(|s| {
             reason.clone_into(&mut s.waiting);
@@ -190,7 +191,7 @@ impl Shared {
         });
     }
 
-    /// Says whether the disk holds the node itself up.
+    /// Publishes whether a stalled disk blocks the node.
     pub(crate) fn set_disk_stalled(&self, stalled: bool) {
         self.status.send_modify(|s| {
             s.disk_stalled = stalled;
@@ -198,8 +199,8 @@ impl Shared {
         });
     }
 
-    /// Says what is wrong with the certificate of this node, empty: nothing; and whether connections without
-    /// TLS are still accepted and not needed any more.
+    /// Publishes the problem with this node's certificate (empty if none), and whether plaintext
+    /// connections are still accepted although no longer needed.
     pub(crate) fn set_tls_status(&self, certificate: String, plain_unneeded: bool) {
         let now = (certificate, plain_unneeded);
         let before = std::mem::replace(&mut *lock(&self.tls), now.clone());
@@ -215,13 +216,14 @@ impl Shared {
         });
     }
 
-    /// A given address belongs to another cluster than the data directory, as this says; empty: it does not.
+    /// Records that a configured address belongs to a different cluster than the data directory. An
+    /// empty description clears it.
     pub(crate) fn set_foreign_cluster(&self, what: String) {
         *lock(&self.elsewhere) = what;
         self.publish_foreign_cluster();
     }
 
-    /// Puts into the status what there is to say of another cluster, if that has changed.
+    /// Updates [`Status::elsewhere`] if it has changed.
     pub(crate) fn publish_foreign_cluster(&self) {
         if self.status.borrow().elsewhere != self.other_cluster() {
             self.status.send_modify(|s| self.complete(s));
@@ -236,7 +238,7 @@ impl Shared {
         self.reports().callers(&self.view()).map_or(given, Foreign::to_string)
     }
 
-    /// What the node itself cannot know of its status.
+    /// Adds what only the driver knows to a status from the node.
     pub(crate) fn complete(&self, status: &mut Status) {
         let tls = lock(&self.tls).clone();
         let has_tls_status = tls != (String::new(), false);
@@ -258,19 +260,19 @@ impl Shared {
         }
     }
 
-    /// The transport is connected to a peer, or failed to connect for this reason.
+    /// Records the result of a connection attempt. None means success.
     pub(crate) fn note_connected(&self, peer: RaftId, failure: Option<String>) {
         if self.reports().connected(&self.view(), peer, failure) {
             self.status.send_modify(|s| self.complete(s));
         }
     }
 
-    /// Why peers do not answer.
+    /// The refusals and connection errors of the peers.
     pub(crate) fn reports(&self) -> MutexGuard<'_, PeerReports> {
         lock(&self.reports)
     }
 
-    /// Which start of each peer was heard of last.
+    /// The latest boot counter of each peer.
     pub(crate) fn boot_counters(&self) -> MutexGuard<'_, BootCounters> {
         lock(&self.boot_counters)
     }
@@ -279,7 +281,7 @@ impl Shared {
         *self.phase.borrow()
     }
 
-    /// Moves on; a phase never goes back.
+    /// Advances to this phase. Does nothing if the node is already past it.
     pub(crate) fn enter(&self, phase: Phase) {
         if phase == Phase::Running && self.phase() < phase {
             self.set_waiting(JUST_STARTED);
@@ -293,7 +295,7 @@ impl Shared {
 
     /// Waits for a phase, or a later one.
     pub(crate) async fn reached(&self, phase: Phase) {
-        // NB: the sender lives in self, so the wait cannot fail.
+        // The sender lives in `self`, so the wait cannot fail.
         let _ = self.phase.subscribe().wait_for(|p| *p >= phase).await;
     }
 
@@ -306,39 +308,39 @@ impl Shared {
         self.leaving.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// A call of `leave` that failed for certain takes its [`Shared::begin_leaving`] back.
+    /// Undoes [`Shared::begin_leaving`] after a `leave` that certainly had no effect.
     pub(crate) fn end_leaving(&self) {
         self.leaving.fetch_sub(1, Ordering::AcqRel);
     }
 
-    /// Whether a member has said that this node was removed.
+    /// Whether this node knows that it was removed.
     pub(crate) fn was_removed(&self) -> bool {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// It is certain that this node was removed.
+    /// Records that this node was removed. Call it only when that is certain.
     pub(crate) fn note_removal(&self) {
         self.removed.store(true, Ordering::Release);
         self.status.send_modify(|s| self.complete(s));
     }
 
-    /// The end of a node that was removed.
+    /// Stops the node with [`Error::Removed`].
     pub(crate) fn end_removed(&self) {
         self.note_removal();
         let node = self.view().identity.map_or(0, |i| i.node_id);
         self.fatal.report(Error::Removed { node });
     }
 
-    /// The way to other nodes; None while this one does not serve.
+    /// The client for requests to other nodes. None while the transport is not running.
     pub(crate) fn caller(&self) -> Option<Caller> {
         self.caller.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The change with its address as the transport spells it. Before there is a transport, the leader does
-    /// that.
+    /// Has the transport validate and normalize the address in a change. If the transport is not
+    /// running yet, that is left to the leader.
     ///
     /// # Errors
-    /// `Membership`: the transport could never reach it, and why.
+    /// `Membership` if the address is invalid for this transport.
     pub(crate) fn normalize_addr(&self, mut change: Change) -> Result<Change> {
         if let Some((caller, addr)) = self.caller().zip(changes::new_addr(&mut change)) {
             *addr = caller.check_addr(addr).map_err(Error::Membership)?;
@@ -350,10 +352,10 @@ impl Shared {
         *self.caller.write().unwrap_or_else(PoisonError::into_inner) = caller;
     }
 
-    /// Posts a proposal or a read that counts for so many bytes.
+    /// Posts a proposal or a read of this size.
     ///
     /// # Errors
-    /// `Overloaded` at the bounds.
+    /// `Overloaded` if an admission limit is reached; `NotReady` while the node refuses calls.
     pub(crate) fn post<T>(
         &self,
         bytes: u64,
@@ -364,7 +366,7 @@ impl Shared {
         Ok(waiter)
     }
 
-    /// Both ends of a proposal or a read that the caller posts itself.
+    /// Admits a proposal or a read that the caller then posts itself.
     ///
     /// # Errors
     /// As [`Shared::post`].
@@ -373,10 +375,10 @@ impl Shared {
         Ok(reply(Some(self.admission.admit(bytes)?)))
     }
 
-    /// Posts a request of another kind and waits for its answer.
+    /// Posts a request other than a proposal or a read, and waits for its reply.
     ///
     /// # Errors
-    /// Those of the answer, `Overloaded` at the bounds.
+    /// The error in the reply, or `Overloaded` if the admission limit is reached.
     pub(crate) async fn ask<T>(
         &self,
         timeout: Duration,
@@ -387,7 +389,7 @@ impl Shared {
         waiter.wait(timeout).await
     }
 
-    /// Ends the loop now and refuses everything; callers that wait are answered.
+    /// Stops the event loop immediately, and fails all waiting and future requests.
     pub(crate) fn abort(&self) {
         self.enter(Phase::Stopping);
         self.inbox.close();
@@ -395,14 +397,14 @@ impl Shared {
     }
 }
 
-/// What a node tells before it knows anything.
+/// The status of a node that is not running yet.
 fn initial_status(reason: &str) -> Status {
     let mut status = Status { waiting: reason.to_owned(), ..Status::default() };
     status.update_health();
     status
 }
 
-/// The leader that a status names, where the membership has it.
+/// The leader in a status, if its id and address are known.
 pub(crate) fn leader_of(status: &Status) -> Option<Leader> {
     (status.leader_id != 0 && !status.leader_addr.is_empty())
         .then(|| Leader { id: status.leader_id, addr: status.leader_addr.clone() })
@@ -414,7 +416,7 @@ impl fmt::Debug for Shared {
     }
 }
 
-/// Held by every part that must be gone before the node has ended; the last one says so.
+/// Shared by all components of a node. Dropping the last reference enters [`Phase::Ended`].
 #[derive(Debug)]
 pub(crate) struct Lifetime {
     shared: Arc<Shared>,

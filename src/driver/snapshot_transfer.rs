@@ -1,16 +1,16 @@
-//! Snapshot files on their way to and from peers, off the hot path.
+//! Sends snapshot files to peers and receives theirs, off the hot path.
 //!
-//! Its tasks run in the node's own runtime; every touch of the disk happens on a blocking thread.
-//! It never decides who needs a snapshot or which one is restored, and a full or failing disk
-//! never ends the node from here: the transfer fails, and raft asks again.
+//! Its tasks run in the node's runtime, and all disk access is on blocking threads. It does not
+//! decide which peer needs a snapshot or which snapshot is restored. A full or failing disk only
+//! fails the transfer, which Raft retries; it does not stop the node.
 //!
 //! Invariants:
-//! - exactly one `SnapshotSent` for every [`Snapshotter::send`], however the transfer ends (H7); it
-//!   says so when it was the own file that could not be read;
+//! - every [`Snapshotter::send`] produces exactly one `SnapshotSent`, however the transfer ends
+//!   (H7). The event distinguishes an unreadable local file from other failures;
 //! - a transfer without progress ends after [`STALL`], in either direction;
-//! - a file that is being sent, or waits to be, is not removed;
-//! - a received snapshot has its name, is verified and durable, before the node hears of it (R11);
-//! - a transfer that broke off is resumed only from the same file of the same sender (R24).
+//! - a file that is being sent, or is queued for it, is not removed;
+//! - a received snapshot is verified, renamed and durable before the node sees its message (R11);
+//! - an interrupted transfer is resumed only from the same file of the same sender (R24).
 
 mod incoming;
 
@@ -39,11 +39,12 @@ use crate::transport::{Held, Refusal, SnapshotStream, Transport};
 use crate::types::{Index, Message, NodeId, RaftId, SnapshotMeta};
 use incoming::Incoming;
 
-/// Transfers that leave this node at a time; more wait.
+/// Maximum number of concurrent outgoing transfers. Further ones wait.
 const MAX_SENDING: usize = 2;
-/// Bytes of one chunk on the wire; fewer at a low rate.
+/// Chunk size in bytes. A low rate limit reduces it.
 const CHUNK: usize = 256 << 10;
-/// The longest pause of a transfer: a peer's last step is to sync the whole file.
+/// Timeout for a transfer without progress. It is long because the receiver syncs the whole file at
+/// the end.
 const STALL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -56,7 +57,7 @@ pub(crate) struct Snapshotter {
     in_use: Arc<Mutex<InUse>>,
     pace: Pace,
     incoming: Arc<Incoming>,
-    /// Starts the task that removes a partial file which nobody resumes.
+    /// Starts the task that removes a partial file if it is not resumed.
     expiry: Once,
     tasks: Mutex<JoinSet<()>>,
 }
@@ -85,7 +86,7 @@ impl Snapshotter {
         }
     }
 
-    /// Sends at most so many bytes a second, to all peers together. 0: no limit.
+    /// Limits the bytes per second to all peers together. 0: unlimited.
     #[must_use]
     pub(crate) fn with_rate(self, rate: u64) -> Self {
         Self { pace: Pace::new(rate), ..self }
@@ -120,13 +121,13 @@ impl Snapshotter {
         self.incoming.held(from, file)
     }
 
-    /// Takes a snapshot from a peer: temporary file, checks, rename; then the node gets the
-    /// message. Its disk work is over when it returns, but not when its future is dropped: what
-    /// was begun then removes itself, or waits to be resumed.
+    /// Receives a snapshot into a temporary file, verifies and renames it, and then delivers the
+    /// message to the node. If the future is dropped, a disk operation may still be running; the
+    /// partial file is then removed, or kept for resuming.
     ///
     /// # Errors
-    /// `Busy` when it can be tried again: another one is coming from this peer, the disk failed or
-    /// is full, the node is behind. `Malformed` when the bytes are not what was announced.
+    /// `Busy` if a retry may succeed: this peer is already sending one, the disk failed or is full,
+    /// or the inbox is full. `Malformed` if the bytes do not match the metadata.
     pub(crate) async fn receive(
         &self,
         from: RaftId,
@@ -169,7 +170,7 @@ impl Snapshotter {
         }
     }
 
-    /// Removes the snapshots below `keep`, but for those that are being sent; they go next time.
+    /// Removes the snapshots below `keep`. Those that are being sent are left for the next call.
     pub(crate) fn retain(&self, keep: Index) {
         self.remove(Obsolete { below: keep, kept: Vec::new(), spare: false });
     }
@@ -190,7 +191,7 @@ impl Snapshotter {
         }));
     }
 
-    /// Ends every transfer and waits until none touches the disk any more.
+    /// Cancels all transfers and waits for their disk operations to finish.
     pub(crate) async fn close(&self) {
         let mut tasks = std::mem::take(&mut *lock(&self.tasks));
         tasks.shutdown().await;
@@ -198,7 +199,7 @@ impl Snapshotter {
     }
 }
 
-/// Says how a transfer ended, exactly once, and lets its file go.
+/// Pins the file of an outgoing transfer. Dropping it unpins the file and reports the result.
 #[derive(Debug)]
 struct Sending {
     to: RaftId,
@@ -218,7 +219,7 @@ impl Sending {
 }
 
 impl Sending {
-    /// The same body, and the node hears how much of it has left.
+    /// Wraps `body` to report its progress to the node.
     fn watch(&self, body: SnapshotStream, offset: u64, size: u64) -> SnapshotStream {
         let (to, inbox) = (self.to, self.inbox.clone());
         let report = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
@@ -226,8 +227,8 @@ impl Sending {
     }
 }
 
-/// The same body, which tells how much of the snapshot has passed: with the first chunk, so that the
-/// sender pins it at once, and with each further percent. The body begins at `offset`.
+/// Wraps a body that begins at `offset`, and reports its progress in percent: at the first chunk,
+/// so that the sender pins the snapshot immediately, and at each further percent.
 fn watched<'a>(
     body: SnapshotStream,
     offset: u64,
@@ -245,7 +246,7 @@ fn watched<'a>(
     })
 }
 
-/// A snapshot that is on its way here; the node hears when that is over, however it ends.
+/// Reports the progress of an incoming snapshot to the node, and its end when dropped.
 struct ReceiveProgress<'a> {
     from: RaftId,
     inbox: &'a Inbox,
@@ -287,7 +288,7 @@ struct Transfer {
     logger: Logger,
 }
 
-/// For the log, in which people look for node ids. 0: the snapshot is older than that member.
+/// The node id of a member, for log messages. 0 if the snapshot is older than that member.
 fn node_of(meta: &SnapshotMeta, id: RaftId) -> NodeId {
     meta.membership.by_raft(id).map_or(0, |member| member.node_id)
 }
@@ -295,7 +296,7 @@ fn node_of(meta: &SnapshotMeta, id: RaftId) -> NodeId {
 impl Transfer {
     async fn run(self, mut sending: Sending, meta: SnapshotMeta, message: Message) {
         let node = node_of(&meta, sending.to);
-        // NB: a permit that cannot be had means that the semaphore was closed, which nobody does.
+        // Fails only if the semaphore is closed, which never happens.
         let Ok(_slot) = self.slots.acquire().await else { return };
         let reading = Arc::new(Reading::default());
         match self.transfer(&meta, message, &reading, &sending).await {
@@ -309,7 +310,7 @@ impl Transfer {
                     "index" => meta.position.index, "error" => reason);
                 if reading.failed.load(Ordering::Relaxed) {
                     sending.how = Transferred::Unreadable(meta.position);
-                    // The wrong bytes may be among those that the peer holds.
+                    // Prevent resuming: the peer may already hold corrupt bytes of this file.
                     let snapshots = self.snapshots.clone();
                     let _ = blocking(move || snapshots.forget_number(meta.position)).await;
                 }
@@ -329,14 +330,15 @@ impl Transfer {
         let position = meta.position;
         let opened = blocking(move || snapshots.open_numbered(position)).await?;
         let (mut reader, file) = opened.map_err(|e| reading.fail(&e))?;
-        // What is in the file is what is sent: one of the same position may have replaced that
-        // which the message was made for, and its Store may have written other bytes.
+        // Announce the metadata of the file that was opened. Since the message was created, a
+        // snapshot with the same position but different bytes may have replaced the file.
         let size = reader.meta().size;
         message.announce(reader.meta());
         let send = async {
-            // A single chunk is sent again faster than the peer is asked.
+            // For a single chunk, resending is faster than asking where to resume.
             if file != 0 && size > self.pace.chunk(CHUNK) as u64 {
-                // Without an answer nothing is sent: the first byte would make the peer drop what it holds.
+                // Send nothing if this fails: the first byte would make the peer drop its partial
+                // file.
                 let held = self.transport.snapshot_held(sending.to, file).await?;
                 message.resume.file = file;
                 if (1..=size).contains(&held.bytes) {
@@ -362,10 +364,10 @@ impl Transfer {
 /// How far a file was read.
 #[derive(Debug, Default)]
 struct Reading {
-    /// Chunks that were asked for.
+    /// The number of chunks that the transport has requested.
     progress: AtomicU64,
-    /// The file itself could not be opened or read, or is damaged. A disk that fails only now and
-    /// then counts, too: a new snapshot too many does no harm, a peer that waits for ever does.
+    /// The local file is damaged, or could not be opened or read. Transient disk errors count too:
+    /// an unnecessary new snapshot is harmless, but a peer that waits forever is not.
     failed: AtomicBool,
 }
 
@@ -377,7 +379,7 @@ impl Reading {
     }
 }
 
-/// Ends when no chunk was asked for within [`STALL`].
+/// Returns when no chunk was requested within [`STALL`].
 async fn stalled(progress: &AtomicU64) {
     let mut seen = progress.load(Ordering::Relaxed);
     loop {
@@ -410,7 +412,7 @@ fn body_of(reader: SnapshotReader, chunk: usize, reading: Arc<Reading>) -> Snaps
     stream::unfold((Some(reader), reading), next).boxed()
 }
 
-/// Runs blocking work on a thread for it; a panic becomes words.
+/// Runs `work` on a blocking thread. A panic becomes an error message.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, String> {

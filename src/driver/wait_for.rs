@@ -1,15 +1,14 @@
-//! For tests under paused time: waits for what other tasks and threads do, and fails instead of
-//! waiting for ever.
+//! For tests with paused time: polls for the work of other tasks and threads, with a timeout.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Of paused time, which stands still while a blocking thread works; longer than any timeout
+/// In paused time, which does not advance while a blocking thread works. Longer than any timeout
 /// under test.
 const LIMIT: Duration = Duration::from_secs(100);
 
-/// Waits until it gives something.
+/// Polls `found` until it returns a value.
 pub(crate) async fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     let started = Instant::now();
     loop {

@@ -18,7 +18,7 @@ pub(crate) enum Effect {
     Send(Vec<Message>),
     /// Make this batch durable after all earlier ones, then report `Persisted` with its number.
     Persist { number: u64, batch: LogBatch },
-    /// The log may hold what was written with this protocol version, from the next batch on.
+    /// From the next batch on, the log may contain data in this protocol version.
     UseProtocol(u32),
     /// Read entries of the log back, from this index on. Then report `LogRead`.
     ReadLog { from: Index },
@@ -36,7 +36,7 @@ pub(crate) enum Effect {
     SetPeers(Membership),
     /// The status changed.
     Publish(Box<Status>),
-    /// The node cannot go on.
+    /// The node must stop.
     Fatal(crate::error::Error),
 }
 
@@ -52,8 +52,8 @@ pub(crate) enum Job {
     Capture { position: Position, membership: Membership },
     /// Restore the Store from this snapshot, whose file is durable here. Then report `Installed`.
     Install { meta: SnapshotMeta },
-    /// Let the Store make its state durable at this position. Then report `Synced`, `SyncDeclined` or
-    /// `SnapshotFailed`.
+    /// Let the Store make its state durable at this position. Then report `Synced`, `SyncDeclined`
+    /// or `SnapshotFailed`.
     Sync { position: Position },
     /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
     Replace { index: Index, backup: BackupId },
@@ -73,8 +73,8 @@ pub(crate) struct Committed {
     /// The body of an [`super::envelope::Envelope::Commands`]. The node has opened and checked it;
     /// decode it with [`super::envelope::marked_commands`].
     pub(crate) data: Bytes,
-    /// The ways back to the proposers, in the order of the commands. Empty if the commands were
-    /// proposed elsewhere.
+    /// The reply handles of the proposers, in the order of the commands. Empty if the commands were
+    /// proposed on another node.
     pub(crate) replies: Vec<Reply<Applied>>,
 }
 

@@ -34,7 +34,7 @@ pub(crate) enum Event {
     Transfer { to: Option<NodeId>, reply: Reply<()> },
     /// Hand leadership to the best voter. Does nothing on a node that does not lead.
     Resign { reply: Reply<()> },
-    /// As `Resign`, before this node ends: any voter that is heard from is better than an election timeout.
+    /// As `Resign`, before a shutdown: any reachable voter is better than an election timeout.
     HandOver { reply: Reply<()> },
     /// Set the agreed time back to the clocks of the quorum. Only a leader does it.
     ResetTime { reply: Reply<Applied> },
@@ -52,11 +52,11 @@ pub(crate) enum Event {
     SnapshotFailed { reason: String },
     /// The Store holds everything up to this position on its own disk.
     Synced { position: Position },
-    /// The Store cannot promise that.
+    /// The Store declined a `Job::Sync`: it cannot make its state durable on demand.
     SyncDeclined,
     /// Replace the state of all members by a backup that each of them holds.
     ReplaceState { backup: BackupId, reply: Reply<Applied> },
-    /// The leader steps down into this term, so that later terms lie above those of another cluster.
+    /// The leader steps down into this term, so that later terms exceed those of another cluster.
     RaiseTerm { term: Term },
     /// The entries that were read back from this index on, or why there are none.
     LogRead(Index, Result<Vec<Entry>, String>),
@@ -70,22 +70,23 @@ pub(crate) enum Event {
     SnapshotProgress { to: RaftId, percent: u8 },
     /// This percentage of a snapshot has arrived from a peer. None: the transfer has ended.
     SnapshotReceiving { from: RaftId, percent: Option<u8> },
-    /// A snapshot of this node's Store was not taken, because a newer one from a peer arrived first.
+    /// A snapshot of this node's Store was not taken, because a newer one from a peer arrived
+    /// first.
     CaptureReplaced,
     /// Asks for a snapshot that holds everything that the Store has been given until now.
     Snapshot { reply: Reply<SnapshotMeta> },
     /// The file of the snapshot at this position cannot be read.
     SnapshotUnreadable { position: Position },
-    /// Asks for the present status.
+    /// Asks for the current status.
     Status { reply: Reply<Status> },
     /// The node will stop: it takes no new requests.
     Stop,
 }
 
-/// Which links of a node fail.
+/// The connectivity problems of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Links {
-    /// Requests to the leader have been failing for as long as a caller waits.
+    /// Requests to the leader have been failing for about one request timeout.
     pub(crate) calls_fail: bool,
     /// The members to which it cannot connect.
     pub(crate) unreached: Vec<RaftId>,
@@ -96,14 +97,14 @@ pub(crate) struct Links {
 pub(crate) enum Transferred {
     /// The peer has the snapshot.
     Arrived,
-    /// The transfer broke off. Another try may succeed.
+    /// The transfer was interrupted. A retry may succeed.
     Broken,
     /// The local file of the snapshot at this position is damaged, missing or unreadable. Further
     /// tries fail until there is a new file.
     Unreadable(Position),
 }
 
-/// A command, and the way back to its caller.
+/// A command and its reply handle.
 #[derive(Debug)]
 pub(crate) struct Proposal {
     pub(crate) data: Bytes,
@@ -113,16 +114,16 @@ pub(crate) struct Proposal {
     pub(crate) again: Again,
 }
 
-/// Whether a command may be sent again when nobody knows what became of it.
+/// Whether a command may be retried when its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Again {
     /// It is sent once.
     Never,
-    /// Yes, once the cluster uses a protocol version that recognises it.
+    /// It may be retried once the cluster's protocol version supports deduplication.
     Allowed,
-    /// Every replica recognises it by this number, and the session of this node.
+    /// Replicas deduplicate it by this sequence number in the session of this node.
     Own(u64),
-    /// The same for a command that one node sends to another.
+    /// A forwarded command, which replicas deduplicate by its sender's session and this number.
     Of(Arc<Sender>, u64),
 }
 
@@ -142,14 +143,15 @@ pub(crate) enum Freshness {
     Linearizable,
     /// Sees at least this index.
     AtLeast(Index),
-    /// Answers from the present state of the local Store.
+    /// Answers from the current state of the local Store.
     Stale,
 }
 
-/// A read, and the way back to its caller.
+/// A read and its reply handle.
 #[derive(Debug)]
 pub(crate) struct Read {
-    /// The query. None: the caller only wants to know that the Store has reached the required index.
+    /// The query. None: the caller only wants to know that the Store has reached the required
+    /// index.
     pub(crate) query: Option<Vec<u8>>,
     pub(crate) freshness: Freshness,
     pub(crate) reply: Reply<Applied>,

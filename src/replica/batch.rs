@@ -1,7 +1,7 @@
-//! Many committed entries as one call of the Store, and what its answers amount to.
+//! Combines committed entries into one call of the Store, and interprets the results.
 //!
-//! Pure: it calls nobody and waits for nothing. It never splits an entry, and never answers a
-//! proposer of an entry that did not count as applied.
+//! It does no IO and never calls the Store. It never splits an entry, and never replies to a
+//! proposer of an entry that does not count as applied.
 
 use std::any::Any;
 use std::collections::{BTreeSet, TryReserveError};
@@ -17,15 +17,15 @@ use crate::store::{self, Context, Panicked, SKIP_REMEDY, panic_text};
 use crate::types::Index;
 use crate::zoo::{self, Bug};
 
-/// Proposals after which a batch is given to the Store; the entry that reaches it ends it.
+/// A batch ends with the entry that brings it to this many proposals.
 pub(crate) const MAX_BATCH: usize = 4096;
-/// Bytes of proposals after which a batch is given to the Store.
+/// A batch ends with the entry that brings it to this many bytes.
 pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// Proposals of neighbouring entries, unpacked.
+/// The decoded proposals of consecutive entries.
 pub(crate) struct Batch<'a> {
     pub(crate) proposals: Vec<store::Command<'a>>,
-    /// How many of them each entry has; a skipped one has none.
+    /// The number of proposals in each entry; 0 for a skipped one.
     pub(crate) counts: Vec<usize>,
     /// Index of the last entry.
     pub(crate) last: Index,
@@ -95,7 +95,7 @@ impl Failed {
     }
 }
 
-/// What a Store's answers to a batch amount to: the answers that count, and the failure, if there is one.
+/// Splits the Store's results for a batch into the valid ones and the failure, if any.
 pub(crate) fn examine(
     proposals: &[store::Command<'_>],
     answers: Result<Answers, Panic>,
@@ -118,8 +118,9 @@ pub(crate) fn examine(
         && let Some(Err(error)) = answers.split_off(at).into_iter().next()
     {
         let cause = cause_of(&error);
-        // A Store that works in transactions gives one error for the whole batch. Only answers before the error show
-        // that it does not, and those to commands with a key may be the library's.
+        // A transactional Store returns one error for the whole batch. The failing entry is known
+        // only if results precede the error. Results for keyed commands prove nothing, because they
+        // may come from the library's cache.
         let is_exact = cause == Cause::Bug || proposals.iter().take(at).any(|p| p.key.is_none());
         let failure = Failure { first: index, last: if is_exact { index } else { last }, cause };
         let failed = match error {
@@ -148,7 +149,7 @@ pub(crate) fn cause_of(error: &Error) -> Cause {
 }
 
 fn is_of_resource(error: &(dyn StdError + 'static)) -> bool {
-    // NB: bincode does not give the error that it wraps as its source.
+    // bincode does not return the error that it wraps from `source`.
     #[cfg(feature = "bincode")]
     if let Some(bincode::ErrorKind::Io(e)) =
         error.downcast_ref::<bincode::Error>().map(|e| &**e).or_else(|| error.downcast_ref())

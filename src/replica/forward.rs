@@ -57,7 +57,7 @@ pub(crate) enum Next {
 /// Requests that the node routes again.
 #[derive(Debug)]
 pub(crate) struct Retry {
-    /// The leader that did not take them.
+    /// The leader that did not accept them.
     pub(super) tried: NodeId,
     pub(crate) events: Vec<Event>,
 }
@@ -112,8 +112,8 @@ impl Forwarding {
         matches!(&self.work, Work::Commands(proposals) if proposals.iter().all(is_numbered))
     }
 
-    /// Takes the response, or the reason why there is none, and answers the callers that it decides.
-    /// `membership` is the local one.
+    /// Takes the response, or the reason why there is none, and answers the callers that it
+    /// decides. `membership` is the local one.
     pub(crate) fn finish(
         self,
         response: Result<Answer>,

@@ -14,8 +14,8 @@ use crate::reply::Reply;
 
 /// How long a follower holds jobs for which no caller waits.
 const MAX_DELAY: Duration = Duration::from_millis(2);
-/// Entries of this many bytes are not held. The Store applies fewer while the leader answers its
-/// callers; more would delay the next acknowledgement.
+/// Jobs are released once their entries reach this many bytes. The Store can apply less than that
+/// while the leader replies to its callers; more would delay the next acknowledgement.
 const MAX_BYTES: usize = 4 << 10;
 
 /// Jobs that the Store does not have yet.

@@ -1,12 +1,13 @@
-//! One replica: a [`Node`], and every decision about when it sees an event and when its work starts.
+//! One replica: a [`Node`], and every decision about when it sees an event and when its work
+//! starts.
 //!
 //! [`Replica::step`] takes the time and the pending [`Input`], and returns effects. The event loop
 //! and the simulator both call it, and only carry the effects out. Like `node`, this module has no
 //! clock, task, file or socket.
 //!
 //! Invariants:
-//! - a step handles completions, then messages, then requests, and last at most one tick (R13, H15).
-//!   Only ticks that were overdue before the messages arrived come earlier ([`Ticks`]);
+//! - a step handles completions, then messages, then requests, and last at most one tick (R13,
+//!   H15). Only ticks that were overdue before the messages arrived come earlier ([`Ticks`]);
 //! - requests beyond the budget of a step wait in order, bounded by their permits;
 //! - no effect follows `Effect::Fatal`.
 

@@ -1,19 +1,21 @@
-//! Finds the entry at which a Store fails, over several runs, and decides what the operator is advised to do.
+//! Narrows down, over several runs, the entry at which a Store fails, and chooses the advice for
+//! the operator.
 //!
-//! Pure: the apply task writes the notes. A Store that failed is never called again in that run, so the entries of
-//! a failed batch are applied one at a time after the next start. An abort leaves no note of its own. So a replay
-//! notes each call beforehand, and applies the end of the log one entry at a time.
+//! It does no IO: the apply task writes the notes. A Store that has failed is not called again in
+//! that run, so the entries of a failed batch are applied one at a time after the next start. A
+//! process abort cannot write a note, so a replay records each call beforehand, and applies the end
+//! of the log one entry at a time.
 //!
-//! Invariant: `Config::skip_apply` is advised only for an entry that is known exactly, that this node has never
-//! applied, and whose failure shows no sign of a lacking resource.
+//! Invariant: `Config::skip_apply` is advised only for an entry that is known exactly, that this
+//! node has never applied, and whose failure shows no sign of an exhausted resource.
 
 use std::ops::RangeInclusive;
 
 use crate::node::effect::Committed;
 use crate::types::Index;
 
-/// So many entries at the end of the log are replayed one at a time. If an earlier entry aborts the process, it takes
-/// one more start to find it.
+/// This many entries at the end of the log are replayed one at a time. If an earlier entry aborts
+/// the process, it takes one more start to find it.
 const TAIL: u64 = 64;
 
 const RESOURCE_REMEDY: &str = "The disk or another resource has failed or is used up; the entry is not the cause. Free \
@@ -32,7 +34,8 @@ pub(crate) enum Note {
     Skipped(Index),
     /// The Store was given these entries at a replay, and the call has not returned.
     Applying { first: Index, last: Index },
-    /// The Store failed at one of these entries. This node has never applied an entry from `unapplied` on; 0: unknown.
+    /// The Store failed at one of these entries. This node has never applied an entry from
+    /// `unapplied` on; 0: unknown.
     Failed { first: Index, last: Index, unapplied: Index },
 }
 
@@ -66,10 +69,11 @@ impl Failure {
     }
 }
 
-/// See the module documentation.
+/// What earlier runs recorded about the entries at which the Store may fail.
 #[derive(Debug)]
 pub(crate) struct Suspects {
-    /// The last index of the log at the start. Entries up to it may have been applied in an earlier run.
+    /// The last index of the log at the start. Entries up to it may have been applied in an earlier
+    /// run.
     replay_end: Index,
     /// This node has never applied an entry from this index on.
     unapplied: Index,
@@ -115,7 +119,8 @@ impl Suspects {
         self.earlier.as_ref().map_or(Index::MAX, end).min(end(&tail))
     }
 
-    /// The notes that the directory must hold while the Store works on these entries. None: they stay as they are.
+    /// The notes that the directory must hold while the Store works on these entries. None: they
+    /// stay as they are.
     pub(crate) fn during(&self, first: Index, last: Index) -> Option<Vec<Note>> {
         if self.is_ahead(last) {
             return None;
@@ -134,8 +139,9 @@ impl Suspects {
         self.earlier.as_ref().is_some_and(|earlier| index < *earlier.start())
     }
 
-    /// The note for the next run, and the remedy; none if the entry may be skipped. The errors of a database
-    /// (`is_durable`) often hide that its disk is the cause, so they count against an entry only in a second run.
+    /// Returns the note for the next run, and the remedy, or None if the entry may be skipped. The
+    /// errors of a database (`is_durable`) often hide that its disk is the cause, so they are
+    /// blamed on an entry only if they recur in a second run.
     pub(crate) fn failed(
         &self,
         failure: Failure,
@@ -148,7 +154,8 @@ impl Suspects {
             Cause::Other if is_durable && !is_repeated => Some(DATABASE_REMEDY),
             Cause::Resource | Cause::Bug | Cause::Other => None,
         });
-        // After an error of its disk, a database may report a mere consequence at the next start.
+        // After a disk error, a database may fail at the next start with an error that hides this
+        // cause.
         let unapplied = if cause == Cause::Resource { 0 } else { self.unapplied.max(first) };
         (Note::Failed { first, last, unapplied }, remedy)
     }

@@ -155,7 +155,8 @@ mod tests {
     }
 
     /// The n-th tick after a leader's last message comes when it would come to a node that wakes up
-    /// for each, the first two perhaps later: no election is earlier, and no two nodes get into step.
+    /// for each, the first two perhaps later: no election is earlier, and no two nodes get into
+    /// step.
     #[test]
     fn silence_is_measured_in_ticks_at_its_own_times() {
         for phase in 0..100 {

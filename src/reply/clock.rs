@@ -90,7 +90,7 @@ fn clock() -> Option<&'static Clock> {
     }
     let _one_at_a_time = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
     if CLOCK.get().is_none() {
-        // NB: it is not set yet, and the lock keeps other threads from setting it now.
+        // Cannot fail: it is not set yet, and the lock keeps other threads from setting it.
         let _ = CLOCK.set(start().ok()?);
     }
     CLOCK.get()
@@ -104,18 +104,18 @@ fn start() -> std::io::Result<Clock> {
     Ok(clock)
 }
 
-/// The tasks that wait. Nearly all are answered in time, so they are in no order: that makes a call cheap, and the
-/// thread looks at all of them when a deadline passes.
+/// The pending deadlines. Nearly all calls finish in time, so they are kept unsorted: that makes a
+/// call cheap, and the thread scans them all when a deadline passes.
 #[derive(Default)]
 struct Alarms {
     state: Mutex<State>,
-    /// Wakes the thread because of a deadline that is earlier than the present one.
+    /// Wakes the thread when a new deadline is earlier than the one it sleeps for.
     earlier: Notify,
 }
 
 #[derive(Default)]
 struct State {
-    /// Each deadline, and its waker until it has rung.
+    /// Each deadline, and its waker until it has fired.
     waiting: Slab<(Instant, Option<Waker>)>,
     /// The time until which the thread sleeps. None: until an alarm is set.
     until: Option<Instant>,
@@ -150,7 +150,8 @@ impl Alarms {
         state.until = until;
         drop(state);
         for waker in due {
-            // The wakers belong to the callers' executors. If one panics, the other waits must still end.
+            // The wakers belong to the callers' executors. If one panics, the other waits must
+            // still end.
             let _ = catch_unwind(AssertUnwindSafe(|| waker.wake()));
         }
     }
@@ -164,8 +165,8 @@ impl Alarms {
             state.until = Some(at);
         }
         drop(state);
-        // NB: outside the lock, as in `Drop`: this may be the last waker of a task, whose other
-        // alarms are then dropped, too.
+        // Dropped outside the lock, as in `Drop`: this may be the last waker of a task, whose other
+        // alarms are then dropped too.
         drop(before);
         if earlier {
             self.earlier.notify_one();
@@ -186,7 +187,8 @@ struct Alarm {
 
 impl Alarm {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        // The first poll comes right after the deadline was computed, so it need not read the clock.
+        // The first poll comes right after the deadline was computed, so it need not read the
+        // clock.
         if self.set.is_some() && Instant::now() >= self.at {
             return Poll::Ready(());
         }
@@ -203,8 +205,8 @@ impl Drop for Alarm {
     fn drop(&mut self) {
         if let Some((clock, number)) = self.set {
             let waker = clock.alarms.lock().waiting.try_remove(number);
-            // NB: outside the lock: this may be the last waker of a task, whose other alarms are
-            // then dropped, too.
+            // Dropped outside the lock: this may be the last waker of a task, whose other alarms
+            // are then dropped too.
             drop(waker);
         }
     }
@@ -239,8 +241,9 @@ mod tests {
         assert_eq!(block_on(with_timers(slept)), 7);
     }
 
-    /// A new deadline wakes the thread only if the thread would otherwise wake up too late for it. After a
-    /// call is answered, the thread keeps sleeping, and the next call does not wake it either.
+    /// A new deadline wakes the thread only if the thread would otherwise wake up too late for it.
+    /// After a call is answered, the thread keeps sleeping, and the next call does not wake it
+    /// either.
     #[test]
     fn calls_that_are_answered_do_not_wake_the_thread() {
         let alarms = Alarms::default();

@@ -1,11 +1,12 @@
-//! A view of the Store on its way to the disk, while the Store applies on.
+//! Writes a [`Capture`], a point-in-time view of the Store, to a snapshot file while applies
+//! continue.
 //!
 //! Invariants:
-//! - exactly one `SnapshotBuilt` or `SnapshotFailed` for each, whatever ends it: a view or a disk that fails
-//!   or hangs, a panic, a runtime that never gets to it;
-//! - a view becomes a snapshot only if it was written to its end without an error, and the Store can read it back
-//!   (R20);
-//! - one view is written at a time: one that hangs holds up the next, and no more than one thread.
+//! - each capture produces exactly one `SnapshotBuilt` or `SnapshotFailed`, even if the view or the
+//!   disk fails or hangs, something panics, or the runtime never runs the write;
+//! - a view becomes a snapshot only if it was written completely and without an error, and the
+//!   Store can read it back (R20);
+//! - one view is written at a time, so one that hangs blocks later snapshots but only one thread.
 
 use std::io::{self, BufWriter, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,20 +28,20 @@ use crate::store::stream::{Capture, Snapshot};
 use crate::types::{Membership, Position, SnapshotMeta};
 use crate::zoo::{self, Bug};
 
-/// Bytes that are collected before they go to the disk.
+/// Size of the write buffer, in bytes.
 const BUFFER: usize = 256 << 10;
-/// Bytes that go to the disk at once at most. A view that hands over everything in one call moves, too.
+/// Maximum size of one write, so that a view that writes everything in one call shows progress.
 const PIECE: usize = 4 << 20;
-/// A view that writes nothing for so long counts as failed: the log grows meanwhile.
+/// A snapshot fails if it makes no progress for this long, because the log grows meanwhile.
 const STALL: Duration = Duration::from_secs(600);
 
-/// A snapshot that somebody waits for. When it is dropped, the node hears how it ended.
+/// A snapshot that the node waits for. Dropping it reports the result to the node.
 #[derive(Debug)]
 pub(crate) struct Pending {
     position: Position,
     logger: Logger,
     inbox: Arc<Inbox>,
-    /// Or why it was not.
+    /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
 }
 
@@ -70,32 +71,33 @@ impl Drop for Pending {
     }
 }
 
-/// The place of the view that is being written.
+/// Ensures that one snapshot is written at a time, and tracks its progress.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotSlot {
     state: Mutex<State>,
-    /// Ends the rest of a view that keeps to its pace.
+    /// Wakes a rate-limited writer when its snapshot is cancelled.
     cancelled: Condvar,
     pace: Pace,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Whether a thread is at it, or will be.
+    /// Whether a [`SlotGuard`] exists.
     taken: bool,
-    /// None once the view was given up.
+    /// None once the snapshot is cancelled.
     pending: Option<Pending>,
-    /// When it wrote something last.
+    /// When the writer last made progress.
     last_progress: Option<Instant>,
 }
 
 impl SnapshotSlot {
-    /// Views are written at so many bytes a second at most. 0: no limit.
+    /// `rate` limits writes, in bytes per second. 0: unlimited.
     pub(crate) fn new(rate: u64) -> Self {
         Self { pace: Pace::new(rate), ..Self::default() }
     }
 
-    /// Takes the place for a view, until the answer is dropped. None if another one is still being written.
+    /// Occupies the slot until the guard is dropped. If another snapshot is still being written,
+    /// fails `pending` and returns None.
     pub(crate) fn acquire(self: &Arc<Self>, pending: Pending) -> Option<SlotGuard> {
         let mut state = lock(&self.state);
         if state.taken {
@@ -110,7 +112,7 @@ impl SnapshotSlot {
         Some(SlotGuard(self.clone()))
     }
 
-    /// Gives up a view that has written nothing for too long. For another thread, now and then.
+    /// Cancels a snapshot that has stalled for [`STALL`]. Call it periodically from another thread.
     pub(crate) fn check_progress(&self) {
         let stalled = lock(&self.state).last_progress.is_some_and(|at| at.elapsed() > STALL);
         if stalled {
@@ -118,7 +120,7 @@ impl SnapshotSlot {
         }
     }
 
-    /// The view fails as soon as it writes again. The node hears of it now.
+    /// Reports the failure to the node now. The writer fails at its next write.
     pub(crate) fn cancel(&self, reason: &str) {
         let pending = {
             let mut state = lock(&self.state);
@@ -131,13 +133,13 @@ impl SnapshotSlot {
         }
     }
 
-    /// Whether a view waits for its turn.
+    /// Whether the rate limit is delaying the writer.
     #[cfg(test)]
     pub(crate) fn is_throttled(&self) -> bool {
         self.pace.rest(0) > Duration::ZERO
     }
 
-    /// Waits until the view may write so many more bytes. Fails if it was given up.
+    /// Blocks until the rate limit allows `bytes` more. Fails if the snapshot is cancelled.
     fn throttle(&self, bytes: usize) -> io::Result<()> {
         let (state, rest) = (lock(&self.state), self.pace.rest(bytes));
         let rested =
@@ -147,12 +149,12 @@ impl SnapshotSlot {
     }
 }
 
-/// The right to write a view.
+/// Occupies the [`SnapshotSlot`] until it is dropped.
 #[derive(Debug)]
 pub(crate) struct SlotGuard(Arc<SnapshotSlot>);
 
 impl SlotGuard {
-    /// Writes the view to a file, and tells. Blocks on the disk and on the view.
+    /// Writes the view to a file and reports the result. Blocks on the disk and on the view.
     pub(crate) fn write(
         self,
         dir: &SnapshotDir,
@@ -181,7 +183,7 @@ impl SlotGuard {
         }
     }
 
-    /// Lets the Store read the unfinished file.
+    /// Has the Store verify the file before it is finished.
     fn check(
         &self,
         writer: &SnapshotWriter,
@@ -197,7 +199,8 @@ impl SlotGuard {
     }
 }
 
-/// The body of a snapshot that is being checked. A read counts as progress, and fails once the view was given up.
+/// The body of a snapshot that is being verified. Each read counts as progress, and fails once the
+/// snapshot is cancelled.
 struct Watched<R> {
     body: R,
     slot: Arc<SnapshotSlot>,
@@ -210,7 +213,7 @@ impl<R: Read> Read for Watched<R> {
     }
 }
 
-/// Notes that a view has made progress. Fails if it was given up.
+/// Fails if the snapshot is cancelled.
 fn record_progress(state: &mut State) -> io::Result<()> {
     if state.pending.is_none() {
         return Err(io::Error::other("the snapshot was given up"));
@@ -221,16 +224,16 @@ fn record_progress(state: &mut State) -> io::Result<()> {
 
 impl Drop for SlotGuard {
     fn drop(&mut self) {
-        // NB: a pending one is dropped after the lock is.
+        // Dropping a `Pending` posts an event, so it happens after the lock is released.
         let _ended = std::mem::take(&mut *lock(&self.0.state));
     }
 }
 
-/// Writes a view to a file, which is complete and durable then. `throttle` is asked before each piece,
-/// with its size, and at the end.
+/// Writes a view to a complete, durable file. Calls `throttle` with the size of each piece before
+/// writing it, and once at the end.
 ///
 /// # Errors
-/// `Storage` if the disk failed or has no room; otherwise the error of the view. Nothing is left then.
+/// `Storage` if the disk fails or is full; otherwise the view's error. No file is left behind.
 pub(crate) fn write_snapshot(
     dir: &SnapshotDir,
     position: Position,
@@ -258,9 +261,9 @@ fn write_view(
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let viewed = capture.write_to(&mut out);
     let flushed = if viewed.is_ok() { out.flush() } else { Ok(()) };
-    // NB: not by dropping it, which would write the rest of a view that failed.
+    // Dropping the `BufWriter` would flush the remaining bytes of a failed view.
     let (file, _) = out.into_parts();
-    // The view may have taken an error of the disk for its own, or for none.
+    // The view may have wrapped or ignored an error of the disk.
     if let Some(failure) = file.failure {
         return Err(failure.into());
     }
@@ -272,7 +275,7 @@ fn write_view(
     Ok(file.writer)
 }
 
-/// The file of a snapshot, as a view sees it.
+/// The writer that a view gets. Remembers the first error of the disk.
 struct File<F> {
     writer: SnapshotWriter,
     failure: Option<StorageError>,

@@ -1,7 +1,9 @@
-//! What the apply task records in the data directory for later runs: skipped entries, and where the Store failed.
+//! What the apply task records in the data directory for later runs: skipped entries, and where the
+//! Store failed.
 //!
-//! Each note is an empty file whose name holds its data. So it needs no free block and cannot be torn, and earlier
-//! releases ignore it. `docs/snapshot-format.md` lists the names. Every call blocks on the disk.
+//! Each note is an empty file whose name holds its data. So it needs no free block and cannot be
+//! torn, and earlier releases ignore it. `docs/snapshot-format.md` lists the names. Every call
+//! blocks on the disk.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -70,10 +72,7 @@ impl Notes {
             .map_err(|e| io_error("remove notes in", &self.dir, e))
     }
 
-    /// Adds a note. It survives the end of the process, and after [`Notes::sync`] a loss of power.
-    ///
-    /// # Errors
-    /// `Io`.
+    /// Adds a note. It survives a process crash, and after [`Notes::sync`] also a power loss.
     pub(super) fn add(&self, note: Note) -> Result<(), StorageError> {
         let path = self.dir.join(note.name());
         let created = self.vfs.open(&path, OpenMode::Create).map(drop);

@@ -23,7 +23,7 @@ pub(crate) struct StoreQueue {
 #[derive(Debug, Default)]
 struct State {
     jobs: JobQueue,
-    /// Since when a job has waited without any being taken.
+    /// When the queue last made progress. None if it is empty.
     since: Option<Instant>,
     closed: bool,
 }
@@ -66,7 +66,7 @@ impl StoreQueue {
         }
     }
 
-    /// Since when a job has waited without any being taken.
+    /// When the queue last made progress. None if it is empty.
     pub(crate) fn waits_since(&self) -> Option<Instant> {
         self.lock().since
     }

@@ -1,4 +1,4 @@
-//! The apply task's side of the notes: it records a skipped entry before it skips it, and a failure after it.
+//! Writes the [`Notes`] of the apply task: a skip before it takes effect, and a failure after it.
 
 use slog::warn;
 
@@ -11,7 +11,8 @@ use crate::store::Store;
 use crate::tasks;
 use crate::types::Index;
 
-/// With less free space than this, or than `Config::disk_reserve`, a full disk is the likely cause of any failure.
+/// With less free space than this, or than `Config::disk_reserve`, a full disk is the likely cause
+/// of any failure.
 pub(super) const LOW_SPACE: u64 = 1 << 20;
 
 impl<S: Store> Task<S> {
@@ -26,10 +27,10 @@ impl<S: Store> Task<S> {
         }
     }
 
-    /// Prepares the directory for a call of the Store with these entries.
+    /// Records the notes that must exist before the Store is called with these entries.
     ///
     /// # Errors
-    /// `Storage` if a skip cannot be made durable. It has not taken effect then.
+    /// `Storage` if a skip cannot be made durable. The entry is not skipped then.
     pub(super) async fn note_call(&mut self, first: Index, last: Index) -> Result<()> {
         while let Some(index) = self.unrecorded.range(first..=last).next().copied() {
             let record =
@@ -53,14 +54,14 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    /// The calls of the Store have returned without a failure.
+    /// Removes the notes that are obsolete after successful calls of the Store.
     pub(super) async fn note_success(&mut self) {
         if self.suspects.is_cleared_at(self.applied) {
             self.replace_notes(Vec::new()).await;
         }
     }
 
-    /// Records a failure for the next run, and returns the remedy; none if the entry may be skipped.
+    /// Records a failure for the next run. Returns the remedy, or None if the entry may be skipped.
     pub(super) async fn note_failure(&mut self, mut failure: Failure) -> Option<&'static str> {
         let free = self.on_disk(|notes| Ok(notes.free_space())).await;
         if matches!(free, Ok(Some(free)) if free < self.low_space) {
@@ -71,13 +72,14 @@ impl<S: Store> Task<S> {
         remedy
     }
 
-    /// These notes only improve an error message, so the node goes on without them.
+    /// A failure is only logged, because these notes merely improve an error message.
     async fn replace_notes(&mut self, wanted: Vec<Note>) {
         let old = std::mem::replace(&mut self.suspects.notes, wanted.clone());
         let written = self.on_disk(move |notes| {
             old.iter().try_for_each(|note| notes.remove(*note))?;
             let added = wanted.iter().try_for_each(|note| notes.add(*note));
-            // That an entry was never applied must not come back after a loss of power.
+            // A `Failed` note claims that an entry was never applied. A power loss must not bring
+            // back an outdated one.
             if old.iter().chain(&wanted).any(|note| matches!(note, Note::Failed { .. })) {
                 notes.sync()?;
             }

@@ -1,7 +1,8 @@
-//! Detects a Store that calls the Mailbox of its own node, where the call would wait for that Store.
+//! Detects a Store that calls the Mailbox of its own node, where the call would wait for that
+//! Store.
 //!
-//! A task-local value is set while the Store's task is polled. A `block_on` inside the Store runs on
-//! the same thread, so it sees the value too. Tasks and threads that the Store spawns do not.
+//! A task-local value is set while the Store's task is polled. A `block_on` inside the Store runs
+//! on the same thread, so it sees the value too. Tasks and threads that the Store spawns do not.
 
 use std::ptr;
 use std::sync::Arc;

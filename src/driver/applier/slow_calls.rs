@@ -1,7 +1,7 @@
-//! Watches the Store at work and warns when it is slow, never more often than is useful.
+//! Logs rate-limited warnings about slow calls of the Store.
 //!
-//! It never ends anything: an `apply` takes as long as it takes. The event loop looks at a call that is
-//! under way: a Store that blocks its thread, or the whole runtime of the user, cannot say so itself.
+//! It never cancels a call. The event loop checks the call in progress, because a Store that blocks
+//! its thread, or the user's whole runtime, cannot report that itself.
 
 use crate::lock::lock;
 use crate::logger::Throttle;
@@ -12,22 +12,22 @@ use std::time::Duration;
 use slog::{Logger, warn};
 use tokio::time::Instant;
 
-/// The shortest patience; a shorter one would be all warnings.
+/// The lowest threshold. Below it, nearly every call would cause a warning.
 const MIN_THRESHOLD: Duration = Duration::from_millis(1);
 
 /// A call of the Store.
 #[derive(Clone, Copy, Debug)]
 struct Call {
     name: &'static str,
-    /// The first entry that it is about, or the snapshot.
+    /// The index of its first entry, or of the snapshot.
     index: u64,
     proposals: usize,
     started: Instant,
-    /// How long it may take before the next warning.
+    /// The elapsed time at which the next warning is due. Doubles after each warning.
     warn_after: Duration,
 }
 
-/// Cheap to clone; one for the apply task, one for who looks.
+/// Tracks the current call of the Store. The apply task and the event loop each hold a clone.
 #[derive(Clone, Debug)]
 pub(crate) struct SlowCallMonitor {
     slow: Duration,
@@ -38,7 +38,7 @@ pub(crate) struct SlowCallMonitor {
 #[derive(Debug, Default)]
 struct State {
     call: Option<Call>,
-    /// Of each kind its own: a call that was slow must not hide the next one, which hangs.
+    /// One throttle per kind of warning, so that a slow call does not hide a later one that hangs.
     slow: Throttle,
     busy: Throttle,
     blocked: Throttle,
@@ -49,7 +49,7 @@ impl SlowCallMonitor {
         Self { slow: slow.max(MIN_THRESHOLD), logger, state: Arc::default() }
     }
 
-    /// Runs a call of the Store to its end, and warns after it was slow.
+    /// Runs a call of the Store to completion, and warns afterwards if it was slow.
     pub(crate) async fn watch<F: Future>(
         &self,
         name: &'static str,
@@ -72,8 +72,8 @@ impl SlowCallMonitor {
         output
     }
 
-    /// Warns of a call that takes too long; or of work that has been waiting since then without any
-    /// call, because the user's runtime does not get to it.
+    /// Warns if the current call is taking too long, or if jobs have been queued since
+    /// `waits_since` without any call, which means that the user's runtime is blocked.
     pub(crate) fn check_progress(&self, waits_since: Option<Instant>) {
         let mut state = self.lock();
         let Some(call) = &mut state.call else {

@@ -1,8 +1,8 @@
-//! A place for Stores that block: a thread that nothing else needs.
+//! Runs a blocking Store on a dedicated thread.
 //!
-//! Its futures run there, too. Their timers and the tasks that they spawn belong to the user's runtime.
-//! It is no thread of that runtime's pool, because a Store that hangs would then hold up the end of the
-//! whole program.
+//! The Store's futures are polled there, but their timers and spawned tasks belong to the user's
+//! runtime. The thread is not from that runtime's blocking pool, where a Store that hangs would
+//! prevent the program from exiting.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -19,7 +19,8 @@ use crate::error::{Error, Result};
 use crate::store::Store;
 use crate::tasks;
 
-/// Runs the apply task on a thread, which also drops the Store, and then `holds`. The answer resolves after that.
+/// Runs the apply task on a new thread, which then drops the Store and `holds`, in that order. The
+/// returned handle resolves afterwards.
 pub(super) fn spawn<S: Store>(
     runtime: &Handle,
     task: BoxFuture<'static, Option<S>>,
@@ -27,7 +28,7 @@ pub(super) fn spawn<S: Store>(
     holds: mpsc::Sender<()>,
 ) -> JoinHandle<Option<S>> {
     let (gone, ended) = oneshot::channel::<()>();
-    // The task is only sent there, so that it is still here if there is no thread.
+    // The task is sent through a channel, so that it is not dropped if the thread fails to start.
     let (give, take) = oneshot::channel();
     let within = runtime.clone();
     let thread = tasks::thread("raftline-store", move || {
@@ -37,31 +38,31 @@ pub(super) fn spawn<S: Store>(
         drop((holds, gone));
     });
     match thread {
-        // NB: it waits for this, and cannot be gone.
+        // The thread is waiting for this, so the send cannot fail.
         Ok(_) => drop(give.send(task)),
         Err(e) => {
             fatal.report(Error::Internal { part: "thread of the Store", reason: e.to_string() });
         }
     }
-    // NB: nothing is ever sent.
+    // Nothing is ever sent: `ended` resolves when the thread drops the sender.
     runtime.spawn(ended.map(|_| None).boxed())
 }
 
-/// Runs a future on this thread, with the timers and tasks of a runtime. The future may block, and may wait for
-/// other futures with `Handle::block_on`, as clients of databases do.
+/// Runs a future on this thread, with the timers and tasks of `runtime`. The future may block, and
+/// may call `Handle::block_on`, as database clients do.
 fn wait_for<F: Future>(runtime: &Handle, future: F) -> F::Output {
     let mut future = pin!(future);
     runtime.block_on(poll_fn(|context| block_in_place(|| future.as_mut().poll(context))))
 }
 
-/// Lends a Store to these calls where they may block, and gives it back with their result.
+/// Runs `calls` on the Store, on a dedicated thread if it blocks. Returns the Store and the result.
 ///
 /// # Errors
-/// `Internal` if there is no thread for them, or if they panic on it.
+/// `Internal` if the thread cannot be started, or if `calls` panics on it.
 ///
 /// # Cancel safety
-/// Dropping the future drops the Store: at once, or if it blocks, once its calls have ended. `holds` is kept
-/// until then.
+/// Dropping the future drops the Store: immediately, or for a blocking Store once its calls have
+/// returned. `holds` is kept until then.
 pub(crate) async fn lend<S: Store, T: Send + 'static>(
     store: S,
     holds: impl Send + 'static,
@@ -71,14 +72,14 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
     let lent = async move {
         let (holds, mut store) = (holds, store);
         let result = calls(&mut store).await;
-        // In the order in which they are dropped if nobody waits for them any more.
+        // This is the drop order if the caller has gone away.
         (store, result, holds)
     }
     .boxed();
     let (store, result, _) = if blocks {
         let (runtime, (give, done)) = (Handle::current(), oneshot::channel());
         let internal = |reason: String| Error::Internal { part: "thread of the Store", reason };
-        // NB: if nobody waits any more, the Store is dropped there.
+        // If the caller has gone away, the Store is dropped on that thread.
         let call = move || drop(give.send(wait_for(&runtime, lent)));
         tasks::thread("raftline-store", call).map_err(|e| internal(e.to_string()))?;
         done.await.map_err(|_| internal("it panicked".to_owned()))?

@@ -23,7 +23,7 @@ use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
 /// How a restore ended.
 enum Restored {
-    /// The Store has taken so many bytes.
+    /// The Store has restored a snapshot of this many bytes.
     Whole(u64),
     /// The file is gone, because a newer snapshot is restored next.
     Superseded,
@@ -37,7 +37,7 @@ impl<S: Store> Task<S> {
         let parts = &self.parts;
         let pending = Pending::new(position, &parts.inbox, &parts.logger);
         let Some(guard) = self.slot.acquire(pending) else { return };
-        // A database may write even for a view.
+        // A database may need disk space even to create a view.
         if let Some(reason) = self.parts.disk.lack() {
             return self.slot.cancel(&reason);
         }
@@ -55,7 +55,7 @@ impl<S: Store> Task<S> {
 
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
         self.drain_queries().await;
-        // If the sync waited for disk space, so would the queries behind it.
+        // Fail instead of waiting for disk space, which would block the queries behind this job.
         if let Some(reason) = self.parts.disk.lack() {
             self.parts.inbox.complete(Event::SnapshotFailed { reason });
             return Ok(());
@@ -92,7 +92,7 @@ impl<S: Store> Task<S> {
         });
     }
 
-    /// Works on the files while the Store goes on.
+    /// Runs a file operation on a blocking thread while the Store continues.
     fn in_background(&mut self, work: impl FnOnce(&SnapshotDir) + Send + 'static) {
         while self.writes.try_join_next().is_some() {}
         let dir = self.parts.snapshots.clone();
@@ -142,7 +142,7 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    /// Gives the Store a verified file as its state at `index`.
+    /// Restores the Store from a verified file, as its state at `index`.
     async fn restore(
         &mut self,
         index: Index,

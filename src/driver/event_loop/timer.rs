@@ -1,25 +1,25 @@
 //! Wakes the event loop for a tick.
 //!
-//! A timer of tokio wakes its thread twice for one heartbeat interval, and once more when it is set. That is a third of
-//! what an idle node costs. So on Linux the kernel keeps this one deadline.
+//! A tokio timer wakes its thread twice per heartbeat interval, and once more when it is set. That
+//! is a third of the CPU time of an idle node, so on Linux this one deadline uses a timerfd.
 
 use std::pin::Pin;
 
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// See the module documentation.
+/// A timer for one deadline at a time.
 #[derive(Debug)]
 pub(super) struct Timer {
-    /// None: tokio's timer serves.
+    /// None: use tokio's timer.
     #[cfg(all(target_os = "linux", not(test)))]
     kernel: Option<kernel::Timer>,
-    /// It is kept between turns, because most turns have the deadline of the last one.
+    /// Reused, because most turns have the same deadline as the previous one.
     tokio: Pin<Box<Sleep>>,
 }
 
 impl Timer {
-    /// Must be called in the node's runtime. The kernel serves only the node's own thread: a caller's runtime may
-    /// lack sockets, or have a paused clock.
+    /// Must be called in the node's runtime. Uses a timerfd only on the node's own thread, because
+    /// the user's runtime may have no IO driver, or a paused clock.
     #[cfg_attr(
         any(not(target_os = "linux"), test),
         expect(unused_variables, reason = "no kernel timer")
@@ -64,7 +64,7 @@ mod kernel {
     #[derive(Debug)]
     pub(super) struct Timer {
         fd: AsyncFd<OwnedFd>,
-        /// The deadline at which the kernel will ring.
+        /// The deadline for which the timerfd is armed.
         set: Option<Instant>,
     }
 
@@ -91,7 +91,7 @@ mod kernel {
                     timerfd_settime(&self.fd, TimerfdTimerFlags::empty(), &once)?;
                     self.set = Some(deadline);
                 }
-                // It may have rung for an earlier deadline, so the clock decides.
+                // It may have fired for an earlier deadline, so check the clock again.
                 self.fd.readable().await?.clear_ready();
                 self.set = None;
             }

@@ -1,7 +1,7 @@
-//! Shows the status of a node as gauges.
+//! Exports the status of a node as gauges.
 //!
-//! Invariant: no gauge goes on saying what is no longer known. Those about members are 0 unless this node leads them.
-//! When the node ends, it is unavailable, and the other gauges here are 0.
+//! Invariant: no gauge keeps a stale value. Per-member gauges are 0 unless this node is the leader.
+//! After the node stops, its health is unavailable and the other gauges here are 0.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ const OF_STATUS: [Row; 11] = [
     ("raftline_certificate_due", "1 if it must be renewed", |s| (!s.certificate.is_empty()).into()),
 ];
 
-/// See the module documentation.
+/// The gauges that are derived from the status. Dropping it resets them.
 #[derive(Debug)]
 pub(crate) struct Gauges {
     metrics: Metrics,

@@ -1,4 +1,4 @@
-//! The last minutes of a node in a few figures, for the charts of the status page. It needs no exporter.
+//! Keeps a few minutes of samples for the charts of the status page. It needs no exporter.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -11,27 +11,28 @@ use crate::lock::lock;
 
 /// How far the samples reach back.
 const SPAN: Duration = Duration::from_secs(300);
-/// The least time between two samples.
+/// The minimum interval between two samples.
 const STEP: Duration = Duration::from_millis(1900);
 
-/// See the module documentation.
+/// Recent samples, and the counters for the next one.
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// Since the last sample: applied commands, committed batches, and the microseconds that these took.
+    /// Since the last sample: applied commands, committed batches, and the microseconds that these
+    /// took.
     commands: AtomicU64,
     commits: AtomicU64,
     micros: AtomicU64,
     samples: Mutex<VecDeque<(Instant, Sample)>>,
 }
 
-/// The time between two samples.
+/// The statistics of one interval.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Sample {
     seconds_ago: u64,
     writes_per_second: f32,
     /// The mean. None: this node has committed nothing as the leader.
     commit_ms: Option<f32>,
-    /// The most entries that a member lacked. None: this node did not lead.
+    /// The largest lag of any member, in entries. None: this node was not the leader.
     lag: Option<u64>,
 }
 
@@ -48,7 +49,7 @@ impl History {
     /// Takes a sample if one is due.
     pub(super) fn sample(&self, lag: Option<u64>) {
         let mut samples = lock(&self.samples);
-        // What came before the first sample is the log of earlier starts.
+        // The first sample gets a rate of 0, because its commands come from the log replay.
         let since = samples.back().map_or(Duration::MAX, |(at, _)| at.elapsed());
         if since < STEP {
             return;

@@ -1,4 +1,5 @@
-//! Counts and times what passes through the event loop, because the node has no clock. It changes nothing.
+//! Counts and times what passes through the event loop, because the node has no clock. It changes
+//! nothing.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::node::event::{Event, Transferred};
 use crate::status::{Role, Status};
 use crate::types::{Index, Message, NodeId, RaftId, Term};
 
-/// If more batches wait for their commit, the later ones are not timed.
+/// Maximum number of uncommitted batches that are timed. Further ones are not.
 const MOST_TIMED: usize = 1024;
 
 /// The metrics that an [`Observer`] sets.
@@ -51,14 +52,14 @@ impl Handles {
     }
 }
 
-/// See the module documentation.
+/// Derives metrics from the events and effects of the event loop.
 #[derive(Debug)]
 pub(crate) struct Observer {
     handles: Handles,
     history: Arc<History>,
     /// The last index of each batch that this leader has appended, and when it did.
     appended: VecDeque<(Index, Instant)>,
-    /// For each peer, the context of the heartbeat that is being timed, and when it left.
+    /// For each peer, the context of the heartbeat that is being timed, and when it was sent.
     heartbeats: LiteMap<RaftId, (Bytes, Instant)>,
     term: Term,
     /// The last leader that was known.
@@ -146,7 +147,7 @@ impl Observer {
                 .increment((self.leader != 0 && status.leader_id != self.leader).into());
             self.leader = status.leader_id;
         }
-        // An answer that has not come by now is lost.
+        // Treat older heartbeats as lost.
         self.heartbeats.retain(|_, (_, left)| left.elapsed().as_secs() < 5);
         if status.role != Role::Leader {
             self.appended.clear();

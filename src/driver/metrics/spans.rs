@@ -1,4 +1,5 @@
-//! Spans of `tracing` that follow a proposal. They exist only if the program enables their target at the level TRACE.
+//! Spans of `tracing` that follow a proposal. They exist only if the program enables their target
+//! at the level TRACE.
 
 use tracing::{Level, Span, enabled, trace, trace_span};
 
@@ -9,7 +10,7 @@ use crate::types::{NodeId, RaftId};
 
 const TARGET: &str = "raftline::proposal";
 
-/// From the call of the mailbox to its answer, inside the span of the caller.
+/// Covers a proposal from the mailbox call to its reply. A child of the caller's span.
 pub(crate) fn propose(shared: &Shared) -> Span {
     // With the feature `log` of `tracing`, a disabled span would compute its fields, too.
     if !enabled!(target: TARGET, Level::TRACE) {
@@ -32,7 +33,7 @@ fn own_id(shared: &Shared) -> NodeId {
     shared.status.borrow().id
 }
 
-/// The index is the same in the spans of both nodes.
+/// Records the result. The index links the spans of the follower and the leader.
 pub(crate) fn ended(span: &Span, result: &Result<Applied>) {
     match result {
         _ if span.is_none() => {}

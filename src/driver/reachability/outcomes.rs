@@ -1,8 +1,9 @@
 //! Records what happens to calls and probes, and decides when their failures are a health problem.
 //!
-//! A path fails if its probes have failed for a whole period, or if real calls have, with no success between.
-//! Real calls can fail while probes work, as on a link that loses large packets. Their failures expire after a
-//! period, because a load balancer sends no more calls to an unavailable node.
+//! A path fails if its probes have failed for a whole period, or if real calls have, with no
+//! success between. Real calls can fail while probes work, as on a link that loses large packets.
+//! Their failures expire after a period, because a load balancer sends no more calls to an
+//! unavailable node.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -13,10 +14,10 @@ use tokio::time::Instant;
 use crate::lock::lock;
 use crate::types::Term;
 
-/// So many real calls must fail in a row. A single one may have been unlucky.
+/// How many real calls must fail in a row, so that one unlucky call raises no alarm.
 const FAILED_CALLS: u32 = 3;
 
-/// The way that a call takes.
+/// The kind of call that is tracked.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Path {
     /// A request to the leader.
@@ -51,7 +52,7 @@ struct Record {
     streaks: Mutex<Streaks>,
 }
 
-/// See the module documentation.
+/// The recent failures and successes on each [`Path`].
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
     forward: Record,
@@ -105,7 +106,7 @@ impl Outcomes {
         self.record(path).change(|streaks| extend(&mut streaks.calls, began, reason));
     }
 
-    /// Whether a real call has succeeded since the last time that this was asked.
+    /// Returns and clears the flag that a real call has succeeded.
     pub(super) fn take_success(&self, path: Path) -> bool {
         self.record(path).succeeded.swap(false, Relaxed)
     }
@@ -117,8 +118,9 @@ impl Outcomes {
         });
     }
 
-    /// Failures say little about the leader of another term. Only probes that have failed for a whole period count
-    /// until the next one succeeds, so that a node behind a firewall does not look healthy after each election.
+    /// Forgets failures when the term changes, because they say little about the new leader. Probes
+    /// that have failed for a whole period are kept until one succeeds, so that a node behind a
+    /// firewall does not look healthy after each election.
     pub(super) fn follow(&self, term: Term, leads: bool, period: Duration) {
         if std::mem::replace(&mut *lock(&self.term), term) != term {
             for record in [&self.forward, &self.read] {

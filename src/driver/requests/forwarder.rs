@@ -89,7 +89,7 @@ impl Forwarder {
         // Nearly all responses come sooner, so their tasks need not wake at each new status.
         tokio::time::sleep(self.shared.config.heartbeat).await;
         let mut status = self.shared.status.subscribe();
-        // NB: the sender lives in `shared`, so the wait cannot fail.
+        // The sender lives in `shared`, so the wait cannot fail.
         let _ = status.wait_for(|status| forward::is_replaced(leader, status.leader_id)).await;
     }
 

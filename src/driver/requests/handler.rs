@@ -1,13 +1,14 @@
-//! The node's side of the transport: judges hellos, takes messages, answers requests.
+//! The node's side of the transport: validates handshakes, accepts messages, answers requests.
 //!
-//! It runs in transport tasks, concurrently, and never touches the node: everything becomes an
-//! event in the inbox. Invariants:
-//! - nothing of a peer is read before its hello fits: version, cluster, receiver, sender, boot;
-//! - a request of another cluster is refused; without a cluster only `Info`, `Found`, `Join` and
-//!   the orders of `raftctl` pass;
+//! It runs concurrently in transport tasks, and reaches the node only through events in the inbox.
+//! Invariants:
+//! - no message of a peer is read before its hello is validated: version, cluster, receiver, sender
+//!   and boot counter;
+//! - a request from another cluster is refused. Only `Info`, `Found`, `Join` and `raftctl` commands
+//!   are accepted without a cluster id;
 //! - every request takes a permit, so that peers cannot fill the inbox either;
-//! - a request that reached a node that does not lead is refused with a hint, never passed on: a
-//!   circle of nodes that each believe another one leads cannot form.
+//! - a node that is not the leader refuses a request with a leader hint and never forwards it, so
+//!   nodes with stale leaders cannot forward in a loop.
 
 mod propose;
 
@@ -37,16 +38,16 @@ use crate::zoo::{self, Bug};
 /// The request of a member for [`Event::ResetTime`].
 pub(crate) const RESET_TIME: &str = "reset-time";
 
-/// Carries out the orders of `raftctl`.
+/// Executes `raftctl` commands.
 #[async_trait]
 pub(crate) trait Orders: Send + Sync {
     async fn carry_out(&self, order: &[u8]) -> pb::Response;
 }
 
-/// See the module.
+/// The [`Handler`] that a node gives to its transport.
 pub(crate) struct PeerHandler {
     shared: Arc<Shared>,
-    /// None until there is a directory to put them in.
+    /// None until the snapshot directory is open.
     snapshots: OnceLock<Arc<Snapshotter>>,
     pub(crate) orders: Option<Box<dyn Orders>>,
 }
@@ -56,17 +57,16 @@ impl PeerHandler {
         Self { shared, snapshots: OnceLock::new(), orders: None }
     }
 
-    /// Takes snapshots from now on.
+    /// Starts accepting snapshots.
     pub(crate) fn take_snapshots(&self, snapshots: Arc<Snapshotter>) {
-        // NB: it is set once, by the only start that a node has.
+        // A node starts only once, so this cannot fail.
         let _ = self.snapshots.set(snapshots);
     }
 
-    /// Judges a start of a data directory by those that were heard of, and notes where its peer
-    /// says that it is.
+    /// Checks the peer's boot counter against earlier ones, and records its advertised address.
     fn record_hello(&self, view: &View, hello: &pb::Hello) -> std::result::Result<(), Refusal> {
         let (from, boot, addr) = (hello.from, hello.from_boot, &hello.from_addr);
-        // Held until the address is noted: an older hello must not come last.
+        // Held until the address is recorded, so that an older hello cannot overwrite it.
         let mut boot_counters = self.shared.boot_counters();
         if let Some(fresh) = boot_counters.take_in(view.membership.as_ref(), from, boot, addr)? {
             self.note_address(view, hello, fresh);
@@ -74,7 +74,7 @@ impl PeerHandler {
         Ok(())
     }
 
-    /// A peer says where it is reached: where the membership does not know, it serves.
+    /// Records a peer's advertised address, which is used while the membership lags behind.
     fn note_address(&self, view: &View, hello: &pb::Hello, fresh: bool) {
         let Some(incarnation) = Incarnation::from_slice(&hello.from_incarnation) else { return };
         if !hello.from_addr.is_empty() && changes::check_addr(&hello.from_addr).is_err() {
@@ -87,7 +87,7 @@ impl PeerHandler {
             addr: hello.from_addr.clone(),
         };
         let mut news = false;
-        // The same as before in most cases, and then nobody has to wait for it.
+        // The address is usually unchanged, so try it on a copy first to avoid the write lock.
         if fresh || view.addresses.clone().heard(view.membership.as_ref(), peer.clone(), fresh) {
             self.shared.update_view(|view| {
                 view.generation += u64::from(fresh);
@@ -124,7 +124,7 @@ impl PeerHandler {
         }))
     }
 
-    /// While this node founds together with others, whoever sees to that answers.
+    /// Passes the request to the bootstrap in progress. Without one, responds as to `Info`.
     async fn found(&self, found: pb::Found) -> pb::Response {
         match self.shared.bootstrap.ask(found).await {
             Some(info) => respond(Answer::Info(info)),
@@ -170,7 +170,7 @@ impl PeerHandler {
         Ok(Answer::Done(changes::done(&changed)))
     }
 
-    /// A copy of a data directory that runs beside the original does not get its address recorded.
+    /// Refuses an address change from a copy of a data directory that runs alongside the original.
     fn check_boot(&self, change: &Change, boot: u64) -> Result<()> {
         let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
         let view = self.shared.view();
@@ -190,7 +190,7 @@ impl PeerHandler {
         Ok(Answer::Done(pb::Done::default()))
     }
 
-    /// Whether a request may be taken at all, by the cluster that it names.
+    /// Checks the raft group and the cluster id of a request.
     fn check_request(&self, request: &pb::Request, view: &View) -> Result<()> {
         if request.group != 0 {
             let reason = format!("this node has no raft group {}", request.group);
@@ -235,7 +235,7 @@ impl Handler for PeerHandler {
     }
 
     fn messages(&self, from: RaftId, messages: Vec<Message>) {
-        // NB: what the bound drops, raft sends again.
+        // Raft resends the messages that the size limit drops.
         let _ = self.shared.inbox.deliver(from, messages);
     }
 
@@ -252,7 +252,8 @@ impl Handler for PeerHandler {
         let Refusal::Removed(_) = refusal else {
             let news = self.shared.reports().refused(&view, peer, &refusal);
             let member = view.membership.as_ref().and_then(|m| m.by_raft(peer));
-            // This node itself answers at the address of its lost data directory.
+            // Do not warn if this node refused itself: its lost data directory is still a member at
+            // the same address.
             if news && member.map(|m| m.node_id) != view.identity.map(|own| own.node_id) {
                 warn!(self.shared.logger, "a peer turns this node away";
                     "peer" => member.map_or(0, |m| m.node_id),
@@ -261,7 +262,7 @@ impl Handler for PeerHandler {
             self.unreachable(peer);
             return;
         };
-        // A member of our cluster says so, and raft ids are never used again: it is final.
+        // This is final: it comes from a member of our cluster, and raft ids are never reused.
         if view.cluster().is_some() {
             let teller = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
             info!(self.shared.logger, "this node was removed from the cluster"; "told_by" => teller);
@@ -328,7 +329,7 @@ fn is_order(request: &pb::Request) -> bool {
     request.kind.is_none() && request.restore.is_none() && !request.order.is_empty()
 }
 
-/// Whether a hello fits who we are and whom we know; our own hello, if so.
+/// Validates a peer's hello against our identity and membership, and returns our own hello.
 fn validate_hello(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refusal> {
     let used = view.protocol();
     if hello.protocol > protocol::NEWEST {
@@ -386,10 +387,10 @@ fn validate_hello(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hel
     })
 }
 
-/// Whether a node, `me`, that goes by this membership takes messages of a sender.
+/// Checks that node `me`, which has this membership, accepts messages from a sender.
 ///
 /// # Errors
-/// Why not.
+/// The refusal to send back.
 pub(crate) fn check_sender(
     membership: Option<&Membership>,
     me: RaftId,
@@ -398,7 +399,7 @@ pub(crate) fn check_sender(
     if from.raft_id == me {
         return Err(Refusal::Sender("its data directory is a copy of this node's own".to_owned()));
     }
-    // A joiner without a membership yet, and one that lags, cannot know every member.
+    // A node that is joining or lagging does not know every member, so accept unknown senders.
     let Some(membership) = membership else { return Ok(()) };
     let Some(member) = membership.by_raft(from.raft_id) else {
         if membership.was_removed(from.raft_id) {
@@ -406,7 +407,8 @@ pub(crate) fn check_sender(
         }
         return Ok(());
     };
-    // One that is still expected here has joined since: the cluster has given it this raft id.
+    // A member that has not joined according to our membership has joined since, or it would not
+    // have this raft id. Its incarnation is not known here yet.
     let joined = member.has_joined() || zoo::has(Bug::ExpectedRefused);
     if member.node_id != from.node_id || (joined && member.incarnation != from.incarnation) {
         return Err(Refusal::Sender(format!(

@@ -1,16 +1,16 @@
-//! Which part remembers the answers to commands with a key.
+//! Decides whether this node accepts commands with an idempotency key.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::{Error, Result};
 
-/// Who keeps the answers to commands with a key.
+/// Which component remembers the replies to commands with a key.
 #[derive(Clone, Debug)]
 pub(crate) enum KeyTracking {
-    /// The library, as long as the Store says that its state lives in memory.
+    /// The library, as long as the flag shows that the Store's state is in memory.
     Library(Arc<AtomicBool>),
-    /// `Store::remembers_answers` of a Store that is durable by itself.
+    /// A durable Store for which `Store::remembers_answers` is true.
     Store,
     Unsupported,
 }

@@ -6,23 +6,24 @@ use crate::protocol;
 use crate::transport::Peers;
 use crate::types::{ClusterId, Identity, Membership, RaftId};
 
-/// Who this node is, and who else belongs to its cluster, as far as it has applied.
+/// This node's identity and its cluster, as of the last applied membership.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
     pub(crate) identity: Option<Identity>,
     pub(crate) membership: Option<Membership>,
-    /// Where this node is reached.
+    /// The advertised address of this node.
     pub(crate) addr: String,
-    /// Where peers say that they are.
+    /// Peer addresses that were learned outside the membership.
     pub(crate) addresses: KnownAddresses,
     /// Whether others may know this node's address from an earlier run.
     pub(crate) is_known: bool,
-    /// Whether the node may still give its identity up (R25). It names its cluster to all who ask, but takes no
-    /// messages: if it connected to peers under that identity, they would end it.
+    /// Whether the node may still discard its identity and rejoin (R25). Meanwhile it reports its
+    /// cluster id but accepts no messages: if it connected under the old identity, its peers would
+    /// make it stop.
     pub(crate) may_rejoin: bool,
-    /// Addresses that a person gave, to be asked for members.
+    /// Configured addresses at which to look for members.
     pub(crate) seeds: Vec<String>,
-    /// How often a peer has said something new, or the membership has changed.
+    /// Incremented when the membership changes or a peer's hello has new information.
     pub(crate) generation: u64,
 }
 
@@ -37,12 +38,12 @@ impl View {
         self.membership.as_ref().map_or(protocol::OLDEST, |m| m.protocol)
     }
 
-    /// A leader, where it is reached: it may have moved, and the membership lag behind.
+    /// The leader with its current address, which may be newer than the one in the membership.
     pub(crate) fn reach(&self, leader: Leader) -> Leader {
         self.addresses.reach(self.membership.as_ref(), leader)
     }
 
-    /// The peers as the transport wants them; None before there is a cluster.
+    /// The argument for `Transport::set_peers`. None until the node belongs to a cluster.
     pub(crate) fn peers(&self) -> Option<Peers> {
         let identity = self.identity?;
         let (cluster_id, raft_id) = identity.cluster?;

@@ -1,7 +1,9 @@
-//! Writes the snapshots that peers send, and keeps a partial file until its sender resumes it (R24).
+//! Writes the snapshots that peers send, and keeps a partial file until its sender resumes it
+//! (R24).
 //!
 //! Invariants:
-//! - A partial file is continued only by the same sender, from the same file, at the byte where it ends.
+//! - A partial file is continued only by the same sender, from the same file, at the byte where it
+//!   ends.
 //! - At most one partial file is kept: that of the transfer which began last. It is removed after
 //!   [`RESUME_WITHIN`], when another transfer begins, or when the node stops.
 //! - If the bytes were wrong or the disk failed, nothing is kept.
@@ -26,18 +28,19 @@ use crate::tasks;
 use crate::transport::{Held, Refusal};
 use crate::types::{RaftId, Resume, SnapshotMeta};
 
-/// Transfers that this node takes at a time; more are refused.
+/// Maximum number of concurrent incoming transfers. Further ones are refused.
 const MAX_RECEIVING: usize = 2;
-/// A partial file of more bytes is removed on a thread that may block.
+/// A partial file larger than this is removed on a blocking thread.
 const LARGE: u64 = 16 << 20;
 
-/// See the module documentation.
+/// The incoming transfers, and the partial file that can be resumed.
 #[derive(Debug, Default)]
 pub(super) struct Incoming {
     state: Mutex<State>,
     /// Notified whenever a partial file is kept.
     kept: Notify,
-    /// Whether the node has ended. Each step on the disk holds this lock, so that the end waits for the step.
+    /// Whether the node has stopped. Each disk operation holds this lock, so that the shutdown
+    /// waits for it.
     ended: RwLock<bool>,
 }
 
@@ -84,7 +87,7 @@ impl Incoming {
         Ok(Held { bytes, crc32 })
     }
 
-    /// Gives a peer a place among those that send to us.
+    /// Reserves one of the [`MAX_RECEIVING`] slots for a peer.
     pub(super) fn claim(
         self: &Arc<Self>,
         from: RaftId,
@@ -113,7 +116,7 @@ impl Incoming {
     pub(super) async fn close(self: &Arc<Self>) {
         lock(&self.state).closed = true;
         let this = self.clone();
-        // If this fails, the runtime ends and begins no more steps.
+        // This fails only if the runtime is shutting down, and then no more disk operations start.
         let _ =
             blocking(move || *this.ended.write().unwrap_or_else(PoisonError::into_inner) = true)
                 .await;
@@ -127,8 +130,8 @@ impl Incoming {
     }
 }
 
-/// One transfer to this node. A transport may drop its future at any moment, also during a write. So
-/// this value moves to the thread that writes, and its drop keeps the file and frees the sender's place.
+/// One incoming transfer. A transport may drop its future at any time, even during a write, so this
+/// value moves to the writing thread. Dropping it keeps the partial file and frees the slot.
 #[derive(Debug)]
 pub(super) struct Receiving {
     incoming: Arc<Incoming>,
@@ -164,7 +167,7 @@ impl Receiving {
         self.on_disk(|mut this| this.take()?.writer.finish().map_err(refusal)).await
     }
 
-    /// Does a step on the disk, unless the node has ended.
+    /// Runs a disk operation on a blocking thread, unless the node has stopped.
     async fn on_disk<T: Send + 'static>(
         self,
         step: impl FnOnce(Self) -> Result<T, Refusal> + Send + 'static,
@@ -179,7 +182,7 @@ impl Receiving {
 
     fn open(mut self, snapshots: &SnapshotDir, meta: SnapshotMeta) -> Result<Self, Refusal> {
         let (from, Resume { file, offset }) = (self.from, self.resume);
-        // Any other file is removed first, because the new one may need its room.
+        // Remove any other partial file first, because the new one may need its space.
         self.partial.take_if(|p| !p.is_of(from, file) || !p.writer.continues(&meta, offset));
         let partial = match offset {
             0 => Partial { from, file, writer: snapshots.receive(meta).map_err(refusal)? },

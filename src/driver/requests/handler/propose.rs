@@ -1,4 +1,4 @@
-//! Takes the commands that a follower forwards.
+//! Handles the commands that a follower forwards.
 
 use tokio::time::Instant;
 
