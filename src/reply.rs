@@ -100,7 +100,7 @@ impl<T> Call<T> {
 fn unanswered(fate: u8) -> Error {
     match fate {
         APPENDED => Error::unknown("the node stopped before the entry was decided"),
-        IN_DOUBT => Error::unknown("no node could tell what became of the command"),
+        IN_DOUBT => Error::unknown("no node could determine whether the command was applied"),
         APPLIED => Error::ReplyLost,
         _ => Error::ShuttingDown,
     }

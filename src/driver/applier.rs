@@ -208,8 +208,8 @@ impl Drop for ExitGuard {
             let reason = if std::thread::panicking() {
                 "it panicked"
             } else {
-                "the runtime that the node was started in was shut down under it; shut the node \
-                 down first"
+                "the runtime that the node was started in was shut down while the node was \
+                 running; shut the node down first"
             };
             self.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
         }
@@ -421,7 +421,8 @@ impl<S: Store> Task<S> {
     fn note_query(&mut self, cancelled: bool) {
         if cancelled && let Some(suppressed) = self.cancelled.admit() {
             warn!(self.parts.logger, "query cancelled: it took longer than request_timeout";
-                "limit" => ?self.request_timeout, "applied" => self.applied, "left_out_before" => suppressed);
+                "limit" => ?self.request_timeout, "applied" => self.applied,
+                "left_out_before" => suppressed);
         }
     }
 
@@ -441,7 +442,7 @@ fn send_query_answer(reply: Reply<Applied>, index: Index, answer: Result<Result<
 }
 
 fn still_shared() -> Error {
-    let reason = "a query was still running when the store was to change".to_owned();
+    let reason = "a query was still running when the Store was needed exclusively".to_owned();
     Error::Internal { part: "applier", reason }
 }
 

@@ -130,7 +130,8 @@ impl HostState {
     }
 
     fn in_runtime(self, handler: Arc<dyn Handler>) -> Result<()> {
-        let runtime = Handle::try_current().map_err(|_| needs_runtime("there is none here"))?;
+        let runtime =
+            Handle::try_current().map_err(|_| needs_runtime("there is no current runtime"))?;
         let task_set = self.serve(handler)?;
         let mut guard = HostGuard(Some(self));
         let task = async move {

@@ -279,9 +279,12 @@ fn shutdown_timeout(shared: &Shared) -> Duration {
 async fn join_parts(shared: &Arc<Shared>, ended: oneshot::Receiver<()>, applying: JoinHandle<()>) {
     let limit = shutdown_timeout(shared);
     if timeout(limit, ended).await.is_err() {
-        warn!(shared.logger, "the node's threads hang in the disk and are left behind");
+        warn!(
+            shared.logger,
+            "shutting down without the node's threads, which are blocked on the disk"
+        );
     }
     if timeout(limit, applying).await.is_err() {
-        warn!(shared.logger, "the store hangs and is left behind");
+        warn!(shared.logger, "shutting down without the Store, which is blocked");
     }
 }

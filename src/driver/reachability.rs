@@ -101,7 +101,7 @@ async fn forward(shared: &Shared, Leader { id, addr }: &Leader) -> Result<(), St
     let reason = match caller.call(addr, cluster, request, failure_period(shared)).await {
         Ok(Some(Answer::Proposed(_))) => return Ok(()),
         Ok(Some(Answer::Refused(refused))) => format!("{addr} refuses: {}", refused.message),
-        Ok(_) => format!("{addr} gives an answer that does not fit"),
+        Ok(_) => format!("{addr} sent an unexpected response"),
         Err(error) => error.to_string(),
     };
     Err(format!("writes do not reach the leader, node {id}: {reason}"))

@@ -47,7 +47,7 @@ pub(crate) type Check = fn(&[u8]) -> Result<()>;
 
 /// The initial values of [`Status::waiting`].
 const NOT_STARTED: &str = "this node was not started yet: call start, lead or join";
-const JUST_STARTED: &str = "this node has just started, and opens its data directory";
+const JUST_STARTED: &str = "this node has just started, and is opening its data directory";
 
 /// The lifecycle phase of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -157,7 +157,7 @@ impl Shared {
     pub(crate) fn override_addresses(&self, membership: Option<&Membership>, moved: Vec<Moved>) {
         for Moved { node_id, current, .. } in moved {
             let Some(member) = membership.and_then(|m| m.by_node(node_id)) else { continue };
-            info!(self.logger, "a member is reached where it was noted";
+            info!(self.logger, "using the address that was set offline for a member";
                 "peer" => node_id, "recorded" => &member.addr, "addr" => &current);
             let Member { raft_id, incarnation, .. } = *member;
             let peer = Peer { raft_id, node_id, incarnation, addr: current };

@@ -158,7 +158,7 @@ impl Snapshotter {
                     "index" => position.index, "term" => position.term, "bytes" => meta.size);
             }
             Err(refusal) => {
-                warn!(self.logger, "snapshot not taken"; "from" => sender,
+                warn!(self.logger, "failed to receive a snapshot"; "from" => sender,
                     "index" => position.index, "error" => %refusal);
                 return Err(refusal);
             }
@@ -306,7 +306,7 @@ impl Transfer {
                 sending.how = Transferred::Arrived;
             }
             Err(reason) => {
-                warn!(self.logger, "snapshot not sent; it is tried again"; "to" => node,
+                warn!(self.logger, "snapshot not sent; it will be retried"; "to" => node,
                     "index" => meta.position.index, "error" => reason);
                 if reading.failed.load(Ordering::Relaxed) {
                     sending.how = Transferred::Unreadable(meta.position);

@@ -22,8 +22,10 @@ const RESOURCE_REMEDY: &str = "The disk or another resource has failed or is use
     some space or fix the resource, then restart: the log still holds the entry";
 const BATCH_REMEDY: &str = "Any entry of the batch may be the cause. Restart: the node then applies them one at a \
     time, and names the entry if the Store fails again";
-const REPLAY_REMEDY: &str = "This node may have applied the entry in an earlier run, or its disk has failed there. Check \
-    that this is the right program and version and that its disk works, or fix the Store; then restart";
+const REPLAY_REMEDY: &str = "This node may have applied the entry in an earlier run, or its \
+    disk failed at that entry. Check that this is the right program \
+    and version and that its disk works, or fix the Store; then \
+    restart";
 const DATABASE_REMEDY: &str =
     "Check the database and its disk, then restart: the log still holds the entry";
 

@@ -62,7 +62,7 @@ pub(crate) fn check_restore(
     let (reason, cause) = match (result, snapshot.failure()) {
         (Ok(Ok(())), None) => return Ok(()),
         (Ok(Ok(())), Some(reason)) => {
-            (format!("restore went on without the rest: {reason}"), Cause::Resource)
+            (format!("restore ignored a read error: {reason}"), Cause::Resource)
         }
         (Ok(Err(error)), _) => {
             let cause = cause_of(&error);
@@ -80,6 +80,6 @@ pub(crate) fn check_restore(
 /// `StoreFailed` if the Store has kept the index that the backup holds.
 pub(crate) fn check_backup_index(index: Index, applied: Option<Index>) -> Result<()> {
     let Some(applied) = applied.filter(|applied| *applied != index) else { return Ok(()) };
-    let reason = format!("after the restore of a backup, Store::applied says {applied}");
+    let reason = format!("after the restore of a backup, Store::applied returned {applied}");
     Err(Error::StoreFailed { index, reason, remedy: INDEX_REMEDY })
 }

@@ -104,7 +104,7 @@ impl SnapshotSlot {
             drop(state);
             let mut pending = pending;
             let reason =
-                "the Store's last view is still being written, or hangs: see what it waits for";
+                "the previous snapshot is still being written, or the Store's view is blocked";
             pending.written = Err(reason.to_owned());
             return None;
         }
@@ -216,7 +216,7 @@ impl<R: Read> Read for Watched<R> {
 /// Fails if the snapshot is cancelled.
 fn record_progress(state: &mut State) -> io::Result<()> {
     if state.pending.is_none() {
-        return Err(io::Error::other("the snapshot was given up"));
+        return Err(io::Error::other("the snapshot was cancelled"));
     }
     state.last_progress = Some(Instant::now());
     Ok(())

@@ -79,9 +79,10 @@ impl SlowCallMonitor {
         let Some(call) = &mut state.call else {
             let late = waits_since.is_some_and(|since| since.elapsed() > self.slow);
             if late && let Some(suppressed) = state.blocked.admit() {
-                warn!(self.logger, "the runtime that this node was started in does not get to the Store: \
-                    something blocks its threads, which belongs into spawn_blocking";
-                    "waits" => ?waits_since.map(|since| since.elapsed()), "left_out_before" => suppressed);
+                warn!(self.logger, "the runtime that this node was started in is blocked, so \
+                    the Store cannot run: move blocking code to spawn_blocking";
+                    "waits" => ?waits_since.map(|since| since.elapsed()),
+                    "left_out_before" => suppressed);
             }
             return;
         };
@@ -91,8 +92,8 @@ impl SlowCallMonitor {
             let suppressed = state.busy.admit();
             drop(state);
             self.warn(
-                "the Store is still busy with one call, and nothing else is applied meanwhile: see what \
-                 it waits for",
+                "the Store is still busy with one call, and nothing else is applied \
+                 meanwhile: check what is blocking it",
                 call,
                 suppressed,
             );

@@ -121,8 +121,9 @@ impl<S: Store> Task<S> {
     pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
         self.note_call(index, index).await?;
         if self.skip.contains(&index) {
-            warn!(self.parts.logger, "Config::skip_apply keeps the state that a backup was to replace: empty every \
-                node that has restored the backup"; "index" => index);
+            warn!(self.parts.logger, "Config::skip_apply skips the restore of a backup, so the \
+                old state stays: empty every node that has restored the \
+                backup"; "index" => index);
         } else {
             let open = move |dir: &SnapshotDir| dir.open_backup(backup);
             let size = match self.restore(index, open).await? {
@@ -181,5 +182,5 @@ impl<S: Store> Task<S> {
 }
 
 fn capture_failed(reason: &str) -> String {
-    format!("the Store gave none: {reason}")
+    format!("the Store failed to capture its state: {reason}")
 }

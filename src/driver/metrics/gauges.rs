@@ -20,23 +20,25 @@ type Row = (&'static str, &'static str, fn(&Status) -> u64);
 const OF_STATUS: [Row; 11] = [
     ("raftline_is_leader", "1 if this node leads", |s| (s.role == Role::Leader).into()),
     ("raftline_has_leader", "1 if this node knows a leader", |s| (s.leader_id != 0).into()),
-    ("raftline_term", "The present term", |s| s.term),
+    ("raftline_term", "The current term", |s| s.term),
     ("raftline_commit_index", "The last entry that is committed", |s| s.commit),
     ("raftline_applied_index", "The last entry that the Store has applied", |s| s.applied),
-    ("raftline_store_hangs", "1 if the Store finishes nothing", |s| {
+    ("raftline_store_hangs", "1 if the Store makes no progress", |s| {
         (s.store == StoreState::Hanging).into()
     }),
     ("raftline_disk_stalled", "1 if a write of the log is overdue", |s| s.disk_stalled.into()),
-    ("raftline_disk_full", "1 if commands lack room", |s| {
+    ("raftline_disk_full", "1 if there is too little disk space for commands", |s| {
         (s.disk_short || s.disk_lacks > 0).into()
     }),
-    ("raftline_disk_free_bytes", "What the log can still write; 0 if unknown", |s| {
+    ("raftline_disk_free_bytes", "Free space for the log; 0 if unknown", |s| {
         s.disk_free.unwrap_or(0)
     }),
     ("raftline_snapshot_fails", "1 if the last snapshot failed", |s| {
         (!s.snapshot_failure.is_empty()).into()
     }),
-    ("raftline_certificate_due", "1 if it must be renewed", |s| (!s.certificate.is_empty()).into()),
+    ("raftline_certificate_due", "1 if the certificate must be renewed", |s| {
+        (!s.certificate.is_empty()).into()
+    }),
 ];
 
 /// The gauges that are derived from the status. Dropping it resets them.
@@ -63,7 +65,7 @@ impl Gauges {
             metrics: metrics.clone(),
             of_status: OF_STATUS.map(|(name, help, _)| l.gauge(name, help)),
             requests: l.gauge("raftline_pending_requests", "Calls that wait for their answer"),
-            bytes: l.gauge("raftline_pending_bytes", "The size of these calls"),
+            bytes: l.gauge("raftline_pending_bytes", "Total size of the pending calls"),
             key_age: l
                 .gauge("raftline_oldest_key_age_seconds", "The age of the oldest remembered key"),
             members: LiteMap::new(),
@@ -94,7 +96,7 @@ impl Gauges {
                 let l = self.metrics.labels.and("member", member.id);
                 OfMember {
                     lag: l.gauge("raftline_member_lag_entries", "Entries that a member lacks"),
-                    silent: l.gauge("raftline_member_silent", "1 if the leader does not hear it"),
+                    silent: l.gauge("raftline_member_silent", "1 if a member does not respond"),
                 }
             });
             gauges.lag.set(member.lag.unwrap_or(0) as f64);

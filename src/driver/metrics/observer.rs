@@ -36,8 +36,7 @@ impl Handles {
     pub(super) fn register(l: &Labels) -> Self {
         let snapshots =
             ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
-                l.and("event", event)
-                    .counter("raftline_snapshots_total", "What became of snapshots")
+                l.and("event", event).counter("raftline_snapshots_total", "Snapshot events by kind")
             });
         Self {
             commit: l.seconds("raftline_commit_seconds", "From the leader's append to the commit"),
@@ -45,9 +44,9 @@ impl Handles {
             snapshots,
             elections: l.counter("raftline_elections_total", "New terms that this node has seen"),
             leader_changes: l.counter("raftline_leader_changes_total", "Changes of the leader"),
-            refused: l.counter("raftline_refused_messages_total", "Messages that made no sense"),
-            log_bytes: l.gauge("raftline_log_bytes", "The entries in the log"),
-            apply_lag: l.gauge("raftline_apply_lag_bytes", "The entries that the Store lacks"),
+            refused: l.counter("raftline_refused_messages_total", "Invalid messages from peers"),
+            log_bytes: l.gauge("raftline_log_bytes", "Size of the entries in the log"),
+            apply_lag: l.gauge("raftline_apply_lag_bytes", "Size of the unapplied entries"),
         }
     }
 }

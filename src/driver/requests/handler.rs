@@ -97,7 +97,7 @@ impl PeerHandler {
         if !news {
             return;
         }
-        info!(self.shared.logger, "a peer says where it is reached"; "peer" => hello.from_node,
+        info!(self.shared.logger, "learned the address of a peer"; "peer" => hello.from_node,
             "addr" => &hello.from_addr);
         if let Some(caller) = self.shared.caller() {
             caller.set_peers(self.shared.clone());
@@ -153,7 +153,7 @@ impl PeerHandler {
         let Changed { membership, .. } = self.ask(|reply| Event::Change { change, reply }).await?;
         let member = membership.by_incarnation(node_id, incarnation);
         let Some(raft_id) = member.map(|m| m.raft_id) else {
-            return Err(Error::unknown("the membership does not hold the node that joined"));
+            return Err(Error::unknown("the node that joined is not in the membership"));
         };
         Ok(Answer::Joined(pb::Joined {
             cluster_id: Bytes::copy_from_slice(&membership.cluster_id.to_bytes()),
@@ -353,7 +353,7 @@ fn validate_hello(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hel
         return Err(Refusal::Cluster { ours: ours.to_string(), theirs: theirs.to_string() });
     }
     if view.may_rejoin {
-        return Err(Refusal::Busy("this node asks whether it is still a member".to_owned()));
+        return Err(Refusal::Busy("this node is checking whether it is still a member".to_owned()));
     }
     let receiver = Incarnation::from_slice(&hello.to_incarnation);
     if hello.to != raft_id || receiver != Some(identity.incarnation) {
@@ -412,8 +412,8 @@ pub(crate) fn check_sender(
     let joined = member.has_joined() || zoo::has(Bug::ExpectedRefused);
     if member.node_id != from.node_id || (joined && member.incarnation != from.incarnation) {
         return Err(Refusal::Sender(format!(
-            "this member is node {} with incarnation {} here: its data directory is another one's. \
-             Let it join with an empty directory",
+            "this member is node {} with incarnation {} here: the sender has a different \
+             data directory. Let it join with an empty directory",
             member.node_id, member.incarnation
         )));
     }

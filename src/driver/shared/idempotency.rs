@@ -19,8 +19,8 @@ impl KeyTracking {
     /// # Errors
     /// `Invalid` if a command with a key would stop this node.
     pub(crate) fn check(&self) -> Result<()> {
-        let reason = "this Store remembers no answers, so it takes no commands with a key: see \
-                      Store::remembers_answers";
+        let reason = "this Store does not remember answers, so it does not accept commands with \
+            a key: see Store::remembers_answers";
         match self {
             Self::Library(in_memory) if in_memory.load(Ordering::Relaxed) => Ok(()),
             Self::Store => Ok(()),

@@ -157,7 +157,7 @@ impl Receiving {
                     if e.kind() == ErrorKind::InvalidData {
                         self.on_disk(|mut this| this.take().map(drop)).await?;
                     }
-                    return Err(Refusal::Busy(format!("the transfer broke off: {e}")));
+                    return Err(Refusal::Busy(format!("the transfer was interrupted: {e}")));
                 }
                 Ok(None) => break,
                 Err(_) => return Err(Refusal::Busy(format!("no progress within {STALL:?}"))),
@@ -175,7 +175,11 @@ impl Receiving {
         let incoming = self.incoming.clone();
         let step = move || {
             let ended = incoming.ended.read().unwrap_or_else(PoisonError::into_inner);
-            if *ended { Err(Refusal::Busy("this node shuts down".to_owned())) } else { step(self) }
+            if *ended {
+                Err(Refusal::Busy("this node is shutting down".to_owned()))
+            } else {
+                step(self)
+            }
         };
         blocking(step).await.map_err(Refusal::Busy)?
     }
@@ -200,7 +204,7 @@ impl Receiving {
     }
 
     fn take(&mut self) -> Result<Partial, Refusal> {
-        let reason = "the beginning of this snapshot is not here: send all of it";
+        let reason = "there is no partial snapshot to resume: send all of it";
         self.partial.take().ok_or_else(|| Refusal::Busy(reason.to_owned()))
     }
 }

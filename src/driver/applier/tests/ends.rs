@@ -94,7 +94,7 @@ fn a_runtime_that_does_not_get_to_the_store_is_warned_about() {
         rig.applier.check_progress();
     }
     let said = warnings.0.lock().unwrap().join("");
-    assert!(said.contains("something blocks its threads"), "{said}");
+    assert!(said.contains("is blocked, so the Store cannot run"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -230,7 +230,7 @@ async fn a_view_that_hangs_is_given_up_and_is_the_only_one() {
     rig.capture(3);
     rig.query(None).wait(LONG).await.unwrap();
     let second = reason(rig.event().await);
-    assert!(second.contains("still being written, or hangs"), "{second}");
+    assert!(second.contains("previous snapshot is still being written"), "{second}");
     drop(open);
     // What the first writes now comes too late. Its thread may need a moment to end.
     let built = async {
