@@ -64,10 +64,10 @@ pub(super) struct Oracle {
     pub(super) memberships: BTreeMap<Index, Membership>,
     pub(super) ledger: Ledger,
     pub(super) names: BTreeMap<RaftId, (NodeId, Incarnation)>,
-    /// The present disk of each machine.
+    /// The current disk of each machine.
     pub(super) incarnations: BTreeMap<NodeId, Incarnation>,
     pub(super) disks: BTreeMap<NodeId, DiskModel>,
-    /// What the disks of removed members held when they were given up.
+    /// What the disks of removed members held when they were discarded.
     pub(super) given_up: BTreeMap<RaftId, Contents>,
     /// The configuration by which each node counted votes at the last check.
     confs: BTreeMap<NodeId, ConfState>,
@@ -129,8 +129,7 @@ impl Oracle {
         assert!(new.compacted >= old.compacted, "I7: node {id}: compacted entries come back");
     }
 
-    /// Every member is correct, and messages arrive undamaged, so no message may look like an
-    /// attack. Late messages are stale, which is not counted.
+    /// Members and messages are all correct, so none may be refused. Stale messages do not count.
     fn refuses_nobody(id: NodeId, p: &NodeState) {
         assert_eq!(p.refused, 0, "gate: node {id} calls a message of a correct member hostile");
     }
