@@ -1,11 +1,11 @@
-//! The bug zoo: deliberate defects, one line each at the place that they break, to prove that the
-//! checks catch them. A check that cannot fail is no check.
+//! The bug zoo: deliberate defects for mutation testing, which prove that the checks catch them.
+//! Each is one line in the code that it breaks.
 //!
-//! Only a build with `--cfg raftline_zoo` has them; no feature reaches that. In any other build
-//! [`has`] is a constant false, and nothing of a defect is left. In a zoo build the environment
+//! Only a build with `--cfg raftline_zoo` has them; no feature enables them. In any other build
+//! [`has`] is a constant false, and the defects are compiled out. In a zoo build the environment
 //! variable `RAFTLINE_BUG` chooses one by its name, once per process; without it there is none.
 //!
-//! It never decides anything: whoever asks breaks a rule in one short `if`.
+//! This module only selects the defect. Each call site of [`has`] breaks a rule in one short `if`.
 
 macro_rules! bugs {
     ($($bug:ident $name:literal $rule:literal $layer:expr, $what:literal;)*) => {
@@ -152,7 +152,7 @@ bugs! {
     CloseUnsealed "close-unsealed" "I10" Flips, "a clean shutdown does not seal the log";
 }
 
-/// The layer of checks that must catch a defect, and what it may cost.
+/// The layer of checks that must catch a defect, and its budget.
 #[cfg(any(test, feature = "internal"))]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layer {

@@ -25,12 +25,12 @@ pub(super) fn minimise() -> bool {
     std::env::var(MINIMISE).is_ok_and(|v| !v.is_empty() && v != "0")
 }
 
-/// The command that runs the present test with this seed: `RAFTLINE_SEED=7 cargo test my_test`.
+/// The command that runs the current test with this seed: `RAFTLINE_SEED=7 cargo test my_test`.
 pub(super) fn by_seed(seed: u64) -> String {
     format!("{SEED}={seed} {}", cargo_test())
 }
 
-/// The command that runs the present test with this plan.
+/// The command that runs the current test with this plan.
 pub(super) fn by_plan(plan: &impl std::fmt::Display) -> String {
     format!("{PLAN}='{plan}' {}", cargo_test())
 }

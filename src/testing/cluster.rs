@@ -1,13 +1,14 @@
-//! A cluster in one process, over a network in memory. It is for the tests of programs that embed this
-//! crate. Nodes can be started, crashed, restarted and cut off from each other.
+//! A cluster in one process, over a network in memory. It is for the tests of programs that embed
+//! this crate. Nodes can be started, crashed, restarted and cut off from each other.
 //!
-//! The nodes are real, with event loop, log thread, apply task and real time. Only their disks and their
-//! network are in memory. A crashed node keeps what it had synced and finds that again when it is
-//! restarted. It then gets a new Store from the closure, which is filled from the snapshot and the log.
+//! The nodes are real, with event loop, log thread, apply task and real time. Only their disks and
+//! their network are in memory. A crashed node keeps what it had synced and finds that again when
+//! it is restarted. It then gets a new Store from the closure, which is filled from the snapshot
+//! and the log.
 //!
-//! A fault lasts until it is ended: [`Cluster::partition`] until [`Cluster::heal`], [`Cluster::crash`]
-//! until [`Cluster::restart`]. Requests made before the fault are not cancelled: a proposal to a leader in
-//! the minority waits for its deadline, and its outcome is then unknown.
+//! A fault lasts until it is ended: [`Cluster::partition`] until [`Cluster::heal`],
+//! [`Cluster::crash`] until [`Cluster::restart`]. Requests made before the fault are not cancelled:
+//! a proposal to a leader in the minority waits for its deadline, and its outcome is then unknown.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -251,8 +252,9 @@ impl<S: Store> Cluster<S> {
         self.network.heal();
     }
 
-    /// The network, for other faults: cuts in one direction (`cut_one_way`), delay, loss and duplication
-    /// (`set_faults`), and repairs of single connections (`mend`). Node `n` has the address [`addr`]`(n)`.
+    /// The network, for other faults: cuts in one direction (`cut_one_way`), delay, loss and
+    /// duplication (`set_faults`), and repairs of single connections (`mend`). Node `n` has the
+    /// address [`addr`]`(n)`.
     pub fn network(&self) -> &MemoryNetwork {
         &self.network
     }

@@ -1,5 +1,5 @@
 //! Catches panics that a test suite expects and reports itself. They are not printed, but their
-//! place in the source is kept.
+//! source location is kept.
 //!
 //! Other panics are printed as usual: only the thread that runs such work is quiet, and only during
 //! that time. The panic hook is installed once in front of the existing one, and is never removed,
@@ -16,7 +16,7 @@ use crate::store::panic_text;
 
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
-    /// The place of the last panic on this thread while it was quiet.
+    /// The location of the last panic on this thread while it was quiet.
     static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
@@ -37,7 +37,7 @@ impl fmt::Display for Panicked {
     }
 }
 
-/// Makes this thread quiet or loud until the value is dropped.
+/// Suppresses or enables panic output on this thread until the value is dropped.
 struct Loudness(bool);
 
 impl Loudness {
@@ -99,7 +99,7 @@ pub(super) fn uncontained<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// The place of the last contained panic, even if other code has caught it in between.
+/// The location of the last contained panic, even if other code has caught it in between.
 pub(super) fn last_place() -> Option<String> {
     PLACE.take()
 }

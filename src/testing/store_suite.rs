@@ -1,4 +1,4 @@
-//! The conformance suite of [`Store`]: checks that your state machine keeps the rules for
+//! The conformance suite of [`Store`]: checks that your state machine follows the rules for
 //! replication.
 //!
 //! Each seed gives a random log of commands, and random queries. Several Stores process them in
@@ -73,7 +73,7 @@ use super::watch::{Calls, Hang, patience, watched};
 use crate::rng::Rng;
 use crate::store::Store;
 
-/// A rule that every Store must keep.
+/// A rule that every Store must follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Law {

@@ -1,9 +1,10 @@
 //! The history of a run as its clients saw it: who called what, when, and with which outcome.
 //!
-//! A history only records. Times are any monotonic `u64` that all clients share: microseconds of a virtual
-//! clock, nanoseconds since a common `Instant`, or a counter. An operation came before another one if it
-//! returned at a *smaller* time than the other was invoked at. If the times are equal, the two count as
-//! concurrent. So a coarse clock can hide a violation, but never invent one.
+//! A history only records. Times are any monotonic `u64` that all clients share: microseconds of a
+//! virtual clock, nanoseconds since a common `Instant`, or a counter. An operation came before
+//! another one if it returned at a *smaller* time than the other was invoked at. If the times are
+//! equal, the two count as concurrent. So a coarse clock can hide a violation, but never invent
+//! one.
 
 use std::fmt::{self, Debug};
 
@@ -136,7 +137,8 @@ impl<W, R, A> History<W, R, A> {
     /// Records an answer without an index.
     ///
     /// # Panics
-    /// If the operation does not belong to this history, has already ended, or ends before it began.
+    /// If the operation does not belong to this history, has already ended, or ends before it
+    /// began.
     pub fn ok(&mut self, op: OpId, answer: A, time: u64) {
         self.end(op, Outcome::Ok { answer, index: None }, time);
     }
@@ -161,7 +163,8 @@ impl<W, R, A> History<W, R, A> {
     /// Records that the call failed but may still take effect, now or later.
     ///
     /// A check that needs indices also needs this for a write that was *rejected*, because
-    /// `Mailbox::propose` then returns no index. Its command is in the log, but at an unknown place.
+    /// `Mailbox::propose` then returns no index. Its command is in the log, but at an unknown
+    /// place.
     ///
     /// # Panics
     /// The same as for [`History::ok`].

@@ -1,18 +1,20 @@
-//! Deterministic simulation. The real node, gate, log and snapshot files of 1 to 7 machines run in
-//! one thread, with a virtual clock. The seed determines the faults of the network and the disks,
-//! crashes, and membership changes. After every event, an oracle checks every node.
+//! Deterministic simulation. The real node, validation, log and snapshot files of 1 to 7 machines
+//! run in one thread, with a virtual clock. The seed determines the faults of the network and the
+//! disks, crashes, and membership changes. After every event, an oracle checks every node.
 //!
-//! A run has two phases. The first one has faults. In the second phase, a majority is healed. It must elect
-//! a leader, accept writes, agree on one state, and hold every write that was ever acknowledged. Every
-//! answer to a client is compared with the log: if writes and reads are not linearizable, the run fails.
+//! A run has two phases. The first one has faults. In the second phase, a majority is healed. It
+//! must elect a leader, accept writes, agree on one state, and hold every write that was ever
+//! acknowledged. Every answer to a client is compared with the log: if writes and reads are not
+//! linearizable, the run fails.
 //!
 //! The same [`Plan`] gives the same run on every machine. So a failure prints one line that repeats
 //! it:
 //!
-//! - `RAFTLINE_SEED=7 cargo test my_test` runs only the plan that this seed draws.
+//! - `RAFTLINE_SEED=7 cargo test my_test` runs only the plan that this seed generates.
 //! - `RAFTLINE_PLAN='seed=7 nodes=3 ..' cargo test my_test` runs any plan.
-//! - `RAFTLINE_MINIMISE=1` before either command also looks for a smaller plan that fails, and reports that
-//!   failure. It takes some hundred runs, and is much faster with `cargo test --release`.
+//! - `RAFTLINE_MINIMISE=1` before either command also looks for a smaller plan that fails, and
+//!   reports that failure. It takes a few hundred runs, and is much faster with `cargo test
+//!   --release`.
 //! - `panic!("{failure:#}")` shows everything that happened, `{failure}` only the end.
 //!
 //! The functions [`replay_with`] and [`minimise_with`] do the same. If a call of the Store takes
@@ -61,7 +63,7 @@
 //! | I6 | a committed entry is on the disks of a majority and never changes |
 //! | I7 | while a process runs, its term and its indices never decrease |
 //! | I8 | compaction point <= emitted to the Store <= commit index <= last entry |
-//! | I9 | a message leaves only when everything that it says is durable |
+//! | I9 | a message leaves only when the state that it reports is durable |
 //! | I10 | acknowledged writes are in the log, refused ones are not, unknown ones at most once |
 //! | I11 | each command is applied at most once, however often its node sends it, or its caller with a key |
 //! | I12 | writes and reads are linearizable, and their answers are those of the log |

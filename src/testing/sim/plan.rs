@@ -1,5 +1,5 @@
-//! What a run does. Every choice is a knob, whose value the seed draws. A plan is written as one
-//! line, and its knobs are turned off one at a time to reduce a failure.
+//! What a run does. Every choice is a knob, whose value comes from the seed. A plan is written as
+//! one line, and its knobs are turned off one at a time to reduce a failure.
 
 use std::fmt;
 use std::str::FromStr;
