@@ -30,6 +30,9 @@ use crate::types::Message;
 /// The largest frame that [`Connection`] and [`serve`] send or accept, in bytes. It is enough for a
 /// `Config::max_entry_size` of 256 MiB. Memory is allocated only as the bytes of a frame arrive.
 pub const MAX_FRAME: usize = 260 << 20;
+/// The lowest limit for a request, in bytes. The pieces of a restore must fit, whatever the
+/// configured size of entries.
+const MIN_REQUEST_LIMIT: u64 = 2 << 20;
 /// Messages are added to a frame until it has this many bytes.
 const BATCH: usize = 1 << 20;
 /// How long an end may have nothing to send before it sends a ping.
@@ -174,7 +177,8 @@ impl Connection {
 /// Run it in a task of its own, and abort the task to close the connection.
 ///
 /// `max_request` limits the first frame in bytes, and so the memory that an unknown client can take.
-/// Pass the node's `Config::message_size()`. An admitted member may send up to [`MAX_FRAME`].
+/// Pass the node's `Config::message_size()`. A lower value than 2 MiB counts as 2 MiB. An admitted
+/// member may send up to [`MAX_FRAME`].
 ///
 /// # Errors
 /// The connection failed, was silent for 10 s, or a member sent an invalid frame. The peer
@@ -186,6 +190,7 @@ pub async fn serve(
 ) -> io::Result<()> {
     let (mut reader, mut writer) = split(io);
     let (answers, mut queue) = mpsc::channel(1);
+    let max_request = max_request.max(MIN_REQUEST_LIMIT);
     let receiving = async move {
         let answer = receive(&mut reader, &answers, handler, max_request).await?;
         answers.send(answer.unwrap_or_else(Frame::Refused)).await.map_err(io::Error::other)?;

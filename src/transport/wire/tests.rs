@@ -82,7 +82,7 @@ async fn an_unknown_client_gets_only_a_small_hello_or_request_decoded() {
     for (bytes, limit, reason) in [
         (framed(&bomb()), 4 << 20, "must begin with a hello"),
         (framed(&Frame::Ping.encode()), 1000, "must begin with a hello"),
-        (framed(&Frame::Request(pb::Request::default()).encode()), 1, "exceeds the limit of 1"),
+        (framed(&bomb()), 1, "exceeds the limit of 2097152"),
         (framed(b"\xff"), 1000, "not protobuf"),
     ] {
         let (mut near, far) = duplex(4 << 20);
