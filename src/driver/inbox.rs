@@ -32,7 +32,8 @@ pub(crate) struct Inbox {
 #[derive(Debug, Default)]
 struct State {
     input: Input,
-    closed: bool,
+    refuses_requests: bool,
+    refuses_retries: bool,
     /// The loop must wake up for something in `input`.
     news: bool,
 }
@@ -67,32 +68,43 @@ impl Inbox {
 
     /// Posts a caller's request. After [`Inbox::close`] it is dropped, which answers its caller.
     pub(crate) fn request(&self, event: Event) {
-        self.post_unless_closed(event, |input| &mut input.requests);
-    }
-
-    /// As [`Inbox::request`], for forwarded requests that had no effect.
-    pub(crate) fn retry(&self, retry: Retry) {
-        self.post_unless_closed(retry, |input| &mut input.retries);
-    }
-
-    fn post_unless_closed<T>(&self, item: T, class: impl FnOnce(&mut Input) -> &mut Vec<T>) {
-        let refused = self.post(|c| {
-            if c.closed {
-                return Some(item);
+        // Dropped outside of the lock.
+        drop(self.post(|c| match c.refuses_requests {
+            true => Some(event),
+            false => {
+                c.input.requests.push(event);
+                None
             }
-            class(&mut c.input).push(item);
-            None
-        });
-        drop(refused);
+        }));
     }
 
-    /// Refuses further requests. Those that wait are dropped, which answers their callers.
+    /// Posts requests that were forwarded without effect. After [`Inbox::close`] they are dropped.
+    pub(crate) fn retry(&self, retry: Retry) {
+        drop(self.post(|c| match c.refuses_retries {
+            true => Some(retry),
+            false => {
+                c.input.retries.push(retry);
+                None
+            }
+        }));
+    }
+
+    /// Refuses further requests, and drops those that wait. Retries still reach the node, which
+    /// holds a second reply for some of them.
+    pub(crate) fn refuse_requests(&self) {
+        drop(self.post(|c| {
+            c.refuses_requests = true;
+            mem::take(&mut c.input.requests)
+        }));
+    }
+
+    /// Refuses and drops requests and retries, which answers their callers.
     pub(crate) fn close(&self) {
-        let dropped = self.post(|c| {
-            c.closed = true;
-            (mem::take(&mut c.input.requests), mem::take(&mut c.input.retries))
-        });
-        drop(dropped);
+        self.refuse_requests();
+        drop(self.post(|c| {
+            c.refuses_retries = true;
+            mem::take(&mut c.input.retries)
+        }));
     }
 
     /// Asks the loop to stop. The more urgent [`Stop`] wins.

@@ -255,7 +255,7 @@ async fn monitor(
 /// Begins a graceful shutdown: refuses new requests, transfers leadership, and lets the requests in
 /// flight finish.
 async fn drain(shared: &Arc<Shared>) {
-    shared.inbox.close();
+    shared.inbox.refuse_requests();
     if shared.leads() && has_other_voters(shared) {
         let (reply, waiter) = reply(None);
         shared.inbox.complete(Event::HandOver { reply });

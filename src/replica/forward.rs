@@ -204,7 +204,7 @@ fn finish_ordered(mut answered: Vec<(Proposal, Result<Applied>)>) -> (Vec<Propos
 
 /// Answers the caller, or returns its reply, unclaimed, if the request can be retried.
 fn retried<T>(reply: Reply<T>, answer: Result<T>) -> Option<Reply<T>> {
-    if answer.as_ref().is_err_and(outcomes::may_retry) {
+    if answer.as_ref().is_err_and(outcomes::may_retry) && !reply.is_closed() {
         reply.retract();
         return Some(reply);
     }

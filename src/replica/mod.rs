@@ -19,6 +19,8 @@ pub(crate) mod input;
 pub(crate) mod job_queue;
 pub(crate) mod outcomes;
 pub(crate) mod suspects;
+#[cfg(test)]
+mod tests;
 mod ticks;
 pub(crate) mod whole_state;
 
@@ -90,7 +92,6 @@ impl Replica {
     pub(crate) fn step(&mut self, now: Now, input: &mut Input, out: &mut Vec<Effect>) -> bool {
         if input.stop.take() == Some(Stop::Drain) {
             self.node.handle(Event::Stop);
-            self.retries.clear();
             self.drain_deadline.get_or_insert(now.uptime + self.request_timeout);
         }
         self.node.set_clock(now.wall_millis);
@@ -107,7 +108,7 @@ impl Replica {
         for (from, message) in input.take_messages() {
             self.node.handle(Event::Message { from, message });
         }
-        self.retry_at_new_leader();
+        self.retry_early();
         self.handle_requests(&mut input.requests);
         self.poll(out);
         let is_due = self.ticks.is_due(now.uptime, self.node.is_leader());
@@ -149,18 +150,24 @@ impl Replica {
     }
 
     fn tick(&mut self, out: &mut Vec<Effect>) {
+        // Before the tick, which removes the requests whose callers have given up.
+        self.retry(|_| true);
         self.node.handle(Event::Tick);
-        let events = self.retries.drain(..).flat_map(|retry| retry.events);
-        events.for_each(|event| self.node.handle(event));
         self.poll(out);
     }
 
-    fn retry_at_new_leader(&mut self) {
+    /// Retries without waiting for a tick if another node leads, or if this one is stopping and
+    /// answers them.
+    fn retry_early(&mut self) {
         if self.retries.is_empty() {
             return;
         }
-        let Some(leader) = self.node.leader() else { return };
-        let due = self.retries.extract_if(.., |retry| retry.tried != leader.id);
+        let (is_stopping, leader) = (self.drain_deadline.is_some(), self.node.leader());
+        self.retry(|retry| is_stopping || leader.as_ref().is_some_and(|l| l.id != retry.tried));
+    }
+
+    fn retry(&mut self, is_due: impl Fn(&Retry) -> bool) {
+        let due = self.retries.extract_if(.., |retry| is_due(retry));
         due.flat_map(|retry| retry.events).for_each(|event| self.node.handle(event));
     }
 

@@ -135,12 +135,16 @@ fn a_definite_refusal_of_the_leader_reaches_the_caller() {
 
 #[test]
 fn changes_and_transfers_are_retried_if_the_node_does_not_lead() {
-    let change = Forward::Change { change: Change::Remove { node_id: 3 }, reply: reply(None).0 };
+    let (answer, _waiter) = reply(None);
+    let change = Forward::Change { change: Change::Remove { node_id: 3 }, reply: answer };
     let retried = run(change, [refused(Code::NotLeader)]);
     assert!(matches!(retried[..], [Event::Change { change: Change::Remove { node_id: 3 }, .. }]));
-    let transfer = Forward::Transfer { to: Some(3), reply: reply(None).0 };
-    let retried = run(transfer, [refused(Code::NotLeader)]);
-    assert!(matches!(retried[..], [Event::Transfer { to: Some(3), .. }]));
+    let transfer =
+        |reply| run(Forward::Transfer { to: Some(3), reply }, [refused(Code::NotLeader)]);
+    let (answer, _waiter) = reply(None);
+    assert!(matches!(transfer(answer)[..], [Event::Transfer { to: Some(3), .. }]));
+    let (without_caller, _) = reply(None);
+    assert!(transfer(without_caller).is_empty());
 }
 
 #[test]
