@@ -203,7 +203,7 @@ impl EventLoop {
         // A thread of the caller's runtime must not wait for a disk.
         let may_wait =
             self.shared.config.own_thread && !sent && !self.replica.node().leads_others();
-        self.wrote_log = self.ports.log.write_here(may_wait)?;
+        self.wrote_log = self.ports.log.write_inline(may_wait)?;
         if !self.wrote_log {
             self.ports.log.wake();
             self.wake_store();

@@ -33,7 +33,7 @@ use super::resources::Monitor;
 use super::shared::Shared;
 use crate::error::{Error, StorageError};
 use crate::lock::lock;
-use crate::log::{LogBatch, LogStorage, Room};
+use crate::log::{FreeSpace, LogBatch, LogStorage};
 use crate::node::event::Event;
 use crate::store::panic_text;
 use crate::tasks;
@@ -238,7 +238,7 @@ impl LogQueue {
     ///
     /// # Errors
     /// Those of the log, after which nothing more is written; `Internal` if the log panicked.
-    pub(crate) fn write_here(&self, idle: bool) -> Result<bool, Error> {
+    pub(crate) fn write_inline(&self, idle: bool) -> Result<bool, Error> {
         let jobs = {
             let mut state = self.lock();
             if !self.local || !state.can_write_inline(idle) {
@@ -253,7 +253,7 @@ impl LogQueue {
 
     /// Whether the event loop has been blocked in an inline write for longer than this. Another
     /// thread must check that, because the blocked loop cannot.
-    pub(crate) fn holds_up(&self, limit: Duration) -> bool {
+    pub(crate) fn is_stuck_inline(&self, limit: Duration) -> bool {
         self.lock().inline_since.is_some_and(|since| since.elapsed() > limit)
     }
 
@@ -336,10 +336,10 @@ impl LogQueue {
         monitor.report(lack.map(|error| error.to_string()));
     }
 
-    fn report(&self, room: Option<Room>) {
+    fn report(&self, room: Option<FreeSpace>) {
         let Some(room) = room else { return };
-        self.inbox.complete(Event::Room(room));
-        if room.is_short() {
+        self.inbox.complete(Event::FreeSpace(room));
+        if room.is_low() {
             // The log thread polls more often from now on.
             self.wake.notify_one();
         }

@@ -240,7 +240,7 @@ async fn monitor(
             .set_tls_status(transport.notice().unwrap_or_default(), transport.plain_is_unneeded());
         shared.publish_foreign_cluster();
         shared.staging.expire();
-        let hangs = log.holds_up(shared.config.heartbeat);
+        let hangs = log.is_stuck_inline(shared.config.heartbeat);
         if hangs != reported {
             reported = hangs;
             shared.set_disk_stalled(hangs);

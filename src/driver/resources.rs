@@ -15,7 +15,7 @@ use slog::{info, warn};
 use super::shared::Shared;
 use crate::error::StorageError;
 use crate::lock::lock;
-use crate::log::Room;
+use crate::log::FreeSpace;
 use crate::node::disk_space::{GROWTH, Resources};
 use crate::node::event::Event;
 use crate::snapshot::dir::SnapshotDir;
@@ -50,16 +50,16 @@ impl StoreDisk {
         Self(watched)
     }
 
-    fn room(&self) -> Option<Room> {
+    fn room(&self) -> Option<FreeSpace> {
         let Watched { path, snapshots, reserve, .. } = self.0.as_deref()?;
         let free = path.as_ref().map_or_else(|| snapshots.free_space(), |p| RealVfs.free_space(p));
-        Some(Room { free: free?, reserve: *reserve })
+        Some(FreeSpace { free: free?, reserve: *reserve })
     }
 
     /// Why the Store must not write now. None: it may.
     pub(crate) fn lack(&self) -> Option<String> {
         let (room, awaited) = (self.room()?, self.0.as_ref()?.awaited.load(Ordering::Relaxed));
-        let left = Room { free: room.free.saturating_sub(awaited), ..room };
+        let left = FreeSpace { free: room.free.saturating_sub(awaited), ..room };
         left.is_exhausted().then(|| {
             let (free, needed) = (room.free >> 10, awaited.saturating_add(room.reserve / 4) >> 10);
             format!(

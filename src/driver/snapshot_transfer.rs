@@ -177,7 +177,7 @@ impl Snapshotter {
 
     /// Removes these snapshots, except those that are being sent.
     pub(crate) fn remove(&self, Obsolete { below: keep, kept, spare }: Obsolete) {
-        let removal = self.snapshots.order_removal();
+        let removal = self.snapshots.schedule_removal();
         let in_use = self.in_use.clone();
         let logger = self.logger.clone();
         let mut tasks = lock(&self.tasks);

@@ -20,25 +20,25 @@ use crate::zoo::{self, Bug};
 
 /// The size in bytes at which a batch, or a group of batches that is synced together, is full.
 /// Without a limit, later batches would wait for one long write, and the disk would seem stalled.
-pub(crate) const MUCH_TO_WRITE: u64 = 4 << 20;
+pub(crate) const MAX_WRITE_BYTES: u64 = 4 << 20;
 
 /// How much the log can still write, and how much should stay free, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Room {
+pub(crate) struct FreeSpace {
     pub(crate) free: u64,
     /// `Config::disk_reserve`.
     pub(crate) reserve: u64,
 }
 
-impl Room {
+impl FreeSpace {
     /// Whether the reserve is partly used. Then a leader refuses proposals.
-    pub(crate) fn is_short(self) -> bool {
+    pub(crate) fn is_low(self) -> bool {
         self.free < self.reserve
     }
 
     /// Whether half of the reserve is used. Then a follower accepts no more commands, so that
     /// votes, snapshot records and a restart still have space.
-    pub(crate) fn is_spent(self) -> bool {
+    pub(crate) fn is_critical(self) -> bool {
         self.free < self.reserve / 2
     }
 

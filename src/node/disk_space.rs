@@ -4,7 +4,7 @@
 //! a Store the free space on its own disk counts too.
 
 use super::core::Core;
-use crate::log::Room;
+use crate::log::FreeSpace;
 use crate::types::Index;
 
 /// For how many election timeouts a node remembers a command that did not fit on its disk.
@@ -20,7 +20,7 @@ pub(crate) struct Resources {
     /// The free bytes on the disk of the snapshots. None if unknown.
     pub(crate) disk_free: Option<u64>,
     /// The free space on the disk of the Store. None if unknown, or if the Store is in memory.
-    pub(crate) store: Option<Room>,
+    pub(crate) store: Option<FreeSpace>,
     /// Whether the process has no free file descriptors.
     pub(crate) out_of_files: bool,
 }
@@ -29,8 +29,8 @@ pub(crate) struct Resources {
 #[derive(Debug, Default)]
 pub(super) struct DiskSpace {
     /// The free space of the log or of the Store, whichever is less.
-    pub(super) space: Room,
-    log: Option<Room>,
+    pub(super) space: FreeSpace,
+    log: Option<FreeSpace>,
     resources: Resources,
     /// The index that the Store had applied when its disk was measured.
     applied: Index,
@@ -45,12 +45,12 @@ pub(super) struct DiskSpace {
 impl DiskSpace {
     /// The free bytes. None before the first measurement.
     pub(super) fn free(&self) -> Option<u64> {
-        (self.space != Room::default()).then_some(self.space.free)
+        (self.space != FreeSpace::default()).then_some(self.space.free)
     }
 
     /// Whether free space is below the reserve, or a command recently did not fit.
     pub(super) fn is_low(&self) -> bool {
-        self.space.is_short() || self.refused_size > 0
+        self.space.is_low() || self.refused_size > 0
     }
 
     pub(super) fn out_of_files(&self) -> bool {
@@ -64,7 +64,7 @@ impl DiskSpace {
 
     /// Whether the Store's disk is so full that the Store must not be asked to write.
     pub(super) fn is_store_full(&self) -> bool {
-        self.resources.store.is_some_and(Room::is_exhausted)
+        self.resources.store.is_some_and(FreeSpace::is_exhausted)
     }
 
     /// Whether a spare snapshot of this size may be kept: one of twice the size would still fit.
@@ -80,7 +80,7 @@ impl DiskSpace {
     }
 }
 
-pub(super) fn on_log_measured(core: &mut Core, space: Room) {
+pub(super) fn on_log_measured(core: &mut Core, space: FreeSpace) {
     core.disk.log = Some(space);
     update(core);
 }
@@ -105,17 +105,18 @@ pub(super) fn record_refusal(core: &mut Core, size: u64) {
 
 /// The free space that remains once all entries accepted since the last measurement, and `more`
 /// bytes on top, have been written.
-pub(super) fn remaining_after(core: &Core, more: u64) -> Room {
+pub(super) fn remaining_after(core: &Core, more: u64) -> FreeSpace {
     let unstable = core.unstable_bytes() + more;
     remaining(core, unstable + core.pipeline.taken(), unstable)
 }
 
 /// The free space that remains once the log has written `logged` bytes, and the Store has applied
 /// `more` bytes on top of the entries that its last measurement does not include.
-fn remaining(core: &Core, logged: u64, more: u64) -> Room {
+fn remaining(core: &Core, logged: u64, more: u64) -> FreeSpace {
     let (disk, cache) = (&core.disk, core.cache());
     let applied = cache.bytes_between(disk.applied, cache.last()) + disk.compacted + more;
-    let less = |space: Room, bytes| Room { free: space.free.saturating_sub(bytes), ..space };
+    let less =
+        |space: FreeSpace, bytes| FreeSpace { free: space.free.saturating_sub(bytes), ..space };
     let log = disk.log.map(|space| less(space, logged));
     let store = disk.resources.store.map(|space| less(space, applied.saturating_mul(GROWTH)));
     log.into_iter().chain(store).min_by_key(|space| space.free).unwrap_or_default()
@@ -126,12 +127,12 @@ fn update(core: &mut Core) {
     let Some(space) = known.min_by_key(|space| space.free) else { return };
     let was_low = core.disk.is_low();
     let before = std::mem::replace(&mut core.disk.space, space);
-    if !remaining(core, core.disk.refused_size, core.disk.refused_size).is_short() {
+    if !remaining(core, core.disk.refused_size, core.disk.refused_size).is_low() {
         core.disk.refused_size = 0;
     }
     core.status_changed |= was_low || core.disk.is_low();
-    let Room { free, reserve } = space;
-    if space.is_short() && !before.is_short() {
+    let FreeSpace { free, reserve } = space;
+    if space.is_low() && !before.is_low() {
         slog::warn!(core.logger, "the disk is nearly full: free some space. As the leader, this \
             node refuses proposals until then"; "free" => free, "reserve" => reserve);
     } else if was_low && !core.disk.is_low() {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::log::Room;
+use crate::log::FreeSpace;
 use crate::reply::Reply;
 use crate::status::Status;
 use crate::types::sessions::Sender;
@@ -61,7 +61,7 @@ pub(crate) enum Event {
     /// The entries that were read back from this index on, or why there are none.
     LogRead(Index, Result<Vec<Entry>, String>),
     /// The free space on the log's disk.
-    Room(Room),
+    FreeSpace(FreeSpace),
     /// The other resources were measured.
     Resources(super::disk_space::Resources),
     /// A transfer of a snapshot ended.

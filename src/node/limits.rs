@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{envelope, validate};
 use crate::config::Config;
-use crate::log::MUCH_TO_WRITE;
+use crate::log::MAX_WRITE_BYTES;
 use crate::types::Index;
 
 /// The parts of the configuration that a node needs.
@@ -47,7 +47,7 @@ impl Limits {
             min_members: c.min_members,
             max_size_per_msg: c.max_size_per_msg,
             message_size: c.message_size(),
-            max_batch: c.max_size_per_msg.saturating_mul(4).min(MUCH_TO_WRITE),
+            max_batch: c.max_size_per_msg.saturating_mul(4).min(MAX_WRITE_BYTES),
             max_apply_lag: c.max_apply_lag,
             remove_dead_after: c.remove_dead_after.map(|after| c.ticks(after)),
             snapshot_entries: c.snapshot_entries,

@@ -287,7 +287,7 @@ fn exceeds_disk_space(core: &Core, append: &Message) -> bool {
     let commands =
         append.inner.entries.iter().filter(|e| e.get_entry_type() == EntryType::EntryNormal);
     let bytes: u64 = commands.map(|e| e.data.len() as u64).sum();
-    bytes > 0 && disk_space::remaining_after(core, bytes).is_spent()
+    bytes > 0 && disk_space::remaining_after(core, bytes).is_critical()
 }
 
 #[cfg(test)]

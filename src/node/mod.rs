@@ -121,7 +121,7 @@ impl Node {
             E::Persisted { number } => self.on_persisted(number),
             E::Applied { index } => core.store.applied = core.store.applied.max(index),
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
-            E::Room(space) => disk_space::on_log_measured(core, space),
+            E::FreeSpace(space) => disk_space::on_log_measured(core, space),
             E::Resources(resources) => {
                 if core.disk.out_of_files() && !resources.out_of_files {
                     snapshots.retry_deletion();

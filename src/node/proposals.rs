@@ -23,7 +23,7 @@ use super::event::{Again, Applied, Proposal};
 use super::replay::Replay;
 use super::{clocks, disk_space};
 use crate::error::Error;
-use crate::log::Room;
+use crate::log::FreeSpace;
 use crate::pb;
 use crate::reply::Reply;
 use crate::types::sessions::{Sender, SessionId, Sessions};
@@ -356,7 +356,7 @@ impl Proposals {
     pub(super) fn append_next(&mut self, core: &mut Core) -> bool {
         while let Some(next) = self.queue.front().filter(|_| !core.failed) {
             let size = next.data.len() as u64;
-            if disk_space::remaining_after(core, size).is_short() {
+            if disk_space::remaining_after(core, size).is_low() {
                 self.refuse_for_space(core, size);
                 continue;
             }
@@ -409,9 +409,9 @@ impl Proposals {
     /// Refuses the first queued proposal, because its `size` does not fit on the disk. If no
     /// proposal would fit, refuses all of them.
     fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
-        let (node, Room { free, reserve }) = (core.identity.node_id, core.disk.space);
+        let (node, FreeSpace { free, reserve }) = (core.identity.node_id, core.disk.space);
         let error = || Error::DiskFull { node, free, reserve };
-        if disk_space::remaining_after(core, 0).is_short() {
+        if disk_space::remaining_after(core, 0).is_low() {
             return self.refuse_first(usize::MAX, error);
         }
         if !core.disk.is_low() {

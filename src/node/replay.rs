@@ -30,7 +30,7 @@ impl Replay {
         }
         let raft = &core.raw.raft;
         // With a full disk, this node may never receive an entry of the current term.
-        if raft.leader_id != 0 && (raft.commit_to_current_term() || core.disk.space.is_short()) {
+        if raft.leader_id != 0 && (raft.commit_to_current_term() || core.disk.space.is_low()) {
             self.target.get_or_insert(core.commit());
         }
         self.done = self.target.is_some_and(|target| core.store.applied >= target);

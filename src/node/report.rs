@@ -107,7 +107,7 @@ impl Node {
             dropped_tail: self.published.dropped_tail.clone(),
             disk_stalled: core.is_disk_stalled(),
             disk_free: core.disk.free(),
-            disk_short: core.disk.space.is_short(),
+            disk_short: core.disk.space.is_low(),
             disk_lacks: core.disk.refused_size,
             removed: false,
             certificate: String::new(),

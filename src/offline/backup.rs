@@ -222,7 +222,7 @@ fn copy(
 ) -> Result<SnapshotWriter> {
     snapshots.prepare()?;
     let mut writer = snapshots.create(position, membership)?;
-    writer.require_room(reader.meta().size)?;
+    writer.require_space(reader.meta().size)?;
     while let Some(chunk) = reader.next_chunk()? {
         writer.write(&chunk)?;
     }

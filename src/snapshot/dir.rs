@@ -143,7 +143,7 @@ impl SnapshotDir {
         let expected = Expected { size: meta.size, crc32: meta.crc32 };
         let size = meta.size;
         let mut writer = self.writer(meta, Some(expected))?;
-        writer.require_room(size)?;
+        writer.require_space(size)?;
         Ok(writer)
     }
 
@@ -172,7 +172,7 @@ impl SnapshotDir {
             keep: 0,
             hasher,
         };
-        writer.require_room(0)?;
+        writer.require_space(0)?;
         Ok(writer)
     }
 
@@ -326,7 +326,7 @@ impl SnapshotWriter {
     ///
     /// # Errors
     /// `Io` of the kind `StorageFull`.
-    pub(crate) fn require_room(&mut self, size: u64) -> Result<(), StorageError> {
+    pub(crate) fn require_space(&mut self, size: u64) -> Result<(), StorageError> {
         let Some(free) = self.shared.vfs.free_space(&self.shared.dir) else { return Ok(()) };
         let Some(rest) = free.checked_sub(size) else {
             let reason =

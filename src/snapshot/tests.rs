@@ -268,9 +268,9 @@ fn a_snapshot_leaves_the_log_its_reserve_or_half_of_what_is_there() {
         assert!(matches!(writer.write(b"x").unwrap_err(), StorageError::Contract(_)));
         drop(writer);
         let mut known = dir.create(at(9), membership(1)).unwrap();
-        known.require_room(100_000).unwrap();
+        known.require_space(100_000).unwrap();
         known.write(&[7; 90_000]).unwrap();
-        assert!(known.require_room(10_001).unwrap_err().to_string().contains("free some space"));
+        assert!(known.require_space(10_001).unwrap_err().to_string().contains("free some space"));
     }
 }
 

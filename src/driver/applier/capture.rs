@@ -255,7 +255,7 @@ fn write_view(
     let capture = capture.for_protocol(membership.protocol);
     let mut writer = dir.create(position, membership)?;
     if let Some(size) = capture.size() {
-        writer.require_room(size)?;
+        writer.require_space(size)?;
     }
     let file = File { writer, failure: None, throttle };
     let mut out = BufWriter::with_capacity(BUFFER, file);

@@ -74,7 +74,7 @@ impl<S: Store> Task<S> {
 
     fn report_sync(&mut self, position: Position) {
         let (inbox, logger) = (self.parts.inbox.clone(), self.parts.logger.clone());
-        self.in_background(move |dir| match dir.note_in_store() {
+        self.in_background(move |dir| match dir.mark_in_store() {
             Ok(()) => inbox.complete(Event::Synced { position }),
             Err(error) => {
                 warn!(logger, "the log cannot be compacted; it will be tried again"; "error" => %error);

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::log::{MUCH_TO_WRITE, Room};
+use crate::log::{FreeSpace, MAX_WRITE_BYTES};
 
 /// The polling interval of a busy log.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ pub(super) struct Gauge {
     since: u64,
     /// The bytes of the write in progress, which the next poll will include.
     taken: u64,
-    reported: Room,
+    reported: FreeSpace,
     /// Whether a Store writes to the disk, too.
     shared: bool,
     out_of_files: bool,
@@ -52,11 +52,11 @@ impl Gauge {
     }
 
     /// Counts queued bytes. Returns a report if a threshold of the reserve was crossed.
-    pub(super) fn queued(&mut self, bytes: u64) -> Option<Room> {
+    pub(super) fn queued(&mut self, bytes: u64) -> Option<FreeSpace> {
         self.since = self.since.saturating_add(bytes);
         let room = self.room()?;
         let (was, is) = (self.reported, room);
-        let changed = (was.is_short(), was.is_spent()) != (is.is_short(), is.is_spent());
+        let changed = (was.is_low(), was.is_critical()) != (is.is_low(), is.is_critical());
         changed.then(|| self.report(room))
     }
 
@@ -68,7 +68,7 @@ impl Gauge {
     /// Whether to poll the log after the current write.
     pub(super) fn is_due(&self) -> bool {
         // Other programs may fill the disk, too, so the reserve must last for several polls.
-        let much = MUCH_TO_WRITE.min(self.reserve / 4);
+        let much = MAX_WRITE_BYTES.min(self.reserve / 4);
         let lately = |at: Instant| at.elapsed() < BUSY_INTERVAL && self.since < much;
         self.reserve > 0 && !self.polled_at.is_some_and(lately)
     }
@@ -78,7 +78,7 @@ impl Gauge {
         if self.reserve == 0 {
             return None;
         }
-        let pause = if self.reported.is_short() || self.shared || self.out_of_files {
+        let pause = if self.reported.is_low() || self.shared || self.out_of_files {
             BUSY_INTERVAL
         } else {
             IDLE_INTERVAL
@@ -93,7 +93,7 @@ impl Gauge {
 
     /// Records a poll that followed the write of the taken bytes. Returns a report if the value
     /// changed.
-    pub(super) fn record_poll(&mut self, found: Option<u64>) -> Option<Room> {
+    pub(super) fn record_poll(&mut self, found: Option<u64>) -> Option<FreeSpace> {
         self.polled_at = Some(Instant::now());
         if found.is_some() {
             self.found = found;
@@ -103,12 +103,12 @@ impl Gauge {
         Some(self.report(room))
     }
 
-    fn room(&self) -> Option<Room> {
+    fn room(&self) -> Option<FreeSpace> {
         let free = self.found?.saturating_sub(self.since);
-        Some(Room { free, reserve: self.reserve })
+        Some(FreeSpace { free, reserve: self.reserve })
     }
 
-    fn report(&mut self, room: Room) -> Room {
+    fn report(&mut self, room: FreeSpace) -> FreeSpace {
         self.reported = room;
         room
     }
@@ -126,16 +126,16 @@ mod tests {
         assert!(gauge.is_due() && gauge.pause() == Some(Duration::ZERO));
         assert_eq!(gauge.queued(5), None, "not known");
         gauge.taken();
-        assert_eq!(gauge.record_poll(Some(200)), Some(Room { free: 200, reserve: 100 }));
+        assert_eq!(gauge.record_poll(Some(200)), Some(FreeSpace { free: 200, reserve: 100 }));
         assert_eq!(gauge.queued(100), None);
         gauge.taken();
-        assert_eq!(gauge.queued(1), Some(Room { free: 99, reserve: 100 }));
+        assert_eq!(gauge.queued(1), Some(FreeSpace { free: 99, reserve: 100 }));
         assert_eq!(gauge.queued(1), None, "told once");
         assert!(gauge.pause().unwrap() <= BUSY_INTERVAL);
         // The disk has the 100, and not yet the 2.
-        assert_eq!(gauge.record_poll(Some(100)), Some(Room { free: 98, reserve: 100 }));
+        assert_eq!(gauge.record_poll(Some(100)), Some(FreeSpace { free: 98, reserve: 100 }));
         assert_eq!(gauge.record_poll(None), None, "what was known stays");
-        assert_eq!(gauge.record_poll(Some(400)), Some(Room { free: 398, reserve: 100 }));
+        assert_eq!(gauge.record_poll(Some(400)), Some(FreeSpace { free: 398, reserve: 100 }));
     }
 
     #[test]

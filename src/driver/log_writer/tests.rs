@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::*;
 use crate::config::Config;
 use crate::log::memory::MemoryLog;
-use crate::log::{MUCH_TO_WRITE, Recovered, SnapshotRecord};
+use crate::log::{MAX_WRITE_BYTES, Recovered, SnapshotRecord};
 use crate::replica::input::Input;
 use crate::types::{Entry, Identity};
 
@@ -116,7 +116,7 @@ fn what_is_much_is_written_and_told_in_groups() {
     let queue = &world.queue;
     for number in 1..=5 {
         let mut batch = entry(number);
-        batch.entries[0].data = vec![0; MUCH_TO_WRITE as usize / 2].into();
+        batch.entries[0].data = vec![0; MAX_WRITE_BYTES as usize / 2].into();
         queue.append(number, batch);
     }
     queue.append(6, LogBatch::default());
@@ -141,21 +141,21 @@ fn told(world: &World) -> Vec<u64> {
 fn the_loop_writes_itself_what_nothing_waits_for() {
     let world = World::new();
     let queue = &world.queue;
-    assert!(!queue.write_here(true).unwrap(), "nothing is queued");
+    assert!(!queue.write_inline(true).unwrap(), "nothing is queued");
     queue.append(1, entry(1));
-    assert!(!queue.write_here(false).unwrap(), "the network waits for this thread");
-    assert!(queue.write_here(true).unwrap());
+    assert!(!queue.write_inline(false).unwrap(), "the network waits for this thread");
+    assert!(queue.write_inline(true).unwrap());
     assert_eq!(told(&world), [1]);
-    assert!(!queue.is_asleep() && !queue.holds_up(Duration::ZERO));
+    assert!(!queue.is_asleep() && !queue.is_stuck_inline(Duration::ZERO));
 
     queue.lock().took = Duration::ZERO;
     queue.append(3, entry(2));
-    assert!(queue.write_here(false).unwrap(), "a log that never waits for a disk");
+    assert!(queue.write_inline(false).unwrap(), "a log that never waits for a disk");
     assert_eq!(told(&world), [3]);
 
     queue.append(4, entry(3));
     queue.compact(Position { index: 1, term: 1 });
-    assert!(!queue.write_here(true).unwrap(), "files are to be removed");
+    assert!(!queue.write_inline(true).unwrap(), "files are to be removed");
     queue.close(Close::Seal);
     let (calls, told) = world.run_to_the_end();
     assert_eq!(calls, ["append 1", "append 1", "append 1", "compact 1", "close"]);
@@ -171,22 +171,22 @@ fn the_loop_waits_for_no_slow_disk_and_overtakes_nobody() {
     queue.append(1, entry(1));
     let taken = queue.lock().take();
     queue.append(2, entry(2));
-    assert!(!queue.write_here(true).unwrap(), "the log thread is at it");
+    assert!(!queue.write_inline(true).unwrap(), "the log thread is at it");
     queue.write(taken).unwrap();
     queue.lock().written(Some(SLOW * 2), Vec::new());
-    assert!(!queue.write_here(true).unwrap(), "the disk was slow a moment ago");
+    assert!(!queue.write_inline(true).unwrap(), "the disk was slow a moment ago");
     for _ in 0..9 {
         queue.lock().written(Some(SLOW * 2), Vec::new());
     }
     assert_eq!(queue.lock().backoff, MAX_BACKOFF);
     queue.lock().slow_until = Instant::now().checked_sub(Duration::from_millis(1));
-    assert!(queue.write_here(true).unwrap());
+    assert!(queue.write_inline(true).unwrap());
     assert_eq!(told(&world), [1, 2]);
 
     let mut much = entry(3);
     much.entries[0].data = vec![0; MAX_INLINE_BYTES].into();
     queue.append(3, much);
-    assert!(!queue.write_here(true).unwrap(), "there is load");
+    assert!(!queue.write_inline(true).unwrap(), "there is load");
     queue.close(Close::Abandon);
     let (calls, told) = world.run_to_the_end();
     assert_eq!((calls.len(), told.len()), (2, 0));
@@ -197,9 +197,9 @@ fn after_an_error_nothing_is_written_any_more() {
     let world = World::new();
     let queue = &world.queue;
     queue.append(1, entry(5));
-    queue.write_here(true).unwrap_err();
+    queue.write_inline(true).unwrap_err();
     queue.append(2, entry(1));
-    assert!(!queue.write_here(true).unwrap());
+    assert!(!queue.write_inline(true).unwrap());
     queue.close(Close::Seal);
     let (calls, told) = world.run_to_the_end();
     assert_eq!(calls, ["append 1"]);
@@ -218,7 +218,7 @@ fn an_abandoned_log_is_neither_written_nor_sealed() {
 }
 
 /// Waits for a report of free space that satisfies the predicate.
-fn wait_for_room(world: &World, wanted: impl Fn(Room) -> bool) {
+fn wait_for_room(world: &World, wanted: impl Fn(FreeSpace) -> bool) {
     let mut classes = Input::default();
     let start = Instant::now();
     while start.elapsed() < Duration::from_secs(60) {
@@ -226,7 +226,7 @@ fn wait_for_room(world: &World, wanted: impl Fn(Room) -> bool) {
         world.shared.inbox.take(&mut classes);
         let told = classes.completions.iter();
         if told
-            .filter_map(|e| if let Event::Room(room) = e { Some(*room) } else { None })
+            .filter_map(|e| if let Event::FreeSpace(room) = e { Some(*room) } else { None })
             .any(&wanted)
         {
             return;
@@ -243,9 +243,9 @@ fn an_idle_log_tells_of_the_room_on_its_disk() {
     world.queue = Arc::new(Arc::into_inner(world.queue).unwrap().with_reserve(100));
     world.room.store(99, Ordering::Relaxed);
     let thread = spawn(world.queue.clone(), world.shared.clone()).unwrap();
-    wait_for_room(&world, Room::is_short);
+    wait_for_room(&world, FreeSpace::is_low);
     world.room.store(100, Ordering::Relaxed);
-    wait_for_room(&world, |room| !room.is_short());
+    wait_for_room(&world, |room| !room.is_low());
     world.queue.close(Close::Seal);
     thread.join().unwrap();
 }

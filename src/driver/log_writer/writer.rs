@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::{Job, contained, cost};
 use crate::driver::inbox::Inbox;
 use crate::error::StorageError;
-use crate::log::{LogBatch, LogStorage, MUCH_TO_WRITE};
+use crate::log::{LogBatch, LogStorage, MAX_WRITE_BYTES};
 use crate::node::event::Event;
 use crate::tasks;
 use crate::types::Index;
@@ -38,7 +38,7 @@ impl Writer {
         self.jobs.extend(jobs.drain(..));
         while let Some(next) = self.jobs.front() {
             let follows_write = matches!(next, Job::Compact(_) | Job::UseProtocol(_));
-            if follows_write || self.bytes as u64 >= MUCH_TO_WRITE {
+            if follows_write || self.bytes as u64 >= MAX_WRITE_BYTES {
                 wrote |= self.flush()?;
             }
             match self.jobs.pop_front() {

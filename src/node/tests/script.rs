@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use super::calls::Answer;
 use super::cluster::{Cluster, Packet, addr, incarnation};
 use super::text;
-use crate::log::Room;
+use crate::log::FreeSpace;
 use crate::node::event::{Change, Event, Freshness};
 use crate::types::{NodeId, Progress};
 
@@ -125,8 +125,8 @@ impl Script {
                 self.cluster.event(number(&words, 1), Event::SnapshotFailed { reason });
             }
             "room" => {
-                let room = Room { free: number(&words, 2), reserve: number(&words, 3) };
-                self.cluster.event(number(&words, 1), Event::Room(room));
+                let room = FreeSpace { free: number(&words, 2), reserve: number(&words, 3) };
+                self.cluster.event(number(&words, 1), Event::FreeSpace(room));
             }
             _ => panic!("no command {command:?}"),
         }

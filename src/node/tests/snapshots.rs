@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::cluster::{Cluster, Load, Packet, addr, incarnation};
 use crate::config::Config;
-use crate::log::Room;
+use crate::log::FreeSpace;
 use crate::node::disk_space::Resources;
 use crate::node::effect::Job;
 use crate::node::event::{Change, Event};
@@ -154,7 +154,7 @@ fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
         },
         |c| write(c, 70),
         |c| c.tick_all(c.config.ticks(RESUME_WITHIN) as usize),
-        |c| c.event(1, Event::Room(Room { free: 2900, reserve: 1000 })),
+        |c| c.event(1, Event::FreeSpace(FreeSpace { free: 2900, reserve: 1000 })),
         |c| c.change(1, Change::Remove { node_id: 3 }, "remove".to_owned()),
         |c| c.transfer(1, Some(2), "transfer".to_owned()),
     ];
@@ -368,8 +368,8 @@ fn the_log_is_compacted_through_a_skipped_entry_at_once() {
 
 /// The Store of a node has this many bytes free. The reserve is 1000 bytes, and the log has plenty.
 fn leave_to_store(c: &mut Cluster, id: NodeId, free: u64) {
-    c.event(id, Event::Room(Room { free: 1 << 30, reserve: 1000 }));
-    let store = Some(Room { free, reserve: 1000 });
+    c.event(id, Event::FreeSpace(FreeSpace { free: 1 << 30, reserve: 1000 }));
+    let store = Some(FreeSpace { free, reserve: 1000 });
     c.event(id, Event::Resources(Resources { store, ..Resources::default() }));
 }
 
@@ -408,7 +408,7 @@ fn r19_a_follower_takes_no_entries_that_its_store_has_no_space_for() {
 fn a_store_on_a_full_disk_is_not_asked_to_write() {
     let mut c = led(1, |_| {});
     write(&mut c, 3);
-    let store = Some(Room { free: 0, reserve: 1000 });
+    let store = Some(FreeSpace { free: 0, reserve: 1000 });
     c.event(1, Event::Resources(Resources { store, ..Resources::default() }));
     assert_eq!(snapshot_now(&mut c), 0);
 }

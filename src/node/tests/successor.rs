@@ -1,7 +1,7 @@
 //! R30: which voter takes over, and what a new leader knows of the others.
 
 use super::cluster::Cluster;
-use crate::log::Room;
+use crate::log::FreeSpace;
 use crate::node::event::{Change, Event, Links};
 use crate::reply::reply;
 use crate::types::{NodeId, RaftId};
@@ -15,7 +15,7 @@ fn led_by_one(nodes: u64) -> Cluster {
 }
 
 fn fill_disk(c: &mut Cluster, id: NodeId) {
-    c.event(id, Event::Room(Room { free: 900_000, reserve: 1_000_000 }));
+    c.event(id, Event::FreeSpace(FreeSpace { free: 900_000, reserve: 1_000_000 }));
     c.tick_all(5);
 }
 

@@ -19,7 +19,7 @@ impl SnapshotDir {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn note_in_store(&self) -> Result<(), StorageError> {
+    pub(crate) fn mark_in_store(&self) -> Result<(), StorageError> {
         let path = self.shared.dir.join(Self::IN_STORE);
         if !self.names()?.iter().any(|name| name == Self::IN_STORE) {
             let mut file = self.shared.open(&path, OpenMode::Create, "create")?;

@@ -57,7 +57,7 @@ impl Drop for Removal {
 
 impl SnapshotDir {
     /// Schedules a removal. It does not block, unlike [`Removal::run`].
-    pub(crate) fn order_removal(&self) -> Removal {
+    pub(crate) fn schedule_removal(&self) -> Removal {
         *lock(&self.shared.removals.pending) += 1;
         Removal(self.clone())
     }

@@ -304,7 +304,7 @@ impl Life {
                 Ok(())
             }
             Step::Synced(position) => {
-                self.snapshots()?.note_in_store()?;
+                self.snapshots()?.mark_in_store()?;
                 self.allowed.noted = true;
                 self.append(&[record(*position, false)])
             }

@@ -2,7 +2,7 @@
 
 use super::schedule::{SECOND, Time};
 use super::world::{What, World};
-use crate::log::Room;
+use crate::log::FreeSpace;
 use crate::node::event::Event;
 use crate::types::NodeId;
 
@@ -16,13 +16,13 @@ impl World {
         let Some(id) = leader.or_else(|| self.any_up()) else { return };
         let free = [RESERVE - 1, 0][self.chance.fault.below(2) as usize];
         let epoch = self.at(id).epoch;
-        self.complete(id, epoch, Event::Room(Room { free, reserve: RESERVE }));
+        self.complete(id, epoch, Event::FreeSpace(FreeSpace { free, reserve: RESERVE }));
         let lasts: Time = SECOND + self.chance.fault.below(5 * SECOND);
         self.schedule.after(lasts, What::Emptied(id, epoch));
     }
 
     /// The disk has room again.
     pub(super) fn empty_the_disk(&mut self, id: NodeId, epoch: u64) {
-        self.complete(id, epoch, Event::Room(Room { free: PLENTY, reserve: RESERVE }));
+        self.complete(id, epoch, Event::FreeSpace(FreeSpace { free: PLENTY, reserve: RESERVE }));
     }
 }

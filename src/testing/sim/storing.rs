@@ -188,7 +188,7 @@ impl World {
         let synced =
             self.caller.must(id, "sync_through", None, r.store.sync_through(position.index));
         let synced = check_sync(position.index, Ok(synced.map(|done| (done, r.store.applied()))));
-        let noted = synced.map_err(|e| Cause::Store(e, None))?.then(|| r.snapshots.note_in_store());
+        let noted = synced.map_err(|e| Cause::Store(e, None))?.then(|| r.snapshots.mark_in_store());
         let event = match noted {
             None => Event::SyncDeclined,
             Some(Ok(())) => Event::Synced { position },
