@@ -62,10 +62,10 @@ impl Security {
     pub(super) async fn dial(
         &self,
         target: SocketAddr,
-        _: &str,
+        addr: &str,
         _: Option<NodeId>,
     ) -> Result<Io, String> {
-        socket::connect(target).await
+        socket::connect(target, addr).await
     }
 
     pub(super) fn admit(

@@ -24,12 +24,15 @@ use crate::vfs::is_out_of_files;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 const MAX_UNSENT: u32 = 128 << 10;
 
-/// Connects.
+/// Connects to `target`, to which `addr` has resolved.
 ///
 /// # Errors
-/// The address and the error of the operating system.
-pub(super) async fn connect(target: SocketAddr) -> Result<TcpStream, String> {
-    open(target).await.map_err(|e| format!("{target}: {}", explain(&e)))
+/// The error of the operating system. It names `target` only if that differs from `addr`, which
+/// callers name themselves.
+pub(super) async fn connect(target: SocketAddr, addr: &str) -> Result<TcpStream, String> {
+    open(target).await.map_err(|e| {
+        if addr.parse() == Ok(target) { explain(&e) } else { format!("{target}: {}", explain(&e)) }
+    })
 }
 
 /// Whether the peer has closed or reset the connection. Each system reports that differently:

@@ -168,7 +168,9 @@ impl Security {
         addr: &str,
         node: Option<NodeId>,
     ) -> Result<Io, String> {
-        let Some(tls) = &self.tls else { return Ok(Io::Plain(socket::connect(target).await?)) };
+        let Some(tls) = &self.tls else {
+            return Ok(Io::Plain(socket::connect(target, addr).await?));
+        };
         let names = self.expected(tls, addr, node);
         let servers: Result<Vec<_>, _> =
             names.iter().map(|name| ServerName::try_from(name.clone())).collect();
@@ -181,7 +183,7 @@ impl Security {
         let verifier = loaded.trust.servers.clone();
         let verifier = Arc::new(AnyOf { verifier, names: servers, refused: OnceLock::new() });
         client.dangerous().set_certificate_verifier(verifier.clone());
-        let io = socket::connect(target).await?;
+        let io = socket::connect(target, addr).await?;
         let began = chain::now();
         match TlsConnector::from(Arc::new(client)).connect(first, io).await {
             Ok(stream) => {
@@ -196,7 +198,7 @@ impl Security {
             }
             Err(error) if tls.allow_plain && messages::speaks_no_tls(&error) => {
                 lock(&self.with_tls).retain(|other| Some(*other) != node);
-                Ok(Io::Plain(socket::connect(target).await?))
+                Ok(Io::Plain(socket::connect(target, addr).await?))
             }
             Err(error) => {
                 Err(messages::dialled(&error, &names.join(" or "), verifier.refused.get()))
