@@ -101,7 +101,7 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// reply of [`Handle::propose`] instead.
     ///
     /// **Do not call this node's [`Handle`] or [`Mailbox`].** A proposal or a read would wait for
-    /// `apply` to return, so it fails with [`Error::Reentrant`]. [`Handle::peek`] would deadlock.
+    /// `apply` to return, so it fails with [`Error::Reentrant`]. So does [`Handle::peek`].
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Reply;
 
     /// The [`Config::program_version`] that every member must run before this command may be

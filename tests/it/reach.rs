@@ -282,7 +282,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
     };
     let cases: [(u64, Vec<PathBuf>, &str); 4] = [
         (2, Vec::new(), "belongs to node 1, not 2"),
-        (1, vec![dir.join("identity")], "recover_as and node id 1"),
+        (1, vec![dir.join("identity")], "raftctl recover --node, and node id 1"),
         (1, vec![ends(".seg").remove(0)], "Do NOT empty the data directory"),
         // One that is whole would do.
         (1, ends(".snap"), "Do NOT empty the data directory"),

@@ -33,6 +33,7 @@ impl Envelope {
 }
 
 /// How far a call has come.
+#[expect(clippy::large_enum_variant, reason = "few calls are open at a time")]
 enum Stage {
     Sent(Kind),
     Proposing(Vec<Waiter<Applied>>, Vec<pb::Outcome>),
