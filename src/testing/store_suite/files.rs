@@ -66,18 +66,23 @@ impl Files {
     }
 }
 
+/// A path under `/proc`, on Linux. Wine shows that directory too, but it counts Wine's own reads.
+fn proc_path(name: &str) -> Option<String> {
+    cfg!(target_os = "linux").then(|| format!("/proc/{name}"))
+}
+
 /// How often this thread has read from files so far.
 pub(super) fn reads() -> Option<u64> {
     let mut text = [0; 512];
     // A single read, which counts itself only for the next call.
-    let length = File::open("/proc/thread-self/io").ok()?.read(&mut text).ok()?;
+    let length = File::open(proc_path("thread-self/io")?).ok()?.read(&mut text).ok()?;
     let text = std::str::from_utf8(text.get(..length)?).ok()?;
     text.lines().find_map(|line| line.strip_prefix("syscr: ")?.parse().ok())
 }
 
 /// The files that this process has open for reading and writing.
 fn open_files() -> BTreeSet<(String, PathBuf)> {
-    let Ok(all) = fs::read_dir("/proc/self/fd") else { return BTreeSet::new() };
+    let Some(Ok(all)) = proc_path("self/fd").map(fs::read_dir) else { return BTreeSet::new() };
     all.filter_map(|entry| {
         let name = entry.ok()?.file_name().into_string().ok()?;
         let info = fs::read_to_string(format!("/proc/self/fdinfo/{name}")).ok()?;
