@@ -47,15 +47,8 @@ pub(crate) struct Args {
 /// Seeds that meet situations which thousands of fresh ones may miss; `--all-marks` runs them
 /// first. A change of the node can change what they meet. Each run prints the seeds that could take
 /// their place.
-const RARE: &[u64] = &[
-    479_872_303_020,
-    479_872_303_071,
-    479_872_303_146,
-    479_872_303_319,
-    479_872_303_756,
-    479_872_305_333,
-    479_872_306_024,
-];
+const RARE: &[u64] =
+    &[700_000_000_055, 700_000_000_243, 700_000_000_300, 700_000_000_737, 700_000_000_806];
 /// If so many seeds have not met a situation, it counts as rare.
 const RARE_AFTER: u64 = 200;
 
