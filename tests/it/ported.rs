@@ -80,6 +80,8 @@ async fn a_cluster_runs_with_the_special_values_of_raft_rs() {
             (Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.start(id, peers)) }, addr)
         };
         let (one, addr) = start(1, Vec::new());
+        // During its bootstrap, node 1 would refuse a node with another list.
+        one.voters(1).await;
         let (two, _) = start(2, vec![addr]);
         two.voters(2).await;
         for node in [&one, &two, &two] {
