@@ -15,13 +15,13 @@ use std::sync::Arc;
 
 use super::examine::Read;
 use super::pool::Pool;
-use super::record::Frame;
+use super::record::{Compaction, Frame};
 use super::recovery::{Found, Slack};
 use super::segment::SEGMENT_HEADER;
 use super::writer::{SEALS, Writer};
 use super::{StorageError, WalOptions, io_error, is_full};
 use crate::log::LogBatch;
-use crate::types::Incarnation;
+use crate::types::{Incarnation, Position};
 use crate::vfs::{OpenMode, Vfs};
 use crate::zoo::{self, Bug};
 
@@ -81,7 +81,11 @@ impl Writer {
         found: &mut Found,
     ) -> Result<(), StorageError> {
         let frames = pending.iter().filter(|b| !b.is_empty()).map(|b| Frame::Batch(b).size());
-        let need = self.need(frames.sum());
+        // A reset is followed by a write that frees the older segments, perhaps after a seal.
+        let through = Position { index: u64::MAX, term: u64::MAX };
+        let release = Frame::Compact(Compaction { through, oldest: u64::MAX }).size() + SEALS;
+        let resets = pending.iter().any(|batch| batch.reset.is_some());
+        let need = self.need(frames.sum::<usize>() + if resets { release } else { 0 });
         let mut taken = self.pool.take(need);
         let unused: u64 = found.slack.iter().map(|s| s.length - s.end).sum();
         if taken.as_ref().is_err_and(is_full) && unused >= need {
