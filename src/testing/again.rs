@@ -40,7 +40,7 @@ pub(super) fn smaller(again: &str) -> String {
     format!("{MINIMISE}=1 {again}")
 }
 
-/// A test's thread has the name of the test, unless several tests share one thread.
+/// Builds the command from the thread name, which is the test name unless tests share a thread.
 fn cargo_test() -> String {
     match std::thread::current().name() {
         Some(name) if name != "main" => format!("cargo test {name}"),

@@ -108,7 +108,7 @@ impl<S: Store> Cluster<S> {
         Ok(())
     }
 
-    /// Starts a node with an empty disk. The first node founds the cluster, and others join it.
+    /// Starts a node with an empty disk. The first node bootstraps the cluster, and others join it.
     ///
     /// # Errors
     /// If the node was added before, or the configuration is invalid.
@@ -147,9 +147,8 @@ impl<S: Store> Cluster<S> {
         Ok(mailbox)
     }
 
-    /// Empties the disk of a stopped node, like the loss of a machine. When the node is restarted,
-    /// it is let in again under its id after the others have not heard from it for an election
-    /// timeout.
+    /// Erases the disk of a stopped node, as if its machine were replaced. After a restart, the
+    /// node rejoins under its id once the others have not heard from it for an election timeout.
     ///
     /// # Errors
     /// If the node is unknown or running.
@@ -162,8 +161,7 @@ impl<S: Store> Cluster<S> {
         Ok(())
     }
 
-    /// Ends a node without warning, like a crash, and waits until it has ended. Everything that it
-    /// had not synced is lost.
+    /// Crashes a node and waits until it has stopped. All unsynced data is lost.
     ///
     /// # Errors
     /// If the node is not running.
@@ -185,7 +183,7 @@ impl<S: Store> Cluster<S> {
         joined(running.task.await)
     }
 
-    /// Waits until a node ends by itself, after a `leave` or a failure. Returns the result of its
+    /// Waits until a node stops by itself, after a `leave` or a failure. Returns the result of its
     /// `lead` or `join`.
     ///
     /// # Errors
@@ -209,7 +207,7 @@ impl<S: Store> Cluster<S> {
         self.nodes.iter().filter(|(_, slot)| slot.running.is_some()).map(|(id, _)| *id).collect()
     }
 
-    /// Waits until one of the running nodes leads. Returns its id.
+    /// Waits until one of the running nodes is the leader. Returns its id.
     ///
     /// # Errors
     /// `NoLeader` if none leads within `Config::request_timeout`.
@@ -229,7 +227,7 @@ impl<S: Store> Cluster<S> {
         }
     }
 
-    /// Cuts the connections between these groups in both directions. Messages on their way between
+    /// Cuts the connections between these groups in both directions. Messages in flight between
     /// them are lost.
     ///
     /// Nodes that are in no group keep all their connections. Another partition adds to the first,

@@ -1,9 +1,9 @@
 //! Catches panics that a test suite expects and reports itself. They are not printed, but their
 //! source location is kept.
 //!
-//! Other panics are printed as usual: only the thread that runs such work is quiet, and only during
-//! that time. The panic hook is installed once in front of the existing one, and is never removed,
-//! because that could remove the hook of another test.
+//! Other panics are printed as usual: output is suppressed only on the thread that runs
+//! [`contained`], and only during that call. The panic hook is installed once, wraps the existing
+//! one, and is never removed, because that could remove the hook of another test.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::store::panic_text;
 
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
-    /// The location of the last panic on this thread while it was quiet.
+    /// The location of the last suppressed panic on this thread.
     static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
@@ -61,7 +61,7 @@ fn install() {
     INSTALLED.call_once(|| {
         let others = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            // NB: a thread that is ending no longer has this value, and then counts as loud.
+            // The thread-local is gone while a thread exits. Its panics are then printed.
             if QUIET.try_with(Cell::get).unwrap_or(false) {
                 // With `/` on Windows, too, because the simulator compares the path.
                 let place = info.location().map(|at| at.to_string().replace('\\', "/"));
@@ -82,7 +82,7 @@ pub(super) fn contained<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
         .map_err(|panic| Panicked { text: panic_text(&*panic), place: PLACE.take() })
 }
 
-/// The same for a future. Between two polls, panics on its thread are printed as usual.
+/// Like [`contained`], for a future. Between polls, panics on its thread are printed as usual.
 pub(super) async fn contained_future<F: Future>(call: F) -> Result<F::Output, Panicked> {
     let mut call = pin!(call);
     std::future::poll_fn(move |context| match contained(|| call.as_mut().poll(context)) {
@@ -115,7 +115,7 @@ mod tests {
         static HEARD: AtomicU64 = AtomicU64::new(0);
         static LISTEN: Once = Once::new();
         install();
-        // This hook is installed later, but called first: it hears every panic that ours would pass on.
+        // This hook wraps ours, so it runs first and counts every panic that ours would forward.
         LISTEN.call_once(|| {
             let ours = panic::take_hook();
             panic::set_hook(Box::new(move |info| {

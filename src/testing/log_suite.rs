@@ -215,7 +215,7 @@ impl<F: FnMut() -> Box<dyn LogStorage>> Suite<F> {
         self.reopen_both_ways("identify again");
     }
 
-    /// Each record is stored separately, and stays until it is replaced.
+    /// Each kind of record can be written alone, and persists until it is replaced.
     fn keeps_records(&mut self) {
         let hard_state = HardState { term: 1, vote: 2, commit: 0 };
         self.append(&[LogBatch { hard_state: Some(hard_state), ..LogBatch::default() }]);

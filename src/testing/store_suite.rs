@@ -1,11 +1,11 @@
 //! The conformance suite of [`Store`]: checks that your state machine follows the rules for
 //! replication.
 //!
-//! Each seed gives a random log of commands, and random queries. Several Stores process them in
+//! Each seed generates a random log of commands and random queries. Several Stores process them in
 //! every way that a node may use a Store: with single commands and with batches; with many queries
 //! and with none; with snapshots at any point, restored into new and used Stores; with crashes
-//! between any two calls. All of them must give the answers of the first one. A failure names the
-//! [`Law`], the seed and the step.
+//! between any two calls. All Stores must give the same answers as the first one. A failure names
+//! the violated rule (a [`Law`]), the seed and the step.
 //!
 //! For a Store in memory, pass a closure that creates an empty one to [`check`]:
 //!
@@ -39,9 +39,9 @@
 //! store_suite::check(Sum::default, |rng| vec![rng.below(9) as u8], |_| Vec::new(), 0..5);
 //! ```
 //!
-//! For a durable Store, whose [`Store::applied`] returns Some, pass a closure that opens the disk
-//! of a replica, given by number, to [`check_durable`]. A crash drops the Store and opens its disk
-//! again. The suite cannot simulate a power loss.
+//! For a durable Store, whose [`Store::applied`] returns Some, use [`check_durable`]. Its closure
+//! takes a replica number and opens that replica's data. To simulate a crash, the suite drops the
+//! Store and opens the same data again. It cannot simulate a power loss.
 //!
 //! The worst mistake in a Store that keeps its state on disk is a missing [`Store::applied`]: every
 //! start then applies the log again. [`check`] detects this if the closure opens the same files
@@ -54,8 +54,8 @@
 //! suite runs on a thread of its own, and its arguments must be `Send`.
 //!
 //! Tokio timers in a Store take no real time, because the suite controls their clock. The clock
-//! advances a little before each call, by a different amount on every replica. So a Store whose
-//! answers depend on the time is detected.
+//! advances a little before each call, by a different amount on every replica. This exposes a Store
+//! whose answers depend on the time.
 //!
 //! A failure prints the command that reruns only its seed, `RAFTLINE_SEED=7 cargo test my_test`. If
 //! this variable is set, [`check`] and [`check_durable`] use its seed instead of their arguments.
@@ -92,7 +92,7 @@ pub enum Law {
     QueriesRunTogether,
     /// `snapshot` and `capture` change nothing.
     SnapshotIsPure,
-    /// What `capture` has returned stays as it is while the Store applies more commands.
+    /// The state that `capture` returned does not change while the Store applies more commands.
     ViewStaysAsItIs,
     /// A new Store that has restored a snapshot gives the same answers as the Store that made the
     /// snapshot.
@@ -101,16 +101,16 @@ pub enum Law {
     RestoreReplaces,
     /// Commands after a `restore` have the same effect as without it.
     RestoredGoesOn,
-    /// A snapshot of a restored Store is as good as the snapshot that it restored.
+    /// A snapshot of a restored Store is equivalent to the snapshot that it restored.
     SnapshotAgain,
-    /// A crash loses no state. After it, the snapshot and the log, or the state of a durable Store
-    /// and the log above it, give the same state as before.
+    /// Crash recovery reproduces the state: from the snapshot and the log, or from the data of a
+    /// durable Store and the log entries after `applied`.
     CrashRecovers,
-    /// A durable Store belongs to its own data directory, also after it has restored a snapshot of
-    /// another Store.
+    /// A durable Store stays bound to its own data directory, even after it restores a snapshot
+    /// from another Store.
     KeepsItsDirectory,
-    /// `applied` never decreases, not even after a crash, and is never above what the Store was
-    /// given.
+    /// `applied` never decreases, not even after a crash, and never exceeds the highest index that
+    /// the Store has received.
     AppliedIsTrue,
     /// The result of `check` depends only on the bytes of the command.
     CheckIsPure,
@@ -189,8 +189,7 @@ pub fn check<S: Store>(
     }
 }
 
-/// Like [`check`], but returns the failure. Always uses the seeds in the argument, whatever the
-/// environment says.
+/// Like [`check`], but returns the failure instead of panicking. Ignores `RAFTLINE_SEED`.
 ///
 /// # Errors
 /// The first law that a seed breaks.
@@ -228,8 +227,7 @@ pub fn check_durable<S: Store>(
     }
 }
 
-/// Like [`check_durable`], but returns the failure. Always uses the seeds in the argument, whatever
-/// the environment says.
+/// Like [`check_durable`], but returns the failure instead of panicking. Ignores `RAFTLINE_SEED`.
 ///
 /// # Errors
 /// The first law that a seed breaks.
@@ -243,7 +241,7 @@ pub fn find_durable<S: Store>(
     bounded(patience(), move |calls| suite::run(open, true, command, query, seeds, calls))
 }
 
-/// Runs the suite. A call that does not return breaks a law, too.
+/// Runs the suite under a watchdog. A call that hangs violates [`Law::Total`].
 fn bounded(
     patience: Duration,
     suite: impl FnOnce(&Calls) -> Result<(), Broken> + Send + 'static,

@@ -1,4 +1,4 @@
-//! Formats bytes for people who read a failure: as text if they are text, and shortened.
+//! Formats bytes for failure reports: as text where possible, and truncated.
 
 use crate::error::Error;
 
@@ -14,7 +14,7 @@ pub(super) fn shown(bytes: &[u8]) -> String {
     cut(bytes, 0)
 }
 
-/// Several byte strings, as many as fit.
+/// Formats the first [`MOST`] byte strings, and counts the rest.
 pub(super) fn shown_all<'a>(all: impl IntoIterator<Item = &'a [u8]>) -> String {
     let mut all = all.into_iter();
     let mut text: Vec<String> = all.by_ref().take(MOST).map(shown).collect();

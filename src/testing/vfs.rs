@@ -38,7 +38,7 @@ pub enum Fault {
     PowerOff,
 }
 
-/// What can happen to unsynced data in a crash.
+/// What happens to unsynced data in a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashStyle {
     /// All of it is on the disk.
@@ -49,7 +49,7 @@ pub enum CrashStyle {
     Seeded(u64),
 }
 
-/// A file system with faults. Clones share everything.
+/// An in-memory file system with fault injection. Clones share the same files and faults.
 #[derive(Clone, Debug, Default)]
 pub struct FaultyVfs {
     state: Arc<Mutex<State>>,

@@ -1,9 +1,9 @@
 //! A time limit for every call of a Store under test. If a call does not return, the test fails
 //! with the name of that call, instead of waiting for ever.
 //!
-//! The work runs on a thread of its own, because a call that blocks its thread cannot be stopped. A
-//! hanging thread is left behind. No test passes or fails because of its speed: the limit is far
-//! above the duration of any call, and counts only while no call ends.
+//! The work runs on its own thread, because a call that blocks its thread cannot be stopped. A hung
+//! thread is leaked. The result does not depend on the speed of the machine: the limit is far above
+//! the duration of any call, and restarts whenever a call ends.
 
 use crate::lock::lock;
 use std::panic::resume_unwind;
@@ -16,13 +16,13 @@ use super::text::shown_all;
 
 /// How long a call may take, unless the environment sets another limit.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How often the waiting thread checks. If the machine sleeps or the process is stopped, that time
-/// counts as one check.
+/// Polling interval of the watchdog. The limit is counted in polls, so a suspended machine or a
+/// stopped process uses up only one.
 const LOOK: Duration = Duration::from_millis(250);
 /// How many bytes of a call's commands are kept for the report.
 const MOST_BYTES: usize = 4096;
 
-/// What the working thread is doing, for the thread that waits for it.
+/// The current Store call, shared between the worker thread and the watchdog.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Calls(Arc<Shared>);
 
@@ -45,13 +45,13 @@ struct Call {
 /// A call that has not returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Hang {
-    /// The place that was given when the call began.
+    /// The position in the test, such as (seed, step), that was passed to [`Calls::enter`].
     pub(super) place: (u64, u64),
     /// For example `query of "a" does not come back ..`.
     pub(super) text: String,
 }
 
-/// The call is running until this is dropped.
+/// A guard that marks the call as running until it is dropped.
 #[derive(Debug)]
 pub(super) struct Under<'a>(&'a Calls);
 
@@ -62,7 +62,7 @@ impl Drop for Under<'_> {
 }
 
 impl Calls {
-    /// Records the beginning of a call: its place, its name, and its commands or query.
+    /// Records the start of a call: its position in the test, its name, and its commands or query.
     pub(super) fn enter<'a>(
         &self,
         place: (u64, u64),
@@ -138,7 +138,7 @@ pub(super) fn watched<T: Send + 'static>(
     let thread = std::thread::Builder::new()
         .name(name)
         .spawn(move || {
-            // NB: if the waiting thread has given up, it no longer receives this.
+            // The send fails if the watchdog has already timed out.
             _ = done.send(work(&theirs));
         })
         .expect("a test process can have one thread more");
@@ -148,7 +148,7 @@ pub(super) fn watched<T: Send + 'static>(
     loop {
         match ended.recv_timeout(look) {
             Ok(output) => {
-                // The thread may still be dropping values, which belongs to the work, too.
+                // Wait for the thread's destructors too, and propagate their panics.
                 if let Err(panic) = thread.join() {
                     resume_unwind(panic);
                 }

@@ -111,7 +111,7 @@ pub(super) fn choices(disk: &Disk, bound: usize, rng: &mut Rng) -> Vec<Choice> {
             choice.names[name] = false;
             out.push(choice);
         }
-        // A small sample is drawn from all states, not only from the first ones.
+        // Trim at random, so that a small sample is not biased towards the first sectors.
         while out.len() > bound.max(1) {
             out.swap_remove(rng.below(out.len() as u64) as usize);
         }

@@ -1,5 +1,6 @@
-//! Tries the crash states of one workload. After every change it loses power in different ways,
-//! recovers, and continues from some of the results to crash again.
+//! Explores the crash states of one workload. After every disk operation it simulates several power
+//! losses and recovers from each. From some recovered states it continues and crashes again. A
+//! *life* is one process, from its start to its crash.
 
 use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,15 +17,16 @@ use crate::testing::vfs::disk::{Choice, Disk, Fate, Op};
 /// How thorough the search is.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Effort {
-    /// About how many states are tried after each change of the first process.
+    /// Approximate number of crash states tried after each disk operation of the first process.
     pub(super) first: usize,
-    /// The same number for later processes.
+    /// The same limit for later processes.
     pub(super) later: usize,
-    /// One state in this many is used to continue and crash again.
+    /// One in `dig` recovered states is continued and crashed again.
     pub(super) dig: u64,
-    /// At one change in this many, only the process ends, and the page cache stays.
+    /// After one in `kill` disk operations, a process kill is tried too. The page cache survives
+    /// it.
     pub(super) kill: u64,
-    /// The most processes in a row.
+    /// Maximum number of consecutive processes.
     pub(super) lives: usize,
     /// The number of random steps in a workload without a script.
     pub(super) steps: u64,
@@ -35,12 +37,12 @@ pub(super) struct Explorer {
     rng: Rng,
     effort: Effort,
     segment: u64,
-    /// The kind of change about which the disk lies. With a lie, the search must fail.
+    /// The kind of operation that the disk acknowledges but drops. If set, the search must fail.
     pub(super) lie: Option<&'static str>,
     pub(super) counts: Counts,
     /// The hashes of all disks that were recovered.
     pub(super) images: HashSet<u64>,
-    /// The number of crash states, by the number of the process that they end.
+    /// The number of crash states, indexed by the number of the process that crashed.
     by_life: [u64; 8],
     by_fate: [u64; 6],
     tails: u64,
@@ -177,7 +179,8 @@ impl Explorer {
         Ok(())
     }
 
-    /// Recovers a crash state, and then the result of that again. Sometimes continues from there.
+    /// Checks that a crash state recovers, twice in a row. Sometimes continues the workload from
+    /// it.
     fn check(&mut self, state: Disk, allowed: &Allowed, life_number: usize) -> Result<(), String> {
         if let Some(count) = self.by_life.get_mut(life_number) {
             *count += 1;
@@ -211,8 +214,9 @@ fn recover(disk: &Disk, segment: u64, allowed: &Allowed) -> Result<(Allowed, boo
     }
 }
 
-/// What recovery may find after this number of changes, and the number of that rule. After a call
-/// has returned, and until the next one changes something, that is exactly the acknowledged state.
+/// Returns the index in `marks` and the states that recovery may find after `at` disk operations.
+/// Between the return of a call and the next disk operation, only the acknowledged state is
+/// allowed.
 fn allowed_at(marks: &[(usize, Arc<Allowed>)], at: usize) -> (usize, &Allowed) {
     let until = marks.partition_point(|(from, _)| *from <= at);
     let here = marks[..until].iter().enumerate().rev();

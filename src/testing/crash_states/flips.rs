@@ -1,8 +1,8 @@
 //! Silent corruption: every single bit of the files in a data directory is flipped in turn.
 //!
-//! Each flip must either be refused with file and offset, or be harmless, or cost only the last
-//! write of a log that was not closed cleanly. In the last case it must be reported, and the write
-//! must not contain a vote.
+//! Each flip must be reported as corruption with file and offset, be harmless, or lose only the
+//! last write of a log that was not closed cleanly. Such a loss must be reported, and must not
+//! include a vote.
 
 use std::path::{Path, PathBuf};
 
@@ -126,8 +126,8 @@ impl Image {
         }
     }
 
-    /// Makes the last record of each segment one of a newer release. A log that needs the record is
-    /// refused.
+    /// Replaces the last record of each segment with an unknown one, as a newer release might
+    /// write. The log must refuse to open unless it does not need that record.
     fn meet_newer_release(&self, counts: &mut Counts) -> Result<(), String> {
         for path in self.files() {
             let Some(bytes) = self.disk.contents(&path).and_then(with_unknown_record) else {
@@ -199,7 +199,8 @@ fn images() -> Result<Vec<Image>, String> {
         // can go wrong.
         let half = &steps[..steps.len() / 2 + 1];
         if half.iter().any(|step| matches!(step, Step::LimitSpace(_))) {
-            // The last call may have failed. Its states are then no writes that may be dropped.
+            // The last call may have failed, so its intermediate states do not describe a last
+            // write that may be dropped.
             continue;
         }
         images.push(Image::new(&format!("half of {name}"), segment, half)?);

@@ -105,12 +105,12 @@ impl Rig<'_> {
         life.open().map_err(|end| format!("after continuing: {}", end.describe()))
     }
 
-    /// Lets one call fail. Returns whether the workload made that call.
+    /// Injects a fault into call number `call`. Returns whether the workload reached that call.
     fn fail(&self, call: u64, fault: Fault, counts: &mut Counts) -> Result<bool, String> {
         let vfs = self.empty.duplicate();
         vfs.fail_at(call, fault);
         let allowed = self.run(&vfs)?;
-        // On a full disk, the log may succeed in another way.
+        // Count calls instead of errors, because the log may work around a full disk.
         let met = vfs.calls() >= call;
         vfs.disarm();
         let mut states = 0;

@@ -18,7 +18,7 @@ use crate::vfs::{self, Vfs};
 pub(super) const LOG_DIR: &str = "/data/log";
 pub(super) const SNAPSHOT_DIR: &str = "/data/snapshots";
 const BACKUP: BackupId = BackupId { membership: 1, number: 7 };
-/// Where the backup was taken.
+/// The log position of the backup.
 const BACKED_UP: Position = Position { index: 20, term: 1 };
 
 /// What recovery may find after a crash.
@@ -31,7 +31,7 @@ pub(super) struct Allowed {
     pub(super) kept: Vec<Position>,
     /// The snapshots that may exist. If they do, they must be intact.
     pub(super) written: Vec<Position>,
-    /// Whether the marker file must exist which records that the Store keeps the state.
+    /// Whether the marker file [`SnapshotDir::IN_STORE`] must exist.
     pub(super) noted: bool,
     /// Whether [`BACKUP`] must exist. If it does, it must be intact.
     pub(super) backup: bool,
@@ -161,9 +161,9 @@ pub(super) struct Life {
     segment: u64,
     pub(super) wal: Option<Wal>,
     pub(super) allowed: Allowed,
-    /// From which recorded change on each state was allowed.
+    /// Each value of `allowed`, with the number of recorded disk operations from which it applies.
     pub(super) marks: Vec<(usize, Arc<Allowed>)>,
-    /// What the last start dropped.
+    /// Describes the log tail that the last recovery dropped, if any.
     pub(super) tail: Option<String>,
     /// Starts on a full disk: how many succeeded, and how many were refused.
     pub(super) full: [u64; 2],

@@ -1,5 +1,5 @@
-//! Everything that a power loss, a failing disk or a flipped bit can do to the files of a node. The
-//! real code recovers each result, and a check validates it.
+//! Tests recovery from power loss, disk errors and bit flips. The production code recovers each
+//! damaged data directory, and the result is compared with a model.
 //!
 //! - `crash_states` runs workloads on a file layer that records every change. After each change, it
 //!   tries what a power loss may leave of the unsynced ones. It recovers, recovers again, and
@@ -12,7 +12,7 @@
 //! comes back; no state that can really occur is refused; and a second recovery gives the same
 //! result as the first.
 //!
-//! With the same options, a case is always the same. So the number of a failed case reruns it.
+//! Cases are deterministic for given options, so a failure can be rerun by its case number.
 
 mod choices;
 mod explore;
@@ -38,7 +38,7 @@ use super::vfs::FaultyVfs;
 pub struct Options {
     /// The seed of everything random.
     pub seed: u64,
-    /// The least number of different disks to recover. Only for `crash_states`.
+    /// Minimum number of distinct disk images to recover. Only for `crash_states`.
     pub states: u64,
     /// The number of threads.
     pub jobs: usize,

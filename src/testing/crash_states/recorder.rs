@@ -1,4 +1,4 @@
-//! What the crash states need from the faulty file system beyond its public methods.
+//! Extensions of the faulty file system for recording and comparing crash states.
 
 use std::hash::{DefaultHasher, Hasher};
 

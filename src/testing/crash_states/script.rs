@@ -18,7 +18,7 @@ use crate::types::{
 /// One operation on a data directory.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// Writes the identity with this start counter.
+    /// Writes the identity with this boot counter.
     Identify(u64),
     Append(Vec<LogBatch>),
     Compact(Position),
@@ -30,9 +30,9 @@ pub(super) enum Step {
     Send(Position),
     /// The Store was synced: the marker file, then a record without a file.
     Synced(Position),
-    /// Receives a backup, which an entry may name from then on.
+    /// Receives a backup, which log entries may refer to from then on.
     Backup,
-    /// Removes it.
+    /// Removes the backup.
     DropBackup,
     /// Removes the snapshots below this index.
     Retain(Index),
@@ -40,7 +40,7 @@ pub(super) enum Step {
     Close,
     /// A killed process, then the next start. The page cache survives.
     Reopen,
-    /// The disk fills up except for this many bytes, until a call has failed.
+    /// Limits the free disk space to this many bytes, until a call fails.
     LimitSpace(u64),
     /// The next sync fails.
     FailSync,

@@ -1,9 +1,9 @@
-//! Explains why no order exists: finds a small part of a history that has none.
+//! Explains a violation by shrinking the history to a small part that is not linearizable.
 //!
-//! The explanation is always right. It only weakens a history that was found illegal, and keeps a
-//! step only if the rest is again shown to be illegal. It takes the shortest prefix in time (a
-//! prefix of a linearizable history is linearizable), starts at the latest instant at which no call
-//! was running and few states were possible, and drops every answer that is not needed.
+//! The explanation is sound: each shrinking step only removes constraints, and is kept only if the
+//! result is again proven illegal. It takes the shortest illegal prefix (a prefix of a linearizable
+//! history is linearizable), starts at the latest instant at which no call was running and few
+//! states were possible, and drops every answer that is not needed.
 
 use std::collections::BTreeSet;
 
@@ -12,22 +12,22 @@ use super::order::lines;
 use super::search::{Found, Instant, Reached, Task, all_ends, search, search_from};
 use super::{Call, HistoryOf, Model, Rule, Violation};
 
-/// The most steps of one search for a smaller part. This is for convenience only.
+/// Step limit of each search during shrinking. It affects only the size of the explanation.
 const SEARCH_STEPS: u64 = 20_000;
-/// The most steps of a search over the whole history of a key.
+/// Step limit of a search over the whole history of a key.
 const PREFIX_STEPS: u64 = 200_000;
-/// The most searches for a smaller part.
+/// Maximum number of searches during shrinking.
 const SEARCHES: usize = 300;
 /// How many instants are tried as the start.
 const CUTS: usize = 20;
-/// The most states at the start.
+/// Maximum number of possible states at the start of the explanation.
 const STARTS: usize = 4;
-/// The most characters of a state that are shown.
+/// Maximum number of characters shown per state.
 const STATE_SHOWN: usize = 300;
 
 type Starts<M> = Vec<Reached<<M as Model>::State>>;
 
-/// Explains why these tasks have no order. They were found to have none before.
+/// Builds the violation for tasks that are already known to have no valid order.
 pub(super) fn no_order<M: Model>(
     model: &M,
     history: &HistoryOf<M>,
@@ -94,7 +94,7 @@ fn prefix<'a, M: Model>(tasks: &[Task<'a, M>], until: Instant) -> Vec<Task<'a, M
         .collect()
 }
 
-/// The same write with any answer and at any time. None for a read, which can then be left out.
+/// Removes the answer and the end time of a write. Returns None for a read, which can be dropped.
 fn weakened<'a, M: Model>(task: &Task<'a, M>) -> Option<Task<'a, M>> {
     match task.call {
         Call::Write(_) => Some(Task { answer: None, end: None, ..task.clone() }),
@@ -161,7 +161,7 @@ fn search_window<M: Model>(
     search_from(model, start.state.clone(), &left, SEARCH_STEPS, watched)
 }
 
-/// Whether it is shown that the tasks have no order from any of the start states.
+/// Whether the search proves that the tasks have no valid order from any of the start states.
 fn is_illegal<M: Model>(model: &M, starts: &[Reached<M::State>], window: &[Task<'_, M>]) -> bool {
     starts
         .iter()

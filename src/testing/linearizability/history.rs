@@ -51,7 +51,7 @@ pub enum Outcome<A> {
 /// One call of one client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation<W, R, A> {
-    /// The client that made the call. Only for people: one client may have several calls running.
+    /// The client that made the call. Used only in reports: a client may have concurrent calls.
     pub client: u64,
     /// The command or the query.
     pub call: Call<W, R>,
@@ -78,8 +78,8 @@ impl<W, R, A> Operation<W, R, A> {
         }
     }
 
-    /// Whether an order must have a place for this operation. An answered call must be in it, and a
-    /// write of unknown outcome may be.
+    /// Whether the checks must consider this operation. An answered call must be in the order, and
+    /// a write of unknown outcome may be.
     pub(crate) fn counts(&self) -> bool {
         match (&self.outcome, &self.call) {
             (Outcome::Ok { .. }, _) | (Outcome::Unknown, Call::Write(_)) => true,
@@ -204,7 +204,7 @@ impl<W, R, A> History<W, R, A> {
         operation.outcome = outcome;
     }
 
-    /// Why this cannot be the history of a run. A history from a file may be wrong.
+    /// Describes why the history is malformed, if it is. A deserialized history may be invalid.
     pub(crate) fn fault(&self, needs_index: bool) -> Option<String> {
         self.operations.iter().enumerate().find_map(|(n, op)| {
             let id = OpId(n);

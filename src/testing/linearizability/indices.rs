@@ -1,5 +1,5 @@
-//! The check by indices without a log. It compares the indices with real time, then finds an order
-//! of each part that respects the indices and explains the answers.
+//! The check that uses log indices but not the log. It compares the indices with real time, then
+//! searches each partition for an order that respects the indices and explains the answers.
 //!
 //! The index gives each acknowledged operation its place. A search decides the rest: the order of
 //! writes that share an index, and whether and where writes of unknown outcome took effect.
@@ -30,7 +30,7 @@ pub fn check_indices<M: Model>(model: &M, history: &HistoryOf<M>, limits: Limits
             let at = place(&op.call, index);
             ((at, op.invoked), op.returned.map(|returned| (at, returned)))
         }
-        // The write began after everything that was answered by then, both in time and in the log.
+        // A write of unknown outcome comes after every operation that returned before it began.
         None => (
             (slots.get(id.0).and_then(|&n| order.floors.get(n)).copied().unwrap_or(0), op.invoked),
             None,
@@ -38,8 +38,8 @@ pub fn check_indices<M: Model>(model: &M, history: &HistoryOf<M>, limits: Limits
     })
 }
 
-/// The operations that count, with the places that their indices give them. Also returns, for each
-/// operation of the history, its index in that list.
+/// Returns the operations that the check considers, with log positions derived from their indices.
+/// Also returns, for each operation of the history, its index in that list.
 fn place_by_index<M: Model>(history: &HistoryOf<M>) -> (Vec<Placed>, Vec<usize>) {
     let mut slots = vec![usize::MAX; history.len()];
     let mut placed = Vec::new();

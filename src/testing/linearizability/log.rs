@@ -1,9 +1,9 @@
-//! The check by indices with the log of committed commands: every operation has a place in the log,
-//! its answer is that of the model at that place, and the places agree with real time.
+//! The check against the log of committed commands: every operation has a position in the log, its
+//! answer equals that of the model at that position, and the positions agree with real time.
 //!
-//! This needs no search, so it always reaches a verdict. If several calls can belong to the same
-//! command, because equal commands share an index or have unknown outcomes, the check assigns them
-//! in favour of the history.
+//! This needs no search, so it always reaches a verdict. If several calls can match the same
+//! command, because equal commands share an index or have unknown outcomes, the check picks the
+//! assignment that makes the history legal, if there is one.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -137,8 +137,8 @@ impl<'a, M: Model> Check<'a, M> {
         Ok((0..self.log.len()).filter(|&n| !taken[n]).collect())
     }
 
-    /// The group contains the calls of equal commands at one index. Gives each of them a command of
-    /// its own with a matching answer.
+    /// Matches each call in `ops` to a distinct command in `found` with the same answer. All of
+    /// these calls have equal commands and the same index.
     fn match_group(
         &mut self,
         ops: &[OpId],
@@ -291,7 +291,7 @@ impl<'a, M: Model> Check<'a, M> {
         best.map(|(_, index)| index)
     }
 
-    /// The commands before this place that the operation could have seen.
+    /// Formats the last commands before log position `n` that the operation could have seen.
     fn before(&self, id: OpId, n: usize) -> String {
         let key = self.history.operations().get(id.0).and_then(|op| self.model.partition(&op.call));
         let of_key = |entry: &&LogEntry<M::Write>| {

@@ -4,8 +4,8 @@
 //! This works for the history of any system, not only of this crate. A verdict is never wrong: if a
 //! check cannot decide within its limit, it returns [`Verdict::Undecided`].
 //!
-//! There are three checks, from strong and fast to weak and slow. Run all for which the history has
-//! the data:
+//! There are three checks, from strong and fast to weak and slow. Run every check for which you
+//! have the data:
 //!
 //! | check | needs | cost |
 //! | --- | --- | --- |
@@ -98,8 +98,8 @@ pub trait Model {
     /// Answers a query.
     fn query(&self, state: &Self::State, read: &Self::Read) -> Self::Answer;
 
-    /// Whether a client may have seen `seen` if the model answers `answer`. Usually that means
-    /// equality, unless clients see less than the model returns.
+    /// Whether the answer that a client recorded, `seen`, matches the model's `answer`. This is
+    /// usually equality, unless clients see less than the model returns.
     fn agrees(&self, seen: &Self::Answer, answer: &Self::Answer) -> bool;
 
     /// Names the part of the state that a call reads and writes, if that is independent of all
@@ -114,8 +114,8 @@ pub trait Model {
 /// How much work a search may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The most steps per part. Each step stores at most one state. After that, the verdict is
-    /// [`Verdict::Undecided`].
+    /// Maximum number of search steps per part (see [`Model::partition`]). Each step stores at most
+    /// one state. At the limit, the verdict is [`Verdict::Undecided`].
     pub steps: u64,
 }
 
@@ -211,12 +211,12 @@ impl fmt::Display for Rule {
     }
 }
 
-/// Why a history is not linearizable. Its `Display` form is for people.
+/// Why a history is not linearizable. `Display` prints a readable report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The broken rule.
     pub rule: Rule,
-    /// The part of the state, if the check knows it.
+    /// The key from [`Model::partition`], if the check knows it.
     pub key: Option<String>,
     /// A small set of operations that break the rule.
     pub operations: Vec<OpId>,

@@ -1,8 +1,8 @@
 //! Ready-made models: a key-value register with compare-and-set, a list to which values are
 //! appended, and a counter.
 //!
-//! All of them are divided by key. Use [`KvAnswer::Done`] and the like for clients that learn only
-//! that a write succeeded: they match every answer to a write.
+//! All of them are partitioned by key. Use [`KvAnswer::Done`] and the like for clients that learn
+//! only that a write succeeded: they match every answer to a write.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub enum KvWrite {
         /// The register.
         key: String,
     },
-    /// Sets a value if the present one is the expected one. The answer is [`KvAnswer::Swapped`].
+    /// Sets a value if the current one is the expected one. The answer is [`KvAnswer::Swapped`].
     Cas {
         /// The register.
         key: String,
@@ -43,7 +43,7 @@ pub enum KvWrite {
 /// A query to [`Kv`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum KvRead {
-    /// Reads the present value.
+    /// Reads the current value.
     Get {
         /// The register.
         key: String,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use super::history::OpId;
 use super::{Call, HistoryOf, Model, OperationOf};
 
-/// An operation and the places in the log that it may have.
+/// An operation and the range of log positions that it may have.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Placed {
     pub(super) op: OpId,
@@ -19,7 +19,7 @@ pub(super) struct Placed {
     pub(super) highest: Option<u64>,
 }
 
-/// The place for an index. A read at an index comes after every write at that index.
+/// Maps a log index to a position such that a read comes after every write at the same index.
 pub(super) fn place<W, R>(call: &Call<W, R>, index: u64) -> u64 {
     let doubled = index.saturating_mul(2);
     match call {
@@ -62,8 +62,8 @@ pub(super) fn real_time(placed: &[Placed]) -> RealTime {
     RealTime { reversed, floors }
 }
 
-/// The operations that count, grouped by part. If any call belongs to no part, there is a single
-/// part without a name.
+/// Groups the operations that the checks consider by partition key. If any call has no key, returns
+/// a single group under None.
 pub(super) fn parts<M: Model>(
     model: &M,
     history: &HistoryOf<M>,

@@ -1,6 +1,9 @@
-//! The search for an order that explains every answer (Wing and Gong 1993, Lowe 2017). It goes depth-first
-//! over the operations that may come next, and remembers every pair of (operations taken, state) that led
-//! nowhere.
+//! The search for an order that explains every answer (Wing and Gong 1993, Lowe 2017). It goes
+//! depth-first over the operations that may come next, and caches every visited pair of (operations
+//! taken, state).
+//!
+//! To *take* an operation is to append it to the order. A *due* operation has an end and must be in
+//! the order. An *open* one has no end and may be left out.
 //!
 //! Invariants:
 //! - An operation is taken only after every operation that ended before it began.
@@ -16,7 +19,7 @@ use std::fmt::Debug;
 use super::history::OpId;
 use super::{Call, Model};
 
-/// An instant. Instants are compared lexically. The first number is 0, or a place in the log.
+/// A point in the order: (log position or 0, time), compared lexicographically.
 pub(super) type Instant = (u64, u64);
 /// How many different answers of the model are kept for the explanation.
 const ANSWERS_KEPT: usize = 5;
@@ -50,16 +53,16 @@ pub(super) enum Found {
 /// Which candidate a configuration tries next.
 #[derive(Clone, Copy)]
 enum Cursor {
-    /// First, reads whose answers fit.
+    /// First, reads whose answers match the state.
     Fresh,
-    /// Then writes that must have a place; the number is a node of the list.
+    /// Then writes that must be in the order. Holds a node of the linked list.
     Due(usize),
-    /// Then writes that may have a place.
+    /// Then writes of unknown outcome. Holds an index into `Search::open`.
     Open(usize),
 }
 
-/// The operations that were taken, in a compact form: all due ones below a mark, and one bit for
-/// each due one above it and for each open one.
+/// Cache key: the state and the set of taken operations. All due operations before `below` are
+/// taken. Bitsets cover the later due operations and the open ones.
 #[derive(PartialEq, Eq, Hash)]
 struct Taken<S> {
     below: usize,

@@ -1,18 +1,17 @@
 //! Detects whether a Store keeps its state on disk although it does not implement `applied`.
 //!
-//! If every Store gets a new folder, no Store shows the state of an earlier one. On Linux, the
-//! files of the process can show it. There are two signs, and all Stores of a seed must have one of
-//! them: the Store reads files to answer queries, or it opens a file for reading and writing when
-//! it is created and keeps that open. Neither is usual for a log or a configuration file. A Store
-//! that does neither is not detected.
+//! If every Store gets a new folder, leftover state cannot reveal this. On Linux, the file activity
+//! of the process can. A Store is reported if all its instances in a seed read files to answer
+//! queries, or all open a file for reading and writing when they are created and keep it open.
+//! Neither is usual for a log or a configuration file. A Store that does neither is not detected.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::PathBuf;
 
-/// How many Stores or views are needed to rule out a coincidence. Other tests in the process open
-/// files, too.
+/// Minimum number of Stores or query rounds that rules out a coincidence. Other tests in the
+/// process open files, too.
 const ENOUGH: usize = 3;
 
 /// What the Stores of a seed have done with files.
@@ -41,7 +40,7 @@ impl Files {
         store
     }
 
-    /// A Store has answered all queries. `before` and `after` are the numbers of file reads of this thread.
+    /// Records one round of queries. `before` and `after` are this thread's file read counts.
     pub(super) fn viewed(&mut self, before: Option<u64>, after: Option<u64>) {
         self.views += 1;
         // The measurement itself is a read, too.
@@ -74,7 +73,7 @@ fn proc_path(name: &str) -> Option<String> {
 /// How often this thread has read from files so far.
 pub(super) fn reads() -> Option<u64> {
     let mut text = [0; 512];
-    // A single read, which counts itself only for the next call.
+    // Use a single read, so that each measurement adds exactly one to the next.
     let length = File::open(proc_path("thread-self/io")?).ok()?.read(&mut text).ok()?;
     let text = std::str::from_utf8(text.get(..length)?).ok()?;
     text.lines().find_map(|line| line.strip_prefix("syscr: ")?.parse().ok())

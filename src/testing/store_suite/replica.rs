@@ -43,7 +43,8 @@ pub(super) struct Replica<S> {
 }
 
 impl<S: Store> Replica<S> {
-    /// Wraps a new or opened Store. `claimed` is the last result of its `applied` before.
+    /// Wraps a new or reopened Store. `claimed` is what `applied` returned before it was reopened,
+    /// and `given` is the highest index that it has received.
     pub(super) fn new(
         store: S,
         durable: bool,
@@ -146,14 +147,14 @@ impl<S: Store> Replica<S> {
         self.write(capture).await
     }
 
-    /// A view, which is written later.
+    /// Captures the state, to be serialized later by [`Self::write`].
     pub(super) async fn capture(&self) -> Result<Capture, Fault> {
         let call = self.store.capture();
         let capture = contained(&self.progress, self.pace, "capture", [], call).await?;
         capture.map_err(|e| (Law::Total, format!("capture failed: {e}")))
     }
 
-    /// The bytes of a view.
+    /// Serializes a captured state.
     pub(super) async fn write(&self, capture: Capture) -> Result<Vec<u8>, Fault> {
         let write = async {
             let mut bytes = Vec::new();
@@ -198,7 +199,7 @@ impl<S: Store> Replica<S> {
     }
 }
 
-/// Makes a call: watches it, catches its panic, and advances the clock before.
+/// Advances the clock, then runs a Store call under the hang watchdog and catches its panic.
 async fn contained<'a, T>(
     progress: &Progress,
     pace: Duration,
@@ -216,7 +217,7 @@ async fn contained<'a, T>(
     })
 }
 
-/// A rejection is an answer. Any other error would stop the node.
+/// Fails on any error except a rejection, because such an error would stop the node.
 fn judged(answer: &Answer, command: &[u8]) -> Result<(), Fault> {
     let Answer::Failed(reason) = answer else { return Ok(()) };
     // The default `apply_batch` has caught the panic.

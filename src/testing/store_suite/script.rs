@@ -12,7 +12,7 @@ const ENTRIES: u64 = 24;
 const COMMANDS: u64 = 4;
 /// The number of queries that sample the state.
 const QUERIES: usize = 8;
-/// How often a command is drawn until one passes `check`.
+/// Maximum number of attempts to generate a command that passes `check`.
 const DRAWS: usize = 1000;
 
 /// A log entry. Its commands are applied together or not at all.
@@ -38,7 +38,7 @@ pub(super) struct Script {
     pub(super) queries: Vec<Vec<u8>>,
 }
 
-/// Draws the log and the queries.
+/// Generates the log and the queries.
 pub(super) fn draw<S: Store>(
     rng: &mut Rng,
     seed: u64,
@@ -59,7 +59,7 @@ fn draw_entries<S: Store>(
     let mut entries = Vec::new();
     let mut index = 1;
     for _ in 0..2 + rng.below(ENTRIES - 1) {
-        // The indices in between belong to entries of leaders and membership changes.
+        // Leave gaps, as the empty entries of new leaders and membership changes do.
         index += 1 + if rng.one_in(4) { rng.below(3) } else { 0 };
         let count = 1 + rng.below(COMMANDS);
         let commands =
@@ -69,7 +69,7 @@ fn draw_entries<S: Store>(
     Ok(entries)
 }
 
-/// A used Store that gets a snapshot is never ahead of that snapshot.
+/// Truncates `others` below the last entry: a Store never restores a snapshot that it is ahead of.
 fn entries_below(mut others: Vec<Entry>, entries: &[Entry]) -> Vec<Entry> {
     let last = entries.last().map_or(0, |entry| entry.index);
     others.retain(|entry| entry.index < last);

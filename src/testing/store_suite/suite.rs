@@ -1,5 +1,4 @@
-//! The ways in which the Stores of a seed are used. Each result is compared with that of the first
-//! Store.
+//! The scenarios of the Store suite. Each is compared with a reference run of the first Store.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -25,7 +24,7 @@ const KEPT: &str = "If it keeps its state on disk, it must implement applied, an
 /// Long enough for a clock with millisecond resolution to advance.
 const TWO_MOMENTS: Duration = Duration::from_millis(2);
 
-/// The most common reasons why two replicas differ.
+/// Adds a hint about clocks and random numbers to a determinism failure.
 fn clock_or_chance((law, text): Fault) -> Fault {
     let hint = if law == Law::Deterministic {
         ". Does it read the clock or random numbers? apply must not. The agreed time is in Context::time"
@@ -35,7 +34,7 @@ fn clock_or_chance((law, text): Fault) -> Fault {
     (law, text + hint)
 }
 
-/// How often each byte occurs. A state in a `HashMap` is written in any order.
+/// A histogram of the bytes. It compares snapshots regardless of `HashMap` iteration order.
 fn counts(bytes: &[u8]) -> [usize; 256] {
     let mut counts = [0; 256];
     for byte in bytes {
@@ -244,14 +243,14 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         Ok(())
     }
 
-    /// Compares what two Stores write into their snapshots after the same commands. A Store that
-    /// keeps the time of its machine may show it to clients only much later.
+    /// Compares the snapshots of two Stores after the same commands. A Store that saves the local
+    /// time in its state may reveal it to clients only much later.
     async fn twin_state(&mut self) -> Result<(), Fault> {
         let first = self.whole_life().await?;
         let mut restored = self.fresh().await?;
         self.at(self.script.entries.len());
         restored.restore(&first, self.index(self.step())).await?;
-        // Some Stores write the same state in another way each time. They cannot be compared.
+        // Some Stores serialize the same state differently each time. They cannot be compared.
         if counts(&restored.snapshot().await?) != counts(&first) {
             return Ok(());
         }
@@ -356,7 +355,7 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         self.go_on(trace, &mut second, cut, Law::SnapshotAgain).await
     }
 
-    /// A view is written only after the Store has applied everything else.
+    /// Captures the state at `cut`, but serializes it only after the remaining entries are applied.
     async fn written_late(&mut self, trace: &Trace, cut: usize) -> Result<(), Fault> {
         let mut store = self.fresh().await?;
         store.batch(self.slice(0, cut)).await?;

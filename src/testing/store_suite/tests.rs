@@ -22,7 +22,7 @@ enum Flaw {
     Fatal,
     SharedState,
     AnswersFromAClock,
-    /// No query shows it.
+    /// Saves the local time in its state, where no query reveals it.
     KeepsTheTime,
     BatchForgetsALast,
     BatchStopsAtARejection,
@@ -150,7 +150,7 @@ impl Store for Sums {
             Flaw::Blocks => loop {
                 std::thread::park();
             },
-            // By the clock of the suite, which does not really wait.
+            // The clock of the suite is paused, so this takes no real time.
             Flaw::Sleeps => tokio::time::sleep(Duration::from_secs(3600)).await,
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! A handler for tests. It checks hellos as a node would, and records every call.
+//! A handler for tests. It validates handshakes as a node would, and records every call.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -259,7 +259,8 @@ impl Handler for Recorder {
         Ok(())
     }
 
-    /// Claims to hold as many bytes as the file's number.
+    /// Reports `file` as the number of bytes already received, so that a test can choose the
+    /// offset.
     fn snapshot_held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
         if self.busy {
             return Err(Refusal::Busy("no room".to_owned()));

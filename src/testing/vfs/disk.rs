@@ -68,7 +68,7 @@ pub(crate) enum Fate {
     Flip(u16),
 }
 
-/// What one power loss has left of the unsynced data.
+/// The outcome of one power loss: which of the unsynced changes survive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Choice {
     /// For each unsynced creation, rename or removal, in order: whether it happened.

@@ -33,7 +33,7 @@ pub(super) enum Effect {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) disk: Disk,
-    /// How many bytes all files together may take. None: any number.
+    /// Disk size in bytes. None means unlimited.
     pub(crate) capacity: Option<u64>,
     /// The changes so far, if they are recorded.
     pub(crate) ops: Option<Vec<Op>>,
@@ -42,7 +42,7 @@ pub(crate) struct State {
     pub(crate) failing: Option<Failing>,
     pub(crate) fail_next_sync: bool,
     pub(crate) writes_blocked: bool,
-    /// The most bytes that one read returns. None: any number.
+    /// Maximum number of bytes that one read returns. None means unlimited.
     pub(crate) max_read: Option<usize>,
     /// The bytes for which eviction from the page cache was requested.
     pub(crate) evicted: u64,

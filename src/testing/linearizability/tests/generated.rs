@@ -105,7 +105,7 @@ fn run(rng: &mut Rng, shape: Shape) -> Run {
     Run { history, log }
 }
 
-/// Tries every order of every selection of operations. It is so simple that it cannot be wrong.
+/// The reference check: tries every order of every subset of the operations.
 fn brute_force(history: &KvHistory) -> bool {
     fn orders(
         left: &[OperationOf<Kv>],

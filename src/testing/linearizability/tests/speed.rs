@@ -1,4 +1,4 @@
-//! Many operations on many keys. The result is the time that the test takes.
+//! Checks that a large history with many keys is verified in reasonable time.
 
 use super::super::check_log;
 use super::*;

@@ -1,4 +1,4 @@
-//! Stores that write their state out while they go on, in memory and in a database.
+//! Tests of durable Stores whose captured state is serialized while they keep applying commands.
 
 use std::io::Read as _;
 
@@ -9,11 +9,11 @@ use crate::store::stream::{BoxError, Capture, Snapshot};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Slip {
     None,
-    /// Its view changes with the Store.
+    /// The captured state changes with later commands.
     LiveView,
-    /// Its snapshots hold the mark, and bring that of another Store.
+    /// Snapshots include the `Mark`, so a restore adopts the mark of another Store.
     ForeignMark,
-    /// Its view cannot be written.
+    /// Serializing the captured state fails.
     NoView,
 }
 
