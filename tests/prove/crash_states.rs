@@ -1,4 +1,4 @@
-//! `prove crash-states`
+//! `prove crash-states`: recovery from simulated power losses.
 
 use std::process::ExitCode;
 
@@ -8,16 +8,16 @@ use crate::outcome::{at_least_one, conclude, default_jobs};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Different disks to recover, at least.
+    /// Minimum number of distinct disk images to recover.
     #[arg(long, default_value_t = 1_000_000)]
     states: u64,
-    /// What the random workloads are drawn from.
+    /// Seed of the random workloads.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Threads; default: one per core.
     #[arg(long, default_value_t = default_jobs(), value_parser = at_least_one)]
     jobs: usize,
-    /// Runs this case alone.
+    /// Runs only this case.
     #[arg(long)]
     only: Option<u64>,
 }

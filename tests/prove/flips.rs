@@ -1,4 +1,4 @@
-//! `prove flips`
+//! `prove flips`: recovery from single flipped bits.
 
 use std::process::ExitCode;
 

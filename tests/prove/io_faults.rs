@@ -1,4 +1,4 @@
-//! `prove io-faults`
+//! `prove io-faults`: recovery from failed file system calls.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! The long checks, in one binary.
+//! The long-running checks, in one binary.
 //!
 //! ```sh
 //! cargo test --release --test prove -- sim --seeds 3000
@@ -8,8 +8,8 @@
 //! RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- zoo
 //! ```
 //!
-//! Each ends with one line: what was met, counted by kind, and how long it took. A failure ends
-//! with status 1 and the command that runs the failed case again.
+//! Each check prints a summary line with its event counts and duration. On failure it prints the
+//! command that reruns the failed case, and exits with status 1.
 #![expect(clippy::print_stdout, reason = "a check talks")]
 #![expect(clippy::unwrap_used, reason = "a check may fail")]
 
@@ -58,15 +58,15 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Check {
-    /// Seeds of the simulator.
+    /// Runs the cluster simulator with many seeds.
     Sim(sim::Args),
-    /// Losses of power: every prefix of what workloads write, what may be left of it, recovered.
+    /// Simulates power losses after every disk operation, and checks recovery.
     CrashStates(crash_states::Args),
-    /// Every single flipped bit of logs, identities and snapshots.
+    /// Flips each bit of the log, identity and snapshot files, and checks recovery.
     Flips(outcome::Exhaustive),
-    /// Every single call of the file layer failing.
+    /// Fails each file system call in turn, and checks recovery.
     IoFaults(outcome::Exhaustive),
-    /// Every deliberate defect: caught by the check that must catch it.
+    /// Enables each deliberate defect in turn, and verifies that its check catches it.
     Zoo(zoo::Args),
 }
 

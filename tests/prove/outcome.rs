@@ -1,30 +1,30 @@
-//! How a check over numbered cases ends.
+//! Options and result reporting shared by the checks that run numbered cases.
 
 use std::process::ExitCode;
 use std::time::Instant;
 
 use raftline::testing::crash_states::{Options, Report};
 
-/// Threads, unless told otherwise.
+/// The default number of threads: one per core.
 pub(crate) fn default_jobs() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// How much of a check is run whose cases are known beforehand.
+/// Options of a check that enumerates a fixed set of cases.
 #[derive(clap::Args)]
 pub(crate) struct Exhaustive {
-    /// One in so many is tried; 1: all.
+    /// Tries only every Nth bit or call; 1 tries all.
     #[arg(long, default_value_t = 1, value_parser = at_least_one)]
     pub(crate) stride: usize,
     /// Threads; default: one per core.
     #[arg(long, default_value_t = default_jobs(), value_parser = at_least_one)]
     jobs: usize,
-    /// Runs this case alone.
+    /// Runs only this case.
     #[arg(long)]
     only: Option<u64>,
 }
 
-/// A number of things without which nothing is done.
+/// Parses a count that must be at least 1.
 pub(crate) fn at_least_one(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(0) => Err("0 would mean none at all; the least is 1".to_owned()),
@@ -40,8 +40,8 @@ impl Exhaustive {
     }
 }
 
-/// Runs a check, prints its closing line, and after a failure how to run that case again:
-/// `command` with the case's number.
+/// Runs a check and prints its summary line. After a failure, also prints how to rerun the case:
+/// `command` with the case number.
 pub(crate) fn conclude(check: &str, command: &str, run: impl FnOnce() -> Report) -> ExitCode {
     let start = Instant::now();
     let Report { cases, distinct, counts, failure } = run();

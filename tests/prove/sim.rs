@@ -1,4 +1,4 @@
-//! Many seeds of the simulator, on all cores; replays and makes small what fails.
+//! `prove sim`: runs many simulator seeds on all cores, or replays and minimises a failure.
 
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -9,50 +9,48 @@ use raftline::testing::sim::{self, Failure, Plan, Summary};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Seeds to run.
+    /// Number of seeds to run.
     #[arg(long, default_value_t = 1000)]
     seeds: u64,
-    /// The first seed. Default: from the clock, so that every run is a fresh one.
+    /// The first seed. Default: derived from the clock, so that every run tries new seeds.
     #[arg(long)]
     first: Option<u64>,
     /// Stops after this many seconds instead of a number of seeds.
     #[arg(long)]
     for_seconds: Option<u64>,
-    /// Ends after so many seeds that failed.
+    /// Stops after this many failed seeds.
     #[arg(long, default_value_t = 1)]
     failures: u64,
     /// Threads.
     #[arg(long, default_value_t = std::thread::available_parallelism().map_or(1, |n| n.get() as u64),
         value_parser = clap::value_parser!(u64).range(1..))]
     jobs: u64,
-    /// Runs this plan (`seed=1 nodes=3 ..`) or seed alone, and prints everything that happens.
+    /// Runs only this plan (`seed=1 nodes=3 ..`) or seed, and prints its full trace.
     #[arg(long)]
     replay: Option<String>,
-    /// Looks for a smaller plan than the one of `--replay` that fails as well.
+    /// Searches for a smaller version of the `--replay` plan that still fails.
     #[arg(long, requires = "replay")]
     minimise: bool,
-    /// Goes on until every situation was met, and fails when one is not, with five times as many
-    /// seeds.
+    /// Continues until every coverage mark is hit. Fails if one is still missing after five times
+    /// `--seeds` seeds.
     #[arg(long)]
     all_marks: bool,
-    /// Runs every seed twice and compares.
+    /// Runs every seed twice to check that it is deterministic.
     #[arg(long)]
     twice: bool,
-    /// Runs only the seeds in which some machines begin with an earlier release, and counts only
-    /// those.
+    /// Runs and counts only the seeds in which some machines start on an earlier release.
     #[arg(long)]
     mixed: bool,
 }
 
-/// Seeds that meet situations which thousands of fresh ones may miss; `--all-marks` runs them
-/// first. A change of the node can change what they meet. Each run prints the seeds that could take
-/// their place.
+/// Seeds that hit coverage marks which thousands of random seeds may miss. `--all-marks` runs them
+/// first. A change to the node can change what they hit, so each run prints replacement candidates.
 const RARE: &[u64] =
     &[700_000_000_055, 700_000_000_243, 700_000_000_300, 700_000_000_737, 700_000_000_806];
-/// If so many seeds have not met a situation, it counts as rare.
+/// A coverage mark counts as rare if this many seeds have not hit it.
 const RARE_AFTER: u64 = 200;
 
-/// How many times as many seeds look for situations that were not met yet.
+/// While coverage marks are missing, up to this multiple of `--seeds` is run.
 const PATIENCE: u64 = 5;
 
 pub(crate) fn run(args: &Args) -> ExitCode {
@@ -63,7 +61,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 impl Args {
-    /// Whether so many seeds are enough.
+    /// Whether to stop after `done` seeds. `met` returns whether all coverage marks were hit.
     fn over(&self, done: u64, met: impl FnOnce() -> bool) -> bool {
         let enough = done >= self.seeds && (!self.all_marks || met());
         enough || done >= self.seeds.saturating_mul(PATIENCE)
@@ -170,7 +168,7 @@ fn many(args: &Args) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Counts a run, and prints its seed if it is the first to meet a rare situation.
+/// Adds a run to the summary, and prints its seed if it is the first to hit a rare coverage mark.
 fn add(total: &mut Summary, seed: u64, report: &sim::Report) {
     let missing = total.marks.missing();
     total.add(report);
@@ -179,8 +177,8 @@ fn add(total: &mut Summary, seed: u64, report: &sim::Report) {
     }
 }
 
-/// What a run of 4000 seeds must have seen of changing members, at least, in proportion: seeds in
-/// which they change, changes, and crashes between a change's commit and its being applied.
+/// Reports too little coverage of membership changes. The minimums are per 4000 seeds, and count
+/// seeds with changes, changes, and crashes between committing a change and applying it.
 fn too_little_churn(summary: &Summary) -> Option<String> {
     let s = &summary.stats;
     let all = [

@@ -1,5 +1,5 @@
-//! Which checks of the simulator fail on which deliberate defect, and which on none: those need a
-//! test that forges what they look for, or are blind.
+//! Reports which simulator assertions fail on which deliberate defect. An assertion that no defect
+//! triggers either needs a test that forges its violation, or cannot detect anything.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,10 +12,10 @@ use raftline::testing::zoo::{ENTRIES, Entry, Layer};
 
 use crate::zoo::leaning;
 
-/// Failures of one entry that are enough.
+/// Stop running a defect after this many failures.
 const ENOUGH: u64 = 40;
 
-/// A check, by its place, and what it said first.
+/// Maps the source location of an assertion to its first message and its failure count per defect.
 type Checks = BTreeMap<String, (String, BTreeMap<&'static str, u64>)>;
 
 pub(crate) fn run(first: u64, seeds: u64, jobs: usize, only: &[String]) -> ExitCode {
@@ -63,7 +63,7 @@ fn note(checks: &mut Checks, name: &'static str, text: &str) {
     }
 }
 
-/// Prints the place and the words of every failure.
+/// Runs in a child process. Prints the source location and message of every failure.
 pub(crate) fn child(name: &str, first: u64, seeds: u64) -> ExitCode {
     let Some(entry) = ENTRIES.iter().find(|e| e.name == name) else { return ExitCode::FAILURE };
     std::panic::set_hook(Box::new(|_| {}));
@@ -89,7 +89,7 @@ fn line_of(place: &str) -> &str {
     place.rsplit_once(':').map_or(place, |(line, _)| line)
 }
 
-/// Every place of the simulator's source, tests excepted, that ends a run.
+/// The source locations of all assertions and panics in the simulator, excluding its tests.
 fn places() -> Vec<String> {
     let dir = "src/testing/sim";
     let mut places = Vec::new();

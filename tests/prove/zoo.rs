@@ -1,5 +1,6 @@
-//! Every deliberate defect, one process each: its layer must catch it within its budget, and find
-//! nothing where there is none.
+//! `prove zoo`: runs each deliberate defect in its own process. The check assigned to the defect
+//! (its `Layer`) must catch it within a budget of cases, and must pass in control runs without a
+//! defect.
 
 use std::collections::BTreeSet;
 use std::process::{Command, ExitCode, Stdio};
@@ -15,9 +16,9 @@ use crate::outcome::default_jobs;
 use crate::survey;
 
 const BUILD: &str = "RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- zoo";
-/// What a process may take before it counts as hung.
+/// Timeout of a child process.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// Seeds and states of the control run, which has no defect.
+/// The control runs, which have no defect, and their budgets.
 const CONTROL: [Entry; 2] = [
     Entry { name: "", rule: "", layer: Layer::Sim(40), what: "no defect" },
     Entry { name: "", rule: "", layer: Layer::CrashStates(20_000), what: "no defect" },
@@ -25,13 +26,13 @@ const CONTROL: [Entry; 2] = [
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Processes at a time.
+    /// Number of parallel processes.
     #[arg(long, default_value_t = default_jobs())]
     jobs: usize,
-    /// Runs these alone, and no control.
+    /// Runs only these defects, without the control runs.
     #[arg(long)]
     only: Vec<String>,
-    /// Runs this many, chosen by the day or by `--seed`.
+    /// Runs only this many defects, selected by the date or by `--seed`.
     #[arg(long)]
     rotate: Option<usize>,
     #[arg(long)]
@@ -39,22 +40,22 @@ pub(crate) struct Args {
     /// The first seed of the simulator.
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// Runs this many seeds of every entry, whatever its layer, and tells which checks of the
-    /// simulator fail on which; and on which checks none fails.
+    /// Simulates this many seeds for every defect, whatever its layer. Reports which assertions
+    /// fail on which defect, and which never fail.
     #[arg(long)]
     survey: Option<u64>,
-    /// Prints the entries.
+    /// Lists the defects.
     #[arg(long)]
     list: bool,
-    /// What a child does: the layer of this entry, with whatever defect the environment names.
+    /// Internal: runs this entry's check in a child process. `RAFTLINE_BUG` selects the defect.
     #[arg(long, hide = true)]
     child: Option<String>,
 }
 
-/// What came of an entry.
+/// The result of running one defect.
 struct Verdict {
     caught: Option<String>,
-    /// Seeds or states that it took.
+    /// The number of seeds or states that were tried.
     cases: u64,
     seconds: f64,
 }
@@ -98,7 +99,7 @@ fn budget(layer: Layer) -> String {
     }
 }
 
-/// The entries to run, and the control beside them.
+/// Selects the defects to run. Adds the control runs unless `--only` is given.
 fn choose(args: &Args) -> Result<Vec<&'static Entry>, String> {
     if !args.only.is_empty() {
         let find = |name: &String| {
@@ -110,7 +111,7 @@ fn choose(args: &Args) -> Result<Vec<&'static Entry>, String> {
     let count = args.rotate.unwrap_or(ENTRIES.len());
     let from = (args.seed.unwrap_or_else(day) as usize).wrapping_mul(count);
     let all = (0..count.min(ENTRIES.len())).map(|n| &ENTRIES[(from + n) % ENTRIES.len()]);
-    // Long ones first, so that no single one ends last.
+    // Start the slowest first, so that all threads finish at about the same time.
     let mut all: Vec<&Entry> = all.chain(&CONTROL).collect();
     all.sort_by_key(|e| std::cmp::Reverse(weight(e.layer)));
     Ok(all)
@@ -155,7 +156,7 @@ fn all(args: &Args, chosen: &[&'static Entry]) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// One line of the table; whether it is as it must be.
+/// Prints one row of the table. Returns whether the result is the expected one.
 fn print(entry: &Entry, verdict: &Verdict) -> bool {
     let control = entry.name.is_empty();
     let good = verdict.caught.is_some() != control;
@@ -210,7 +211,7 @@ fn try_spawn(entry: &Entry, first: u64, begin: Instant) -> std::io::Result<Strin
     output.map_err(|_| std::io::Error::other("it timed out"))?
 }
 
-/// Prints how many cases it took, and what was found.
+/// Runs an entry's check. Prints the number of cases tried, and the failure if there was one.
 fn child(name: &str, first: u64) -> ExitCode {
     let control = match name {
         "control-sim" => CONTROL.first(),
@@ -221,7 +222,7 @@ fn child(name: &str, first: u64) -> ExitCode {
         println!("0\tNOT RUN: {name}: no such entry");
         return ExitCode::FAILURE;
     };
-    // A violation is a panic that is caught; its text is printed once, below.
+    // Violations are caught panics. Silence the hook, because their text is printed below.
     std::panic::set_hook(Box::new(|_| {}));
     let options = Options { jobs: 1, ..Options::default() };
     let (cases, found) = match entry.layer {
@@ -252,7 +253,7 @@ fn first_line(report: Report) -> String {
 fn simulate(first: u64, seeds: u64, knobs: &str) -> (u64, String) {
     for seed in first..first + seeds {
         if let Err(failure) = sim::run(&leaning(seed, knobs)) {
-            // For a person who runs `--child`. The parent reads the last line only.
+            // The full report, for running `--child` by hand. The parent reads only the last line.
             println!("{failure}");
             let line = failure.reason.lines().next().unwrap_or("(no text)").to_owned();
             return (seed - first + 1, line);
@@ -261,8 +262,8 @@ fn simulate(first: u64, seeds: u64, knobs: &str) -> (u64, String) {
     (seeds, String::new())
 }
 
-/// The plan of a seed, with some of its knobs turned.
+/// The plan of a seed, with the settings in `knobs` overridden.
 pub(crate) fn leaning(seed: u64, knobs: &str) -> Plan {
-    // Later words of a plan's line win.
+    // In the text form of a plan, a later setting overrides an earlier one.
     format!("{} {knobs}", Plan::draw(seed)).parse().unwrap()
 }
