@@ -1,5 +1,5 @@
-//! Concurrent clients: a few on every node, all on the same few keys, which are retired one after
-//! another so that a checker copes.
+//! Concurrent clients, a few per node, that share a small set of keys. Keys are rotated, so that
+//! the history of each stays short enough for the linearizability checker.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,20 +14,20 @@ use crate::client::{Client, Response};
 use crate::history::{History, Op, Outcome, Record};
 use crate::patience::Patience;
 
-/// Keys in use at a time.
+/// Number of keys in use at a time.
 const KEYS: u64 = 8;
-/// Operations on a key before another takes its place.
+/// Number of operations on a key before it is replaced by a new one.
 const PER_KEY: usize = 100;
-/// Clients on every node.
+/// Number of clients per node.
 pub(crate) const PER_NODE: usize = 4;
-/// Longer than a node's own deadline for a request.
+/// Client timeout. It is longer than the node's own request timeout.
 const PATIENCE: Duration = Duration::from_millis(2_500);
-/// A read must have been answered within this, after however many tries.
+/// Total time for which a read is retried.
 const PATIENT: Duration = Duration::from_secs(60);
-/// Before a node that cannot be reached is tried again.
+/// Delay before retrying an unavailable node.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// One key in use, and what was last seen there: the guess of comparisons.
+/// A key in use. `seen` is its last observed value, which the next compare-and-set expects.
 #[derive(Clone, Debug, Default)]
 struct Slot {
     generation: usize,
@@ -35,19 +35,19 @@ struct Slot {
     seen: Option<String>,
 }
 
-/// What the clients of a run share.
+/// State shared by all clients of a run.
 #[derive(Debug)]
 pub(crate) struct Workload {
     pub(crate) history: History,
     slots: Mutex<Vec<Slot>>,
     keys: Mutex<Vec<String>>,
     values: AtomicU64,
-    /// Operations done.
+    /// Number of completed operations.
     pub(crate) done: AtomicUsize,
-    /// Writes acknowledged.
+    /// Number of acknowledged writes.
     pub(crate) acknowledged: AtomicUsize,
     stop: AtomicBool,
-    /// Between two operations of one client, in microseconds.
+    /// Average think time between two operations of a client, in microseconds.
     think_us: AtomicU64,
 }
 
@@ -65,12 +65,12 @@ impl Workload {
         }
     }
 
-    /// Changes the pace.
+    /// Sets the average think time.
     pub(crate) fn think(&self, think: Duration) {
         self.think_us.store(crate::history::micros(think), Ordering::Relaxed);
     }
 
-    /// Ends the clients after what they are doing.
+    /// Stops the clients after their current operation.
     pub(crate) fn stop(&self) {
         self.stop.store(true, Ordering::Relaxed);
     }
@@ -80,7 +80,7 @@ impl Workload {
         self.keys.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Starts the clients: some on every node.
+    /// Starts [`PER_NODE`] clients for every node.
     pub(crate) fn spawn(
         self: &Arc<Self>,
         nodes: &[(u64, String)],
@@ -90,9 +90,9 @@ impl Workload {
         for n in 0..nodes.len() * PER_NODE {
             let (node, addr) = nodes[n % nodes.len()].clone();
             let rng = Rng::new(rng.next_u64());
-            // NB: half of the clients of a node read only. A client with a write soon waits on a
-            // leader that was cut off, and then nobody would be left to see it answer stale reads.
-            // And often: such a leader soon finds out.
+            // Half of a node's clients only read. Writers soon block on a partitioned leader, so
+            // only readers can catch it serving stale reads. They read more often, because such a
+            // leader soon steps down.
             let reader = (n / nodes.len()).is_multiple_of(2);
             let (reads, pace) = if reader { (100, 0.625) } else { (20, 2.5) };
             let client = Numbered { number: n, node, reads, pace, client: Client::new(addr) };
@@ -101,7 +101,7 @@ impl Workload {
         clients
     }
 
-    /// A key in use, and what was last seen there.
+    /// Picks a random key. Returns its slot, its name and its last observed value.
     fn pick(&self, rng: &mut Rng) -> (usize, String, Option<String>) {
         let slot = usize::try_from(rng.below(KEYS)).unwrap_or(0);
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
@@ -142,13 +142,13 @@ impl Workload {
     }
 }
 
-/// A client and what it does.
+/// A client and its workload parameters.
 struct Numbered {
     number: usize,
     node: u64,
-    /// How many of a hundred operations are reads.
+    /// Percentage of operations that are reads.
     reads: u64,
-    /// How long it thinks, as a share of what clients think on average.
+    /// This client's think time, as a multiple of the average.
     pace: f64,
     client: Client,
 }
@@ -157,7 +157,7 @@ async fn run(work: Arc<Workload>, client: Numbered, mut rng: Rng) -> Result<(), 
     let Numbered { number, node, reads, pace, mut client } = client;
     let mut life = 0;
     while !work.stop.load(Ordering::Relaxed) {
-        // Before the operation begins: what cannot be sent is no operation.
+        // Connect first: a request that cannot be sent does not belong in the history.
         match timeout(PATIENCE, client.open()).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) | Err(_) => {
@@ -191,11 +191,11 @@ async fn run(work: Arc<Workload>, client: Numbered, mut rng: Rng) -> Result<(), 
     Ok(())
 }
 
-/// Reads a key until there is an answer, through a node that has nothing against it: a machine
-/// that others use may well be late for once. Each try is a client of its own.
+/// Does a linearizable read, and retries until it succeeds, because even a healthy node can time
+/// out on a busy machine. Each attempt is recorded under a new client number.
 ///
 /// # Errors
-/// When there never is an answer, or it makes no sense.
+/// If the read never succeeds, or the response is invalid.
 pub(crate) async fn read(
     history: &History,
     client: &mut Client,
@@ -221,10 +221,10 @@ pub(crate) async fn read(
     }
 }
 
-/// What a node itself holds of a key, whatever the others do; no operation of the history.
+/// Reads a key from the node's local state (a stale read). This is not recorded in the history.
 ///
 /// # Errors
-/// When it never tells.
+/// If the node does not answer in time.
 pub(crate) async fn read_own(
     client: &mut Client,
     node: u64,
@@ -247,10 +247,10 @@ pub(crate) async fn read_own(
     }
 }
 
-/// Does one operation and records it.
+/// Performs one operation and records it in the history.
 ///
 /// # Errors
-/// When the answer makes no sense.
+/// If the response is invalid.
 pub(crate) async fn perform(
     history: &History,
     client: &mut Client,
@@ -276,7 +276,7 @@ pub(crate) async fn perform(
     let answer = timeout(PATIENCE, client.request(method, &path, body.as_bytes())).await;
     let returned = history.now();
     let outcome = match answer {
-        // Lost on the way there or back, or too late.
+        // The request or the response was lost, or timed out.
         Ok(Err(_)) | Err(_) => Outcome::Unknown,
         Ok(Ok(response)) => understand(&op, &response)
             .map_err(|e| format!("{method} {path} on node {node}: {e}"))?,
@@ -304,7 +304,7 @@ fn understand(op: &Op, response: &Response) -> Result<Outcome, Failure> {
                 Ok(Outcome::Read { index: response.index, value })
             }
             404 => Ok(Outcome::Read { index: response.index, value: None }),
-            // A read that failed told nothing, whatever the reason.
+            // A failed read returned no value, so it does not constrain the history.
             429 | 503 | 504 => Ok(Outcome::NotApplied),
             _ => Err(nonsense()),
         };
@@ -317,7 +317,7 @@ fn understand(op: &Op, response: &Response) -> Result<Outcome, Failure> {
             Ok(Outcome::Written { index: response.index, existed, changed })
         }
         ("not-applied", 429 | 503 | 504) => Ok(Outcome::NotApplied),
-        // Without its reply, the history cannot say where the write took effect.
+        // Without the reply, the log index of the write is unknown.
         ("applied", 500) if response.text().contains("reply is lost") => Ok(Outcome::Unknown),
         ("unknown", 504) => Ok(Outcome::Unknown),
         _ => Err(nonsense()),

@@ -1,4 +1,4 @@
-//! The nodes of a run: where they live, which of them are up, who leads.
+//! Starts, stops and inspects the node processes of a run.
 
 use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
@@ -15,16 +15,16 @@ use crate::patience::Patience;
 use crate::process::{Process, Recipe};
 use crate::proxy::Pids;
 
-/// A node that is not where it should be after this long has failed.
+/// Default timeout when waiting for a node to reach a state.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
-/// A node that does not tell its status within this is asked again.
+/// Timeout of one status request, which is then retried.
 const STATUS: Duration = Duration::from_secs(1);
 
-/// The flag of a node that has no thread of its own.
+/// The flag that runs a node on the application's runtime instead of its own thread.
 const SHARED: &str = "--shared-runtime";
 
-/// The settings of every node: quick elections, and snapshots all the time.
+/// The configuration of every node: fast elections and frequent snapshots.
 pub(crate) const SETTINGS: &str = r#"{
     "heartbeat": "50ms", "election_tick": 8, "request_timeout": "1500ms",
     "snapshot_entries": 300, "snapshot_trailing_entries": 50, "log_segment_size": "256KiB"
@@ -36,14 +36,14 @@ pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) http: String,
     pub(crate) data: PathBuf,
-    /// Where it listens for the others, and where it reaches them.
+    /// Its Raft listen address. `peers` holds the addresses at which it reaches the other nodes.
     pub(crate) listen: String,
     pub(crate) peers: Vec<String>,
     recipe: Recipe,
     process: Option<Process>,
 }
 
-/// Where a node shall live.
+/// The addresses, data directory and command prefix of a node.
 #[derive(Debug)]
 pub(crate) struct Place {
     pub(crate) id: u64,
@@ -54,18 +54,18 @@ pub(crate) struct Place {
     pub(crate) data: PathBuf,
 }
 
-/// All nodes and what lies between them.
+/// All nodes and the network between them.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
-    /// What their processes run.
+    /// Path of the node binary.
     pub(crate) program: PathBuf,
     pub(crate) network: Network,
     pub(crate) pids: Pids,
 }
 
 impl Cluster {
-    /// Nodes at these places; none runs yet.
+    /// Creates a cluster with [`SETTINGS`]. No node is started yet.
     ///
     /// # Errors
     /// When the settings cannot be written.
@@ -77,8 +77,7 @@ impl Cluster {
         pids: Pids,
     ) -> Result<Self, Failure> {
         let mut cluster = Self::with_settings(places, program, dir, network, pids, SETTINGS)?;
-        // The variable is for a run in which no node has a thread of its own. Otherwise every
-        // second one has.
+        // Every second node uses the shared runtime. With this variable set, all of them do.
         let all = std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_some();
         for id in cluster.ids().into_iter().filter(|id| all || id.is_multiple_of(2)) {
             cluster.equip(id, program, &[SHARED])?;
@@ -86,10 +85,10 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The same with other settings of the library.
+    /// Creates a cluster with the library configuration in `json`. No node is started yet.
     ///
     /// # Errors
-    /// When they cannot be written.
+    /// When the settings cannot be written.
     pub(crate) fn with_settings(
         places: Vec<Place>,
         program: &Path,
@@ -132,10 +131,10 @@ impl Cluster {
         Ok(Self { nodes, program: program.to_owned(), network, pids })
     }
 
-    /// Starts all nodes, which found a cluster together; returns when all are voters.
+    /// Starts all nodes, which bootstrap a cluster together. Returns when all are voters.
     ///
     /// # Errors
-    /// When they do not come together.
+    /// If the cluster does not form in time.
     pub(crate) async fn found(&mut self) -> Result<(), Failure> {
         for id in self.ids() {
             self.start(id)?;
@@ -143,10 +142,10 @@ impl Cluster {
         self.wait_for_voters().await
     }
 
-    /// Waits until every node knows that all of them vote.
+    /// Waits until every node reports all nodes as voters.
     ///
     /// # Errors
-    /// When they do not come together.
+    /// If that does not happen in time.
     pub(crate) async fn wait_for_voters(&mut self) -> Result<(), Failure> {
         let ids = self.ids();
         let voters = |s: &Value| {
@@ -163,12 +162,12 @@ impl Cluster {
         self.nodes.iter().map(|n| n.id).collect()
     }
 
-    /// Ids and HTTP addresses.
+    /// The id and HTTP address of each node.
     pub(crate) fn faces(&self) -> Vec<(u64, String)> {
         self.nodes.iter().map(|n| (n.id, n.http.clone())).collect()
     }
 
-    /// The nodes that run, paused ones included.
+    /// The ids of the running nodes, including paused ones.
     pub(crate) fn up(&self) -> Vec<u64> {
         self.nodes.iter().filter(|n| n.process.is_some()).map(|n| n.id).collect()
     }
@@ -178,7 +177,7 @@ impl Cluster {
         Ok(node.ok_or_else(|| format!("there is no node {id}"))?)
     }
 
-    /// What a node runs from its next start on, with these flags beside its own.
+    /// Sets the binary and the extra flags that a node uses from its next start on.
     ///
     /// # Errors
     /// When there is no such node.
@@ -209,21 +208,21 @@ impl Cluster {
         Ok(self.node(id)?.process.take())
     }
 
-    /// Kills a node at once.
+    /// Kills a node with SIGKILL.
     ///
     /// # Errors
-    /// When it had ended by itself.
+    /// If it had already exited.
     pub(crate) fn kill(&mut self, id: u64) -> Result<(), Failure> {
         let process = self.take(id)?;
         let killed = process.map_or(Ok(()), Process::kill);
         Ok(killed.map_err(|e| format!("node {id}: {e}"))?)
     }
 
-    /// Asks a node to end and waits for it. One that was just started is given the time to learn
-    /// how to end in order: before, the signal would simply kill it.
+    /// Shuts a node down with SIGTERM and waits for it to exit. First waits until the node answers,
+    /// because the signal would kill a process that has not installed its handler yet.
     ///
     /// # Errors
-    /// When it does not, or fails.
+    /// If it does not exit in time, or exits with an error.
     pub(crate) async fn stop(&mut self, id: u64) -> Result<(), Failure> {
         if self.node(id)?.process.is_none() {
             return Ok(());
@@ -233,15 +232,15 @@ impl Cluster {
         Ok(process.stop(PATIENCE).await.map_err(|e| format!("node {id}: {e}"))?)
     }
 
-    /// Stops a node in its tracks.
+    /// Pauses a node with SIGSTOP.
     ///
     /// # Errors
-    /// When it is gone.
+    /// If the process no longer exists.
     pub(crate) fn pause(&mut self, id: u64) -> Result<(), Failure> {
         self.node(id)?.process.as_mut().map_or(Ok(()), Process::pause)
     }
 
-    /// Everything heals: links let through, paused nodes go on, dead ones are started.
+    /// Ends all faults: restores the links, resumes paused nodes and restarts dead ones.
     ///
     /// # Errors
     /// When a node cannot be started.
@@ -256,10 +255,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Makes sure that no node ended without having been told to.
+    /// Checks that no node has exited unexpectedly.
     ///
     /// # Errors
-    /// Naming the node and its log.
+    /// If one has. The error names the node and its log file.
     pub(crate) fn alive(&mut self) -> Result<(), Failure> {
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else { continue };
@@ -271,10 +270,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// How a node ended that was expected to, and the end of its log.
+    /// Waits for a node that is expected to exit. Returns whether it exited successfully, and its
+    /// log.
     ///
     /// # Errors
-    /// When it goes on.
+    /// If it is not running, or does not exit in time.
     pub(crate) async fn wait_for_end(&mut self, id: u64) -> Result<(bool, String), Failure> {
         let mut patience = Patience::new(PATIENCE);
         let node = self.node(id)?;
@@ -292,8 +292,8 @@ impl Cluster {
         Err(format!("node {id} did not run").into())
     }
 
-    /// Who leads, as the node of the highest term says that does.
-    /// Nodes that do not answer within `limit` are left out.
+    /// The node that reports itself as leader in the highest term. Nodes that do not answer within
+    /// `limit` are ignored.
     pub(crate) async fn leader(&self, limit: Duration) -> Option<u64> {
         let faces = self.faces();
         let all = join_all(faces.iter().map(|(_, http)| status(http, limit))).await;
@@ -323,7 +323,7 @@ impl Cluster {
     /// Waits until the status of a node satisfies a condition.
     ///
     /// # Errors
-    /// When it never does; with the last status.
+    /// On timeout. The error includes the last status.
     pub(crate) async fn wait_until(
         &mut self,
         id: u64,
@@ -346,7 +346,7 @@ impl Cluster {
     }
 }
 
-/// The status of the node behind an address, if it tells it within `limit`.
+/// Fetches the status of the node at this HTTP address. None on an error or after `limit`.
 async fn status(http: &str, limit: Duration) -> Option<Value> {
     let mut client = Client::new(http);
     timeout(limit, client.status()).await.ok()?.ok()

@@ -1,7 +1,8 @@
-//! A full disk: the data of one node is on a small file system, which is filled up.
+//! The full-disk scenario: one node's data is on a small file system, which is filled up.
 //!
-//! The node may go on with what its files have room for. If it ends, it must say why. Nothing that
-//! it could not write is acknowledged, the others go on, and with space again it has everything.
+//! The node may keep running within the space that its files already have. If it exits, it must
+//! report why. It must not acknowledge anything that it could not write, the other nodes must stay
+//! available, and it must catch up once space is freed.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -17,23 +18,23 @@ use crate::history::{History, Op, Outcome, save};
 use crate::patience::Patience;
 use crate::verdict::judge;
 
-/// Several times `Config::disk_reserve`: an empty one is not short of space.
+/// Several times `Config::disk_reserve`, so that the empty disk does not count as low on space.
 const SIZE: &str = "size=32m";
 const ROUNDS: usize = 2;
-/// For so many rounds of writes the disk stays full.
+/// Number of rounds of writes during which the disk stays full.
 const ROUNDS_FULL: usize = 5;
-/// Writes before, during and after.
+/// Number of acknowledged writes per round.
 const WRITES: usize = 300;
 
-/// A small file system in memory; unmounted when dropped.
+/// A small tmpfs, unmounted when dropped.
 #[derive(Debug)]
 pub(crate) struct Small(PathBuf);
 
 impl Small {
-    /// Mounts one on a new directory.
+    /// Mounts the file system on a new directory.
     ///
     /// # Errors
-    /// When that is not allowed.
+    /// If mounting fails, for example without root.
     pub(crate) fn mount(dir: &Path) -> Result<Self, Failure> {
         std::fs::create_dir_all(dir)?;
         let mut mount = Command::new("mount");
@@ -49,7 +50,7 @@ impl Small {
         self.0.join("ballast")
     }
 
-    /// Leaves no byte free.
+    /// Fills all free space with a ballast file.
     fn fill(&self) -> Result<(), Failure> {
         use std::io::Write;
         let mut file = std::fs::File::create(self.ballast())?;
@@ -70,10 +71,10 @@ impl Drop for Small {
     }
 }
 
-/// Fills the disk of one node, a few times; tells how it went.
+/// Fills and frees the disk of one node [`ROUNDS`] times. Returns a summary.
 ///
 /// # Errors
-/// When a promise was broken.
+/// If a guarantee is violated.
 pub(crate) async fn run(
     cluster: &mut Cluster,
     victim: u64,
@@ -88,7 +89,7 @@ pub(crate) async fn run(
         disk.fill()?;
         let mut ended = None;
         for _ in 0..ROUNDS_FULL {
-            // The others are a majority: every write must go through.
+            // The other nodes form a quorum, so writes must still succeed.
             write(cluster, &history, &mut written, &mut tried).await?;
             ended = match cluster.alive() {
                 Ok(()) => None,
@@ -124,8 +125,8 @@ pub(crate) async fn run(
     Ok(format!("{ROUNDS} times full, {written} writes acknowledged, all there; {verdict}"))
 }
 
-/// Writes through the nodes in turn until so many were acknowledged. Each try is a client of its
-/// own, with a value of its own.
+/// Writes through the nodes in turn until [`WRITES`] writes are acknowledged. Each attempt has its
+/// own client number and value.
 async fn write(
     cluster: &Cluster,
     history: &History,

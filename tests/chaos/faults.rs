@@ -1,4 +1,4 @@
-//! The faults, drawn from a seeded deck, and the timeline of what was done when.
+//! Fault injection: the kinds of fault, their seeded order, and a timeline of what was injected.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,17 +11,16 @@ use crate::Failure;
 use crate::cluster::Cluster;
 use crate::link::Mode;
 
-/// Longer than an election timeout, which is 400 to 800 ms.
+/// Minimum duration of a fault. It exceeds the election timeout, which is 400 to 800 ms.
 const SHORTEST: Duration = Duration::from_millis(900);
-/// A node that does not tell its status within this is paused or busy, and not taken for the
-/// leader.
+/// Status timeout when looking for the leader. A slower node is paused or busy, and is ignored.
 const STATUS: Duration = Duration::from_millis(300);
-/// Between two resets of a fault that resets again and again.
+/// Interval between repeated connection resets.
 const BETWEEN: Duration = Duration::from_millis(350);
-/// When a fault that had no effect is given up.
+/// Maximum time for which a fault is repeated while it has no effect.
 const LONGEST: Duration = Duration::from_secs(30);
 
-/// What can be done to a cluster.
+/// The kinds of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     KillLeader,
@@ -34,28 +33,28 @@ pub(crate) enum Kind {
     PauseAll,
     StopLeader,
     StopFollower,
-    /// The leader and everybody else, both ways.
+    /// Isolates the leader from all other nodes, in both directions.
     CutLeader,
     CutFollower,
-    /// A minority with the leader in it.
+    /// Partitions the cluster with the leader in the minority.
     CutInTwo,
-    /// The leader hears and is not heard.
+    /// Cuts only the leader's outgoing links.
     CutLeaderOut,
-    /// The leader is heard and does not hear.
+    /// Cuts only the leader's incoming links.
     CutLeaderIn,
-    /// One pair of nodes, both ways: the rest are in touch with both.
+    /// Cuts one pair of nodes in both directions. The other nodes still reach both.
     CutOnePair,
-    /// Each directed link with a chance of one in three.
+    /// Cuts each directed link with a probability of one in three.
     CutAtRandom,
     Delay,
     Throttle,
     Reset,
-    /// Connections that end keep delivering, behind their successors.
+    /// Resets connections, but still delivers their data, after that of newer connections.
     Reorder,
 }
 
 impl Kind {
-    /// What a network can do that only cuts, silently.
+    /// The faults that only cut links. Network namespaces support these, too.
     pub(crate) const CUTS: &[Self] = &[
         Self::CutLeader,
         Self::CutFollower,
@@ -101,14 +100,14 @@ impl fmt::Display for Kind {
     }
 }
 
-/// What was done, and when.
+/// The injected faults and their times.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     pub(crate) entries: Vec<(Duration, String)>,
     pub(crate) counts: BTreeMap<Kind, usize>,
 }
 
-/// Deals so many faults: every kind once before any comes again.
+/// Returns `faults` kinds in random order. Every kind occurs once before any is repeated.
 pub(crate) fn deal(kinds: &[Kind], faults: usize, rng: &mut Rng) -> Vec<Kind> {
     let mut dealt = Vec::new();
     while dealt.len() < faults {
@@ -122,10 +121,10 @@ pub(crate) fn deal(kinds: &[Kind], faults: usize, rng: &mut Rng) -> Vec<Kind> {
 }
 
 impl Timeline {
-    /// Inflicts one fault, holds it, and heals everything.
+    /// Injects one fault, keeps it for a while, and then heals the cluster.
     ///
     /// # Errors
-    /// When a node does what it must not, such as ending by itself.
+    /// If a node misbehaves, for example by exiting unexpectedly.
     pub(crate) async fn inflict(
         &mut self,
         kind: Kind,
@@ -146,7 +145,7 @@ impl Timeline {
             }
             _ => sleep(hold / 2).await,
         }
-        // Now and then a second one on top of it.
+        // Sometimes add a second, overlapping fault.
         if rng.one_in(4) {
             let kind =
                 [Kind::KillLeader, Kind::KillFollower, Kind::PauseLeader][rng.below(3) as usize];
@@ -166,7 +165,8 @@ impl Timeline {
     }
 }
 
-/// Resets half of the links, again and again, until it has had an effect.
+/// Repeatedly resets a random half of the links: for at least `hold`, and then until `effect`
+/// returns true or [`LONGEST`] has passed.
 async fn reset(cluster: &Cluster, rng: &mut Rng, hold: Duration, effect: impl Fn() -> bool) {
     let links = cluster.network.links();
     let mut held = Duration::ZERO;
@@ -179,7 +179,7 @@ async fn reset(cluster: &Cluster, rng: &mut Rng, hold: Duration, effect: impl Fn
     }
 }
 
-/// Does what a kind says; tells to whom.
+/// Starts a fault. Returns a description of the affected nodes or links.
 async fn strike(kind: Kind, cluster: &mut Cluster, rng: &mut Rng) -> Result<String, Failure> {
     let mut order = cluster.ids();
     shuffle(&mut order, rng);
@@ -251,7 +251,7 @@ async fn stop(cluster: &mut Cluster, id: u64) -> Result<String, Failure> {
     Ok(format!("[{id}]"))
 }
 
-/// Changes the links that are chosen.
+/// Sets `mode` on the links that `chosen` selects. Returns a description.
 fn change(
     cluster: &mut Cluster,
     mode: Mode,

@@ -1,5 +1,5 @@
-//! Empty nodes that are started at once and killed while they found: there is one cluster, and it
-//! takes writes.
+//! The bootstrap scenario: empty nodes start concurrently and are killed during bootstrap. They
+//! must form exactly one cluster, which must accept writes.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,40 +16,41 @@ use crate::places;
 /// An election timeout of 200 ms.
 const SETTINGS: &str =
     r#"{ "heartbeat": "20ms", "election_tick": 10, "request_timeout": "1500ms" }"#;
-/// Every node is started within this, in any order.
+/// Every node first starts within this many milliseconds, in any order.
 const STARTS: u64 = 400;
-/// Nodes are killed within this.
+/// All kills happen within this many milliseconds of the start of the run.
 const KILLS: u64 = 900;
-/// A killed node is started again within this.
+/// A killed node restarts within this many milliseconds.
 const AGAIN: u64 = 250;
-/// A write that is not taken within this never will be.
+/// Total time for which a write or a read is retried.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What came of so many foundings.
+/// Statistics over all bootstrap runs.
 #[derive(Debug, Default)]
 pub(crate) struct Told {
     pub(crate) clusters: usize,
     pub(crate) kills: usize,
     /// Kills of nodes that did not belong to a cluster yet.
     pub(crate) before: usize,
-    /// The longest time from the last start to a cluster of all.
+    /// The longest time from the last start until all nodes were voters.
     pub(crate) longest: Duration,
 }
 
-/// What happens to a node, and when: milliseconds from the beginning.
+/// A scheduled start or kill of the node with this id.
 #[derive(Clone, Copy, Debug)]
 enum Happening {
     Start(u64),
     Kill(u64),
 }
 
-/// Starts and kills, in the order of their times. In the end every node has been started.
+/// A random schedule of starts and kills, sorted by time in milliseconds. It leaves every node
+/// running.
 fn deal(rng: &mut Rng, nodes: u64) -> Vec<(u64, Happening)> {
     let mut all = Vec::new();
     for id in 1..=nodes {
         let mut at = rng.below(STARTS);
         all.push((at, Happening::Start(id)));
-        // None, or one after the other.
+        // Zero or more rounds of kill and restart.
         while rng.below(5) < 2 {
             at += 1 + rng.below(KILLS / 2);
             if at > KILLS {
@@ -64,10 +65,10 @@ fn deal(rng: &mut Rng, nodes: u64) -> Vec<(u64, Happening)> {
     all
 }
 
-/// Founds one cluster of so many nodes.
+/// Bootstraps one cluster of `nodes` nodes.
 ///
 /// # Errors
-/// When there is none, or more than one, or it loses a write; in words.
+/// If no cluster forms, more than one forms, or a write is lost.
 pub(crate) async fn run(
     nodes: u64,
     program: &Path,
@@ -105,14 +106,14 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// Whether the directory of a node says that it belongs to a cluster (docs/wal-format.md).
+/// Whether the node's identity file records that it belongs to a cluster (docs/wal-format.md).
 fn belongs(cluster: &Cluster, id: u64) -> bool {
     let node = cluster.nodes.iter().find(|n| n.id == id);
     let bytes = node.and_then(|n| std::fs::read(n.data.join("identity")).ok());
     bytes.and_then(|b| b.get(12).copied()).is_some_and(|flags| flags & 1 == 1)
 }
 
-/// What was written through each node is read from all.
+/// Writes a value through each node, and reads it back from all nodes.
 async fn write_and_read(cluster: &Cluster) -> Result<(), Failure> {
     for (writer, http) in cluster.faces() {
         let (path, value) = (format!("/kv/from-{writer}"), format!("value {writer}"));

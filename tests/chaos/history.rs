@@ -1,4 +1,4 @@
-//! What the clients did and saw.
+//! Records the operations of the clients and their outcomes.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::Failure;
 
-/// What a client asked for. Every value is written once only.
+/// A client request. Every written value is unique.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Op {
     Get,
@@ -20,16 +20,17 @@ pub(crate) enum Op {
     CompareAndSet { expected: Option<String>, value: String },
 }
 
-/// What came of it.
+/// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// A write took effect at this log index; `changed` is false where a comparison failed.
+    /// A write took effect at this log index. `changed` is false if it left the state unchanged, as
+    /// a failed compare-and-set does.
     Written { index: u64, existed: bool, changed: bool },
     /// A read saw this value, and every write up to this index.
     Read { index: u64, value: Option<String> },
     /// It did not take effect and never will.
     NotApplied,
-    /// It may have taken effect, or may yet. Of a read: there was no answer.
+    /// A write may have taken effect, or may do so later. A read got no answer.
     Unknown,
 }
 
@@ -40,7 +41,7 @@ pub(crate) struct Record {
     pub(crate) node: u64,
     pub(crate) key: String,
     pub(crate) op: Op,
-    /// Since the start of the run.
+    /// Time since the start of the run.
     pub(crate) invoked: Duration,
     pub(crate) returned: Duration,
     pub(crate) outcome: Outcome,
@@ -58,7 +59,7 @@ impl History {
         Self { started: Instant::now(), records: Mutex::default() }
     }
 
-    /// The time of this run.
+    /// Time since the start of the run.
     pub(crate) fn now(&self) -> Duration {
         self.started.elapsed()
     }
@@ -67,13 +68,13 @@ impl History {
         self.records.lock().unwrap_or_else(PoisonError::into_inner).push(record);
     }
 
-    /// The records so far, in the order of their ends.
+    /// The records so far, in order of completion.
     pub(crate) fn records(&self) -> Vec<Record> {
         self.records.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-/// Writes a history down, one operation a line.
+/// Saves a history as JSON, one operation per line.
 ///
 /// # Errors
 /// When the file cannot be written.
@@ -109,7 +110,7 @@ pub(crate) fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The longest time in which no write was acknowledged, between the first and the last.
+/// The longest interval between two consecutive acknowledged writes.
 pub(crate) fn longest_gap(records: &[Record]) -> Duration {
     let written = |r: &&Record| matches!(r.outcome, Outcome::Written { .. });
     let mut ends: Vec<_> = records.iter().filter(written).map(|r| r.returned).collect();

@@ -1,9 +1,8 @@
-//! What a directed link does to the bytes of its connections.
+//! Forwards the TCP connections of a directed link, and injects network faults.
 //!
-//! A link leads from the node that dials to the node that is dialled, and carries the connections
-//! that the first one opened: its messages, and the answers to them. What the other node says of
-//! its own accord travels on the link of the other direction. Bytes of one connection keep their
-//! order, as TCP demands; order is broken across connections only ([`Mode::Late`]).
+//! The link from A to B carries the connections that A opened: A's messages, and the responses to
+//! them. Messages that B initiates use the link from B to A. Bytes within a connection stay in
+//! order, as TCP requires. Reordering happens only across connections ([`Mode::Late`]).
 
 use std::io;
 use std::time::Duration;
@@ -18,42 +17,42 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 const CHUNK: usize = 16 << 10;
-/// Chunks between reader and writer; more stay in the sockets, as behind a slow wire.
+/// Number of chunks buffered between reader and writer. Beyond that, TCP backpressure applies.
 const QUEUE: usize = 64;
-/// How long a connection that was reset at its source may still deliver what it carried.
+/// How long a connection may still deliver buffered data after its source was reset.
 const LATE: Duration = Duration::from_secs(3);
 
-/// What a link does.
+/// The fault that is active on a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) enum Mode {
-    /// Lets everything through.
+    /// Forwards everything.
     #[default]
     Open,
-    /// Nothing gets through and nothing is lost: a cut that TCP waits out.
+    /// Holds all data without losing it: a silent partition that TCP waits out.
     Hold,
-    /// Connections are reset, new ones refused: a cut that is told.
+    /// Resets connections and refuses new ones: a partition that the nodes notice.
     Refuse,
-    /// Every chunk is late by this much and up to as much again.
+    /// Delays every chunk by one to two times this duration.
     Delay(Duration),
-    /// So many bytes a second.
+    /// Limits the bandwidth, in bytes per second.
     Throttle(u64),
-    /// Every connection is late by an amount of its own, up to this, and what it carries when it
-    /// is reset is delivered nevertheless: behind what the next connection carries.
+    /// Gives each connection its own random delay, up to this duration. Data in flight at a reset
+    /// is still delivered, possibly after data of the next connection.
     Late(Duration),
 }
 
-/// What the tasks of a link watch.
+/// The state of a link, which its connection tasks watch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct State {
     pub(crate) mode: Mode,
-    /// Grows by one for every reset.
+    /// Incremented to reset all open connections.
     pub(crate) resets: u64,
 }
 
 type Chunk = (Instant, Vec<u8>);
 
-/// Carries one connection until an end closes it or the link resets it; tells how many chunks were
-/// on their way then and delivered nevertheless.
+/// Forwards one connection until either end closes it or the link resets it. Returns the number of
+/// chunks that were still delivered after the reset.
 pub(crate) async fn carry(
     source: TcpStream,
     target: &str,
@@ -102,18 +101,18 @@ pub(crate) async fn carry(
     handle.set_linger(Some(Duration::ZERO))?;
     let queued = queued.upgrade().map_or(0, |q| q.max_capacity() - q.capacity());
     drop((handle, rest));
-    // The source is gone; what was read from it is still on its way.
+    // The source is closed, but data already read from it may still be delivered.
     let unfinished = late && !delivery.is_terminated();
     let delivered = unfinished && matches!(timeout(LATE, delivery).await, Ok(Ok(())));
     Ok(if delivered { queued } else { 0 })
 }
 
-/// Closes with a reset instead of an orderly end.
+/// Makes the socket close with a TCP RST instead of a FIN.
 fn reset(stream: &TcpStream) -> io::Result<()> {
     socket2::SockRef::from(stream).set_linger(Some(Duration::ZERO))
 }
 
-/// Reads chunks and says when each is due.
+/// Reads chunks and queues each with its delivery time.
 async fn read(
     mut from: OwnedReadHalf,
     to: mpsc::Sender<Chunk>,

@@ -1,6 +1,6 @@
-//! Real processes, mistreated: clusters of the kv example on this machine, clients on every node,
-//! processes killed and paused, links cut, delayed and reset, a disk that is full. Every operation
-//! is recorded and checked.
+//! Fault injection against real processes. Runs local clusters of the kv example with clients on
+//! every node, while it kills and pauses processes, cuts, delays and resets links, and fills a
+//! disk. Every operation is recorded and checked.
 //!
 //! ```sh
 //! cargo test --release --test chaos -- gate                    # all of it, about five minutes
@@ -13,9 +13,9 @@
 //! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # from a release to today's
 //! ```
 //!
-//! A seed fixes which faults come in which order, what they are like and whom they hit; when the
-//! processes do what, the machine decides. So a failure leaves its history, timeline, data and
-//! logs behind.
+//! The seed determines the order, parameters and targets of the faults, but not the scheduling of
+//! the processes. A failure may therefore not be reproducible, so its history, timeline, data and
+//! logs are kept.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 #[cfg(target_os = "linux")]

@@ -1,9 +1,9 @@
-//! A network namespace per node, on one bridge: the kernel's own TCP between the nodes, and cuts
-//! that nobody is told of.
+//! One network namespace per node, joined by a bridge. The nodes use the kernel's TCP without
+//! proxies, and partitions drop packets silently.
 //!
-//! Neighbours are written down by hand. A directed link is cut by giving the neighbour a hardware
-//! address that nobody has: packets leave and are lost, one way, without an error. So nothing but
-//! `ip` is needed, no packet filter.
+//! ARP entries are static. A directed link is cut by pointing the entry at an unused MAC address,
+//! so packets in that direction are lost without an error. This needs only `ip`, and no packet
+//! filter.
 
 use std::process::{Command, Stdio};
 
@@ -11,16 +11,16 @@ use crate::Failure;
 
 const NOBODY: &str = "02:77:ff:ff:ff:ff";
 
-/// The namespaces; taken down when dropped.
+/// The namespaces of a run, deleted when dropped.
 #[derive(Debug)]
 pub(crate) struct Namespaces {
-    /// Tells runs on one machine apart.
+    /// Distinguishes concurrent runs on one machine.
     tag: u32,
     ids: Vec<u64>,
 }
 
 impl Namespaces {
-    /// Why there can be none here; None: there can.
+    /// Returns the reason if namespaces cannot be created here.
     pub(crate) fn missing() -> Option<String> {
         let probe = format!("rlp{}", std::process::id());
         let tried = ip(&["netns", "add", &probe])
@@ -33,7 +33,7 @@ impl Namespaces {
     /// Sets up a namespace per node.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// If an `ip` command fails.
     pub(crate) fn new(ids: Vec<u64>) -> Result<Self, Failure> {
         let all = Self { tag: std::process::id() % 100_000, ids };
         let bridge = all.bridge();
@@ -60,28 +60,28 @@ impl Namespaces {
         Ok(all)
     }
 
-    /// Where a node lives; 0 is the bridge.
+    /// The IP address of a node. Id 0 is the bridge.
     pub(crate) fn addr(&self, id: u64) -> String {
         format!("10.{}.{}.{}", 64 + self.tag / 256 % 64, self.tag % 256, 10 + id)
     }
 
-    /// What to put before a program to run it in the namespace of a node.
+    /// The command prefix that runs a program in the namespace of a node.
     pub(crate) fn prefix(&self, id: u64) -> Vec<String> {
         ["ip", "netns", "exec", &self.space(id)].map(str::to_owned).into()
     }
 
-    /// From now on nothing of one node reaches the other.
+    /// Drops all packets from `from` to `to`.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// If the `ip` command fails.
     pub(crate) fn cut(&self, from: u64, to: u64) -> Result<(), Failure> {
         self.neighbour(from, to, NOBODY)
     }
 
-    /// The link is as before.
+    /// Undoes [`Self::cut`].
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// If the `ip` command fails.
     pub(crate) fn mend(&self, from: u64, to: u64) -> Result<(), Failure> {
         self.neighbour(from, to, &hardware(to))
     }

@@ -1,4 +1,4 @@
-//! What lies between the nodes: proxies on loopback, or the kernel between namespaces.
+//! The network between the nodes: proxies on loopback, or network namespaces.
 
 use std::collections::HashSet;
 
@@ -7,7 +7,7 @@ use crate::link::Mode;
 use crate::namespaces::Namespaces;
 use crate::proxy::Proxies;
 
-/// The way from every node to every other.
+/// The directed links between all nodes.
 #[derive(Debug)]
 pub(crate) struct Network {
     kind: Kind,
@@ -17,11 +17,11 @@ pub(crate) struct Network {
 
 #[derive(Debug)]
 pub(crate) enum Kind {
-    /// Can do all that [`Mode`] says.
+    /// Supports every [`Mode`].
     Proxies(Proxies),
-    /// Can cut links, silently, and nothing else.
+    /// Supports only silent cuts.
     Namespaces(Namespaces),
-    /// Nothing between the nodes can be changed.
+    /// Direct connections, without fault injection.
     Plain,
 }
 
@@ -30,10 +30,10 @@ impl Network {
         Self { kind, ids, touched: HashSet::new() }
     }
 
-    /// Changes what a directed link does.
+    /// Sets the mode of a directed link.
     ///
     /// # Errors
-    /// When this kind of network cannot do that.
+    /// If this kind of network does not support the mode.
     pub(crate) fn set(&mut self, from: u64, to: u64, mode: Mode) -> Result<(), Failure> {
         self.touched.insert((from, to));
         match (&self.kind, mode) {
@@ -54,7 +54,7 @@ impl Network {
         pairs.filter(|(a, b)| a != b).collect()
     }
 
-    /// Resets what is open on a link, where there are proxies.
+    /// Resets the open connections of a link. Does nothing without proxies.
     pub(crate) fn reset(&self, from: u64, to: u64) {
         match &self.kind {
             Kind::Proxies(proxies) => proxies.reset(from, to),
@@ -62,17 +62,16 @@ impl Network {
         }
     }
 
-    /// Links that could be mistreated and never carried a thing: what was done to them proves
-    /// nothing.
+    /// The proxied links that never carried a connection, so that their faults tested nothing.
     pub(crate) fn unused(&self) -> Vec<(u64, u64)> {
         match &self.kind {
             Kind::Proxies(proxies) => proxies.unused(),
-            // There is no other way between namespaces.
+            // Traffic between namespaces cannot bypass its link.
             Kind::Namespaces(_) | Kind::Plain => Vec::new(),
         }
     }
 
-    /// Chunks that were delivered behind later ones.
+    /// The number of chunks that were delivered out of order.
     pub(crate) fn late(&self) -> usize {
         match &self.kind {
             Kind::Proxies(proxies) => proxies.late(),
@@ -83,7 +82,7 @@ impl Network {
     /// Opens every link.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// If an `ip` command fails.
     pub(crate) fn heal(&mut self) -> Result<(), Failure> {
         for (from, to) in std::mem::take(&mut self.touched) {
             self.set(from, to, Mode::Open)?;

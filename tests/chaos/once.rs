@@ -1,8 +1,9 @@
 //! Exactly once: clients append numbers while the leader is killed or paused every few seconds.
 //!
-//! Half of the clients use keys, and repeat what got no answer, on another node. The others repeat
-//! only what was not applied, so that no key can hide a command that their node has sent twice. In
-//! the end every acknowledged number must be there once, in order, and no number twice.
+//! Half of the clients use idempotency keys, and retry unanswered requests on a random node. The
+//! others retry only requests that were not applied, so that no key can hide a command that their
+//! node sent twice. In the end, every acknowledged number must be present once and in order, and no
+//! number may occur twice.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,7 +22,7 @@ use crate::patience::Patience;
 use crate::places;
 
 const NODES: u64 = 3;
-/// What a node may take for a call. It answers "unknown" only after that.
+/// The nodes' request timeout. A node must not answer "unknown" before it expires.
 const DEADLINE: Duration = Duration::from_secs(8);
 const SETTINGS: &str = r#"{
     "heartbeat": "50ms", "election_tick": 8, "request_timeout": "8s",
@@ -41,7 +42,7 @@ struct Counts {
 struct Appended {
     client: u64,
     count: u64,
-    /// The numbers without a key that got no answer. They may be missing, or late.
+    /// Numbers sent without an idempotency key that got no answer. They may be missing or late.
     unanswered: BTreeSet<u64>,
 }
 
@@ -57,7 +58,7 @@ impl Appended {
     }
 }
 
-/// The value of a client. A node that has just started may not be ready yet.
+/// Reads a client's value, with retries because a restarted node may not be ready yet.
 async fn read(node: &mut Client, client: u64) -> Result<String, Failure> {
     let mut patience = Patience::new(PATIENCE);
     loop {
@@ -70,10 +71,10 @@ async fn read(node: &mut Client, client: u64) -> Result<String, Failure> {
     }
 }
 
-/// Runs it; says what it took.
+/// Runs the scenario and returns a summary.
 ///
 /// # Errors
-/// If a number is missing or there twice, or a node says "unknown" before its deadline; in words.
+/// If a number is missing or duplicated, or a node answers "unknown" before its deadline.
 pub(crate) async fn run(
     (clients, seconds): (u64, u64),
     program: &Path,
@@ -132,7 +133,7 @@ async fn kill_leaders(cluster: &mut Cluster, seconds: u64, mut rng: Rng) -> Resu
     Ok(killed)
 }
 
-/// Appends 0, 1, 2 and so on to a value of its own.
+/// Appends 0, 1, 2 and so on to this client's own key.
 async fn append(
     number: u64,
     nodes: Vec<String>,

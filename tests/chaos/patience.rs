@@ -1,15 +1,14 @@
-//! How long to wait for what must come, on a machine that others use too.
+//! Timeouts that tolerate a busy machine.
 
 use std::time::{Duration, Instant};
 
-/// What one look may take of the patience. A look that takes longer was held up by the machine,
-/// which held up the nodes as well.
+/// The most time that one poll counts towards the timeout. A longer gap means that the machine
+/// stalled, which stalled the nodes too.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// A bound of a wait: in time that this process was given, not in time on a clock. It is there to
-/// tell "late" from "never", so it is many times what a healthy cluster takes; how long things
-/// really took is reported, and how long they may take is for the simulator to judge, whose clock
-/// no machine disturbs.
+/// A timeout that discounts stalls of this process. It only distinguishes "late" from "never", so
+/// limits are many times what a healthy cluster needs. Actual durations are reported, but time
+/// bounds are checked in the simulator, whose clock does not depend on the machine.
 #[derive(Debug)]
 pub(crate) struct Patience {
     limit: Duration,
@@ -22,7 +21,7 @@ impl Patience {
         Self { limit, spent: Duration::ZERO, last: Instant::now() }
     }
 
-    /// Whether it has come to its end; to be asked at every look.
+    /// Whether the timeout has expired. Call this at every poll.
     pub(crate) fn is_over(&mut self) -> bool {
         let now = Instant::now();
         self.spent += now.saturating_duration_since(self.last).min(LOOK);
@@ -30,7 +29,7 @@ impl Patience {
         self.spent > self.limit
     }
 
-    /// Something has come: from here on anew.
+    /// Restarts the timeout after progress.
     pub(crate) fn renew(&mut self) {
         *self = Self::new(self.limit);
     }

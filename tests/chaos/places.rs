@@ -1,4 +1,4 @@
-//! Where the nodes of a run live, and the program that they run.
+//! Assigns addresses and data directories to the nodes, and builds the node binary.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -10,8 +10,8 @@ use crate::namespaces::Namespaces;
 use crate::network::{Kind, Network};
 use crate::proxy::{Door, Pids, Proxies};
 
-/// Below the ports that systems hand out for outgoing connections, so that nothing takes the port
-/// of a node while it is down.
+/// Below the ephemeral port range, so that no outgoing connection takes the port of a node while it
+/// is down.
 const PORTS: std::ops::Range<u16> = 10_000..30_000;
 
 /// Nodes on loopback, a proxy in front of each.
@@ -45,10 +45,10 @@ pub(crate) async fn on_loopback(
     Cluster::new(places, program, dir, network, pids)
 }
 
-/// Nodes in a namespace each.
+/// Nodes in one network namespace each.
 ///
 /// # Errors
-/// When the kernel refuses.
+/// If the namespaces cannot be created.
 pub(crate) fn in_namespaces(nodes: u64, program: &Path, dir: &Path) -> Result<Cluster, Failure> {
     let spaces = Namespaces::new((1..=nodes).collect())?;
     let place = |id| Place {
@@ -64,7 +64,7 @@ pub(crate) fn in_namespaces(nodes: u64, program: &Path, dir: &Path) -> Result<Cl
     Cluster::new(places, program, dir, network, Pids::default())
 }
 
-/// Nodes on loopback with nothing between them, and the data of one in another place.
+/// Nodes on loopback without proxies. `elsewhere` moves the data directory of one node.
 ///
 /// # Errors
 /// When there are not enough ports.
@@ -82,7 +82,7 @@ pub(crate) fn plain(
     Cluster::new(places, program, dir, network, Pids::default())
 }
 
-/// Nodes on loopback with nothing between them and these settings.
+/// Nodes on loopback without proxies, with these settings.
 ///
 /// # Errors
 /// When there are not enough ports.
@@ -124,7 +124,7 @@ fn free_ports() -> impl Iterator<Item = u16> {
         .filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
 }
 
-/// The kv example, built if no program is given.
+/// The path of the kv example: `given`, or else a fresh build.
 ///
 /// # Errors
 /// When it cannot be built.
@@ -138,9 +138,8 @@ pub(crate) fn program(given: Option<&Path>) -> Result<PathBuf, Failure> {
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build.args(["build", "--quiet", "--example", "kv", "--manifest-path"]);
     build.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
-    // Cargo has set these for this program. The build script of ring watches them: with them, ring
-    // and everything above it would be built again now, and once more by the next command without
-    // them.
+    // Cargo set these variables for this program, and ring's build script depends on them. Passing
+    // them on would rebuild ring and its dependents now, and again in the next ordinary build.
     for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
         if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"].iter().any(|set| name.starts_with(set)) {
             build.env_remove(name);

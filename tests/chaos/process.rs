@@ -1,4 +1,4 @@
-//! Nodes as child processes, which end with this one, however it ends.
+//! Runs nodes as child processes, which die with this process even if it is killed.
 
 use std::fs::OpenOptions;
 use std::os::unix::process::ExitStatusExt;
@@ -11,15 +11,15 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::Failure;
 use crate::patience::Patience;
 
-/// What starts a node.
+/// The command line and log file of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Recipe {
     pub(crate) id: u64,
-    /// What stands in front of the program, such as `ip netns exec`.
+    /// A command prefix, such as `ip netns exec`.
     pub(crate) prefix: Vec<String>,
     pub(crate) program: PathBuf,
     pub(crate) args: Vec<String>,
-    /// Further ones, which change between two starts.
+    /// Extra arguments, which may change between restarts.
     pub(crate) flags: Vec<String>,
     pub(crate) log: PathBuf,
 }
@@ -38,8 +38,8 @@ impl Process {
     /// When it cannot be started.
     pub(crate) fn start(recipe: &Recipe) -> Result<Self, Failure> {
         let log = OpenOptions::new().create(true).append(true).open(&recipe.log)?;
-        // `Drop` does not run when this process is killed; the kernel's signal comes always. NB:
-        // it comes when the *thread* that started the child ends; those of the runtime do not.
+        // `Drop` does not run when this process is killed, so use the parent-death signal. It fires
+        // when the *thread* that spawned the child exits, which the runtime's threads do not do.
         let mut words = recipe.prefix.clone();
         words.extend(["setpriv", "--pdeathsig", "KILL", "--"].map(str::to_owned));
         let mut command = Command::new(&words[0]);
@@ -55,18 +55,18 @@ impl Process {
         self.child.id()
     }
 
-    /// How the process ended, if it did.
+    /// The exit status, if the process has exited.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// If the status cannot be queried.
     pub(crate) fn ended(&mut self) -> Result<Option<ExitStatus>, Failure> {
         Ok(self.child.try_wait()?)
     }
 
-    /// Ends the process at once.
+    /// Kills the process with SIGKILL.
     ///
     /// # Errors
-    /// When it had ended by itself: a node must not.
+    /// If it had already exited, which a node must not do.
     pub(crate) fn kill(mut self) -> Result<(), Failure> {
         if let Some(status) = self.child.try_wait()? {
             return Err(format!("it ended by itself: {status}").into());
@@ -82,27 +82,27 @@ impl Process {
     /// Stops the process until [`Process::resume`].
     ///
     /// # Errors
-    /// When it is gone.
+    /// If the process no longer exists.
     pub(crate) fn pause(&mut self) -> Result<(), Failure> {
         self.signal(Signal::STOP)?;
         self.paused = true;
         Ok(())
     }
 
-    /// Lets a paused process go on.
+    /// Resumes a paused process.
     ///
     /// # Errors
-    /// When it is gone.
+    /// If the process no longer exists.
     pub(crate) fn resume(&mut self) -> Result<(), Failure> {
         self.signal(Signal::CONT)?;
         self.paused = false;
         Ok(())
     }
 
-    /// Asks the process to end, and waits until it has, with success.
+    /// Sends SIGTERM and waits for the process to exit.
     ///
     /// # Errors
-    /// When it does not, or with a failure.
+    /// If it does not exit within `limit`, or exits with an error.
     pub(crate) async fn stop(mut self, limit: Duration) -> Result<(), Failure> {
         self.signal(Signal::TERM)?;
         let mut patience = Patience::new(limit);
@@ -131,7 +131,7 @@ impl Drop for Process {
     }
 }
 
-/// Children of this process that have not been waited for, or still run: there must be none.
+/// Lists the running and zombie children of this process. None may be left after a run.
 ///
 /// # Errors
 /// When `/proc` cannot be read.
@@ -139,7 +139,7 @@ pub(crate) fn children() -> Result<Vec<String>, Failure> {
     let own = std::process::id().to_string();
     let mut found = Vec::new();
     for entry in Path::new("/proc").read_dir()?.flatten() {
-        // Processes end while this reads.
+        // A process may exit during the scan.
         let Ok(stat) = std::fs::read_to_string(entry.path().join("stat")) else { continue };
         let Some((name, rest)) = stat.rsplit_once(')') else { continue };
         if rest.split_whitespace().nth(1) == Some(&own) {

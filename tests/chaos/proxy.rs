@@ -1,8 +1,8 @@
-//! A proxy in front of every node, with a state of its own for every directed link.
+//! A TCP proxy in front of every node, with separate fault state for every directed link.
 //!
-//! Nodes advertise the addresses of their proxies, so that all that one node says to another
-//! passes here. Who dialled is told by the owner of the connection's other end, which the kernel
-//! lists: nodes need no knowledge of being proxied.
+//! Nodes advertise the addresses of their proxies, so all traffic between nodes passes through
+//! here. The source node of a connection is found in `/proc`, as the process that owns the other
+//! socket. The nodes need not know that they are proxied.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -39,7 +39,7 @@ pub(crate) struct Proxies {
     _tasks: JoinSet<()>,
 }
 
-/// Where one node listens, and where the others believe it to.
+/// A node's real listen address (`target`), and the proxy address that it advertises.
 #[derive(Clone, Debug)]
 pub(crate) struct Door {
     pub(crate) id: u64,
@@ -65,7 +65,7 @@ impl Proxies {
         Ok(Self { links, _tasks: tasks })
     }
 
-    /// Changes what a link does.
+    /// Sets the mode of a link.
     pub(crate) fn set(&self, from: u64, to: u64, mode: Mode) {
         if let Some(link) = self.links.get(&(from, to)) {
             link.state.send_modify(|s| s.mode = mode);
@@ -85,7 +85,7 @@ impl Proxies {
         self.links.iter().filter(unused).map(|(pair, _)| *pair).collect()
     }
 
-    /// Chunks that were delivered late, see [`Mode::Late`].
+    /// The number of chunks that were delivered late, see [`Mode::Late`].
     pub(crate) fn late(&self) -> usize {
         self.links.values().map(|link| link.late.load(Ordering::Relaxed)).sum()
     }
@@ -96,7 +96,7 @@ async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut
     loop {
         tokio::select! {
             accepted = listener.accept() => {
-                // Out of descriptors, or gone before it was accepted: the node will dial again.
+                // Out of descriptors, or already closed. The node will reconnect.
                 let Ok((stream, _)) = accepted else { continue };
                 for (source, stream) in with_diallers(stream, &listener, pids.clone()).await {
                     let Some(link) = links.get(&(source, door.id)) else { continue };
@@ -104,7 +104,7 @@ async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut
                     let (target, link) = (door.target.clone(), Arc::clone(link));
                     link.connections.fetch_add(1, Ordering::Relaxed);
                     connections.spawn(async move {
-                        // What fails here fails at both ends, who must cope.
+                        // An error here closes both ends, and the nodes must handle that.
                         let late = carry(stream, &target, link.state.subscribe(), rng).await;
                         link.late.fetch_add(late.unwrap_or(0), Ordering::Relaxed);
                     });
@@ -112,7 +112,7 @@ async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut
             }
             Some(ended) = connections.join_next() => {
                 if let Some(panic) = ended.err().filter(JoinError::is_panic) {
-                    // Nothing is accepted any more: the run fails, as it must.
+                    // Stop accepting connections, so that the run fails.
                     std::panic::resume_unwind(panic.into_panic());
                 }
             }
@@ -120,10 +120,10 @@ async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut
     }
 }
 
-/// This connection and all that wait behind it, each with the node that has dialled.
+/// Accepts all pending connections, and returns them and `first`, each with its source node.
 ///
-/// The kernel's table takes long to read. If it were read for each connection, the nodes on a busy
-/// machine would give up and dial again faster than the proxy accepts.
+/// Reading `/proc/net/tcp` is slow. If it were read once per connection, nodes on a busy machine
+/// would time out and reconnect faster than the proxy accepts.
 async fn with_diallers(
     first: TcpStream,
     listener: &TcpListener,
@@ -140,7 +140,7 @@ async fn with_diallers(
     tokio::task::spawn_blocking(look_up).await.expect("the table is read")
 }
 
-/// The node at the other end of a connection; None when its process has ended meanwhile.
+/// The node that opened a connection. None if its process has exited.
 fn dialler(stream: &TcpStream, table: &str, pids: &Pids) -> Option<u64> {
     let port = stream.peer_addr().ok()?.port();
     let own = stream.local_addr().ok()?.port();

@@ -1,11 +1,10 @@
-//! What the nodes use, sampled while they are mistreated, and who led.
+//! Samples the resource usage and the role of each node during a run.
 //!
-//! Descriptors are told apart by what they are for, as the kernel lists them, so that each kind has
-//! a limit of its own ([`limits`]), made of what the configuration allows.
+//! File descriptors are classified by purpose using `/proc`. Each class has its own limit
+//! ([`limits`]), derived from the configuration.
 //!
-//! NB: a process that was just started is still a copy of the one that started it: until the
-//! kernel has closed what is not to be inherited, it shows all descriptors and the memory of this
-//! program. A sample counts only while the process runs the program of a node.
+//! Between fork and exec, a new process still shows all descriptors and the memory of this program.
+//! So a sample counts only while the process runs the node binary.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -22,12 +21,12 @@ use crate::clients::PER_NODE;
 use crate::proxy::Pids;
 
 const BETWEEN: Duration = Duration::from_millis(150);
-/// A node that does not tell its status within this is paused or busy; the next sample asks again.
+/// Status timeout. A slower node is paused or busy, and the next sample tries again.
 const STATUS: Duration = Duration::from_millis(300);
-/// The state of a listening socket in the kernel's table.
+/// The state code of a listening socket in `/proc/net/tcp`.
 const LISTEN: &str = "0A";
 
-/// The most that any node used, or may use at any time.
+/// Resource usage of a node: a sample, the peak over a run, or a limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Peak {
     /// Resident memory in bytes.
@@ -37,7 +36,7 @@ pub(crate) struct Peak {
     pub(crate) descriptors: Descriptors,
 }
 
-/// Open file descriptors, by what they are for.
+/// Open file descriptors, by purpose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Descriptors {
     /// Connections that other nodes opened.
@@ -46,28 +45,27 @@ pub(crate) struct Descriptors {
     pub(crate) raft_out: u64,
     /// Connections of HTTP clients.
     pub(crate) http: u64,
-    /// Sockets that the kernel does not list as connected: just made, or reset and not yet let go
-    /// of; and the few that are not of TCP.
+    /// Sockets that `/proc/net/tcp` does not list: new ones, reset ones that are not yet closed,
+    /// and a few that are not TCP.
     pub(crate) loose: u64,
     /// Files of the data directory, and the log.
     pub(crate) files: u64,
-    /// Listeners, and what the runtime needs.
+    /// Listeners, and descriptors of the runtime.
     pub(crate) other: u64,
 }
 
-/// What no node of a cluster of so many may exceed at any time.
+/// The resource limits for each node in a cluster of `nodes` nodes.
 ///
-/// To each peer a node has two lanes, one connection for the requests that it forwards and, now
-/// and then, one for a snapshot: four; and its peers have as many to it. Towards a peer there may
-/// be two generations of them, one that broke and is being let go of, and its successor. From a
-/// peer there may be three: a link that resets connections and delivers late what they carried
-/// has an abandoned one on its way while the last one stands and the next one is being made. What
-/// breaks is loose for a moment, at worst all of it at once.
+/// A node opens up to four connections per peer: two message lanes, one for forwarded requests, and
+/// sometimes one for a snapshot. Outgoing connections may exist in two generations: a broken one
+/// that is being closed, and its replacement. Incoming ones may exist in three: a link that
+/// delivers late keeps an abandoned one alive, beside the current one and the next. A broken
+/// connection briefly counts as `loose`, at worst all of them at once.
 ///
-/// Beside that there are the clients of this program, each with one connection, the sampler and
-/// whoever asks for the status; a node that was paused finds a few generations of those at its
-/// door. Files: standard input, output and error, the lock, the directory, some segments of the
-/// log, written, read or about to be removed, and a snapshot to or from each peer.
+/// HTTP connections come from the clients (one each), the sampler and status requests. A paused
+/// node finds several generations of them in its accept queue. Files are the three standard
+/// streams, the lock, the directory, some log segments that are being written, read or removed, and
+/// a snapshot to or from each peer.
 ///
 /// The state is a few hundred KiB, a log segment 256 KiB.
 pub(crate) fn limits(nodes: usize) -> Peak {
@@ -86,7 +84,7 @@ pub(crate) fn limits(nodes: usize) -> Peak {
 }
 
 impl Peak {
-    /// The most of both, of each figure.
+    /// The field-wise maximum.
     fn max(self, other: Self) -> Self {
         let (a, b) = (self.descriptors, other.descriptors);
         Self {
@@ -103,7 +101,7 @@ impl Peak {
         }
     }
 
-    /// Whether no figure exceeds that of the limits.
+    /// Whether no field exceeds its limit.
     pub(crate) fn is_within(self, limits: Self) -> bool {
         self.max(limits) == limits
     }
@@ -122,14 +120,14 @@ impl fmt::Display for Peak {
     }
 }
 
-/// What was seen over a run.
+/// The results of sampling over a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seen {
     pub(crate) peak: Peak,
     pub(crate) samples: u64,
-    /// The leader of every term that a sample saw one of.
+    /// The observed leader of each term.
     pub(crate) leaders: BTreeMap<u64, u64>,
-    /// Two leaders in one term, in words.
+    /// A description of each observation of two leaders in one term.
     pub(crate) rivals: Vec<String>,
 }
 
@@ -147,15 +145,15 @@ pub(crate) struct Watched {
     pub(crate) id: u64,
     pub(crate) http: String,
     pub(crate) data: PathBuf,
-    /// What its process runs.
+    /// Path of the node binary.
     pub(crate) program: PathBuf,
-    /// Where it listens for other nodes.
+    /// Its Raft listen address.
     pub(crate) listen: String,
-    /// Where it reaches them.
+    /// The addresses at which it reaches the other nodes.
     pub(crate) peers: Vec<String>,
 }
 
-/// Samples until told to stop, and tells meanwhile how often the leader changed.
+/// Samples the nodes until `stop` fires. Publishes the number of leader changes in `changes`.
 pub(crate) async fn watch(
     nodes: Vec<Watched>,
     pids: Pids,
@@ -167,7 +165,7 @@ pub(crate) async fn watch(
     while stop.try_recv() == Err(tokio::sync::oneshot::error::TryRecvError::Empty) {
         for (node, client) in nodes.iter().zip(&mut clients) {
             let pid = pids.lock().unwrap_or_else(PoisonError::into_inner).get(&node.id).copied();
-            // Dead nodes use nothing but disk; paused ones tell nothing.
+            // Dead nodes use only disk space. Paused nodes do not answer the status request.
             if let Some(used) = pid.and_then(|pid| node.sample(pid)) {
                 seen.peak = seen.peak.max(used);
                 seen.samples += 1;
@@ -189,8 +187,8 @@ pub(crate) async fn watch(
 }
 
 impl Watched {
-    /// What the process uses, without its disk; None unless it runs the program of a node all the
-    /// while.
+    /// Measures memory and descriptors. None unless the process runs the node binary both before
+    /// and after the measurement.
     fn sample(&self, pid: u32) -> Option<Peak> {
         let runs = || is_same(Path::new(&format!("/proc/{pid}/exe")), &self.program);
         if !runs() {
@@ -230,7 +228,7 @@ impl Watched {
     }
 }
 
-/// A socket in the kernel's table: its ports.
+/// One row of `/proc/net/tcp`.
 #[derive(Clone, Copy, Debug)]
 struct Socket {
     local: u16,
@@ -266,7 +264,7 @@ fn resident(pid: u32) -> Option<u64> {
     Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
 }
 
-/// Bytes of the files of a directory; files come and go while it is read.
+/// Total size of the files in a directory, in bytes. Skips files that vanish during the scan.
 fn size(dir: &Path) -> u64 {
     let Ok(entries) = dir.read_dir() else { return 0 };
     let sizes = entries.flatten().filter_map(|entry| {

@@ -1,5 +1,5 @@
-//! One run: a cluster, clients on every node, faults; then everything heals, and the cluster must
-//! be whole again and have kept what it acknowledged.
+//! The main scenario: injects faults while clients use every node. Afterwards, the cluster must
+//! recover fully and still hold every acknowledged write.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -22,32 +22,32 @@ use crate::patience::Patience;
 use crate::resources::{Seen, Watched, limits, watch};
 use crate::verdict::judge;
 
-/// About how long a fault and the calm behind it take; sets the pace of the clients.
+/// Approximate duration of a fault plus the pause after it. Used to pace the clients.
 const FAULT: Duration = Duration::from_millis(3_000);
-/// After everything has healed there is a leader within this: almost forty of the longest election
-/// timeouts. A cluster that has none by then will have none.
+/// Timeout for electing a leader after the final restart: almost forty times the longest election
+/// timeout.
 const LEADER: Duration = Duration::from_secs(30);
-/// And a write of some client within this, after every single fault; the first one to come back
-/// may still be in its first election.
+/// Timeout for the first acknowledged write after each fault. A node that has just come back may
+/// still be in its first election.
 const AGAIN: Duration = Duration::from_secs(30);
-/// And a fresh write through every node within this.
+/// Timeout for a new write through every node after the final restart.
 const WRITE: Duration = Duration::from_secs(60);
-/// Leaders that are killed on top, at most, if leadership never went to another node.
+/// Maximum number of extra leader kills, used if the planned faults caused no leader change.
 const MORE: usize = 10;
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// What to do to a cluster.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) ops: usize,
     pub(crate) faults: usize,
     pub(crate) kinds: Vec<Kind>,
     pub(crate) seed: u64,
-    /// Where histories, data and logs are.
+    /// The directory for histories, data and logs.
     pub(crate) dir: PathBuf,
 }
 
-/// What came of it.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub(crate) struct Summary {
     pub(crate) nodes: usize,
@@ -60,19 +60,19 @@ pub(crate) struct Summary {
     pub(crate) unavailable: Duration,
     /// The longest time from healing a fault to the next acknowledged write.
     pub(crate) again: Duration,
-    /// From the restart of all to a fresh write through every node.
+    /// The time from restarting all nodes until each has accepted a new write.
     pub(crate) recovery: Duration,
-    /// Chunks delivered behind later ones.
+    /// The number of chunks that were delivered out of order.
     pub(crate) late: usize,
     pub(crate) peak: crate::resources::Peak,
     pub(crate) verdict: String,
 }
 
-/// Runs a plan on a cluster whose nodes do not run yet. The history and the timeline are written
-/// whatever happens.
+/// Runs a plan on a cluster that is not started yet. Saves the history and the timeline even if the
+/// run fails.
 ///
 /// # Errors
-/// When a promise was broken; in words.
+/// If a guarantee is violated.
 pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, Failure> {
     cluster.found().await?;
     let mut rng = Rng::new(plan.seed);
@@ -117,7 +117,8 @@ pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, F
     Ok(summary)
 }
 
-/// The first phase: faults, one after another, while the clients go on.
+/// The first phase: injects faults one after another while the clients run. Returns the longest
+/// time from healing to the next acknowledged write.
 async fn mistreat(
     plan: &Plan,
     cluster: &mut Cluster,
@@ -131,13 +132,13 @@ async fn mistreat(
     faults.reverse();
     let mut more = 0;
     while let Some(kind) = faults.pop().or_else(|| {
-        // On a slow machine a short fault may end before its effect begins.
+        // On a slow machine, short faults may cause no leader change. Add leader kills then.
         let vain = plan.faults >= 5 && leader_changes.load(Ordering::Relaxed) == 0;
         more += usize::from(vain);
         (vain && more <= MORE).then_some(Kind::KillLeader)
     }) {
         timeline.inflict(kind, cluster, rng, || work.history.now()).await?;
-        // Now and then the next fault meets a cluster that has not recovered yet.
+        // Sometimes skip the wait, so that the next fault hits a cluster that is still recovering.
         if !rng.one_in(4) {
             longest = longest.max(again(cluster, work).await?);
         }
@@ -157,7 +158,7 @@ async fn mistreat(
     Ok(longest)
 }
 
-/// Waits for an acknowledged write; tells how long it took.
+/// Waits for the next acknowledged write, and returns how long that took.
 async fn again(cluster: &mut Cluster, work: &Workload) -> Result<Duration, Failure> {
     let mut patience = Patience::new(AGAIN);
     let (healed, before) = (Instant::now(), work.acknowledged.load(Ordering::Relaxed));
@@ -171,7 +172,7 @@ async fn again(cluster: &mut Cluster, work: &Workload) -> Result<Duration, Failu
     Ok(healed.elapsed())
 }
 
-/// Clients end when they are told to; one that ended before has seen nonsense.
+/// Fails if a client has exited early, which it does after an invalid response.
 pub(crate) fn ended(clients: &mut JoinSet<Result<(), Failure>>) -> Result<(), Failure> {
     match clients.try_join_next() {
         None => Ok(()),
@@ -182,8 +183,8 @@ pub(crate) fn ended(clients: &mut JoinSet<Result<(), Failure>>) -> Result<(), Fa
     }
 }
 
-/// The second phase: all nodes start from their disks alone, and must find together, take writes,
-/// and hold the same.
+/// The second phase: kills and restarts all nodes. They must elect a leader, accept writes and
+/// converge to the same state.
 pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Duration, Failure> {
     for id in cluster.up() {
         cluster.kill(id)?;
@@ -199,7 +200,7 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
             let op = Op::Put { value: format!("fresh{number}.") };
             let key = format!("fresh-{node}");
             number -= 1;
-            // NB: several tries are several clients: one whose write may yet be applied is gone.
+            // Each attempt gets a new client number, because an earlier write may still be pending.
             cluster.alive()?;
             if client.open().await.is_ok() {
                 let done = perform(&work.history, client, number, *node, &key, op).await?;
@@ -218,8 +219,8 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
     Ok(recovery)
 }
 
-/// Every key, read from every node: linearizable, as part of the history, and what the node
-/// itself holds, which must be the same then.
+/// Checks that the local state of every node matches linearizable reads of all keys. Those reads
+/// become part of the history.
 async fn converged(
     cluster: &mut Cluster,
     work: &Workload,
@@ -233,7 +234,8 @@ async fn converged(
     for (n, (client, node)) in clients.iter_mut().zip(&ids).enumerate() {
         let mut held = BTreeMap::new();
         for key in &keys {
-            // One linearizable read brings the node up to date; the first node reads all so.
+            // One linearizable read brings a node up to date. The first node reads every key that
+            // way, to get the expected values.
             if n == 0 || held.is_empty() {
                 let value = read(&work.history, client, &mut number, *node, key).await?;
                 if n == 0 {
@@ -258,7 +260,7 @@ async fn converged(
     Ok(())
 }
 
-/// A run in which nothing happened proves nothing.
+/// Fails a run that tested too little: too few faults or operations, or faults without effect.
 fn worth_it(
     plan: &Plan,
     cluster: &Cluster,

@@ -13,23 +13,24 @@ use crate::faults::Kind;
 use crate::run::{Plan, Summary};
 use crate::{disk, found, namespaces, once, places, process, run, slow, upgrade};
 
-/// What any part of the program fails with, in words.
+/// The error type of this program.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Faults and operations of the gate: at least 40 and 50,000 over two clusters.
+/// The (nodes, operations, faults) of the proxy runs in `gate`: at least 40 faults and 50,000
+/// operations over two clusters.
 const GATE: &[(u64, usize, usize)] = &[(3, 40_000, 22), (5, 40_000, 22)];
 
 #[derive(Parser)]
 #[command(about = "Mistreats clusters of the kv example and checks what they answer")]
 struct Args {
-    /// The kv example to run; built if not given.
+    /// Path of the kv example. Built if not given.
     #[arg(long, global = true)]
     kv: Option<PathBuf>,
-    /// Draws the faults; printed, and random if not given.
+    /// Seed of the faults. Default: random. It is always printed.
     #[arg(long, global = true)]
     seed: Option<u64>,
-    /// Where data, logs and histories are; kept then. Default: a temporary directory, kept on
-    /// failure.
+    /// Directory in which data, logs and histories are kept. Default: a temporary directory, kept
+    /// only on failure.
     #[arg(long, global = true)]
     dir: Option<PathBuf>,
     #[command(subcommand)]
@@ -38,7 +39,7 @@ struct Args {
 
 #[derive(Clone, Debug, Subcommand)]
 enum What {
-    /// One cluster on loopback, a proxy on every link.
+    /// Injects faults into a cluster on loopback, with a proxy on every link.
     Run {
         #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(2..=9))]
         nodes: u64,
@@ -47,7 +48,7 @@ enum What {
         #[arg(long, default_value_t = 22)]
         faults: usize,
     },
-    /// One cluster, a network namespace for every node; SKIPPED unless root.
+    /// Cuts links between nodes in separate network namespaces. SKIPPED unless root.
     Namespaces {
         #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(2..=9))]
         nodes: u64,
@@ -56,32 +57,31 @@ enum What {
         #[arg(long, default_value_t = 7)]
         faults: usize,
     },
-    /// Three and five empty nodes, started at once and killed while they found one cluster.
+    /// Kills nodes while they bootstrap clusters of three and five.
     Found {
-        /// How often, each.
+        /// Number of runs per cluster size.
         #[arg(long, default_value_t = 10)]
         times: usize,
     },
-    /// A node on a small disk that is filled; SKIPPED unless root.
+    /// Fills the disk of one node. SKIPPED unless root.
     DiskFull,
-    /// A snapshot over a link of 2 Mbit/s.
+    /// Transfers a snapshot over a link of 2 Mbit/s.
     SlowLink,
-    /// Nodes of an earlier release, replaced one by one with today's while clients write; one goes
-    /// back.
+    /// Does a rolling upgrade from an earlier release under load, with a rollback of one node.
     Upgrade {
         /// The kv example of that release; `tests/released/kv` builds it.
         #[arg(long)]
         old: PathBuf,
     },
-    /// Clients that repeat their writes while the leader is killed every few seconds; each write
-    /// counts once.
+    /// Checks that retried writes are applied exactly once while the leader is killed every few
+    /// seconds.
     Once {
         #[arg(long, default_value_t = 64)]
         clients: u64,
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
-    /// All but the upgrade.
+    /// Runs all scenarios except `found` and `upgrade`.
     Gate,
 }
 
@@ -96,7 +96,7 @@ pub(crate) async fn main() -> ExitCode {
         SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |t| t.subsec_nanos().into())
     });
     println!("seed {seed}");
-    // Interrupted, it still takes down what it set up.
+    // On a signal, drop the scenario so that its destructors clean up.
     let done = tokio::select! {
         done = everything(&args, &what, seed) => done,
         stopped = interrupted() => stopped,
@@ -110,7 +110,7 @@ pub(crate) async fn main() -> ExitCode {
     }
 }
 
-/// Fails at ctrl-c and SIGTERM.
+/// Returns an error on Ctrl-C or SIGTERM.
 async fn interrupted() -> Result<(), Failure> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -172,7 +172,7 @@ async fn everything(args: &Args, what: &What, seed: u64) -> Result<(), Failure> 
     Ok(())
 }
 
-/// The command that does the same again.
+/// The command that reruns a scenario.
 fn again(scenario: &What, seed: u64) -> String {
     let what = match scenario {
         What::Run { nodes, ops, faults } => {
@@ -191,7 +191,7 @@ fn again(scenario: &What, seed: u64) -> String {
     format!("cargo test --release --test chaos -- {what} --seed {seed}")
 }
 
-/// What tells how it came about: the history, the timeline, the nodes' logs.
+/// The files for diagnosing a failure: the history, the timeline and the nodes' logs.
 fn files(dir: &Path) -> Vec<String> {
     let Ok(entries) = dir.read_dir() else { return Vec::new() };
     let paths = entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file());
@@ -253,7 +253,8 @@ async fn perform(
     }
 }
 
-/// Three and five nodes, so many times; the directories of those that held are removed.
+/// Bootstraps clusters of three and five nodes, `times` times each. Removes the directories of
+/// successful runs.
 async fn found_often(
     times: usize,
     program: &Path,
@@ -279,7 +280,7 @@ async fn found_often(
     ))
 }
 
-/// What a run did, in one line.
+/// Formats the summary of a run as one line.
 fn told(s: &Summary) -> String {
     let faults: Vec<_> = s.faults.iter().map(|(kind, n)| format!("{kind} {n}")).collect();
     format!(

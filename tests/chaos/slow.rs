@@ -1,4 +1,4 @@
-//! A node behind a slow link that needs a snapshot: it arrives, at the pace of the link, at once.
+//! The slow-link scenario: a node must receive a snapshot in one attempt, at the speed of the link.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,17 +13,17 @@ use crate::link::Mode;
 use crate::patience::Patience;
 use crate::places;
 
-/// Bytes a second: 2 Mbit/s.
+/// Link speed in bytes per second: 2 Mbit/s.
 const RATE: u64 = 250_000;
-/// So many values of this size: more than the log keeps, and nearly half of [`PATIENCE`] on that
-/// link. Whoever is cut off in the middle and begins anew is late.
+/// Number of values written. This is more than the log retains, and transferring them takes nearly
+/// half of [`PATIENCE`]. A transfer that is aborted and restarted therefore times out.
 const VALUES: usize = 330;
 const SIZE: usize = 20 << 10;
 
-/// Runs it; says what it took.
+/// Runs the scenario and returns a summary.
 ///
 /// # Errors
-/// When the node does not catch up in one go; in words.
+/// If the node does not catch up in time, or catches up too fast to have used the slow link.
 pub(crate) async fn run(program: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
     let mut cluster = places::on_loopback(3, program, dir, seed).await?;
     cluster.found().await?;

@@ -1,6 +1,6 @@
-//! An upgrade under load: nodes of an earlier release are replaced one by one with today's. One of
-//! them goes back and comes again. Then the cluster raises its protocol version, and the earlier
-//! release refuses to start.
+//! A rolling upgrade under load, from an earlier release to the current build. One node is rolled
+//! back and upgraded again. Then the cluster raises its protocol version, after which the earlier
+//! release must refuse to start.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,22 +25,21 @@ use crate::run::{ended, recover};
 use crate::verdict::judge;
 
 const NODES: u64 = 3;
-/// Between two operations of a client.
+/// Think time between two operations of a client.
 const THINK: Duration = Duration::from_millis(10);
-/// Acknowledged between two steps at least.
+/// Minimum number of acknowledged writes between two steps.
 const WRITES: usize = 100;
-/// Writes stop for no longer than this: two of the longest election timeouts, and a request that is
-/// lost.
+/// Maximum time without an acknowledged write: two of the longest election timeouts, plus one lost
+/// request.
 const ELECTION: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(20);
-/// What release 0.1 says when it finds a newer log, and what later ones say.
+/// The advice in the error about a newer log: from release 0.1, and from later releases.
 const REMEDIES: [&str; 2] = ["start the release that wrote it", "start this node with raftline"];
 
-/// Runs it; says what it took.
+/// Runs the scenario and returns a summary.
 ///
 /// # Errors
-/// When writes stop, when one is lost, or when the earlier release starts on what it cannot read;
-/// in words.
+/// If writes stall, a write is lost, or the earlier release starts on data that it cannot read.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
     let mut cluster = places::with_settings(NODES, old, dir, SETTINGS)?;
     cluster.found().await?;
@@ -75,7 +74,7 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
     ))
 }
 
-/// Waits for the last answers.
+/// Waits for the clients to finish their last operations.
 async fn finish(mut clients: JoinSet<Result<(), Failure>>) -> Result<(), Failure> {
     while let Some(done) = clients.join_next().await {
         done??;
@@ -83,7 +82,7 @@ async fn finish(mut clients: JoinSet<Result<(), Failure>>) -> Result<(), Failure
     Ok(())
 }
 
-/// Ends when no write has been acknowledged for too long, or when a client has seen nonsense.
+/// Returns a failure once writes stall for too long, or a client gets an invalid response.
 async fn never_stops(work: &Workload, clients: &mut JoinSet<Result<(), Failure>>) -> Failure {
     let (mut patience, mut before) = (Patience::new(ELECTION), 0);
     loop {
@@ -112,7 +111,7 @@ async fn replace_all(
     let first = usize::try_from(rng.below(NODES))?;
     ids.rotate_left(first);
     write(work).await;
-    // The version that the earlier release reads. Release 0.1 does not report it.
+    // The protocol version of the earlier release. Release 0.1 does not report it.
     let status = cluster.wait_until(ids[0], "answering", |_| true).await?;
     let version = status["protocol"].as_u64().unwrap_or(1);
     if version >= PROTOCOL.into() {
@@ -126,7 +125,7 @@ async fn replace_all(
     replace(cluster, work, rng, back, (old, &[])).await?;
     replace(cluster, work, rng, back, (new, held)).await?;
     for id in &ids {
-        // One member that holds it back is enough.
+        // The version must not rise while any member still has `--max-protocol`.
         for member in &ids {
             let is_held = |s: &Value| s["protocol"] == version;
             cluster.wait_until(*member, "at the earlier protocol version", is_held).await?;
@@ -141,7 +140,7 @@ async fn replace_all(
     Ok(())
 }
 
-/// Has the clients write for a while. [`never_stops`] bounds it.
+/// Waits for [`WRITES`] more acknowledged writes. [`never_stops`] provides the timeout.
 async fn write(work: &Workload) {
     let before = work.acknowledged.load(Ordering::Relaxed);
     while work.acknowledged.load(Ordering::Relaxed) < before + WRITES {
@@ -149,8 +148,8 @@ async fn write(work: &Workload) {
     }
 }
 
-/// Stops a node, now and then without its consent, and starts it with another program. Returns when
-/// it has caught up.
+/// Stops or sometimes kills a node, and restarts it with another binary. Returns when it has caught
+/// up.
 async fn replace(
     cluster: &mut Cluster,
     work: &Workload,
@@ -172,9 +171,9 @@ async fn replace(
     Ok(())
 }
 
-/// The earlier release starts neither on a copy of a directory nor on the directory itself. It says
-/// what to do and changes nothing, whether the node was stopped or killed. Today's release then
-/// goes on there.
+/// Checks that the earlier release refuses an upgraded data directory and a copy of it, whether the
+/// node was stopped or killed. It must print advice and change no file. The current build must then
+/// start on that directory again.
 async fn go_back(cluster: &mut Cluster, old: &Path, dir: &Path) -> Result<(), Failure> {
     for (id, is_killed) in [(1, true), (2, false)] {
         match is_killed {
@@ -220,7 +219,7 @@ fn contents(dir: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>, Failure> {
     Ok(found)
 }
 
-/// Starts a node that must end by itself with a failure; what it said last.
+/// Starts a node that must exit with an error. Returns the last error line of its log.
 async fn start_in_vain(old: &Path, id: u64, data: &Path, dir: &Path) -> Result<String, Failure> {
     let args = ["node", "--raft-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];
     let mut args: Vec<String> = args.map(str::to_owned).into();

@@ -1,6 +1,7 @@
-//! Is what the clients saw what one map would have answered, one operation at a time?
+//! Checks that the recorded history is linearizable.
 //!
-//! Asked twice: by log index, and by values alone, which does not believe the indices.
+//! There are two checks: one uses the log indices, and one uses only the values, in case the
+//! indices are wrong.
 
 use raftline::testing::linearizability::{
     Call, History, HistoryOf, Limits, Model, Operation, Outcome as Judged, Verdict, check_indices,
@@ -10,7 +11,7 @@ use raftline::testing::linearizability::{
 use crate::Failure;
 use crate::history::{Op, Outcome, Record, micros};
 
-/// The kv example as it is meant to be: a register per key.
+/// The model of the kv example: one register per key.
 #[derive(Clone, Copy, Debug)]
 struct Registers;
 
@@ -80,12 +81,12 @@ impl Model for Registers {
     }
 }
 
-/// Checks a history; tells how.
+/// Checks a history, and returns a summary.
 ///
 /// # Errors
-/// Unless the indices give an order, and the values do not contradict that there is one. Where too
-/// many answers were lost, on a machine that is too busy, the search for an order of the values may
-/// be given up for a key; that is told. It says nothing, while an order by the indices is a proof.
+/// If the check by indices finds no valid order, or the check by values finds a violation. On a
+/// busy machine, many lost answers can leave the check by values undecided for a key. That is
+/// reported but is no error, because the order found by indices already proves linearizability.
 pub(crate) fn judge(records: &[Record]) -> Result<String, Failure> {
     let mut history: HistoryOf<Registers> = History::new();
     for record in records {
