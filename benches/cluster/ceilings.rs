@@ -1,4 +1,5 @@
-//! What the machine gives at best: fdatasync of three files at once, and a stream's round trip.
+//! Measures the limits of the machine: fdatasync on three files at once, and a gRPC stream round
+//! trip.
 
 use std::fs::File;
 use std::io::{Seek, Write};
@@ -72,8 +73,8 @@ impl Drop for Killed {
     }
 }
 
-/// p50 in microseconds of one message of 128 bytes there and back over a bidirectional stream,
-/// as a service has it: a task reads the stream and answers the caller that waits.
+/// p50 round trip, in microseconds, of a message of 128 bytes over a bidirectional stream. As in a
+/// real service, a separate task reads the stream and wakes the waiting caller.
 pub(crate) fn stream_rtt_us(single_thread: bool) -> u32 {
     let addr = free_addr();
     let exe = std::env::current_exe().unwrap();

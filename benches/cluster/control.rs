@@ -11,7 +11,7 @@ use raftline::NodeId;
 use crate::certificates;
 use crate::node::Command;
 
-/// The flag for certificates between the nodes.
+/// The flag that enables TLS between the nodes.
 pub(crate) const TLS: &str = "--tls";
 
 pub(crate) struct Proc {
@@ -33,7 +33,7 @@ pub(crate) fn free_addr() -> String {
 }
 
 impl Proc {
-    /// Sends a command; [`Proc::answer`] reads what comes back.
+    /// Sends a command. [`Proc::answer`] reads the response.
     pub(crate) fn tell(&mut self, command: &Command) {
         writeln!(self.stdin, "{}", serde_json::to_string(command).unwrap()).unwrap();
         self.stdin.flush().unwrap();
@@ -55,7 +55,7 @@ impl Proc {
         self.ask(&Command::Status)
     }
 
-    /// Seconds of processor time so far.
+    /// CPU time used so far, in seconds.
     pub(crate) fn cpu(&self) -> f64 {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap();
         let fields: Vec<&str> = stat[stat.rfind(')').unwrap() + 2..].split(' ').collect();
@@ -63,8 +63,7 @@ impl Proc {
         (ticks(11) + ticks(12)) / 100.0
     }
 
-    /// How often its threads gave the processor away themselves, and how often it called `write`
-    /// or one of its like, so far.
+    /// The numbers of voluntary context switches and of write system calls so far.
     pub(crate) fn counters(&self) -> [u64; 2] {
         let dir = format!("/proc/{}", self.child.id());
         let number = |text: &str, name: &str| -> u64 {
@@ -72,7 +71,7 @@ impl Proc {
             line.split_whitespace().nth(1).unwrap().parse().unwrap()
         };
         let threads = std::fs::read_dir(format!("{dir}/task")).unwrap();
-        // NB: a thread that ends while it is looked at has nothing more to say.
+        // Skip threads that exit during the scan.
         let status =
             threads.filter_map(|t| std::fs::read_to_string(t.unwrap().path().join("status")).ok());
         let switches = status.map(|s| number(&s, "voluntary_ctxt_switches:")).sum();
@@ -85,7 +84,7 @@ impl Proc {
         self.mib("VmHWM:")
     }
 
-    /// Present memory in MiB.
+    /// Current resident memory in MiB.
     pub(crate) fn resident_mib(&self) -> f64 {
         self.mib("VmRSS:")
     }
@@ -110,12 +109,12 @@ impl Drop for Proc {
 }
 
 impl Cluster {
-    /// Three nodes, all voters.
+    /// Starts a cluster of three voters.
     pub(crate) fn start(flags: &[&str]) -> Self {
         Self::of(3, flags)
     }
 
-    /// So many nodes, all voters.
+    /// Starts a cluster of `nodes` voters.
     pub(crate) fn of(nodes: u64, flags: &[&str]) -> Self {
         let dir = tempfile::tempdir_in(data_root()).unwrap();
         if flags.contains(&TLS) {
@@ -135,7 +134,7 @@ impl Cluster {
         cluster
     }
 
-    /// Kills the last node, and takes its data directory away. Returns its id.
+    /// Kills the last node and moves its data directory aside. Returns its id.
     pub(crate) fn wipe_last(&mut self) -> NodeId {
         let id = self.nodes.pop().unwrap().id;
         // Deleting gigabytes now would hold up the syncs of the other nodes, which share the disk.
@@ -148,7 +147,7 @@ impl Cluster {
         self.spawn_with(id, addr, via, &[])
     }
 
-    /// Starts a node with these flags beside those of the cluster.
+    /// Starts a node with `flags` in addition to those of the cluster.
     pub(crate) fn spawn_with(
         &self,
         id: NodeId,
@@ -173,7 +172,7 @@ impl Cluster {
         Proc { id, addr, child, stdin, stdout }
     }
 
-    /// Waits until every node's status is as wanted.
+    /// Waits until the status of every node satisfies `wanted`.
     pub(crate) fn wait(&mut self, what: &str, wanted: impl Fn(&serde_json::Value) -> bool) {
         let begin = Instant::now();
         for node in &mut self.nodes {
@@ -184,7 +183,7 @@ impl Cluster {
         }
     }
 
-    /// Place of the leader in `nodes`, once everybody agrees.
+    /// Waits until all nodes agree on a leader, and returns its index in `nodes`.
     pub(crate) fn leader(&mut self) -> usize {
         let begin = Instant::now();
         loop {
@@ -199,7 +198,7 @@ impl Cluster {
     }
 }
 
-/// Where data is written: beside the build, on the disk that is to be measured.
+/// The root of all data directories. It is in the target directory, so that disk is measured.
 pub(crate) fn data_root() -> PathBuf {
     let root = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
     std::fs::create_dir_all(&root).unwrap();

@@ -1,7 +1,8 @@
 //! A Store in redb, built like that of `examples/jobs`.
 //!
-//! The first eight bytes of a command are its key. A command that has nothing else makes the Store generate
-//! a megabyte. So a large state needs no large log, which would stay in the memory that is measured.
+//! The first eight bytes of a command are its key. A command with only a key makes the Store
+//! generate a megabyte of rows. A large state thus needs no large log, which would distort the
+//! memory measurements.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -17,13 +18,14 @@ use crate::load::KEYS;
 const VALUES: TableDefinition<u64, &[u8]> = TableDefinition::new("values");
 const MARK: TableDefinition<(), &[u8]> = TableDefinition::new("mark");
 
-/// Memory for pages of the database.
+/// Size of the database's page cache, in bytes.
 const CACHE: usize = 16 << 20;
 /// The size of a generated row in bytes: it fills a page.
 const ROW: usize = 4000;
 const ROWS_PER_MB: u64 = 250;
 
-/// The longest `apply` since this was last reset, in microseconds. The library cannot answer a write sooner.
+/// The longest `apply` since the last reset, in microseconds. It is a lower bound for the latency
+/// of the slowest write.
 pub(crate) static SLOWEST_APPLY_US: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) struct Database(Smooth);
@@ -90,7 +92,7 @@ impl DurableStore for Database {
         })
     }
 
-    /// With this, the library needs no periodic copy of the database.
+    /// With this method, the library need not snapshot the database periodically.
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
         let tx = self.0.begin_write()?;
         tx.open_table(MARK)?.insert((), mark.to_bytes().as_slice())?;

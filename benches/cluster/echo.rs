@@ -1,5 +1,4 @@
-//! A stream that comes back as it is: what a round trip costs without anything behind it. The
-//! workspace beside this one measures by it, too.
+//! A gRPC echo service, for measuring the cost of a bare round trip. `benches/peers` uses it too.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};

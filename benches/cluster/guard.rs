@@ -1,6 +1,6 @@
-//! What a loaded cluster does per operation, counted and held against bounds, and how many times the
-//! rate of a lone client many clients have on the same cluster: a lost batch shows in both on any
-//! machine, where a rate would tell of the machine.
+//! A performance regression check. It bounds the context switches and write calls per operation
+//! under load, and the speedup of many clients over one. Both expose broken batching on any
+//! machine, whereas absolute throughput depends on the hardware.
 
 use crate::control::Cluster;
 use crate::load::{Cell, Outcome};
@@ -12,15 +12,14 @@ struct Bound {
     what: &'static str,
     reads: u64,
     flags: &'static [&'static str],
-    /// Per operation, of all three processes together.
+    /// Maximum per operation, summed over the three processes. The same holds for `writes`.
     switches: f64,
     writes: f64,
-    /// Times the rate of a lone client, at least.
+    /// Minimum throughput, as a multiple of that of a single client.
     gain: f64,
 }
 
-/// A third of what is usual, or three times that, and far from what it costs to treat each operation
-/// on its own.
+/// Each bound is a factor of three from the typical value, and far from the value without batching.
 const BOUNDS: [Bound; 3] = [
     Bound { what: "durable writes", reads: 0, flags: &[], switches: 0.4, writes: 0.3, gain: 25.0 },
     Bound {

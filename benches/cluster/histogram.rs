@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Counts by duration: a bucket per microsecond up to a millisecond, then 1 % wide, up to a minute.
+/// A latency histogram. Buckets are one microsecond wide up to a millisecond, then 1 % wide up to a
+/// minute.
 pub(crate) struct Histogram(Vec<AtomicU32>);
 
 impl Default for Histogram {

@@ -13,7 +13,7 @@ mod store;
 
 pub(crate) use store::Jobs;
 
-/// Adds a job with a text of so many bytes.
+/// A command that enqueues a job with a text of `size` bytes.
 pub(crate) fn enqueue(_key: u64, size: usize) -> Vec<u8> {
     serde_json::to_vec(&queue::Command::Enqueue { text: "x".repeat(size) }).unwrap()
 }

@@ -19,7 +19,7 @@ pub(crate) struct Cell {
     pub(crate) reads: u64,
     /// Proposals per call; 1: `propose`, more: `propose_many`.
     pub(crate) batch: usize,
-    /// Calls that begin each second, by nobody's leave; 0: `clients` with one call in flight each.
+    /// Calls started per second in an open loop. 0 means a closed loop of `clients` clients.
     pub(crate) rate: u64,
     pub(crate) warm_ms: u64,
     pub(crate) run_ms: u64,
@@ -35,11 +35,11 @@ pub(crate) struct Outcome {
     pub(crate) max_us: u32,
     pub(crate) errors: u64,
     pub(crate) first_error: String,
-    /// Of an open loop: calls that were begun each second, and those that were refused as overload.
+    /// Open loop only: calls started per second. `refusals` counts those that got `Overloaded`.
     pub(crate) offered_s: f64,
     pub(crate) refusals: u64,
     pub(crate) refusal_p99_us: u32,
-    /// What came back well in each second.
+    /// The number of successful operations in each second.
     pub(crate) per_second: Vec<u64>,
 }
 
@@ -60,7 +60,7 @@ struct Client {
 }
 
 impl Client {
-    /// Spread, not randomness: xorshift.
+    /// A xorshift generator, which is good enough to spread the keys.
     fn next(&mut self) -> u64 {
         self.state ^= self.state << 13;
         self.state ^= self.state >> 7;

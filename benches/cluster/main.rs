@@ -20,10 +20,10 @@
 //! cargo bench --bench cluster -- guard                    # counters within their bounds?
 //! ```
 //!
-//! Clients are closed loops inside the process of the node they ask. `load` measures its own
-//! ceilings in the same run: the p50 of fdatasync with three files at once, and the round trip of
-//! a bidirectional tonic stream between two processes. Compare ratios, not absolute figures: all
-//! processes share the machine.
+//! Clients are closed loops inside the process of the node that they call. `load` also measures the
+//! limits of the machine in the same run: the p50 of fdatasync with three files at once, and the
+//! round trip of a bidirectional tonic stream between two processes. Compare ratios, not absolute
+//! figures: all processes share the machine.
 #![expect(clippy::print_stdout, clippy::unwrap_used, reason = "a benchmark talks and gives up")]
 
 mod ceilings;
@@ -52,7 +52,7 @@ use clap::{Parser, Subcommand};
 #[derive(Parser)]
 #[command(about = "Measures a three-node cluster on loopback")]
 struct Args {
-    /// Given by `cargo bench`; means nothing.
+    /// Passed by `cargo bench`, and ignored.
     #[arg(long, hide = true, global = true)]
     bench: bool,
     #[command(subcommand)]
@@ -63,35 +63,35 @@ struct Args {
 enum What {
     /// Closed-loop clients: operations per second and latencies.
     Load(scenarios::LoadArgs),
-    /// Kills the leader again and again: time to the first write after it.
+    /// Kills the leader repeatedly, and measures the time until the next successful write.
     Failover {
-        /// How often.
+        /// Number of kills.
         #[arg(long, default_value_t = 20)]
         kills: usize,
     },
-    /// Three idle nodes: processor time.
+    /// Measures the CPU usage of three idle nodes.
     Idle {
-        /// With certificates between the nodes.
+        /// Uses TLS between the nodes.
         #[arg(long)]
         tls: bool,
-        /// The nodes have no thread of their own.
+        /// Runs each node on the application's runtime instead of its own thread.
         #[arg(long)]
         shared_runtime: bool,
-        /// For how long.
+        /// Measured seconds.
         #[arg(long, default_value_t = 20)]
         seconds: u64,
     },
-    /// An empty node joins a cluster with much state.
+    /// Measures how long an empty node takes to join a cluster with a large state.
     Join,
-    /// One proposal of 64 MiB is refused; the cluster goes on.
+    /// Shows that a proposal of 64 MiB is refused and the cluster stays available.
     BigProposal,
-    /// 64 clients for a while, with snapshots: what the worst moments are like.
+    /// Measures the tail latency of 64 clients while snapshots are taken.
     Steady {
         /// Measured seconds.
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
-    /// Three times as many calls as a node can take.
+    /// Offers three times the load that a node can handle.
     Overload {
         /// Measured seconds.
         #[arg(long, default_value_t = 60)]
@@ -100,19 +100,19 @@ enum What {
         #[arg(long, default_value_t = 1024)]
         payload: usize,
     },
-    /// An empty node joins a cluster that is at work: what its clients notice.
+    /// Measures the effect on clients when an empty node joins under load.
     JoinUnderLoad,
-    /// A million commands, and then a restart of all.
+    /// Measures the restart of all nodes with a million commands in the log.
     Restart,
-    /// Work on a state of each of these sizes.
+    /// Measures writes with different sizes of state.
     State {
         /// MB of state, one row each.
         #[arg(long, value_delimiter = ',', default_value = "1,10,100,1000")]
         mb: Vec<u64>,
     },
-    /// A node with a large database is wiped, and the transfer of its snapshot is cut twice.
+    /// Wipes a node with a large database, and interrupts its snapshot transfer twice.
     Transfer(transfer::TransferArgs),
-    /// Counters of a loaded cluster within their bounds; fails otherwise.
+    /// Regression check: fails if the per-operation costs under load exceed their bounds.
     Guard,
     #[command(hide = true)]
     Node(node::NodeArgs),

@@ -24,7 +24,7 @@ pub(crate) struct NodeArgs {
     addr: String,
     #[arg(long)]
     dir: String,
-    /// The leader to join; without one the node founds, or resumes.
+    /// Address of a node to join through. Without it, the node bootstraps a cluster or restarts.
     #[arg(long)]
     via: Option<String>,
     #[arg(long)]
@@ -32,7 +32,7 @@ pub(crate) struct NodeArgs {
     /// The folder with the certificates.
     #[arg(long)]
     tls: Option<std::path::PathBuf>,
-    /// The Store keeps nothing.
+    /// The Store discards all writes.
     #[arg(long)]
     no_store: bool,
     #[arg(long)]
@@ -43,7 +43,7 @@ pub(crate) struct NodeArgs {
     shared_runtime: bool,
     #[arg(long)]
     grpc_lanes: bool,
-    /// Takes no snapshot, so that a restart has all of the log before it.
+    /// Takes no snapshots, so that a restart replays the whole log.
     #[arg(long)]
     keep_log: bool,
     /// The state is in redb.
@@ -54,7 +54,7 @@ pub(crate) struct NodeArgs {
     jobs: bool,
     #[arg(long, default_value_t = 0)]
     snapshot_rate: u64,
-    /// Where the others reach a node that joins, if not where it listens.
+    /// The address that a joining node advertises, if it differs from the listen address.
     #[arg(long)]
     advertise: Option<String>,
 }
@@ -64,7 +64,7 @@ pub(crate) struct NodeArgs {
 pub(crate) enum Command {
     Status,
     Load(load::Cell),
-    /// Writes until one succeeds; answers the number of tries.
+    /// Retries a write until it succeeds. Returns the number of attempts.
     Probe,
     /// Writes `count` values of `size` bytes, `batch` per call.
     Fill {
@@ -76,11 +76,12 @@ pub(crate) enum Command {
     Write {
         clients: u64,
     },
-    /// Answers the latencies of these clients since the last lap.
+    /// Returns the latencies of the `Write` clients since the last `Lap`.
     Lap,
-    /// Answers the longest `apply` of the database since it was last asked, in milliseconds, as text. `-`: none was timed.
+    /// Returns the longest `apply` of the database since the last such command, in milliseconds, as
+    /// text. `-` means that none was timed.
     SlowestApply,
-    /// One proposal of this size; answers what came of it.
+    /// Makes one proposal of this size, and returns its outcome.
     Big {
         size: usize,
     },
@@ -154,7 +155,7 @@ pub(crate) fn run(args: NodeArgs) {
     runtime.block_on(serve(args, kv, load::command));
 }
 
-/// Makes the command that writes so many bytes under a key.
+/// Builds a write command from a key and a size in bytes.
 pub(crate) type Writing = fn(u64, usize) -> Vec<u8>;
 
 async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {

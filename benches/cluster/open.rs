@@ -1,4 +1,4 @@
-//! Open-loop clients: calls begin at a rate, whether earlier ones have come back or not.
+//! Open-loop clients: calls start at a fixed rate, whether or not earlier ones have returned.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -45,7 +45,8 @@ pub(crate) async fn run(mailbox: &Mailbox, cell: &Cell) -> Outcome {
             let (mailbox, command) = (mailbox.clone(), command((key >> 33) % KEYS, cell.payload));
             let before = Instant::now();
             let mut call = Box::pin(async move { mailbox.propose(command).await.map(|_| ()) });
-            // A refusal comes at once, or the runtime would be what is overloaded.
+            // Poll once before spawning. A task for every refused call would overload the runtime
+            // instead of the node.
             let at_once = futures::poll!(call.as_mut());
             let (seen, over) = (seen.clone(), over.clone());
             let note = move |result| {
@@ -88,7 +89,8 @@ pub(crate) async fn run(mailbox: &Mailbox, cell: &Cell) -> Outcome {
 impl Seen {
     fn note(&self, result: Result<(), Error>, before: Instant, begin: Instant) {
         let now = Instant::now();
-        // Answers count from then on, latencies of what began before do not.
+        // Throughput counts calls that end after the warm-up; latency only those that start after
+        // it.
         if result.is_ok()
             && let Some(since) = now.checked_duration_since(begin)
             && let Some(n) = self.per_second.get(since.as_secs() as usize)

@@ -1,4 +1,4 @@
-//! Stands in front of a node, and cuts the first connections that carry much to it.
+//! A TCP proxy in front of a node, which cuts the first few large transfers to it.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -10,12 +10,13 @@ use std::thread::spawn;
 pub(crate) struct Relay {
     pub(crate) addr: String,
     pub(crate) cuts_left: AtomicU64,
-    /// The bytes that connections which have ended have carried to the node.
+    /// Total bytes sent to the node over connections that have closed.
     pub(crate) carried: AtomicU64,
 }
 
 impl Relay {
-    /// Cuts so many connections, each when it has carried `after` bytes. Runs until the process ends.
+    /// Starts a proxy that cuts up to `cuts` connections, each after `after` bytes. It runs until
+    /// the process exits.
     pub(crate) fn start(target: String, cuts: u64, after: u64) -> Arc<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap().to_string();

@@ -1,4 +1,4 @@
-//! What is measured.
+//! The basic scenarios: load, failover, idle, join and an oversized proposal.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ pub(crate) struct LoadArgs {
     /// Bytes per command.
     #[arg(long, default_value_t = 128)]
     payload: usize,
-    /// Clients, one row each.
+    /// Numbers of clients, one row each.
     #[arg(long, value_delimiter = ',', default_value = "1,64,256,1024")]
     clients: Vec<usize>,
     /// Only linearizable reads.
@@ -26,11 +26,10 @@ pub(crate) struct LoadArgs {
     /// Proposals per call.
     #[arg(long, default_value_t = 1)]
     batch: usize,
-    /// Calls begun each second whether earlier ones have come back or not, instead of clients that
-    /// wait.
+    /// Starts this many calls per second (open loop), instead of using closed-loop clients.
     #[arg(long, default_value_t = 0)]
     rate: u64,
-    /// Nodes; all vote.
+    /// Number of nodes, all voters.
     #[arg(long, default_value_t = 3)]
     nodes: u64,
     /// Measured seconds per row.
@@ -39,25 +38,25 @@ pub(crate) struct LoadArgs {
     /// Keeps the log in memory.
     #[arg(long)]
     memory: bool,
-    /// With certificates between the nodes.
+    /// Uses TLS between the nodes.
     #[arg(long)]
     tls: bool,
-    /// The Store keeps nothing: what everything else costs.
+    /// Uses a Store that discards all writes, to measure the library alone.
     #[arg(long)]
     no_store: bool,
-    /// With an exporter of metrics in each node.
+    /// Runs a metrics exporter in each node.
     #[arg(long)]
     metrics: bool,
     /// Clients and Store on a current-thread runtime.
     #[arg(long)]
     single_thread: bool,
-    /// The nodes have no thread of their own.
+    /// Runs each node on the application's runtime instead of its own thread.
     #[arg(long)]
     shared_runtime: bool,
     /// Raft messages go over gRPC, not in bare frames.
     #[arg(long)]
     grpc_lanes: bool,
-    /// Whom the clients ask.
+    /// The node that the clients call.
     #[arg(long, value_parser = ["leader", "follower"], default_value = "leader")]
     on: String,
 }
@@ -110,7 +109,7 @@ pub(crate) fn load(args: &LoadArgs) {
         let spent: Vec<f64> =
             cluster.nodes.iter().zip(before).map(|(n, before)| n.cpu() - before).collect();
         let o: Outcome = serde_json::from_value(answer).unwrap();
-        // Processor time covers the warm-up, too: as many operations per second, roughly.
+        // CPU time includes the warm-up, so assume the same throughput during it.
         let total = o.ops_s * (cell.warm_ms + cell.run_ms) as f64 / 1e3;
         let per_op: Vec<String> =
             order(asked, spent.len()).map(|i| format!("{:.1}", spent[i] * 1e6 / total)).collect();

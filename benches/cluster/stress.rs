@@ -1,4 +1,5 @@
-//! What happens to a cluster that is at work when something else happens, too.
+//! Scenarios that stress a cluster: snapshots, overload, a join under load, a restart, large
+//! states.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +34,7 @@ fn number(node: &mut Proc, field: &str) -> u64 {
     node.status()[field].as_u64().unwrap()
 }
 
-/// The slowest whole second, as a part of the median one.
+/// The throughput of the slowest full second, as a fraction of the median.
 fn worst_second(o: &Outcome) -> f64 {
     let mut sorted = o.per_second.clone();
     sorted.sort_unstable();
@@ -44,7 +45,7 @@ pub(crate) fn steady(seconds: u64) {
     let mut cluster = Cluster::start(&[]);
     let leader = cluster.leader();
     let node = &mut cluster.nodes[leader];
-    // Every key exists, and nothing grows any more.
+    // Write every key first, so that the state does not grow during the measurement.
     node.ask(&Command::Fill { count: crate::load::KEYS, size: PAYLOAD, batch: 1000 });
     let before = number(node, "snapshot");
     let o = outcome(node.ask(&Command::Load(closed(64, seconds))));
@@ -123,7 +124,7 @@ pub(crate) fn join_under_load() {
         "each second, as a part of the median before (it starts in the 9th): {}",
         seconds.join(" ")
     );
-    // The cluster of four has the cores that the cluster of three had.
+    // Also compare with the later median, because four nodes now share the same cores.
     let lowest = *o.per_second[8..12].iter().min().unwrap() as f64;
     println!(
         "the lowest of the 9th to 12th: {:.2} of the median before, {:.2} of that afterwards",

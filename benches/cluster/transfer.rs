@@ -18,7 +18,7 @@ const CUTS: u64 = 2;
 const JOB: usize = 1000;
 /// How often status and memory are read.
 const POLL: Duration = Duration::from_millis(20);
-/// If a phase takes longer, the run fails.
+/// Timeout of each phase.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
 #[derive(clap::Args)]
@@ -32,11 +32,11 @@ pub(crate) struct TransferArgs {
     /// Clients that write.
     #[arg(long, default_value_t = 64)]
     clients: u64,
-    /// `Config::snapshot_rate` and `Config::capture_rate` in MiB a second; 0: no limit.
+    /// `Config::snapshot_rate` and `Config::capture_rate` in MiB per second; 0: no limit.
     #[arg(long, default_value_t = 0)]
     rate_mib: u64,
-    /// Takes all memory of the machine but so many GiB for the run. The system then cannot cache the state.
-    /// Not for a machine with swap, or a container with a limit of its own.
+    /// Leaves only this many GiB of memory available during the run, so that the OS cannot cache
+    /// the state. Do not use it on a machine with swap, or in a container with a memory limit.
     #[arg(long)]
     memory_gib: Option<u64>,
     /// Seconds that are measured before and after the transfer.
@@ -44,13 +44,13 @@ pub(crate) struct TransferArgs {
     seconds: u64,
 }
 
-/// The first node of the cluster leads and has the clients. The last one loses its disk.
+/// The state of a run. The first node is the leader and runs the clients. The last one is wiped.
 struct Run {
     cluster: Cluster,
     lap_began: Instant,
     /// The memory of each node with a full database and working clients, in MiB.
     baseline: Vec<f64>,
-    /// The most memory of any node above its baseline, in MiB.
+    /// The highest memory usage of any node above its baseline, in MiB.
     peak: f64,
     slowest_us: u32,
     /// The indices of the snapshots that the leader has begun to write.
@@ -80,7 +80,8 @@ pub(crate) fn run(args: &TransferArgs) {
     run.phase("restoring", |all| all[2]["role"] == "follower" && all[2]["store"] == "current");
     let dirs = [1, 2, 3].map(|id| run.cluster.dir.path().join(format!("{id}/snapshots")));
     run.phase("removing", |_| !dirs.iter().flat_map(|dir| snapshots(dir)).any(|(_, done)| done));
-    // A file has no name any more while its blocks are freed, so this phase belongs to the transfer.
+    // An unlinked file may still be freeing its blocks, so this phase counts as part of the
+    // transfer.
     let end = Instant::now() + Duration::from_secs(args.seconds);
     run.phase("after", |_| Instant::now() >= end);
 
@@ -96,7 +97,7 @@ pub(crate) fn run(args: &TransferArgs) {
     assert_eq!(run.copies.len(), 1, "the leader has written these snapshots: {:?}", run.copies);
 }
 
-/// Fills the available memory, but for so many GiB.
+/// Allocates all available memory except `gib` GiB.
 fn take_memory_but(gib: u64) -> Vec<u8> {
     let info = std::fs::read_to_string("/proc/meminfo").unwrap();
     let line = info.lines().find(|line| line.starts_with("MemAvailable:")).unwrap();
@@ -145,7 +146,8 @@ impl Run {
         Self { cluster, lap_began: Instant::now(), baseline, peak: 0.0, slowest_us: 0, copies }
     }
 
-    /// Measures until the statuses of the nodes say that it is over, and prints a row. Returns the p99 in ms.
+    /// Measures until `over` accepts the statuses of the nodes, and prints a row. Returns the p99
+    /// in ms.
     fn phase(&mut self, name: &str, over: impl Fn(&[Value]) -> bool) -> f64 {
         let nodes = &mut self.cluster.nodes;
         let leaders = self.cluster.dir.path().join(format!("{}/snapshots", nodes[0].id));

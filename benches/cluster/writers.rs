@@ -1,4 +1,4 @@
-//! Clients that write without an end, and tell their latencies lap by lap.
+//! Clients that write continuously, and report their latencies per interval (lap).
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ const PAYLOAD: usize = 128;
 
 #[derive(Default)]
 struct Lap {
-    /// Of failed writes as well. A list of them would be much of the memory that is measured.
+    /// Includes failed writes. A list of all latencies would distort the memory measurements.
     latencies: Histogram,
     ops: u64,
     errors: u64,
@@ -47,7 +47,7 @@ impl Writers {
         }
     }
 
-    /// The writes that have ended since the last call.
+    /// Returns the statistics of the writes that completed since the last call.
     pub(crate) fn lap(&self) -> Outcome {
         let Lap { latencies, ops, errors } = std::mem::take(&mut *self.0.lock().unwrap());
         Outcome {
