@@ -28,8 +28,8 @@ fn start(id: u64, dir: &Path, addr: &str, leader: Option<&str>) -> (Running, Str
     (Running { mailbox, task }, addr)
 }
 
-/// The follower writes the backup, and the leader goes on. The new cluster has the state of the backup, and
-/// nothing of what came later.
+/// A follower writes the backup while the leader keeps running. The new cluster has the state of
+/// the backup, without later writes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_has_what_the_backup_has() {
     let root = tempfile::tempdir().unwrap();
@@ -78,7 +78,7 @@ async fn a_snapshot_is_taken_when_it_is_asked_for() {
     node.stop().await;
 }
 
-/// Fails after some bytes, or panics.
+/// A writer that fails after this many writes, and panics on flush.
 struct Broken(usize);
 
 impl Write for Broken {
@@ -138,7 +138,7 @@ async fn a_backup_that_is_damaged_restores_nothing() {
     offline::restore_backup(&file, &dir, 1, "a:1").unwrap();
 }
 
-/// Nothing is written that would make another snapshot due.
+/// No later write triggers a snapshot, so the backup itself must replace the damaged one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_snapshot_is_replaced_before_anything_is_written() {
     let root = tempfile::tempdir().unwrap();
@@ -157,7 +157,7 @@ async fn a_damaged_snapshot_is_replaced_before_anything_is_written() {
     node.stop().await;
 }
 
-/// Says that a write has begun, and waits for an order in it.
+/// A writer that signals the start of each write, and then blocks until the test releases it.
 struct Held {
     begun: SyncSender<()>,
     go_on: Receiver<()>,
@@ -175,7 +175,7 @@ impl Write for Held {
     }
 }
 
-/// Its caller may write another backup to the same file.
+/// A cancelled backup must stop writing, because its caller may reuse the file for another one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_is_given_up_writes_nothing_more() {
     let root = tempfile::tempdir().unwrap();

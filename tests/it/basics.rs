@@ -24,7 +24,8 @@ async fn a_single_node_leads_applies_answers_and_stops() {
     assert!(matches!(mailbox.propose(b"x".to_vec()).await, Err(Error::ShuttingDown)));
 }
 
-/// An `async fn` would be as large as the whole start, and each build of a program would compile that anew.
+/// The future must be boxed. An `async fn` would inline the whole startup code, which every build
+/// of an application would then compile again.
 #[test]
 fn the_future_of_a_node_is_a_pointer() {
     let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config()).unwrap();

@@ -1,4 +1,5 @@
-//! Calls through a follower: their order, and what health says when they do not reach the leader.
+//! Calls through a follower: their order, and the reported health when they cannot reach the
+//! leader.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -65,7 +66,7 @@ impl Transport for Filtered {
     }
 }
 
-/// Three nodes on the paused clock, led by node 1.
+/// Starts three nodes on the paused tokio clock, with node 1 as leader.
 async fn cluster(config: Config) -> ([Mailbox; 3], Blocked) {
     let (network, blocked) = (MemoryNetwork::new(1), Blocked::default());
     let config = Config { own_thread: false, durability: Durability::Volatile, ..config };

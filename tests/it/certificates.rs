@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use raftline::Tls;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 
-/// A CA, and a certificate of it for this host, in a folder.
+/// Writes a new CA to `dir`, with a certificate and key for `host` signed by it.
 pub(crate) fn certificates(dir: &Path, host: &str) -> Tls {
     std::fs::create_dir_all(dir).unwrap();
     let mut params = CertificateParams::new(Vec::new()).unwrap();

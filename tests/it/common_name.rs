@@ -1,4 +1,4 @@
-//! Nodes whose only seed is one name, and a DNS that tells them less than the truth.
+//! Nodes whose only seed is a shared DNS name that resolves to an incomplete set of nodes.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::support::{Journal, Put, Running, config, logger};
 
 const NAME: &str = "all:1";
 
-/// The nodes to which [`NAME`] leads.
+/// The nodes to which [`NAME`] resolves.
 type Dns = Arc<Mutex<Vec<u64>>>;
 
 #[derive(Debug)]
@@ -111,7 +111,8 @@ async fn founding_members_that_lost_their_disks_found_nothing_while_others_call_
     }
 }
 
-/// The name could be that of one machine, which is down and has the cluster.
+/// Until the name resolves to one of these nodes, it might belong to a single machine that is down
+/// and already has a cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_found_only_when_the_name_leads_to_them() {
     let mut room = Room::new(Some(4));

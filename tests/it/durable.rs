@@ -1,4 +1,4 @@
-//! Stores whose state is in a database: restarts, files that do not belong together, large states.
+//! Stores whose state is in a database: restarts, mismatched data directories, large states.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -25,12 +25,12 @@ struct Contents {
     syncs: bool,
 }
 
-/// The disk of a database. It stays when the Store is gone.
+/// The simulated disk of a database. It outlives the Store.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk(Arc<Mutex<Contents>>);
 
 impl Disk {
-    /// One that is synced in place of periodic snapshots.
+    /// A database that implements `sync_through`, which replaces periodic snapshots.
     pub(crate) fn syncing() -> Self {
         Self(Arc::new(Mutex::new(Contents { syncs: true, ..Contents::default() })))
     }
@@ -114,8 +114,8 @@ fn cluster(config: Config) -> (Cluster<Durable<Disk>>, BTreeMap<u64, Disk>) {
     (Cluster::new(3, config, move |id| opened[&id].open()).with_logger(logger()), disks)
 }
 
-/// Waits until every node has caught up, and its log says that no restore is under way. A node that crashes
-/// before that is right to restore again.
+/// Waits until every node has caught up, and its log records that no restore is in progress. A node
+/// that crashes earlier may legitimately restore again.
 async fn settle<S: Store>(cluster: &mut Cluster<S>) {
     for id in 1..=4 {
         cluster.mailbox(id).unwrap().read_index().await.unwrap();
@@ -152,7 +152,8 @@ async fn an_idle_cluster_restarts_without_a_restore() {
     assert_eq!(disks.values().map(Disk::restores).collect::<Vec<_>>(), before);
 }
 
-/// A Store without the library's mark. It knows the index of its last command, and so do its snapshots.
+/// A durable Store that does not use `Mark`. It tracks the index of its last command itself, and
+/// includes it in its snapshots.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByHand(Arc<Mutex<(Index, usize)>>);
 
@@ -182,7 +183,7 @@ impl Store for ByHand {
     }
 }
 
-/// The log of node 4 begins above its Store's index, and the Store lacks no command.
+/// The log of node 4 begins above its Store's index, but the entries in between hold no commands.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_lacks_no_command_is_not_restored() {
     let stores: BTreeMap<u64, ByHand> = (1..=4).map(|id| (id, ByHand::default())).collect();
@@ -209,7 +210,7 @@ async fn a_store_that_lacks_no_command_is_not_restored() {
     assert_eq!(restores(), before);
 }
 
-/// Larger than any buffer on the way.
+/// The state is larger than any buffer in the transfer.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_lost_its_disks_gets_a_large_state_back_and_votes() {
     let few = Config { snapshot_entries: 4, snapshot_trailing_entries: 1, ..config() };
@@ -227,7 +228,7 @@ async fn a_node_that_lost_its_disks_gets_a_large_state_back_and_votes() {
     third.wait_for(|s| votes(s) && s.leader_id != 0).await.unwrap();
     assert_eq!(number(&third.query(Vec::new()).await.unwrap()), 3_000_000);
     assert!(disks[&3].restores() > 0);
-    // It may have been behind.
+    // Node 1 may lag. A linearizable read makes it catch up.
     first.query(Vec::new()).await.unwrap();
     assert_eq!(disks[&3].contents().journal, disks[&1].contents().journal);
 }
@@ -257,7 +258,8 @@ fn start_with(dir: &Path, store: impl Store, config: Config) -> Running {
     Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.lead(1)) }
 }
 
-/// Both logs reach the index of the state. Beside the wrong one, acknowledged writes would be missing.
+/// Both logs contain the Store's applied index, so the index alone cannot reveal the mismatch. With
+/// the wrong Store, acknowledged writes would be lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn r21_a_state_of_another_cluster_is_refused_and_nothing_is_lost() {
     let root = tempfile::tempdir().unwrap();
@@ -281,7 +283,7 @@ async fn r21_a_state_of_another_cluster_is_refused_and_nothing_is_lost() {
     }
 }
 
-/// The directory founds another cluster, and stays what it is for the Store.
+/// Recovery creates a new cluster, but the Store must still recognise the directory as its own.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_state_goes_with_its_directory_into_a_recovered_cluster() {
     let root = tempfile::tempdir().unwrap();
@@ -296,7 +298,7 @@ async fn a_state_goes_with_its_directory_into_a_recovered_cluster() {
     node.stop().await;
 }
 
-/// It compiles: each of the two methods would do.
+/// A Store with neither `capture` nor `snapshot`. It compiles, because each of them is optional.
 struct Speechless;
 
 #[async_trait]
@@ -317,7 +319,7 @@ async fn a_store_without_snapshots_is_refused_at_the_first_start() {
     assert!(error.contains("neither Store::capture nor Store::snapshot"), "{error}");
 }
 
-/// Says that it is durable only once it holds something.
+/// A Store whose `applied` returns None until it has applied a command.
 #[derive(Default)]
 struct Late(Option<Index>);
 
@@ -341,7 +343,7 @@ impl Store for Late {
     }
 }
 
-/// In the log, the key would stop every replica.
+/// If the idempotency key reached the log, it would stop every replica.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
     let dir = tempfile::tempdir().unwrap();
@@ -352,7 +354,7 @@ async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
     node.stop().await;
 }
 
-/// The mark of the database stays below the skipped entry.
+/// The database's `Mark` stays below the skipped entry, so a restart replays that entry.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_skipped_entry_stays_skipped_without_the_setting() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), Disk::default());

@@ -1,4 +1,4 @@
-//! Election only: no Store, a minimum of members, resigning; over every kind of transport.
+//! Leader election without a Store, over every kind of transport: `min_members` and resigning.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::support::{config, insist, logger};
 #[path = "../../examples/election.rs"]
 mod example;
 
-/// Longer than anything takes here.
+/// A generous timeout for every wait in this file.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Node {
@@ -49,13 +49,13 @@ fn start(raft: Raft<()>, id: u64, peers: &[String]) -> Node {
     Node { mailbox: raft.mailbox(), task: tokio::spawn(raft.start(id, peers.to_vec())) }
 }
 
-/// What a node that does not start says.
+/// Waits for a node to fail, and returns its error message.
 async fn error(node: Node) -> String {
     let ended = tokio::time::timeout(PATIENCE, node.task).await.expect("it goes on");
     ended.unwrap().unwrap_err().to_string()
 }
 
-/// A port that is free right now: to found over gRPC, the addresses are needed first.
+/// Addresses with ports that are currently free. A bootstrap over gRPC needs them in advance.
 fn ports(n: usize) -> Vec<String> {
     let held: Vec<_> =
         (0..n).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
@@ -66,7 +66,7 @@ async fn over_grpc(root: &Path) -> Vec<Node> {
     let addrs = ports(3);
     let node = |id: u64| {
         let data_dir = Some(root.join(id.to_string()));
-        // The default timeouts, so that a slow sync on a busy machine changes no leader.
+        // Use the default timeouts, so that a slow sync on a busy machine causes no election.
         let heartbeat = Config::default().heartbeat;
         let config = Config { data_dir, heartbeat, min_members: 3, ..config() };
         let raft = Raft::election(&*addrs[id as usize - 1], logger(), config).unwrap();
@@ -75,7 +75,8 @@ async fn over_grpc(root: &Path) -> Vec<Node> {
     (1..=3).map(node).collect()
 }
 
-/// Over gRPC: one is elected, resigns, another follows in a higher term; none takes commands.
+/// Over gRPC, a leader is elected and resigns, and another one takes over in a higher term. All
+/// nodes refuse commands.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_without_a_store_elect_a_leader_that_resigns() {
     let root = tempfile::tempdir().unwrap();
@@ -115,7 +116,7 @@ async fn nodes_without_a_store_elect_a_leader_that_resigns() {
     }
 }
 
-/// Membership calls are those of any cluster; a snapshot of no Store is one, too.
+/// Membership changes and snapshots work without a Store, too.
 #[tokio::test(flavor = "multi_thread")]
 async fn members_come_and_go_without_a_store() {
     let config = Config { snapshot_entries: 2, snapshot_trailing_entries: 1, ..config() };
@@ -146,7 +147,7 @@ async fn nobody_is_elected_before_enough_members_are_there() {
         let led = node.mailbox.wait_for(|s| s.leader_id != 0).await.unwrap();
         assert_eq!(led.members.len(), 3);
     }
-    // A fourth enters the cluster, whatever its list would found.
+    // A fourth node joins the existing cluster, although its list is too short to bootstrap.
     let fourth = start(in_memory(&network, 4, volatile(3)), 4, &addrs(1));
     fourth.mailbox.wait_for(|s| s.leader_id != 0).await.unwrap();
 }
@@ -165,7 +166,7 @@ async fn who_would_found_with_too_few_is_told_what_to_do() {
     let second = start(in_memory(&network, 2, volatile(3)), 2, &two);
     let refused = error(first).await;
     assert!(refused.contains("bootstrapped with 2 members could never elect"), "{refused}");
-    // The other one, which would not have founded, waits and knows why.
+    // The other node is not the one that bootstraps, so it waits and reports the reason.
     let waits = second.mailbox.wait_for(|s| s.health.contains("min_members")).await.unwrap();
     assert_eq!(waits.cluster_id, "");
     second.stop().await;
@@ -173,7 +174,7 @@ async fn who_would_found_with_too_few_is_told_what_to_do() {
     assert!(matches!(both.validate(), Err(Error::Config { field: "min_members", .. })));
 }
 
-/// Who wants more members than the proposer agrees to nothing.
+/// A node with a higher `min_members` than the bootstrapping node does not agree to the bootstrap.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_wants_more_members_does_not_agree() {
     let network = MemoryNetwork::new(7);
@@ -187,7 +188,7 @@ async fn a_node_that_wants_more_members_does_not_agree() {
     second.mailbox.wait_for(|s| s.leader_id != 0).await.unwrap();
 }
 
-/// The transport of the example is one of a user's own; stale tokens are refused.
+/// The example uses a custom transport, and shows that stale fencing tokens are refused.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_example_runs() {
     let dir = tempfile::tempdir().unwrap();

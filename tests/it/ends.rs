@@ -1,4 +1,4 @@
-//! How a node ends: in good order, by failure, by a future that is dropped.
+//! How a node stops: by a clean shutdown, by a failure, or because its future is dropped.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use crate::grpc::Node;
 use crate::support::{Gated, Journal, Lines, config, logger};
 
-/// Fails, panics or hangs as it is told.
+/// A Store that fails, panics or hangs, depending on the command.
 struct Broken {
     go: Arc<Semaphore>,
 }
@@ -99,7 +99,7 @@ async fn shutdown_finishes_what_is_in_flight_and_refuses_the_rest() {
         let mailbox = mailbox.clone();
         async move { mailbox.shutdown().await }
     });
-    // Those that come before the stop wait behind the one that hangs.
+    // Poll until the shutdown begins. Earlier proposals time out behind the hanging one.
     let impatient = mailbox.with_timeout(Duration::from_millis(5));
     while !matches!(impatient.propose("x").await, Err(Error::ShuttingDown)) {}
     go.add_permits(1);
@@ -110,7 +110,7 @@ async fn shutdown_finishes_what_is_in_flight_and_refuses_the_rest() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_shuts_down_hands_over_first() {
-    // Nobody campaigns by itself within the patience of this test.
+    // The election timeout is longer than the test, so only a transfer can give a new leader.
     let config = Config { election_tick: 6000, ..config() };
     let mut cluster = Cluster::new(1, config, |_| Journal::default()).with_logger(logger());
     cluster.start(3).await.unwrap();
@@ -134,8 +134,8 @@ async fn dropping_the_future_frees_port_directory_and_callers() {
     again.task.await.unwrap().unwrap();
 }
 
-/// A Store that is durable by itself must not be opened again while the old one still applies: it
-/// would apply twice.
+/// A durable Store must not be reopened while the old instance is still applying, or commands would
+/// be applied twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_dropped_future_the_node_has_not_ended_before_its_store() {
     let root = tempfile::tempdir().unwrap();

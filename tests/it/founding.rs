@@ -1,4 +1,5 @@
-//! `start`: empty nodes found one cluster together, whatever the order; later ones enter it.
+//! Bootstrap with `start`: empty nodes form one cluster in any start order, and later nodes join
+//! it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ impl Room {
         Self { network: MemoryNetwork::new(7), disks: BTreeMap::new(), config: config() }
     }
 
-    /// A node with this id on a machine, not started yet.
+    /// Creates a node on this machine, without starting it.
     fn node(&mut self, machine: u64, logger: slog::Logger) -> Raft<Journal> {
         let (log, files) = self.disks.entry(machine).or_default().clone();
         let transport = Arc::new(self.network.endpoint(addr(machine)));
@@ -75,7 +76,7 @@ async fn three_that_start_at_once_found_one_cluster_and_resume_whatever_they_are
 #[tokio::test(flavor = "multi_thread")]
 async fn while_a_founding_member_is_missing_the_others_wait_and_say_for_whom() {
     let mut room = Room::new();
-    // Its own address may be left out.
+    // A node's own address may be left out of its list.
     let first = room.start(1, &[addr(2), addr(3)]);
     let second = room.start(2, &all(3));
     for node in [&first, &second] {
@@ -90,7 +91,7 @@ async fn while_a_founding_member_is_missing_the_others_wait_and_say_for_whom() {
     let third = room.start(3, &[addr(1), addr(2), addr(3)]);
     let cluster = third.cluster(3).await;
     assert_eq!(first.cluster(3).await, cluster);
-    // A newcomer enters, whatever it would found with.
+    // A new node joins the existing cluster, although its list differs.
     let fourth = room.start(4, &all(4));
     assert_eq!(fourth.cluster(4).await, cluster);
     assert_eq!(number(&fourth.mailbox.put("x").await), 1);
@@ -111,8 +112,8 @@ async fn a_partition_delays_founding_and_never_doubles_it() {
     }
 }
 
-/// Members exchange their machines while nobody leads, and need each other's votes: each looks for
-/// another one where it is itself, or where a third is by now.
+/// Moves members between machines while the cluster is down; `exchange` lists (from, to). They need
+/// each other's votes, but each stored address now leads to the node itself or to another member.
 async fn members_find_each_other_after(exchange: &[(u64, u64)], of: u64, lagging: bool) {
     let mut room = Room::new();
     let mut nodes: Vec<_> = (1..=of).map(|id| room.start(id, &all(of))).collect();
@@ -123,7 +124,7 @@ async fn members_find_each_other_after(exchange: &[(u64, u64)], of: u64, lagging
     if lagging {
         nodes.pop().unwrap().crash().await;
     }
-    // On all that are left.
+    // With `lagging`, this write needs all remaining nodes, so each of them has it.
     nodes[0].mailbox.put("x").await;
     for node in nodes {
         node.crash().await;
@@ -151,14 +152,14 @@ async fn three_that_exchanged_their_addresses_in_a_circle_find_each_other() {
     members_find_each_other_after(&[(1, 2), (2, 3), (3, 1)], 3, false).await;
 }
 
-/// The one that cannot lead is the third; one of the four is gone.
+/// Of the three restarted nodes, the one that did not move lags and cannot win. Node 1 stays down.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_of_four_that_exchanged_their_addresses_elect_one_of_them() {
     members_find_each_other_after(&[(2, 3), (3, 2), (4, 4)], 4, true).await;
 }
 
-/// The only member that can lead joined while another one was away, whose vote it needs. That one
-/// has moved, and does not know it; a third knows both.
+/// Only node 4 can win an election, and it needs the vote of node 3. Node 3 was down when node 4
+/// joined, so it does not know node 4, and it has moved since. Node 1 knows both.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_that_moved_is_found_by_one_that_joined_meanwhile() {
     let mut room = Room::new();
@@ -188,7 +189,7 @@ async fn one_that_moved_is_found_by_one_that_joined_meanwhile() {
     }
 }
 
-/// A node of another cluster at a member's address: the others say what they find there.
+/// If a node of another cluster runs at a member's address, the health of the leader reports it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stranger_at_the_address_of_a_member_is_named_in_the_health() {
     let mut room = Room::new();
@@ -201,7 +202,7 @@ async fn a_stranger_at_the_address_of_a_member_is_named_in_the_health() {
     let stranger = room.start(3, &[addr(3)]);
     let theirs = stranger.cluster(1).await;
     let said = format!("rejected at the address of node 3: n3:1 says: this is cluster {theirs}");
-    // Whoever leads speaks to it.
+    // Only the leader sends messages to that address.
     let leads = |s: &Status| [1, 2].contains(&s.leader_id);
     let leader = nodes[0].mailbox.wait_for(leads).await.unwrap().leader_id;
     nodes[leader as usize - 1].says(&said).await;
@@ -214,7 +215,7 @@ async fn those_that_crash_while_they_found_go_on_with_it() {
     for round in 0..10u32 {
         room.disks.clear();
         let nodes: Vec<_> = (1..=3).map(|id| room.start(id, &all(3))).collect();
-        // At some moment between the first question and the first entry.
+        // Crash at a different point of the bootstrap in each round.
         for _ in 0..round * 40 {
             tokio::task::yield_now().await;
         }
@@ -223,7 +224,7 @@ async fn those_that_crash_while_they_found_go_on_with_it() {
         }
         let nodes: Vec<_> = (1..=3).rev().map(|id| room.start(id, &all(3))).collect();
         let cluster = nodes[0].cluster(3).await;
-        // All are asked before the first one crashes: the last one alone would learn nothing more.
+        // Check all nodes before crashing any, because a node left alone cannot catch up.
         for node in &nodes {
             assert_eq!(node.cluster(3).await, cluster);
         }
@@ -247,7 +248,7 @@ async fn so_many_as_are_expected_found_although_a_seed_is_down() {
     for node in &nodes {
         assert_eq!(node.cluster(3).await, cluster);
     }
-    // It is late, and no founding member any more.
+    // This seed starts too late to be an initial member, so it joins.
     let late = room.start(3, &seeds);
     assert_eq!(late.cluster(4).await, cluster);
 }
@@ -298,7 +299,8 @@ async fn a_list_of_its_own_address_alone_founds_alone() {
     }
 }
 
-/// `lead` beside nodes that found together gives them a cluster to enter: there is one all the same.
+/// If one node calls `lead` while others wait to bootstrap, they join it. There is still only one
+/// cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_leads_warns_of_those_that_did_not_answer() {
     let mut room = Room::new();
@@ -314,12 +316,13 @@ async fn whoever_leads_warns_of_those_that_did_not_answer() {
     assert!(lines.has(slog::Level::Warning, "although not every address answered"));
     assert!(lines.has(slog::Level::Warning, "although other nodes are starting"));
     assert!(lines.has(slog::Level::Warning, "Raft::start"));
-    // And the other way round it is refused.
+    // In the opposite order, when the cluster already exists, `lead` is refused.
     let error = room.node(3, logger()).lead(3).await.unwrap_err();
     assert!(matches!(error, Error::ClusterExists { .. }), "{error}");
 }
 
-/// Whoever agreed to found with others may be a member already: it does nothing else.
+/// A node that agreed to a bootstrap may already count as a member, so it refuses `lead` and
+/// `join`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_agreed_to_found_with_others_is_bound_to_it() {
     let mut room = Room::new();
@@ -328,13 +331,13 @@ async fn a_directory_that_agreed_to_found_with_others_is_bound_to_it() {
     let (log, _) = &room.disks[&2];
     let mut before = log.clone();
     let founded = raftline::log::LogStorage::load(&mut before).unwrap();
-    // The others move on, so that the record of the founding is not told any more.
+    // Change the membership, so that the others no longer hand out the bootstrap record.
     let fourth = room.start(4, &all(3));
     fourth.voters(4).await;
     for node in nodes.into_iter().chain([fourth]) {
         node.crash().await;
     }
-    // As it was before it had heard that the others founded.
+    // Rebuild the log of node 2 as it was after it agreed, but before it learned the result.
     let identity = raftline::Identity { cluster: None, ..founded.identity.unwrap() };
     let membership = raftline::Membership::decode(founded.membership.unwrap()).unwrap();
     let agreed = raftline::Membership { index: 0, ..membership }.encode();

@@ -35,7 +35,7 @@ fn start_with(disk: &FaultyVfs, store: impl Store) -> (Mailbox, JoinHandle<Resul
     (mailbox, tokio::spawn(raft.lead(1)))
 }
 
-/// Proposes until a proposal is refused because the disk is nearly full; how many were taken.
+/// Proposes until the node refuses with `DiskFull`. Returns the number of accepted proposals.
 async fn fill(mailbox: &Mailbox) -> u64 {
     let filling = async {
         let mut taken = 0;
@@ -54,8 +54,8 @@ async fn fill(mailbox: &Mailbox) -> u64 {
     tokio::time::timeout(Duration::from_secs(60), filling).await.expect("it takes more and more")
 }
 
-/// A disk with 0 bytes free: what the files of the log have room for is taken, all but the reserve.
-/// The node starts again then, and takes proposals again by itself once there is room.
+/// With 0 bytes free, the node uses the preallocated space in its log files, except for the
+/// reserve. It can still restart, and accepts proposals again by itself once space is freed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_on_a_full_disk_refuses_in_time_starts_again_and_goes_on_once_there_is_room() {
     let disk = FaultyVfs::new();
@@ -85,7 +85,8 @@ async fn a_node_on_a_full_disk_refuses_in_time_starts_again_and_goes_on_once_the
     running.await.unwrap().unwrap();
 }
 
-/// What is written to a deleted file is gone when the node ends: it must not be acknowledged for long.
+/// Writes to a deleted file are lost when the node exits, so it must soon stop acknowledging them.
+/// Unix only: not every Windows file system can delete a directory with open files.
 // Not every file system of Windows can delete a directory with open files.
 #[cfg(unix)]
 #[tokio::test(flavor = "multi_thread")]

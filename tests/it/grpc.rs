@@ -31,7 +31,7 @@ impl Node {
         Self { id, addr, dir, mailbox, task }
     }
 
-    /// Ends it as a crash would, and waits until its directory and port are free.
+    /// Crashes the node, and waits until its directory and port are free.
     pub(crate) async fn crash(self) -> (u64, String) {
         self.task.abort();
         let _ = self.task.await;

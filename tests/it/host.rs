@@ -1,4 +1,4 @@
-//! What the program around a node does to it: runtimes, loggers, connections.
+//! How a node copes with its host application: runtimes, loggers, connections.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -30,7 +30,7 @@ fn without_timers() -> Runtime {
     Builder::new_current_thread().build().unwrap()
 }
 
-/// Every call that does not end the node.
+/// Exercises the `Mailbox` calls that do not stop the node.
 async fn every_call(mailbox: &Mailbox) {
     mailbox.propose("a").await.unwrap();
     for outcome in mailbox.propose_many(["b", "c"]).await {
@@ -97,7 +97,7 @@ fn a_node_listens_at_the_first_address_that_it_can_have() {
     assert!(error.contains(&addrs[0].to_string()), "{error}");
 }
 
-/// A program that asks again as long as that may help must end with its node.
+/// `ShuttingDown` must not be retryable, or a retry loop would outlive its node.
 #[test]
 fn a_node_that_ends_is_not_asked_again() {
     let mailbox = alone(logger()).mailbox();
@@ -134,7 +134,7 @@ async fn a_log_that_cannot_be_written_costs_lines_and_never_the_node() {
         let node = tokio::spawn(raft.lead(1));
         mailbox.propose("a").await.unwrap();
         full.store(true, Ordering::Relaxed);
-        // Worth a line: a member that is added.
+        // Adding a member writes a log line.
         mailbox.add_learner(2, "n2:1").await.unwrap();
         mailbox.propose("b").await.unwrap();
         mailbox.shutdown().await.unwrap();
@@ -142,7 +142,7 @@ async fn a_log_that_cannot_be_written_costs_lines_and_never_the_node() {
     }
 }
 
-/// Sends every line on.
+/// A log drain that sends every line to a channel.
 struct Lines(UnboundedSender<(Level, String)>);
 
 impl Drain for Lines {

@@ -163,7 +163,8 @@ fn a_view_keeps_no_pages_of_the_commits_between_two_syncs() {
     assert!(during < before + 30, "{before} pages before the view, {during} during it");
 }
 
-/// Commits rows of these sizes, each alone. Returns how many rows a kill would have undone after each commit.
+/// Commits one row of each size, each in its own transaction. Returns, for each commit, how many
+/// rows a kill at that point would lose.
 ///
 /// It copies an open database. Windows forbids that, because its locks are mandatory.
 #[cfg(unix)]

@@ -7,7 +7,7 @@ use crate::support::{Journal, Put, config, logger, number};
 
 const LARGE: usize = 3 << 20;
 
-/// Takes commands of 64 KiB at most.
+/// A configuration that accepts commands of at most 64 KiB.
 fn small() -> Config {
     Config { max_entry_size: 64 << 10, max_size_per_msg: 64 << 10, ..config() }
 }
@@ -18,8 +18,8 @@ fn start(id: u64, config: Config, peers: Vec<String>) -> (Mailbox, JoinHandle<Re
     (raft.mailbox(), tokio::spawn(raft.start(id, peers)), addr)
 }
 
-/// Node 1 takes a large command and is started again with another configuration; then node 2 enters,
-/// and must get the command.
+/// Node 1 commits a large command and restarts with the configuration `again`. Node 2 then joins
+/// with `second`, and must receive the command.
 async fn a_large_entry_reaches(again: Config, second: Config) {
     let root = tempfile::tempdir().unwrap();
     let at = |id: u64, config: Config| Config {
@@ -39,7 +39,7 @@ async fn a_large_entry_reaches(again: Config, second: Config) {
     assert_eq!(two.query(b"0".to_vec()).await.unwrap().len(), LARGE);
 }
 
-/// A limit binds what is proposed; what is committed reaches every member.
+/// The limit applies only to proposals. Committed entries reach every member.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_takes_a_larger_entry_than_it_would_propose() {
     a_large_entry_reaches(config(), small()).await;
@@ -50,7 +50,7 @@ async fn a_leader_sends_a_larger_entry_than_it_takes_since_its_limit_was_lowered
     a_large_entry_reaches(small(), config()).await;
 }
 
-/// The limit of the leader counts, and its error says which it is.
+/// The leader's limit applies, and the error reports it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_above_the_limit_of_the_leader_is_refused_with_that_limit() {
     let root = tempfile::tempdir().unwrap();

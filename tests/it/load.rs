@@ -1,4 +1,4 @@
-//! Many clients on every node at once; refusals at the bounds.
+//! Many concurrent clients on every node, and refusals when a limit is exceeded.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Joining, leaving, removing, handing over; crashes and partitions in memory.
+//! Join, leave, removal and leadership transfer, with crashes and partitions in memory.
 
 use futures::StreamExt;
 use raftline::testing::cluster::{Cluster, addr};
@@ -59,7 +59,8 @@ async fn a_removed_node_ends_and_says_so() {
     assert!(matches!(error, Error::Removed { node } if node == removed), "{error}");
 }
 
-/// Nothing of its removal reaches it, and it has led: its way to the others is open since before.
+/// The node never receives its own removal. As a former leader, it already has open connections to
+/// the others.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_node_that_did_not_hear_of_it_is_told_when_it_speaks() {
     let mut cluster = cluster(3).await;
@@ -83,7 +84,7 @@ async fn leadership_goes_where_it_is_sent() {
     let third = (1..=3).find(|id| *id != leader && *id != to).unwrap();
     let mut changes = cluster.mailbox(third).unwrap().leader_changes();
     assert_eq!(changes.next().await.unwrap().leader_id, leader);
-    // From a follower, too: it is carried to the leader.
+    // This works from a follower too, which forwards it to the leader.
     cluster.mailbox(third).unwrap().transfer_leadership(to).await.unwrap();
     let led = cluster.mailbox(to).unwrap().wait_for(|s| s.role == Role::Leader).await.unwrap();
     assert_eq!(led.leader_id, to);
@@ -133,7 +134,7 @@ async fn a_crashed_follower_catches_up_from_a_snapshot() {
     assert_eq!(back.query(b"57".to_vec()).await.unwrap(), b"57");
 }
 
-/// What a refused call says; nothing was changed by it.
+/// Asserts that a membership change was refused, and returns the error message.
 fn refusal(outcome: raftline::Result<()>) -> String {
     let error = outcome.expect_err("refused");
     assert!(matches!(error, Error::Membership(_)), "{error}");
@@ -161,7 +162,7 @@ async fn a_voter_is_added_in_one_call_that_tells_how_far_it_is() {
     let adding = tokio::spawn(async move {
         asked.add_voter_with(4, addr(4), move |p| heard.lock().unwrap().push(p)).await
     });
-    // Its process is started only when it is expected already.
+    // Start node 4 only after it has been added to the membership.
     let expected = |s: &raftline::Status| s.members.iter().any(|m| m.id == 4);
     cluster.mailbox(follower).unwrap().wait_for(expected).await.unwrap();
     cluster.add(4).unwrap();
@@ -169,7 +170,7 @@ async fn a_voter_is_added_in_one_call_that_tells_how_far_it_is() {
     assert_eq!(voters(&cluster.mailbox(4).unwrap()).await, [1, 2, 3, 4]);
     let told = told.lock().unwrap().clone();
     assert_eq!((told.first(), told.last()), (Some(&Progress::Expected), Some(&Progress::Done)));
-    // Asked again it holds.
+    // Repeating the call succeeds.
     cluster.mailbox(4).unwrap().add_voter(4, addr(4)).await.unwrap();
 }
 
@@ -282,7 +283,7 @@ async fn each_refusal_says_why_and_what_to_do() {
     let leader = cluster.leader().await.unwrap();
     let down = (1..=3).find(|id| *id != leader).unwrap();
     let third = 6 - leader - down;
-    // From a node that does not lead.
+    // Make the calls on a follower.
     let asked = cluster.mailbox(third).unwrap();
     let cases = [
         (asked.promote(9).await, "node 9 is not a member; add it first"),
@@ -319,13 +320,13 @@ async fn address_and_metadata_of_a_member_are_replicated() {
     let there = member(&cluster.mailbox(1).unwrap(), 1).await.unwrap();
     assert_eq!((&there.metadata[..], there.addr), (&b"rack 7"[..], addr(1)));
     asked.update_member(1, None, None).await.unwrap();
-    // It is in the log, and so in what a node holds that joins later.
+    // Metadata is replicated through the log, so a node that joins later has it too.
     let late = cluster.add(3).unwrap();
     late.wait_for(|s| s.role == Role::Follower).await.unwrap();
     assert_eq!(&member(&late, 1).await.unwrap().metadata[..], b"rack 7");
 }
 
-/// The membership travels whole, with snapshots and answers: what would not fit is refused.
+/// Snapshots and responses carry the whole membership, so it must fit into one message.
 #[tokio::test(flavor = "multi_thread")]
 async fn metadata_that_would_not_fit_into_a_message_is_refused() {
     let config = raftline::Config { max_entry_size: 64, max_size_per_msg: 64, ..config() };
@@ -336,7 +337,7 @@ async fn metadata_that_would_not_fit_into_a_message_is_refused() {
     let said = mailbox.update_member(1, None, Some(metadata.into())).await.unwrap_err().to_string();
     assert!(said.contains("shorten the metadata, or raise Config::grpc_message_size"), "{said}");
     mailbox.update_member(1, None, Some(vec![0; 30 << 10].into())).await.unwrap();
-    // Twice of it is above the bound, and it is no larger afterwards.
+    // Old and new metadata together would exceed the limit, but the new replaces the old.
     mailbox.update_member(1, None, Some(vec![1; 30 << 10].into())).await.unwrap();
     let said = mailbox.add_learner(2, addr(2)).await;
     said.unwrap();

@@ -1,4 +1,4 @@
-//! Metrics and log lines reach the program, under the names that the manual gives.
+//! Metrics and log lines reach the application, under the documented names.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
@@ -18,7 +18,7 @@ fn sum(exporter: &PrometheusHandle, name: &str, labels: &str) -> f64 {
     series.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
 }
 
-/// Each write brings a new status, so this looks again and again.
+/// Polls until `holds` returns true. Each poll writes a command to force a status update.
 async fn until(mailbox: &Mailbox, holds: impl Fn() -> bool) {
     let mut status = mailbox.watch();
     let reached = async {
@@ -83,7 +83,7 @@ async fn metrics_follow_the_calls_and_a_leader_that_ends() {
     assert!(names(alerts).is_subset(&names(&page)) && names(dashboard).is_subset(&names(&page)));
 }
 
-/// Sends the fields of each event and span of one target.
+/// A tracing subscriber that sends the fields of each event and span of one target to a channel.
 struct Events(mpsc::Sender<String>, &'static str);
 
 impl Events {
@@ -92,7 +92,7 @@ impl Events {
         record(&mut |field: &tracing::field::Field, value: &dyn std::fmt::Debug| {
             line += &format!(" {field}={value:?}");
         });
-        // The global one outlives its test.
+        // The global subscriber outlives its test, so the receiver may be gone.
         let _ = self.0.send(line);
     }
 }

@@ -1,4 +1,4 @@
-//! A majority that is lost, and addresses that all change: mended offline, then started.
+//! Offline recovery from a lost quorum, and from a change of all addresses.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use crate::support::{Journal, Lines, Put, config, logger, number};
 #[path = "../../examples/admin/main.rs"]
 mod admin;
 
-/// The exit code of the example program, and what it says.
+/// Runs the admin example, and returns its exit code and output.
 fn admin(args: &[&str]) -> std::result::Result<(u8, String), String> {
     let args = ["admin"].iter().chain(args).map(OsString::from);
     let mut said = Vec::new();
@@ -28,12 +28,12 @@ fn admin(args: &[&str]) -> std::result::Result<(u8, String), String> {
     Ok((code, String::from_utf8(said).unwrap()))
 }
 
-/// Snapshots often, so that a directory holds both: a snapshot, and a log above it.
+/// Takes frequent snapshots, so that a directory holds both a snapshot and later log entries.
 fn at(dir: PathBuf) -> Config {
     Config { data_dir: Some(dir), snapshot_entries: 10, snapshot_trailing_entries: 2, ..config() }
 }
 
-/// Founds or resumes without a leader to join, else joins it.
+/// Starts a node that joins `leader`. Without one, it bootstraps or restarts.
 fn start(id: u64, addr: &str, root: &Path, leader: Option<&str>, logger: Logger) -> Node {
     let dir = root.join(format!("n{id}"));
     let raft = Raft::new(addr, Journal::default(), logger, at(dir.clone())).unwrap();
@@ -51,7 +51,8 @@ async fn voters(mailbox: &Mailbox, count: usize) -> Status {
     mailbox.wait_for(|s| voters(s) == count && s.leader_id != 0).await.unwrap()
 }
 
-/// Three nodes that wrote 45 commands and crashed; the most advanced first: it has them all.
+/// Writes 45 commands to three nodes and crashes them. The node with the longest log, which has all
+/// commands, is returned first.
 async fn crashed(root: &Path) -> Vec<(u64, String, PathBuf)> {
     let mut nodes = vec![start(1, "127.0.0.1:0", root, None, logger())];
     let leader = nodes[0].addr.clone();
@@ -103,7 +104,7 @@ async fn one_of_three_goes_on_alone_with_its_state_and_others_join_it() {
     voters(&second.mailbox, 2).await;
     assert_eq!(number(&second.mailbox.query(Vec::new()).await.unwrap()), 46);
 
-    // An old member comes back with its data: it is turned away, and finds no leader.
+    // An old member restarts with its data. The new cluster rejects it, so it finds no leader.
     let lines = Lines::default();
     let (old, old_addr, _) = &left[1];
     let logger_of_old = Logger::root(lines.clone(), slog::o!());
@@ -154,7 +155,7 @@ async fn the_example_program_shows_plans_and_does_it() {
     assert_eq!(admin(&["recover"]).unwrap().0, 2);
 }
 
-/// The newest snapshot and the identity are lost; the rest is there.
+/// The newest snapshot is damaged and the identity file is lost. Everything else is intact.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_uses_what_is_intact_and_a_person_names_the_node() {
     let root = tempfile::tempdir().unwrap();
@@ -232,7 +233,7 @@ fn place_all(network: &MemoryNetwork, host: &str, root: &Path) -> Vec<Placed> {
 }
 
 async fn stop_all(nodes: Vec<Placed>) {
-    // All at once: nobody finds a majority for a change on the way down.
+    // Abort all at once, so that no quorum remains to commit a change during the shutdown.
     for node in &nodes {
         node.task.abort();
     }
@@ -272,7 +273,7 @@ async fn a_cluster_whose_every_address_changed_finds_itself_by_what_was_noted() 
         }
         stop_all(nodes).await;
     }
-    // Recorded by the cluster: the notes of the second start were nobody's need.
+    // The membership now holds the new addresses, so the offline overrides are gone.
     for id in 1..=3u64 {
         let report = offline::inspect(root.path().join(id.to_string())).unwrap();
         assert!(report.is_sound() && report.moved.is_empty(), "{report}");

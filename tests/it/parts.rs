@@ -1,4 +1,4 @@
-//! A part of the node that fails or panics ends the node, with the cause, and nothing else.
+//! A component that fails or panics stops its node with the cause, and does not affect the process.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -42,7 +42,7 @@ impl Switch {
 struct BadLog {
     log: MemoryLog,
     switch: Switch,
-    /// Whether the event loop may write it.
+    /// Whether the event loop may write to this log directly.
     local: bool,
 }
 
@@ -130,7 +130,7 @@ impl Transport for BadTransport {
     }
 }
 
-/// On the log thread, and on the event loop's.
+/// The values of `BadLog::local`: writes happen on the log thread, or on the event loop.
 const EVERYWHERE: [bool; 2] = [false, true];
 
 fn node(log: &Switch, local: bool, transport: &Switch) -> (Mailbox, JoinHandle<Result<()>>) {
@@ -225,7 +225,7 @@ async fn a_panic_of_the_event_loop_is_contained_and_named() {
     assert!(error.to_string().contains("as asked"), "{error}");
 }
 
-/// It joined, and crashed before the cluster's first snapshot.
+/// The node joined, but crashed before it received its first snapshot.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_has_joined_and_holds_nothing_says_whom_it_needs() {
     let cluster = ClusterId::from_u128(9);

@@ -1,4 +1,4 @@
-//! What programs of other Raft libraries rely on, and the mistakes that they bring along.
+//! Behaviour that programs ported from other Raft libraries rely on, and their typical mistakes.
 
 use std::sync::{Arc, OnceLock};
 
@@ -91,7 +91,8 @@ async fn a_cluster_runs_with_the_special_values_of_raft_rs() {
     }
 }
 
-/// Calls the Mailbox of its own node, or of another, as its command or query names.
+/// A Store that calls the Mailbox of its own node or of another. The command or query selects the
+/// call.
 #[derive(Clone)]
 struct Calling {
     own: Arc<OnceLock<Mailbox>>,

@@ -17,7 +17,7 @@ pub(crate) fn start(
     admin_without_tls: bool,
     via: Option<&str>,
 ) -> (Running, String) {
-    // The default timeouts, so that a busy machine changes no leader.
+    // Use the default timeouts, so that a busy machine causes no election.
     let (data_dir, heartbeat) = (Some(root.join(id.to_string())), Config::default().heartbeat);
     let config = Config { data_dir, heartbeat, admin_without_tls, ..config() };
     let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config).unwrap();
@@ -40,7 +40,7 @@ fn program(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
     program
 }
 
-/// Runs it in a directory, checks its exit code, and returns its JSON.
+/// Runs `raftctl` in `dir`, checks its exit code, and returns its JSON output.
 async fn raftctl(dir: &Path, at: &str, line: &str, code: i32) -> Value {
     let output = program(dir, at, line).output().await.unwrap();
     assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");

@@ -1,5 +1,5 @@
-//! Nodes that start although a part of their files is damaged or gone, and starts that are refused
-//! and change nothing.
+//! Starts with damaged or missing files: some recover, and others are refused without changing
+//! anything.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,12 +14,13 @@ use tokio::time::timeout;
 
 use crate::support::{Journal, Lines, Put, Running, config, logger, number};
 
-/// Longer than anything takes on a busy machine.
+/// A timeout that is generous even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// An address whose node takes every call, and answers none.
+/// An address that accepts every call, and never answers.
 const SILENT: &str = "silent:1";
 
-/// The log begins at the founding for as long as a test runs. Its files are small, to be read often.
+/// With this configuration, the log is not compacted during a test. Segments are small, because the
+/// tests read them often.
 fn at(dir: &Path) -> Config {
     let data_dir = Some(dir.to_owned());
     Config { data_dir, snapshot_entries: 10, log_segment_size: 64 << 10, ..config() }
@@ -28,7 +29,7 @@ fn at(dir: &Path) -> Config {
 /// The commands that a Store has on its disk, and the index of the last one.
 type Disk = Arc<Mutex<(u64, Journal)>>;
 
-/// A Store that keeps its state, and may forget to say so.
+/// A Store with persistent state. It implements `applied` only if `says` is set.
 struct Kept {
     disk: Disk,
     says: bool,
@@ -82,7 +83,7 @@ impl Store for Kept {
     }
 }
 
-/// A transport that never hears from [`SILENT`], however long it waits.
+/// A transport on which calls to [`SILENT`] hang for ever, ignoring their timeout.
 #[derive(Debug)]
 struct Patient(MemoryTransport);
 
@@ -149,14 +150,14 @@ impl Room {
         Raft::with_transport(transport, addr(id), store, logger, config).unwrap()
     }
 
-    /// Starts a node in its directory, as its operator does every time.
+    /// Starts a node on its data directory with `Raft::start`.
     fn start<S: Store>(&self, id: u64, store: S, logger: Logger, peers: &[String]) -> Running {
         let raft = self.raft(id, store, logger, at(&self.dir(id)));
         let mailbox = raft.mailbox();
         Running { mailbox, task: tokio::spawn(raft.start(id, peers.to_vec())) }
     }
 
-    /// Why a start of node 1, alone, is refused.
+    /// Starts a single node with this id on `dir`, and returns the error that it must fail with.
     async fn refusal(&self, id: u64, dir: &Path) -> String {
         let raft = self.raft(1, Journal::default(), logger(), at(dir));
         let started = timeout(PATIENCE, raft.start(id, Vec::<String>::new())).await;
@@ -164,8 +165,8 @@ impl Room {
     }
 }
 
-/// Every file below a directory, and its bytes; none where there is no directory. A node that runs there
-/// may rename and remove files meanwhile.
+/// The contents of every file below `dir`; empty if `dir` does not exist. Tolerates a running node
+/// that renames and removes files during the scan.
 fn image(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut files = BTreeMap::new();
     let Some(entries) = there(std::fs::read_dir(dir)) else { return files };
@@ -174,7 +175,7 @@ fn image(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
             files.extend(image(&path));
             files.insert(path, Vec::new());
         } else if cfg!(windows) && path.ends_with("LOCK") {
-            // Windows lets nobody read a locked file.
+            // On Windows, a locked file cannot be read.
             files.insert(path, Vec::new());
         } else if let Some(bytes) = there(std::fs::read(&path)) {
             files.insert(path, bytes);
@@ -183,7 +184,7 @@ fn image(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files
 }
 
-/// None for what is not there.
+/// Maps a missing file to None, and panics on other errors.
 fn there<T>(found: std::io::Result<T>) -> Option<T> {
     match found {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => None,
@@ -193,7 +194,7 @@ fn there<T>(found: std::io::Result<T>) -> Option<T> {
     }
 }
 
-/// The snapshots that hold something of a Store, oldest first; the founding is index 1.
+/// The snapshot files, oldest first, without the bootstrap snapshot at index 1.
 fn snapshots(dir: &Path) -> Vec<PathBuf> {
     let mut files: Vec<PathBuf> = image(&dir.join("snapshots")).into_keys().collect();
     files.retain(|path| path.extension().is_some_and(|e| e == "snap") && !is_founding(path));
@@ -205,7 +206,8 @@ fn is_founding(path: &Path) -> bool {
     path.to_string_lossy().ends_with("snapshot-00000000000000000001-1.snap")
 }
 
-/// Node 1, alone, writes until it has so many snapshots, and is killed; how many commands it has.
+/// Writes to node 1 alone until it has `count` snapshots, then crashes it. Returns the number of
+/// commands.
 async fn written(room: &Room, count: usize) -> u64 {
     let node = room.start(1, Journal::default(), logger(), &[]);
     let mut last = number(&node.mailbox.put("first").await);
@@ -216,13 +218,13 @@ async fn written(room: &Room, count: usize) -> u64 {
     last
 }
 
-/// Node 1, alone, writes until its log begins above the founding, and is stopped.
+/// Writes to node 1 alone until its log is compacted beyond index 1, then stops it.
 async fn compacted(room: &Room) {
     let config = Config { snapshot_trailing_entries: 1, ..at(&room.dir(1)) };
     let raft = room.raft(1, Journal::default(), logger(), config);
     let mailbox = raft.mailbox();
     let node = Running { mailbox, task: tokio::spawn(raft.lead(1)) };
-    // So few that all of them are in one file of the log.
+    // Few enough commands to fit into one log segment.
     for _ in 0..25 {
         node.mailbox.put("command").await;
     }
@@ -234,8 +236,8 @@ async fn compacted(room: &Room) {
     assert!(report.log.compacted.index > 1, "{report}");
 }
 
-/// The snapshot that the log names is cut short; then none is left. The log is there from the founding
-/// on, also after a start that has restored a snapshot.
+/// First the snapshot that the log refers to is truncated, then all snapshots are removed. The node
+/// recovers because the log is complete, even after an earlier start that restored a snapshot.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapshot() {
     let room = Room::new();
@@ -249,7 +251,7 @@ async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapsho
     for _ in 0..2 {
         let lines = Lines::default();
         let logger = Logger::root(lines.clone(), slog::o!());
-        // None is due for a long time.
+        // Make sure that no periodic snapshot is due.
         let config = Config { snapshot_entries: 10_000, ..at(&room.dir(1)) };
         let raft = room.raft(1, Journal::default(), logger, config);
         let mailbox = raft.mailbox();
@@ -270,7 +272,7 @@ async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapsho
     }
 }
 
-/// A supervisor starts it again and again.
+/// A supervisor would restart a failing node again and again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was() {
     let room = Room::new();
@@ -284,7 +286,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
         (2, Vec::new(), "belongs to node 1, not 2"),
         (1, vec![dir.join("identity")], "raftctl recover --node, and node id 1"),
         (1, vec![ends(".seg").remove(0)], "Do NOT empty the data directory"),
-        // One that is whole would do.
+        // Damage all snapshots, because one intact snapshot would be enough to start.
         (1, ends(".snap"), "Do NOT empty the data directory"),
     ];
     for (id, damaged, says) in cases {
@@ -308,7 +310,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
     node.stop().await;
 }
 
-/// What was refused at the door of a cluster has left no trace, and may try elsewhere.
+/// A refused start leaves no trace in an empty directory, so the node can still join any cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
     let room = Room::new();
@@ -323,7 +325,7 @@ async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
     node.stop().await;
 }
 
-/// The volume of the directory is not mounted at one start; that of the Store is.
+/// At one start, the volume of the data directory is not mounted, but that of the Store is.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it() {
     let room = Room::new();
@@ -353,7 +355,7 @@ async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it
     assert_eq!(mounted.count().await, 1);
 }
 
-/// The log begins at the founding, and would be applied to what the Store holds already.
+/// The whole log is replayed, so without a reset its commands would be applied to the Store twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_keeps_its_state_and_forgets_applied_is_put_back_and_told_so() {
     let room = Room::new();
@@ -372,7 +374,7 @@ async fn a_store_that_keeps_its_state_and_forgets_applied_is_put_back_and_told_s
     }
 }
 
-/// It would wait for the silent one for ever.
+/// A new node must not wait for the unresponsive member, whose calls never return.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_silent_keeps_no_newcomer_waiting() {
     let room = Room::new();

@@ -19,11 +19,11 @@ impl Room {
         Self { network: MemoryNetwork::new(3), root: tempfile::tempdir().unwrap() }
     }
 
-    /// Starts a node on the machine with this name, which is that of its directory, too.
+    /// Starts a node. `machine` names both its address and its data directory.
     fn start(&self, id: u64, machine: &str, store: impl Store, list: &[&str]) -> Running {
         let (addr, data_dir) = (format!("{machine}:1"), Some(self.root.path().join(machine)));
         let config = Config { data_dir, rejoin: true, log_segment_size: 1 << 20, ..config() };
-        // A member that runs must not pass for lost on a busy machine.
+        // A long election timeout, so that a live member does not seem dead on a busy machine.
         let config = Config { election_tick: 100, ..config };
         let transport = Arc::new(self.network.endpoint(addr.clone()));
         let raft = Raft::with_transport(transport, addr, store, logger(), config).unwrap();
@@ -51,7 +51,7 @@ async fn leave(node: Running) {
     node.task.await.unwrap().unwrap();
 }
 
-/// With an empty directory, the empty list would found a second cluster.
+/// With an empty directory, the empty peer list would bootstrap a second cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn r25_a_node_that_left_comes_back_with_its_database_and_founds_nothing() {
     let (room, disk) = (Room::new(), Disk::default());

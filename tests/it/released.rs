@@ -1,5 +1,5 @@
-//! Data directories that released versions wrote (tests/released): this release finds everything in them that was
-//! acknowledged, and goes on from there.
+//! Compatibility with data directories written by earlier releases (tests/released). The current
+//! code must find every acknowledged write in them, and keep running on them.
 
 mod second;
 
@@ -34,12 +34,12 @@ struct Released {
 }
 
 impl Released {
-    /// Those of every release.
+    /// The directories of every release for this state.
     fn all(state: &str) -> Vec<Self> {
         Self::without(&[], state)
     }
 
-    /// Those of every release but these, which could not reach the state.
+    /// Like [`Self::all`], without the `earlier` releases, which cannot produce this state.
     fn without(earlier: &[&str], state: &str) -> Vec<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
         let releases = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path());
@@ -69,7 +69,7 @@ impl Released {
             let to = copy.path().join(below);
             fs::create_dir_all(to.parent().unwrap()).unwrap();
             fs::copy(release.join(path), &to).unwrap();
-            // It ended with zeros, which are not kept here.
+            // Trailing zeros are stripped from the stored files. Restore the original length.
             let file = fs::File::options().write(true).open(&to).unwrap();
             file.set_len(number.parse().unwrap()).unwrap();
             if let Some((id, _)) = below.split_once('/') {
@@ -80,14 +80,14 @@ impl Released {
         Self { copy, dirs, acknowledged, network: MemoryNetwork::new(1) }
     }
 
-    /// What a directory holds, which must be sound.
+    /// Inspects a directory, and asserts that it is undamaged.
     fn report(&self, id: u64) -> Report {
         let report = offline::inspect(&self.dirs[&id]).unwrap();
         assert!(report.is_sound(), "{report}");
         report
     }
 
-    /// Starts a node as its operator would, with the addresses of all.
+    /// Starts a node with `Raft::start` and the addresses of all nodes.
     fn start(&self, id: u64, place: fn(u64) -> String) -> Running {
         self.start_with(id, place, Lines::default(), config())
     }
@@ -107,7 +107,7 @@ impl Released {
         Running { mailbox, task: tokio::spawn(raft.start(id, all)) }
     }
 
-    /// The protocol version that a reader of its log needs, as the headers of the segments tell
+    /// The protocol version needed to read this node's log, according to its segment headers
     /// (docs/wal-format.md).
     fn needs(&self, id: u64) -> u32 {
         let files = fs::read_dir(&self.dirs[&id]).unwrap().map(|entry| entry.unwrap().path());
@@ -123,11 +123,11 @@ impl Released {
         self.dirs.keys().map(|id| self.start(*id, place)).collect()
     }
 
-    /// All nodes hold every command that was acknowledged. They take another one and raise the protocol version.
-    /// After a restart they hold the same.
+    /// Checks that all nodes hold every acknowledged command, accept new ones, raise the protocol
+    /// version, and keep their state across a restart.
     async fn goes_on(&self, nodes: Vec<Running>, place: fn(u64) -> String) {
         let mut expected = lines(&nodes[0]).await;
-        // When the process was killed, it may have written one that it could not acknowledge any more.
+        // A killed process may have written one more command than it acknowledged.
         let count = expected.len();
         assert!((self.acknowledged..=self.acknowledged + 1).contains(&count), "{count}");
         assert!(
@@ -200,7 +200,7 @@ async fn nodes_that_agreed_to_found_with_a_release_wait_for_the_last_one() {
             assert!(node.mailbox.status().await.unwrap().cluster_id.is_empty());
         }
         nodes.push(released.start(3, addr));
-        // They agree anew, because all of them read a newer protocol version.
+        // They bootstrap afresh, because all of them support a newer protocol version.
         let cluster = nodes[0].cluster(3).await;
         assert_ne!(cluster, agreed.cluster_id.to_string());
         for node in &nodes {
@@ -236,7 +236,7 @@ async fn nodes_find_each_other_where_a_release_noted_that_they_moved() {
     }
 }
 
-/// Two nodes, with every part that a program can bring along.
+/// Two nodes whose Store, transport, log and file system were all written for the first release.
 #[tokio::test(flavor = "multi_thread")]
 async fn parts_that_were_written_for_the_first_release_still_do() {
     let network = MemoryNetwork::new(1);

@@ -45,7 +45,7 @@ async fn a_node_with_data_does_not_wait_for_a_leader_that_needs_it() {
     let (_, addr) = back.crash().await;
     let left = nodes.pop().unwrap();
     left.mailbox.wait_for(|s| s.leader_id == 0).await.unwrap();
-    // It would wait for this long.
+    // If the call waited for a leader, it would block for this long.
     let request_timeout = Duration::from_secs(3600);
     let config = Config { data_dir, request_timeout, ..config() };
     let raft = Raft::new(addr.as_str(), Journal::default(), logger(), config).unwrap();
@@ -80,7 +80,7 @@ async fn all_three_crash_and_resume_with_everything_acknowledged() {
     }
 }
 
-/// A cache reads the state once, and then follows.
+/// A cache reads the state once, and then follows the change feed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cache_follows_what_any_node_applies() {
     let root = tempfile::tempdir().unwrap();
@@ -134,7 +134,7 @@ async fn a_key_gives_the_same_answer_on_any_node_after_any_crash() {
     }
 }
 
-/// Starts a node on its old directory without asking anybody first.
+/// Restarts a node on its old directory, without looking for a leader first.
 fn resume(id: u64, addr: &str, root: &Path) -> Node {
     let dir = root.join(format!("n{id}"));
     let config = Config { data_dir: Some(dir.clone()), ..config() };
@@ -209,7 +209,7 @@ async fn a_node_with_data_warns_when_it_is_sent_to_another_cluster() {
     let raft = Raft::new(addr.as_str(), Journal::default(), logger, config).unwrap();
     let mailbox = raft.mailbox();
     let task = tokio::spawn(raft.start(id, [addr, other.addr.clone()]));
-    // It resumes its own, and says that this may not be what was meant.
+    // The node resumes its own cluster, and warns that the peer list may be a mistake.
     assert_eq!(number(&mailbox.query(Vec::new()).await.unwrap()), 1);
     let warned = async {
         while !lines.has(slog::Level::Warning, "belongs to another cluster") {
@@ -246,7 +246,7 @@ async fn a_node_that_lost_its_directory_is_let_in_again_and_votes() {
     }
 }
 
-/// The first release of a program, and the next one, whose state has a field more.
+/// Two versions of an application's Store. The state of the second has an extra field.
 mod upgrade {
     use raftline::{Result, Store, async_trait};
 
@@ -308,7 +308,7 @@ async fn a_directory_lets_one_node_in_at_a_time_from_the_start() {
         let config = Config { data_dir: Some(root.path().join("both")), ..config() };
         Raft::new("127.0.0.1:0", Journal::default(), logger(), config).unwrap()
     };
-    // It waits for a cluster that is not there.
+    // The first node keeps trying to join through a closed port.
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let first = start();
     let mailbox = first.mailbox();
@@ -319,7 +319,8 @@ async fn a_directory_lets_one_node_in_at_a_time_from_the_start() {
     joins.abort();
 }
 
-/// Release 0.1 reads version 1 alone. It must refuse a directory in which something newer stands.
+/// Release 0.1 reads only version 1, and must refuse newer data. So segment headers record the
+/// version.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_files_say_which_protocol_version_a_reader_needs() {
     for (max_protocol, version) in [(None, 3), (Some(2), 2), (Some(1), 1)] {

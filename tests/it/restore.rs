@@ -21,7 +21,7 @@ async fn running<S: Store>(
     nodes: u64,
     store: impl Fn(u64) -> S + Send + Sync + 'static,
 ) -> (Cluster<S>, Mailbox) {
-    // A restore asks a member that is down for this long.
+    // A restore retries an unreachable member for this long.
     let config = Config { request_timeout: Duration::from_secs(10), ..config() };
     let mut cluster = Cluster::new(5, config, store).with_logger(logger());
     cluster.start(nodes).await.unwrap();
@@ -35,7 +35,7 @@ async fn back_up(mailbox: &Mailbox) -> NamedTempFile {
     file
 }
 
-/// If the leader changes on a busy machine, it restores again.
+/// Restores a backup. Retries if the leader changes, as it may on a busy machine.
 async fn restore(mailbox: &Mailbox, backup: &Path) {
     for _ in 0..5 {
         match mailbox.restore(backup).await {
@@ -50,7 +50,8 @@ async fn count(mailbox: &Mailbox) -> u64 {
     number(&mailbox.query(Vec::new()).await.unwrap())
 }
 
-/// The backup has several pieces.
+/// Restores a backup of several chunks. Checks the state after a crash of all nodes, and on a new
+/// member.
 async fn goes_back<S: Store>(store: impl Fn(u64) -> S + Send + Sync + 'static) {
     let (mut cluster, mailbox) = running(3, store).await;
     let before = number(&mailbox.put(vec![7; 600_000]).await);

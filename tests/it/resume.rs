@@ -14,7 +14,7 @@ use raftline::{Config, Message, Raft, RaftId, async_trait, pb};
 
 use crate::support::{Journal, Put, Running, config, logger};
 
-/// Breaks every transfer off after one chunk, and counts the transfers.
+/// A transport that aborts every snapshot transfer after one chunk, and counts the transfers.
 #[derive(Debug)]
 struct Brittle(MemoryTransport, Arc<AtomicUsize>);
 
@@ -63,7 +63,8 @@ impl Transport for Brittle {
 async fn r24_a_node_joins_although_every_transfer_breaks_off() {
     let (network, transfers) = (MemoryNetwork::new(1), Arc::<AtomicUsize>::default());
     let node = |addr: &str| {
-        // At this rate a chunk has 64 KiB. Node 2 stays a learner, so node 1 leads whatever the machine does.
+        // At this rate a chunk has 64 KiB. Node 2 stays a learner, so node 1 stays leader even on a
+        // busy machine.
         let config = Config { snapshot_rate: 2 << 20, auto_promote: false, ..config() };
         let transport = Arc::new(Brittle(network.endpoint(addr), transfers.clone()));
         let raft = Raft::with_transport(transport, addr, Journal::default(), logger(), config);

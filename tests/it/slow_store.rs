@@ -1,4 +1,4 @@
-//! Nodes whose Store is slow or hangs, and what they say of it.
+//! How nodes report a Store that is slow or hangs.
 
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
@@ -39,7 +39,7 @@ struct Blocking(Arc<Mutex<mpsc::Receiver<()>>>);
 #[async_trait]
 impl Store for Blocking {
     async fn apply(&mut self, _message: &[u8]) -> Result<Vec<u8>> {
-        // NB: an error means that nobody holds it up any more.
+        // An error means that the test dropped the sender to unblock this call.
         let _ = self.0.lock().unwrap().recv();
         Ok(Vec::new())
     }

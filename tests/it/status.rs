@@ -1,4 +1,4 @@
-//! What nodes tell about themselves and each other, while members fail and come back.
+//! The status and health that nodes report while members fail and recover.
 
 use raftline::testing::cluster::{Cluster, addr};
 use raftline::{Config, Level, MemberStatus, Replication, Role, Status, VotingRole};
@@ -54,7 +54,7 @@ async fn a_crashed_member_is_named_until_it_is_back() {
     let down = (1..=3).find(|id| *id != leader).unwrap();
     let mailbox = cluster.mailbox(leader).unwrap();
     cluster.crash(down).await.unwrap();
-    // Of a new leader others have not answered either, for a moment.
+    // A new leader briefly reports healthy members too, so wait until only `down` is named.
     let named = |s: &Status| s.health().problems.iter().map(|p| p.node).collect::<Vec<_>>();
     let status = mailbox.wait_for(|s| named(s) == [down] && s.health.contains("not heard"));
     let status = status.await.unwrap();
@@ -67,7 +67,7 @@ async fn a_crashed_member_is_named_until_it_is_back() {
     assert!(m.reachable == Some(false) && m.last_contact_ms >= Some(100), "{m:?}");
     cluster.restart(down).unwrap();
     mailbox.wait_for(|s| s.health().level == Level::Healthy).await.unwrap();
-    // What is done with the remedy, helps.
+    // Following the suggested remedy must resolve the problem.
     cluster.crash(down).await.unwrap();
     mailbox.wait_for(|s| s.health().level == Level::AtRisk).await.unwrap();
     insist(|| mailbox.remove(down)).await;

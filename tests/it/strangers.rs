@@ -19,7 +19,7 @@ use crate::tls::{Node, until_voters};
 
 /// The number of clients of each kind.
 const STRANGERS: usize = 100;
-/// Far longer than a node waits for the hello of a peer.
+/// Far longer than the handshake timeout of a node.
 const LONG: Duration = Duration::from_secs(60);
 
 /// Trusts the CA of the nodes, and has no certificate.
@@ -30,8 +30,8 @@ fn without_certificate(tls: &Tls) -> Arc<ClientConfig> {
     Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
 }
 
-/// With hundreds of them connected, the cluster accepts writes and a new member. Then they are
-/// disconnected.
+/// With hundreds of such clients connected, the cluster still accepts writes and a new member. The
+/// node then disconnects them.
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_take_only_places_and_not_for_long() {
     let root = tempfile::tempdir().unwrap();

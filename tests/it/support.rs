@@ -1,4 +1,4 @@
-//! A Store for the tests, and configurations that react fast.
+//! Stores, configuration and helpers shared by the integration tests.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex};
@@ -8,7 +8,8 @@ use raftline::{Config, Error, Mailbox, Result, Status, Store, async_trait};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
-/// Appends every command; a query gives the length, or the command at a place.
+/// A Store that appends every command to a list. An empty query returns the length, and a decimal
+/// number returns the command at that position.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) commands: Vec<Vec<u8>>,
@@ -85,13 +86,13 @@ impl Running {
         self.mailbox.shutdown().await.unwrap();
     }
 
-    /// Waits until so many members vote, and there is a leader.
+    /// Waits until there are `n` voters and a leader.
     pub(crate) async fn voters(&self, n: usize) -> Status {
         let voters = |s: &Status| s.members.iter().filter(|m| m.voter).count() == n;
         self.mailbox.wait_for(|s| voters(s) && s.leader_id != 0).await.unwrap()
     }
 
-    /// The same; the id of their cluster.
+    /// Like [`Self::voters`], but returns the cluster id.
     pub(crate) async fn cluster(&self, n: usize) -> String {
         self.voters(n).await.cluster_id
     }
@@ -101,20 +102,21 @@ impl Running {
         number(&self.mailbox.query(Vec::new()).await.unwrap())
     }
 
-    /// Why it ended by itself.
+    /// Waits for the node to fail, and returns its error message.
     pub(crate) async fn error(self) -> String {
         let ended = tokio::time::timeout(Duration::from_secs(60), self.task).await;
         ended.expect("it goes on").unwrap().unwrap_err().to_string()
     }
 
-    /// Waits until it says something like this about its health.
+    /// Waits until the node's health message contains `text`.
     pub(crate) async fn says(&self, text: &str) {
         let said = self.mailbox.wait_for(|s| s.health.contains(text)).await;
         said.unwrap_or_else(|e| panic!("{e}: {:?}", self.mailbox.watch().borrow().health));
     }
 }
 
-/// Asks again while a member is not heard for a moment, as it happens on a busy machine.
+/// Retries a membership change that is refused because it would lose the quorum. On a busy machine,
+/// a healthy member can briefly seem unreachable.
 pub(crate) async fn insist<F: Future<Output = Result<()>>>(ask: impl Fn() -> F) {
     let asked = async {
         loop {
@@ -129,7 +131,8 @@ pub(crate) async fn insist<F: Future<Output = Result<()>>>(ask: impl Fn() -> F) 
     tokio::time::timeout(Duration::from_secs(20), asked).await.expect("refused").unwrap();
 }
 
-/// Short ticks, patient calls. If `RAFTLINE_SHARED_RUNTIME` is set, the nodes run in the runtime of the test.
+/// A configuration with short ticks and a long request timeout. If `RAFTLINE_SHARED_RUNTIME` is
+/// set, the nodes run in the runtime of the test.
 pub(crate) fn config() -> Config {
     #[cfg(unix)]
     allow_open_files();
@@ -143,7 +146,8 @@ pub(crate) fn config() -> Config {
     }
 }
 
-/// Both ends of hundreds of connections are in this process. The default limit of macOS is 256.
+/// Raises the open file limit. Both ends of hundreds of connections are in this process, and the
+/// default on macOS is 256.
 #[cfg(unix)]
 fn allow_open_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -163,10 +167,10 @@ pub(crate) fn logger() -> slog::Logger {
     slog::Logger::root(slog_term::FullFormat::new(decorator).build().fuse(), slog::o!())
 }
 
-/// Commands that are to be applied whoever leads.
+/// Proposals that survive leader changes.
 pub(crate) trait Put {
-    /// The Store's answer. On a busy machine the leader may change at any time: what surely did not
-    /// happen is tried again.
+    /// Proposes a command and returns the Store's answer. Retries errors that guarantee that it was
+    /// not applied, because on a busy machine the leader may change at any time.
     async fn put(&self, command: impl Into<Vec<u8>>) -> Vec<u8>;
 }
 
@@ -182,7 +186,7 @@ impl Put for Mailbox {
     }
 }
 
-/// A logger that remembers what it was told.
+/// A log drain that records every message.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lines {
     seen: Arc<Mutex<Vec<(slog::Level, String)>>>,

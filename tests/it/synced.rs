@@ -1,4 +1,4 @@
-//! A Store that syncs its own state is not copied, unless somebody needs a copy.
+//! A Store that syncs its own state gets no snapshots, unless a peer or a backup needs one.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub(crate) fn alone(dir: &Path, store: impl Store, config: Config) -> Running {
     Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.lead(1)) }
 }
 
-/// Waits until every file among the snapshots has such a name.
+/// Waits until the name of every file in the snapshot directory satisfies `wanted`.
 pub(crate) async fn files_are(mailbox: &Mailbox, dir: &Path, wanted: impl Fn(&str) -> bool) {
     let files = || std::fs::read_dir(dir.join("snapshots")).unwrap();
     let reached = async {

@@ -1,4 +1,4 @@
-//! A state machine in the types of a program.
+//! The typed API: `StateMachine` and `Handle`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -145,7 +145,7 @@ async fn a_node_runs_beside_a_program_and_ends_with_it() {
         let answer = raft.start_with(1, [""; 0], stock.propose(put("tea", 1))).await.unwrap();
         assert_eq!(answer, Ok(left));
     }
-    // A node that fails ends a program that would wait for ever.
+    // If the node fails, `start_with` returns even though the program never would.
     let (other, _stock) = raft();
     let error = other.start_with(2, [""; 0], std::future::pending::<Result<()>>()).await;
     assert!(matches!(error, Err(Error::DataDir { .. })), "{error:?}");
@@ -176,7 +176,7 @@ impl Version {
         start_version(id, dir, &self.addr, &self.addr, version)
     }
 
-    /// Waits until both members vote, and this version is that of the cluster.
+    /// Waits until both members are voters, and the cluster's program version is `version`.
     async fn knows(&self, version: u32) {
         let voters = |s: &Status| s.members.iter().filter(|m| m.voter).count();
         let both = |s: &Status| voters(s) == 2 && s.program_version == version;
@@ -221,7 +221,7 @@ async fn a_command_that_a_member_does_not_know_is_refused_at_the_deadline() {
     stop(&stock, task).await;
 }
 
-/// With another constructor of [`Raft`].
+/// A `Machine` works with any constructor of [`Raft`], not only with `typed`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_is_a_store_like_any_other() {
     let machine = Machine::<Stock, MessagePack>::new(Stock::default());
@@ -298,7 +298,7 @@ enum Host {
     Up {
         ip: IpAddr,
     },
-    /// serde writes this, and cannot read it.
+    /// serde can serialize this variant, but not deserialize it.
     Huge {
         id: u128,
     },

@@ -1,4 +1,4 @@
-//! The routes for backups of the examples, over HTTP/1.0 as a proxy speaks it.
+//! Tests the backup routes of the examples over HTTP/1.0, which some proxies use.
 
 #[expect(dead_code, reason = "other routes use the rest")]
 #[path = "../../../examples/kv/answers.rs"]

@@ -9,7 +9,7 @@ struct Replica {
     jobs: Durable<Jobs>,
     index: Index,
     term: u64,
-    /// The agreed time, in seconds.
+    /// The cluster time (`Context::time`), in seconds.
     time: u64,
     _dir: tempfile::TempDir,
 }

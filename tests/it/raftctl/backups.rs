@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use super::{program, raftctl, start};
 use crate::support::Put;
 
-/// Runs it with these bytes in a pipe as its standard input.
+/// Runs `raftctl` with `input` piped to its standard input.
 async fn piped(dir: &Path, at: &str, line: &str, input: &[u8]) -> Output {
     let mut program = program(dir, at, line);
     program.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

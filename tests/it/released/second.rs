@@ -1,4 +1,5 @@
-//! What releases have stored since 0.2.0: keys, typed states, Stores that sync, and backups.
+//! Compatibility with data stored since 0.2.0: idempotency keys, typed states, Stores that sync,
+//! and backups.
 
 use std::path::PathBuf;
 
@@ -54,7 +55,7 @@ async fn rises(node: &Running) {
     node.mailbox.wait_for(|s| s.protocol == PROTOCOL).await.unwrap();
 }
 
-/// The log repeats a short and a long key that only the snapshot holds.
+/// The log repeats a short and a long idempotency key whose first use is only in the snapshot.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_that_a_release_got_twice_under_a_key_count_once() {
     for released in all("keys") {
@@ -99,7 +100,7 @@ async fn a_backup_of_a_release_is_restored_online_and_offline() {
     }
 }
 
-/// The state is that after so many commands.
+/// Asserts that the state is the result of the first `count` commands.
 async fn assert_hosts(handle: &Handle<Registry>, count: usize) {
     let mut expected = Registry::default();
     for n in 0..count {

@@ -9,7 +9,7 @@ use raftline::{Config, Error, Raft, Result, Snapshot, Store, async_trait};
 use super::{back_up, count, running};
 use crate::support::{Journal, Put, Running, config, logger};
 
-/// Reports that it was reached, and blocks until the other end is dropped.
+/// A reader that signals its first read, and then blocks until the test drops the sender.
 struct Stall(tokio::sync::mpsc::Sender<()>, mpsc::Receiver<()>);
 
 impl Read for Stall {
@@ -27,7 +27,7 @@ async fn a_silent_sender_does_not_block_the_next_restore() {
     }
     let bytes = fs::read(back_up(&mailbox).await).unwrap();
     mailbox.put("undone").await;
-    // More than the node reads ahead, so the members have a part when the reader stalls.
+    // This exceeds the read-ahead, so the members already hold some data when the reader stalls.
     let ((reached, mut stalled), (release, released)) =
         (tokio::sync::mpsc::channel(1), mpsc::channel());
     let part = Cursor::new(bytes[..2_200_000].to_vec()).chain(Stall(reached, released));
