@@ -1,4 +1,4 @@
-//! Tells the programs which compiler made them.
+//! Passes the compiler version and the optimisation level to the programs, for their reports.
 
 use std::process::Command;
 

@@ -1,5 +1,5 @@
-//! What messages of raft cost on their way to bytes and back: appends as a leader sends them, and
-//! the heartbeat that an idle cluster is full of.
+//! Measures the encoding and decoding of Raft messages: appends as a leader sends them, and
+//! heartbeats, which dominate in an idle cluster.
 //!
 //! ```sh
 //! cargo bench --bench codec
@@ -11,7 +11,7 @@ use peers::machine::Machine;
 use prost::Message as _;
 use raftline::pb;
 
-/// Message types of the engine.
+/// `MessageType` values of raft-rs.
 const APPEND: u32 = 3;
 const HEARTBEAT: u32 = 8;
 const PAYLOAD: usize = 128;
@@ -20,7 +20,7 @@ fn message(msg_type: u32, entries: Vec<pb::Entry>) -> pb::Message {
     pb::Message { msg_type, to: 2, from: 1, term: 7, index: 1000, entries, ..Default::default() }
 }
 
-/// One append of so many entries of so many bytes.
+/// One append with `entries` entries of `bytes` bytes each.
 fn append(entries: u64, bytes: usize) -> pb::Batch {
     let data = Bytes::from(vec![7; bytes]);
     let entry =
@@ -35,7 +35,7 @@ fn codec(c: &mut Criterion) {
         ("heartbeat", heartbeat),
         ("append of 1 entry", append(1, PAYLOAD)),
         ("append of 256 entries", append(256, PAYLOAD)),
-        // Proposals of one turn are packed into entries of up to 64 KiB.
+        // The proposals of one event loop iteration are packed into entries of up to 64 KiB.
         ("append of 16 packed entries", append(16, 64 << 10)),
     ];
     let mut group = c.benchmark_group("codec");

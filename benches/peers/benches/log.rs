@@ -1,5 +1,5 @@
-//! What the log costs: one append is one write and one fdatasync, however many entries it holds; and
-//! how long a start reads. In memory the same calls, as the floor.
+//! Measures log appends, and the time to load the log at startup. An append is one write and one
+//! fdatasync, however many entries it holds. The in-memory log serves as the baseline.
 //!
 //! ```sh
 //! cargo bench --bench log
@@ -23,9 +23,9 @@ use tempfile::TempDir;
 
 const PAYLOAD: usize = 128;
 const TERM: u64 = 1;
-/// Entries of a start.
+/// Number of entries in the log that the load benchmark reads.
 const RECOVERED: u64 = 100_000;
-/// Above so many entries the benchmark compacts, so that the log does not grow without end.
+/// The benchmark compacts above this many entries, to keep the log bounded.
 const LONG: u64 = 50_000;
 
 fn dir() -> TempDir {
@@ -48,7 +48,7 @@ fn entries(first: u64, count: u64, data: &Bytes) -> LogBatch {
     LogBatch { entries: (first..first + count).map(entry).collect(), ..LogBatch::default() }
 }
 
-/// A log that was made, and is ready to be appended to.
+/// Initializes an empty log, so that it accepts appends.
 fn ready(mut log: impl LogStorage) -> Box<dyn LogStorage> {
     log.load().expect("an empty log loads");
     let identity = Identity {
@@ -61,7 +61,7 @@ fn ready(mut log: impl LogStorage) -> Box<dyn LogStorage> {
     Box::new(log)
 }
 
-/// A log, and how far it goes.
+/// A log that is appended to, with its last and its compacted index.
 struct Growing {
     log: Box<dyn LogStorage>,
     last: u64,

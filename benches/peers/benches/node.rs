@@ -1,5 +1,5 @@
-//! What a node costs without network and disk: the way of a call through its event loop, its engine
-//! and its applier. Nodes of one process talk over the network in memory; the log is in memory, too.
+//! Measures the cost of a call through the event loop, raft-rs and the applier. All nodes run in
+//! one process, with an in-memory network and log.
 //!
 //! ```sh
 //! cargo bench --bench node
@@ -16,10 +16,10 @@ use raftline::{Config, Durability, Mailbox, Raft, Store, async_trait};
 use tokio::runtime::Runtime;
 
 const PAYLOAD: usize = 128;
-/// Calls at once, where more than one.
+/// Number of calls in the concurrent and batched benchmarks.
 const AT_ONCE: u64 = 256;
 
-/// Does nothing: what is measured is the way to it.
+/// A Store that does nothing, so that only the library is measured.
 struct Nothing;
 
 #[async_trait]
@@ -41,7 +41,7 @@ impl Store for Nothing {
     }
 }
 
-/// So many nodes; the mailbox of the one that leads.
+/// Starts `count` nodes, and returns the leader's mailbox.
 async fn cluster(count: u64) -> Mailbox {
     let network = MemoryNetwork::new(1);
     let addr = |id| format!("node-{id}:1");

@@ -1,5 +1,5 @@
-//! Stands in for the crate of this name, which compiles `protoc` from C++ for many minutes: the
-//! `protoc` that is named by the environment, and set in `.cargo/config.toml`, is enough.
+//! Replaces the crate of the same name, which spends many minutes compiling `protoc` from C++. This
+//! one uses the `PROTOC` environment variable, which `.cargo/config.toml` sets.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Three processes of a variant: started, asked, and killed in the end.
+//! Starts, controls and kills the three processes of a variant.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -16,15 +16,15 @@ use crate::load::Load;
 use crate::node::{Command, View};
 use crate::variants::{Variant, etcd};
 
-/// How many nodes.
+/// Number of nodes in a cluster.
 pub const NODES: u64 = 3;
-/// A cluster that is not ready by then never will be.
+/// Timeout for a cluster to agree on a leader.
 const START: Duration = Duration::from_secs(60);
-/// What a node may take to answer, beside the time of a load.
+/// Timeout for a node's response, in addition to the duration of a load.
 const ANSWER: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(50);
 
-/// A process that dies with its handle.
+/// A child process that is killed when dropped.
 pub struct Killed(pub Child);
 
 impl Drop for Killed {
@@ -34,17 +34,17 @@ impl Drop for Killed {
     }
 }
 
-/// A process that obeys.
+/// A node process, controlled through its standard input and output.
 struct Node {
     stdin: ChildStdin,
     answers: Receiver<String>,
     process: Killed,
 }
 
-/// See the module.
+/// A running cluster of one variant.
 pub struct Cluster {
     nodes: Vec<Node>,
-    /// Processes that hold the data when the nodes are clients only.
+    /// The etcd server processes. For that variant, `nodes` holds only the client.
     servers: Vec<Killed>,
     variant: Variant,
     addrs: Vec<String>,
@@ -65,7 +65,7 @@ pub fn data_dir() -> Result<TempDir> {
     Ok(tempfile::Builder::new().prefix("peers-data-").tempdir_in(beside)?)
 }
 
-/// Only JSON objects are answers: libraries print, too.
+/// Forwards the responses of a node. Skips lines that are not JSON, which libraries may print.
 fn read(stdout: ChildStdout) -> Receiver<String> {
     let (answer, answers) = mpsc::channel();
     std::thread::spawn(move || {
@@ -104,7 +104,7 @@ impl Node {
 }
 
 impl Cluster {
-    /// Starts it and waits until every node sees the same leader of three voters.
+    /// Starts a cluster, and waits until every node reports three voters and the same leader.
     pub fn start(variant: Variant) -> Result<Self> {
         let (addrs, dir) = (free_addrs(NODES)?, data_dir()?);
         let mut cluster = Self { nodes: Vec::new(), servers: Vec::new(), variant, addrs, dir };
@@ -132,7 +132,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whom all see as the leader of so many voters, and since which term.
+    /// Waits until all nodes agree on a leader and see `voters` voters. Returns leader and term.
     fn leader_of(&mut self, voters: usize) -> Result<(u64, u64)> {
         let begin = Instant::now();
         loop {
@@ -149,8 +149,8 @@ impl Cluster {
         }
     }
 
-    /// Loads the leader, from within its process where that is possible. Tells, too, whether there
-    /// was an election meanwhile.
+    /// Runs a load on the leader, from within its process where possible. Also returns whether an
+    /// election happened meanwhile.
     pub fn load(&mut self, load: &Load) -> Result<(Measured, bool)> {
         let before = self.leader_of(NODES as usize)?;
         let leader = before.0 as usize - 1;

@@ -1,13 +1,13 @@
-//! Latencies in buckets that widen with them: an error of at most 1.6 %, in 6 KiB per client, so
-//! that neither growing vectors nor their memory are measured along.
+//! A latency histogram with logarithmic buckets and an error of at most 1.6 %. Its fixed size of 6
+//! KiB per client keeps vector growth out of the time and memory measurements.
 
 const BITS: u32 = 6;
-/// Buckets of one power of two.
+/// Number of buckets per power of two.
 const FINE: usize = 1 << BITS;
-/// From 0 to about 17 minutes in microseconds; what is longer counts as that.
+/// Covers 0 to about 17 minutes, in microseconds. Larger values go into the last bucket.
 const BUCKETS: usize = FINE * 25;
 
-/// How many took how long.
+/// Counts of latencies, by bucket.
 #[derive(Clone, Debug)]
 pub struct Histogram {
     buckets: Vec<u32>,
@@ -39,7 +39,7 @@ impl Histogram {
         self.total += 1;
     }
 
-    /// Adds what another counted.
+    /// Adds the counts of another histogram.
     pub fn merge(&mut self, other: &Self) {
         for (mine, theirs) in self.buckets.iter_mut().zip(&other.buckets) {
             *mine += theirs;
@@ -47,12 +47,12 @@ impl Histogram {
         self.total += other.total;
     }
 
-    /// How many.
+    /// The number of recorded latencies.
     pub fn total(&self) -> u64 {
         self.total
     }
 
-    /// What this part of them did not exceed, but for the width of a bucket; 0 of none.
+    /// The quantile `part`, rounded down to the start of its bucket. 0 if the histogram is empty.
     pub fn quantile(&self, part: f64) -> u64 {
         let wanted = ((self.total as f64 * part).ceil() as u64).max(1);
         let mut seen = 0;
@@ -70,7 +70,7 @@ impl Histogram {
 mod tests {
     use super::*;
 
-    /// A value is in the bucket that names it, to 1 in 64.
+    /// The start of a value's bucket is within 1/64 of the value.
     #[test]
     fn buckets_are_narrow() {
         for us in (0..4096).chain([5000, 77_777, 1_000_000, 60_000_000]) {

@@ -1,9 +1,9 @@
-//! The work: a map that every peer replicates, and the command that changes it.
+//! The workload: a map that every variant replicates, and the command that changes it.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// Different keys.
+/// Number of distinct keys.
 pub const KEYS: u64 = 100_000;
 /// Bytes of a key.
 pub const KEY: usize = 8;
@@ -22,14 +22,15 @@ pub fn put(key: u64, payload: usize) -> Vec<u8> {
     command
 }
 
-/// Key and value of a command. The key of one that is too short is 0: nobody sends any.
+/// Splits a command into key and value. A command that is too short, which no client sends, gives
+/// key 0.
 pub fn parts(command: &[u8]) -> (u64, &[u8]) {
     let split = command.split_first_chunk::<KEY>();
     split.map_or((0, &[]), |(key, value)| (u64::from_le_bytes(*key), value))
 }
 
 impl Kv {
-    /// Carries out a command.
+    /// Applies a command.
     pub fn apply(&self, command: &[u8]) {
         let (key, value) = parts(command);
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(key, value.to_vec());
@@ -41,7 +42,7 @@ impl Kv {
         map.get(&key).cloned().unwrap_or_default()
     }
 
-    /// Everything: key, length, value, and so on.
+    /// Serializes the map as a sequence of key, length and value.
     pub fn snapshot(&self) -> Vec<u8> {
         let map = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let mut out = Vec::with_capacity(map.values().map(|v| KEY + 4 + v.len()).sum());
@@ -53,7 +54,7 @@ impl Kv {
         out
     }
 
-    /// Replaces everything by what `snapshot` gave.
+    /// Replaces the map with the contents of a snapshot.
     pub fn restore(&self, snapshot: &[u8]) {
         let (mut map, mut rest) = (Map::new(), snapshot);
         while let Some((key, tail)) = rest.split_first_chunk::<KEY>() {

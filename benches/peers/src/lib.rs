@@ -4,7 +4,7 @@
 pub mod machine;
 pub mod results;
 
-/// Why a program gives up.
+/// The error type of these programs.
 pub type Fault = Box<dyn std::error::Error + Send + Sync>;
-/// What comes of most things here.
+/// A result with [`Fault`] as its error.
 pub type Result<T> = std::result::Result<T, Fault>;

@@ -13,25 +13,25 @@ use crate::kv::{self, KEYS};
 use crate::node::Peer;
 use crate::procfs;
 
-/// What is still unanswered so long after the measured window counts as failed.
+/// An operation that is still unanswered this long after the measured window counts as failed.
 const GRACE: Duration = Duration::from_secs(10);
-/// A client whose operation failed waits so long, or it would only spin.
+/// Delay after a failed operation, so that the client does not spin.
 const BACKOFF: Duration = Duration::from_millis(1);
 
-/// How much, of what, for how long.
+/// The parameters of one measurement.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Load {
-    /// What clients do.
+    /// The operation that the clients perform.
     pub op: Op,
-    /// How many.
+    /// Number of clients.
     pub clients: usize,
     /// Bytes of a value.
     pub payload: usize,
-    /// Before anything counts.
+    /// Unmeasured time before the window.
     pub warmup: Duration,
-    /// While it counts.
+    /// Measured time.
     pub window: Duration,
-    /// Whose processor time and memory are told.
+    /// The processes whose CPU time and memory are reported.
     pub pids: Vec<u32>,
 }
 
@@ -46,7 +46,7 @@ struct Client<P> {
     peer: P,
     op: Op,
     payload: usize,
-    /// Spread, not randomness: xorshift.
+    /// State of a xorshift generator, which is good enough to spread the keys.
     state: u64,
     tally: Arc<Mutex<Tally>>,
 }

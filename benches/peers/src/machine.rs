@@ -1,17 +1,17 @@
-//! The machine, and how a program was called: printed before any figure, because none means
-//! anything without it.
+//! Describes the machine and the command line. This is printed before the results, which are
+//! meaningless without it.
 
 use std::fmt;
 use std::fs;
 
 use serde::{Deserialize, Serialize};
 
-/// What figures depend on.
+/// The environment that the results depend on.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Machine {
     /// Processors that this process may use.
     pub cores: usize,
-    /// Their name.
+    /// The CPU model.
     pub cpu: String,
     /// Memory in MiB.
     pub memory_mib: u64,
@@ -21,13 +21,13 @@ pub struct Machine {
     pub rustc: String,
     /// Its level of optimisation.
     pub opt_level: String,
-    /// Runnable tasks, averaged over the last minute: what else the machine did at the start.
+    /// The one-minute load average at the start, which shows whether the machine was idle.
     pub busy: String,
     /// How the program was called.
     pub command: String,
 }
 
-/// What stands behind `name:` in a file of /proc.
+/// The value after `name:` in a file of /proc.
 fn field(path: &str, name: &str) -> String {
     let text = fs::read_to_string(path).unwrap_or_default();
     let line = text.lines().find(|line| line.starts_with(name)).unwrap_or_default();
@@ -40,11 +40,11 @@ fn first_word(path: &str) -> String {
 }
 
 impl Machine {
-    /// Asks the operating system.
+    /// Collects the description from the operating system.
     pub fn look() -> Self {
         let memory = field("/proc/meminfo", "MemTotal");
         let kib: u64 = memory.split(' ').next().and_then(|n| n.parse().ok()).unwrap_or_default();
-        // The command ends up in pictures, where no path of this machine belongs.
+        // Strip local paths, because the command line appears in published plots.
         let name = |path: String| path.rsplit('/').next().unwrap_or_default().to_owned();
         Self {
             cores: std::thread::available_parallelism().map_or(0, usize::from),

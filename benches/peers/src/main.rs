@@ -1,4 +1,5 @@
-//! raftline beside other replicated logs: the same work, three processes each, in one run.
+//! Compares raftline with other replicated logs: the same workload, three processes each, in one
+//! run.
 //!
 //! ```sh
 //! cargo run --release -- run                  # all that is there, writes
@@ -7,7 +8,7 @@
 //! cargo run --release -- ceilings             # what the machine gives at best
 //! ```
 //!
-//! The README says what is alike and what is not.
+//! The README describes where the setups are comparable and where they differ.
 
 mod ceilings;
 mod cluster;
@@ -34,14 +35,14 @@ struct Args {
 
 #[derive(Subcommand)]
 enum What {
-    /// Loads every variant, and compares.
+    /// Benchmarks every variant, and prints a comparison.
     Run(run::RunArgs),
-    /// What the machine gives at best, alone.
+    /// Measures only the upper bounds of the machine.
     Ceilings(run::Amount),
     /// A node, started by `run`.
     #[command(hide = true)]
     Node(node::Setup),
-    /// The other end of the stream, started by `ceilings`.
+    /// The echo server, started by `ceilings`.
     #[command(hide = true)]
     Echo { addr: String },
 }

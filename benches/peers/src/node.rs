@@ -12,22 +12,22 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use crate::load::{self, Load};
 use crate::variants::{self, Variant};
 
-/// A node that does not say what it sees within this time sees nothing.
+/// Timeout of a status query. After it, the node reports an empty [`View`].
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How a node is told who it is.
+/// The command line arguments of a node process.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Setup {
-    /// What runs in it.
+    /// The implementation to run.
     #[arg(value_enum)]
     pub variant: Variant,
-    /// Its place in the list of addresses, from 1.
+    /// The node id: its position in the list of addresses, counted from 1.
     #[arg(long)]
     pub id: u64,
-    /// Where every node is reached.
+    /// The addresses of all nodes.
     #[arg(long, value_delimiter = ',')]
     pub addrs: Vec<String>,
-    /// Where it may write.
+    /// The data directory.
     #[arg(long)]
     pub dir: PathBuf,
 }
@@ -38,7 +38,7 @@ impl Setup {
         self.addrs.get(self.id as usize - 1).map_or("", String::as_str)
     }
 
-    /// Ids and addresses of all.
+    /// The id and address of every node.
     pub fn members(&self) -> impl Iterator<Item = (u64, &str)> {
         (1..).zip(self.addrs.iter().map(String::as_str))
     }
@@ -49,15 +49,15 @@ impl Setup {
 pub struct View {
     /// Its own id.
     pub id: u64,
-    /// Who leads; 0: nobody, or it does not know.
+    /// The leader's id. 0 if there is none or it is unknown.
     pub leader: u64,
-    /// Since which election; always 0 of those that do not tell.
+    /// The current term. Always 0 for variants that do not expose it.
     pub term: u64,
-    /// How many vote.
+    /// Number of voters.
     pub voters: usize,
 }
 
-/// What is asked of a node.
+/// A request from the controlling process to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Command {
     /// Answered with a [`View`].
@@ -66,15 +66,15 @@ pub enum Command {
     Load(Load),
 }
 
-/// A handle of a node, in its process; a clone goes to every client.
+/// An in-process handle to a node. Every client gets a clone.
 pub trait Peer: Clone + Send + Sync + 'static {
-    /// Replicates a command; done when it is applied and answered.
+    /// Replicates a command, and returns when it has been applied.
     fn put(&self, command: Vec<u8>) -> impl Future<Output = Result<()>> + Send;
 
     /// A linearizable read.
     fn get(&self, key: u64) -> impl Future<Output = Result<Vec<u8>>> + Send;
 
-    /// What it sees.
+    /// The node's current view of the cluster.
     fn view(&self) -> impl Future<Output = Result<View>> + Send;
 }
 
@@ -84,7 +84,7 @@ pub fn run(setup: Setup) -> Result<()> {
     runtime.block_on(variants::run(setup))
 }
 
-/// Obeys until stdin ends: then whoever started this process is gone.
+/// Executes commands until stdin closes, which means that the parent process is gone.
 pub async fn serve<P: Peer>(peer: P) -> Result<()> {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Some(line) = lines.next_line().await? {

@@ -22,13 +22,13 @@ const FONT: (&str, i32) = ("sans-serif", 14);
 #[derive(Parser)]
 #[command(about = "Draws latency against throughput of the newest run")]
 struct Args {
-    /// What `peers run` has written.
+    /// The results file that `peers run` wrote.
     #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/target/peers.jsonl"))]
     results: PathBuf,
-    /// The picture.
+    /// The SVG file to write.
     #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/peers.svg"))]
     out: PathBuf,
-    /// Of reads rather than writes.
+    /// Plots reads instead of writes.
     #[arg(long)]
     reads: bool,
 }
@@ -40,13 +40,13 @@ fn throughput(cell: &Cell) -> f64 {
     cell.measured.ops_s.max(1.0)
 }
 
-/// In milliseconds; p50 is drawn, p99 stands above it.
+/// p50 and p99 in milliseconds. The point is drawn at p50, with a line up to p99.
 fn latencies(cell: &Cell) -> (f64, f64) {
     let ms = |us: u64| us.max(1) as f64 / 1e3;
     (ms(cell.measured.p50_us), ms(cell.measured.p99_us))
 }
 
-/// Powers of ten around what is drawn.
+/// The axis range: the nearest powers of ten that enclose the values.
 fn around(values: impl Iterator<Item = f64> + Clone) -> Range<f64> {
     let low = values.clone().fold(f64::INFINITY, f64::min);
     let high = values.fold(0.0, f64::max);

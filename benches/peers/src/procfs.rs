@@ -2,10 +2,10 @@
 
 use std::fs;
 
-/// Clock ticks per second in /proc: the same on every Linux that anybody runs.
+/// Clock ticks per second in /proc (`USER_HZ`), the same on all common Linux systems.
 const TICKS: f64 = 100.0;
 
-/// Seconds of processor time so far, in user and kernel; 0 of a process that is gone.
+/// User and kernel CPU time so far, in seconds. 0 if the process is gone.
 pub fn cpu_seconds(pid: u32) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     // The second field is a name in parentheses, which may hold anything.
@@ -23,7 +23,7 @@ pub fn peak_mib(pid: u32) -> f64 {
     kib.unwrap_or_default() / 1024.0
 }
 
-/// Begins a new peak from the present size, where the kernel lets us.
+/// Resets the peak to the current resident size, if the kernel permits it.
 pub fn forget_peak(pid: u32) {
     let _ = fs::write(format!("/proc/{pid}/clear_refs"), "5");
 }

@@ -1,4 +1,4 @@
-//! Where the time of all cores goes during a load, by the samples of Linux's `perf`.
+//! Breaks down the CPU time of all cores during a load, using Linux's `perf`.
 
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
@@ -10,12 +10,12 @@ use tempfile::TempDir;
 use crate::cluster::Killed;
 use crate::load::Load;
 
-/// Samples in a second, on each core.
+/// Samples per second and core.
 const RATE: &str = "2999";
-/// `perf` begins after its own start, so it must end this much before the load does.
+/// `perf` takes time to start, so its recording is shortened by this much to end before the load.
 const MARGIN: Duration = Duration::from_millis(800);
 
-/// A sample in the kernel belongs to the first part that has a word in any function of its stack.
+/// Categories of kernel samples. The first with a pattern anywhere in the stack wins.
 const KERNEL: [(&str, &[&str]); 5] = [
     ("kernel: waking and switching threads", &["try_to_wake_up", "schedule"]),
     ("kernel: disk", &["fdatasync", "pwrite", "blk", "ext4"]),
@@ -23,7 +23,7 @@ const KERNEL: [(&str, &[&str]); 5] = [
     ("idle, or leaving that state", &["do_idle"]),
     ("kernel: other", &[""]),
 ];
-/// Any other sample belongs to the first part that has a word in its function.
+/// Categories of user samples. The first with a pattern in the innermost function wins.
 const USER: [(&str, &[&str]); 7] = [
     ("clients and map", &["peers::load", "peers::kv", "hashbrown", "Hasher"]),
     ("transport and codec", &["::transport", "::pb", "prost", "peers::wire", "postcard", "serde"]),
@@ -34,7 +34,7 @@ const USER: [(&str, &[&str]); 7] = [
     ("other user code", &[""]),
 ];
 
-/// A recording that runs.
+/// A running `perf record`.
 pub struct Profile {
     perf: Killed,
     dir: TempDir,
@@ -59,7 +59,8 @@ impl Profile {
         Ok(Self { perf: Killed(perf), dir })
     }
 
-    /// One line for each part: the microseconds of all cores that it takes for one operation.
+    /// Waits for the recording. Returns one line per category, with its CPU microseconds per
+    /// operation.
     pub fn end(mut self, ops_s: f64) -> Result<String> {
         if !self.perf.0.wait()?.success() {
             return Err("perf record has failed: it needs root to sample the kernel".into());
@@ -82,7 +83,7 @@ impl Profile {
     }
 }
 
-/// The samples of each part. A stack is a paragraph that begins with the innermost function.
+/// Counts the samples per category. Each stack is a paragraph, innermost function first.
 fn count(stacks: &str) -> BTreeMap<&'static str, usize> {
     let mut counts = BTreeMap::new();
     for stack in stacks.split("\n\n").map(str::trim).filter(|stack| !stack.is_empty()) {

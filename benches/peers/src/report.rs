@@ -1,4 +1,4 @@
-//! Figures as lines while they come, and as a Markdown table in the end.
+//! Formats results: as lines during the run, and as a Markdown table at the end.
 
 use std::fmt::Write as _;
 
@@ -7,11 +7,11 @@ use peers::results::{CeilingRow, Ceilings, Cell, Op};
 use crate::run::Found;
 use crate::variants::Variant;
 
-/// Stands above the rows of a variant.
+/// The header above the rows of a variant.
 pub const HEAD: &str = "op  clients      ops/s   p50 us   p99 us  p99.9 us   max us  errors  \
                         CPU us/op: leader, others  peak MiB";
 
-/// A window that ends later than so has measured something else as well.
+/// If a window ends later than this, the machine stalled and the measurement is suspect.
 const LATE_MS: u64 = 50;
 
 /// One cell as a line.
@@ -39,7 +39,7 @@ pub fn row(cell: &Cell) -> String {
     line
 }
 
-/// Why the figures of a cell are not to be taken as they are.
+/// Warnings that make the figures of a cell unreliable.
 fn remarks(cell: &Cell) -> Vec<String> {
     let m = &cell.measured;
     let mut remarks = Vec::new();
@@ -58,7 +58,7 @@ fn remarks(cell: &Cell) -> Vec<String> {
     remarks
 }
 
-/// A rate with three digits, as in a table to be read.
+/// Formats a rate with up to three significant digits.
 fn rate(ops_s: f64) -> String {
     let digits = |value: f64| usize::from(value < 10.0);
     match ops_s {
@@ -92,7 +92,7 @@ impl Found {
     }
 }
 
-/// A row of a Markdown table; None, with nothing in any column, is left out.
+/// A row of a Markdown table. None if every column is empty.
 fn line(
     label: &str,
     clients: &[usize],
@@ -111,7 +111,7 @@ fn heading(clients: &[usize]) -> Vec<String> {
     vec![format!("| | {} clients |", numbers.join(" | ")), format!("| {dashes} |")]
 }
 
-/// What is compared with what, and how it is called.
+/// The comparisons: our variant, the other variant, the operation and the label.
 const PAIRS: [(Variant, Variant, Op, &str); 9] = [
     (Variant::RaftlineDurable, Variant::Rmqtt, Op::Put, "our log *durable*"),
     (Variant::RaftlineMemory, Variant::Rmqtt, Op::Put, "our log in memory"),
@@ -124,7 +124,7 @@ const PAIRS: [(Variant, Variant, Op, &str); 9] = [
     (Variant::RaftlineMemory, Variant::Openraft, Op::Get, "linearizable reads"),
 ];
 
-/// Reads of a durable one against those of a durable one.
+/// Compares the reads of the two durable variants.
 const DURABLE_READS: (Variant, Variant, Op, &str) =
     (Variant::RaftlineDurable, Variant::Etcd, Op::Get, "linearizable reads");
 
@@ -197,7 +197,7 @@ pub fn ceilings(clients: &[usize], ceilings: &Ceilings) -> String {
     format!("{}\n\n{}", lines.join("\n"), sync_line(ceilings))
 }
 
-/// What does not fit into a table.
+/// The notes below the table: fdatasync latency, warnings and skipped variants.
 fn notes(found: &Found) -> String {
     let mut out = sync_line(&found.ceilings);
     let alone = found.cell(Variant::RaftlineDurable, Op::Put, 1);

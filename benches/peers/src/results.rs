@@ -29,27 +29,28 @@ impl fmt::Display for Op {
     }
 }
 
-/// What came of one load: so many clients for so long.
+/// The results of one load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Measured {
     /// Operations per second.
     pub ops_s: f64,
     /// Median latency in microseconds.
     pub p50_us: u64,
-    /// 99 in 100 took no longer.
+    /// 99th percentile latency in microseconds.
     pub p99_us: u64,
-    /// 999 in 1000 took no longer.
+    /// 99.9th percentile latency in microseconds.
     pub p999_us: u64,
-    /// The longest.
+    /// Maximum latency in microseconds.
     pub max_us: u64,
-    /// How late the window was noticed to end: much, when the machine stood still or was overfull.
+    /// How late the timer at the end of the window fired. Large if the machine stalled or was
+    /// overloaded.
     pub late_ms: u64,
     /// Operations that failed, or were not answered in time.
     pub errors: u64,
-    /// What the first of them said.
+    /// The message of the first error.
     pub first_error: String,
-    /// Processor time in microseconds per operation, of each process: the leader's first, a client's
-    /// own last, if there is one.
+    /// CPU time of each process, in microseconds per operation. The leader comes first, and a
+    /// separate client process, if any, last.
     pub cpu_us_per_op: Vec<f64>,
     /// Peak resident memory in MiB, of each process, in that order.
     pub peak_mib: Vec<f64>,
@@ -58,25 +59,25 @@ pub struct Measured {
 /// A variant under one load.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Cell {
-    /// Its name.
+    /// The name of the variant.
     pub variant: String,
-    /// What it is, with its version.
+    /// Its description, with the version.
     pub title: String,
     /// What the clients did.
     pub op: Op,
-    /// How many of them.
+    /// Number of clients.
     pub clients: usize,
     /// Bytes of a value.
     pub payload: usize,
     /// Measured seconds.
     pub seconds: f64,
-    /// Whether leader or term changed meanwhile: the figures are those of an election then.
+    /// Whether the leader or the term changed. If so, the figures include an election.
     pub elected: bool,
-    /// What came of it.
+    /// The results.
     pub measured: Measured,
 }
 
-/// What the machine gives at best.
+/// The upper bounds that the machine sets.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ceilings {
     /// Median of a write and fdatasync of 4 KiB, in microseconds, with one file.
@@ -90,11 +91,11 @@ pub struct Ceilings {
 /// The ceilings for a number of clients.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CeilingRow {
-    /// How many.
+    /// Number of clients.
     pub clients: usize,
-    /// Messages there and back over one stream between two processes.
+    /// Round trips over one stream between two processes.
     pub echo: Measured,
-    /// Entries per second of three bare engines in one thread, so many in flight.
+    /// Entries per second of three bare raft-rs nodes in one thread, with `clients` in flight.
     pub engine_ops_s: f64,
 }
 
@@ -104,7 +105,7 @@ pub struct CeilingRow {
 pub enum Line {
     /// A run begins.
     Machine(Machine),
-    /// What its machine gave at best.
+    /// The ceilings of that run.
     Ceilings(Ceilings),
     /// A measurement.
     Cell(Cell),
@@ -120,10 +121,10 @@ pub fn append(path: &Path, line: &Line) -> Result<()> {
     Ok(())
 }
 
-/// The lines of the newest run; what is before them may be of an older release.
+/// The lines of the newest run. Earlier lines are ignored, because they may have an older format.
 ///
 /// # Errors
-/// When the file cannot be read, or the run holds something else.
+/// If the file cannot be read, or a line of that run does not parse.
 pub fn newest(path: &Path) -> Result<Vec<Line>> {
     let file = std::fs::File::open(path).map_err(|e| format!("{}: {e}", path.display()))?;
     let lines = BufReader::new(file).lines().collect::<std::io::Result<Vec<String>>>()?;

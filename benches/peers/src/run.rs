@@ -15,10 +15,10 @@ use crate::profile::Profile;
 use crate::report;
 use crate::variants::Variant;
 
-/// A ceiling needs no longer to settle.
+/// Maximum time for measuring a ceiling. Its result is stable by then.
 const CEILING: Duration = Duration::from_secs(2);
 
-/// How much is measured.
+/// The size of the workload.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Amount {
     /// Clients, one column each.
@@ -38,21 +38,21 @@ fn seconds(text: &str) -> std::result::Result<f64, String> {
     if fits { Ok(seconds) } else { Err("from 0 to 3600".into()) }
 }
 
-/// What a run does.
+/// The options of `run`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RunArgs {
     #[command(flatten)]
     amount: Amount,
-    /// Seconds before each cell that do not count.
+    /// Unmeasured warm-up before each cell, in seconds.
     #[arg(long, default_value_t = 1.0, value_parser = seconds)]
     warmup: f64,
     /// Only these variants.
     #[arg(long, value_delimiter = ',', value_enum)]
     only: Vec<Variant>,
-    /// Linearizable reads as well, of those that have them, after the writes.
+    /// After the writes, also measures linearizable reads of the variants that support them.
     #[arg(long)]
     reads: bool,
-    /// Says where the time of each cell goes. Needs Linux's perf and root, and lowers the rates.
+    /// Prints a CPU profile of each cell. Needs Linux's perf and root, and lowers the rates.
     #[arg(long)]
     profile: bool,
     /// Where results are appended as JSON lines, for `plot`.
@@ -60,7 +60,7 @@ pub struct RunArgs {
     out: PathBuf,
 }
 
-/// What a run has found.
+/// The results of a run.
 #[derive(Default)]
 pub struct Found {
     pub ceilings: Ceilings,

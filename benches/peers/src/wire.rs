@@ -1,4 +1,4 @@
-//! A transport for the peers that bring none: frames over TCP.
+//! A transport for the libraries that have none: frames over TCP.
 //!
 //! A frame is `length u32 | body`, in little endian. The sender writes all queued frames at once. Frames
 //! of one connection arrive in order.
@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, mpsc};
 
 const BUFFER: usize = 64 << 10;
-/// Frames that are put into one write at most.
+/// Maximum number of frames per write.
 const GATHER: usize = 256;
 
 /// One end of a connection. Dropping it closes the connection after the queued frames.
@@ -48,12 +48,12 @@ impl Connection {
 }
 
 impl Caller {
-    /// Of this address.
+    /// Creates a sender for this address, without connecting yet.
     pub fn new(addr: impl Into<String>) -> Self {
         Self { addr: addr.into(), outgoing: Mutex::new(None) }
     }
 
-    /// Sends, and expects nothing.
+    /// Sends a frame without waiting for a response.
     pub async fn post(&self, body: Vec<u8>) -> io::Result<()> {
         let mut held = self.outgoing.lock().await;
         let outgoing = match held.take().filter(|outgoing| !outgoing.is_closed()) {
@@ -81,7 +81,7 @@ where
     Ok(())
 }
 
-/// Hands over the body of every frame, in order; nothing is answered.
+/// Listens on `addr` and passes the body of every frame to `handler`, in order. Sends no responses.
 pub async fn take<H>(addr: &str, handler: H) -> io::Result<()>
 where
     H: Fn(Vec<u8>) + Clone + Send + 'static,

@@ -1,5 +1,5 @@
-//! Messages there and back over one bidirectional stream between two processes, as a service has
-//! it: a task reads the stream and answers the caller that waits.
+//! Measures round trips over one bidirectional stream between two processes. As in a real service,
+//! a separate task reads the stream and wakes the waiting caller.
 
 use std::collections::VecDeque;
 use std::process::Command;
@@ -26,7 +26,7 @@ fn runtime() -> Result<Runtime> {
     Ok(Builder::new_multi_thread().enable_all().build()?)
 }
 
-/// The other process.
+/// Runs the echo server, in the child process.
 pub fn serve(addr: &str) -> Result<()> {
     let server = tonic::transport::Server::builder().tcp_nodelay(true).add_service(Echo);
     Ok(runtime()?.block_on(server.serve(addr.parse()?))?)
@@ -34,7 +34,7 @@ pub fn serve(addr: &str) -> Result<()> {
 
 type Waiting = VecDeque<oneshot::Sender<()>>;
 
-/// Callers of one stream. The stream keeps order, so the answer is for whoever waits longest.
+/// The client side of one stream. Responses arrive in order, so each belongs to the oldest waiter.
 #[derive(Clone)]
 struct Stream {
     to: mpsc::UnboundedSender<Blob>,
@@ -81,7 +81,7 @@ impl Peer for Stream {
         {
             let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
             waiting.push_back(waiter);
-            // Under the lock: the order of the queue is that of the stream.
+            // Send under the lock, so that the queue and the stream have the same order.
             self.to.send(Blob { body: command.into() })?;
         }
         Ok(answer.await?)
@@ -96,7 +96,7 @@ impl Peer for Stream {
     }
 }
 
-/// So many callers, each with one message on its way.
+/// Measures `clients` callers, each with one message in flight.
 pub fn measure(clients: usize, payload: usize, window: Duration) -> Result<Measured> {
     let addr = free_addrs(1)?.pop().ok_or("no free address")?;
     let mut server = Command::new(std::env::current_exe()?);
@@ -105,7 +105,7 @@ pub fn measure(clients: usize, payload: usize, window: Duration) -> Result<Measu
     let warmup = Duration::from_millis(300);
     let load = Load { op: Op::Put, clients, payload, warmup, window, pids };
     runtime()?.block_on(async {
-        // On a worker: the task that blocks a runtime is served by none of them.
+        // Spawn it, because `block_on` would run it outside the worker threads.
         let run = async move { Ok(load::run(&Stream::open(&addr).await?, &load).await) };
         tokio::spawn(run).await?
     })

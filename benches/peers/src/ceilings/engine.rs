@@ -1,5 +1,5 @@
-//! Three engines of tikv's `raft` in one thread, without network, disk or callers: what a library on
-//! top of it cannot exceed with one core and one proposal per entry.
+//! Three raft-rs nodes in one thread, without network, disk or clients. This is the upper bound for
+//! a library built on raft-rs, with one core and one proposal per entry.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -11,9 +11,9 @@ use raft::{Config, LightReady, RawNode, StateRole};
 
 use crate::kv::{self, KEYS, Kv};
 
-/// Entries of a log above which the older ones are dropped.
+/// The log is compacted above this many entries.
 const LONG: u64 = 20_000;
-/// How many stay then.
+/// Number of entries that a compaction retains.
 const TRAILING: u64 = 2_000;
 
 struct Engine {
@@ -50,7 +50,7 @@ impl Engine {
         }
     }
 
-    /// Does all that is to be done now; gives the messages to the others.
+    /// Processes every pending `Ready`, and returns the outgoing messages.
     fn turn(&mut self) -> Result<Vec<Message>> {
         let mut outgoing = Vec::new();
         while self.node.has_ready() {
@@ -84,7 +84,7 @@ impl Engine {
 struct Trio(Vec<Engine>);
 
 impl Trio {
-    /// Lets them talk until nobody has anything to say.
+    /// Delivers messages between the nodes until none is left.
     fn settle(&mut self) -> Result<()> {
         loop {
             let mut under_way = VecDeque::new();
@@ -106,7 +106,7 @@ impl Trio {
     }
 }
 
-/// Entries per second, so many in flight.
+/// Measures entries per second, with `clients` proposals in flight.
 pub fn entries_per_second(clients: usize, payload: usize, window: Duration) -> Result<f64> {
     let mut trio = Trio((1..=3).map(Engine::new).collect::<Result<_>>()?);
     trio.leader()?.node.campaign()?;

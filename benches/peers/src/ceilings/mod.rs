@@ -1,5 +1,5 @@
-//! What the machine gives at best, measured in the same run: every figure of a peer is to be read
-//! beside these.
+//! The ceilings: upper bounds that the machine sets, measured in the same run. Read the results of
+//! every variant relative to them.
 
 pub mod echo;
 mod engine;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use peers::Result;
 use peers::results::{CeilingRow, Ceilings};
 
-/// Measures all of them.
+/// Measures all ceilings.
 pub fn measure(clients: &[usize], payload: usize, window: Duration) -> Result<Ceilings> {
     let mut ceilings = Ceilings {
         sync_alone_us: sync::median_us(1)?,

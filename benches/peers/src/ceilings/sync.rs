@@ -1,4 +1,4 @@
-//! How long a write and fdatasync take, in a file whose blocks are there already.
+//! Measures the latency of a write and fdatasync in a preallocated file.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -28,7 +28,7 @@ fn rounds(path: PathBuf) -> Result<Histogram> {
     Ok(latencies)
 }
 
-/// Median in microseconds, with so many files at once.
+/// Median latency in microseconds, with `files` files synced concurrently.
 pub fn median_us(files: usize) -> Result<u64> {
     let dir = data_dir()?;
     let threads: Vec<_> = (0..files)

@@ -1,6 +1,6 @@
 //! etcd: three servers of the `etcd` that is installed, and one client process beside them.
 //!
-//! The few messages that are needed of its interface stand here, so that nothing must be generated.
+//! The few etcd API messages that are needed are defined here, to avoid code generation.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -19,9 +19,9 @@ use crate::cluster::Killed;
 use crate::kv;
 use crate::node::{Peer, Setup, View};
 
-/// Connections of the client process to the leader, taken in turn.
+/// Number of connections from the client to each server, used round-robin.
 const CONNECTIONS: usize = 4;
-/// While the servers begin to listen.
+/// Delay between connection attempts while the servers start.
 const PAUSE: Duration = Duration::from_millis(200);
 const TRIES: u32 = 100;
 
@@ -33,11 +33,11 @@ struct PutRequest {
     value: Vec<u8>,
 }
 
-/// An answer of which only its coming matters.
+/// The fields of this response are ignored.
 #[derive(Clone, PartialEq, Message)]
 struct PutResponse {}
 
-/// One key; linearizable, as its flag for less is not set.
+/// Reads one key. The read is linearizable, because `serializable` is not set.
 #[derive(Clone, PartialEq, Message)]
 struct RangeRequest {
     #[prost(bytes = "vec", tag = "1")]
@@ -75,10 +75,10 @@ struct StatusResponse {
     raft_term: u64,
 }
 
-/// What the installed one says of its version.
+/// The version of the installed etcd.
 ///
 /// # Errors
-/// When there is none.
+/// If etcd is not installed.
 pub fn version() -> Result<String> {
     let said = Command::new("etcd").arg("--version").stderr(Stdio::null()).output();
     let said = said.map_err(|_| "there is no `etcd` in the PATH")?;
@@ -87,7 +87,7 @@ pub fn version() -> Result<String> {
     Ok(version.ok_or("`etcd --version` does not say its version")?.trim().to_owned())
 }
 
-/// Starts three servers; `addrs` for each other, `clients` for whoever uses them.
+/// Starts three servers, with `addrs` as peer addresses and `clients` as client addresses.
 pub fn servers(addrs: &[String], clients: &[String], dir: &Path) -> Result<Vec<Killed>> {
     let url = |addr: &String| format!("http://{addr}");
     let all: Vec<_> = (1..).zip(addrs).map(|(id, addr)| format!("n{id}={}", url(addr))).collect();

@@ -1,4 +1,4 @@
-//! What is measured: each peer behind the same three calls.
+//! The implementations under comparison, each behind the `Peer` trait.
 
 pub mod etcd;
 mod omnipaxos;
@@ -14,7 +14,7 @@ use peers::Result;
 
 use crate::node::{Setup, serve};
 
-/// A peer, and how it is set up.
+/// An implementation and its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Variant {
     /// Every write synced on a majority before it is answered.
@@ -87,13 +87,13 @@ impl Variant {
         }
     }
 
-    /// Whether its nodes must enter one after the other.
+    /// Whether its nodes must join one at a time.
     pub fn one_by_one(self) -> bool {
         self == Self::Rmqtt
     }
 }
 
-/// Starts a node of it and obeys.
+/// Starts a node of the selected variant, and serves commands.
 pub async fn run(setup: Setup) -> Result<()> {
     match setup.variant {
         Variant::RaftlineDurable | Variant::RaftlineMemory | Variant::RaftlineShared => {

@@ -1,8 +1,8 @@
-//! omnipaxos with its memory storage, over frames on bare TCP. One task owns the instance, takes
-//! all that waits for it at once, and hands on what came of that.
+//! omnipaxos with its memory storage, over frames on bare TCP. One task owns the instance. In each
+//! turn it handles all queued events, and then sends the resulting messages.
 //!
-//! Not as shipped: an election takes half a second. Batching by a timer stays off, as shipped; what a
-//! turn appends travels to a follower as one message.
+//! Changed from the defaults: the election timeout is half a second. Timer-based batching stays
+//! off, as by default. The entries of one turn reach a follower in one message.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -26,12 +26,12 @@ const TICK: Duration = Duration::from_millis(10);
 const ELECTION_TICKS: u64 = 50;
 /// A second.
 const RESEND_TICKS: u64 = 100;
-/// Events that one turn takes.
+/// Maximum number of events per turn.
 const TURN: usize = 1024;
 
 #[derive(Clone, Debug, Entry, Serialize, Deserialize)]
 struct Command {
-    /// Whose client waits for it.
+    /// The node on which the client waits for this command.
     from: u64,
     number: u64,
     #[serde(with = "serde_bytes")]
@@ -65,7 +65,7 @@ struct Owner {
     view: watch::Sender<View>,
 }
 
-/// Sends to one peer in order, and says when a broken connection is there again.
+/// Sends to one peer in order, and reports when a broken connection has been restored.
 async fn send(
     to: u64,
     caller: Caller,

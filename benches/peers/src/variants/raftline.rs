@@ -1,4 +1,4 @@
-//! raftline, through its `Mailbox`, as shipped but for the patience of the clients.
+//! raftline, through its `Mailbox`, with default settings except for a longer request timeout.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! sorock with one shard, and with its log in redb's in-memory backend.
 //!
 //! sorock takes writes only through its gRPC service, so the clients connect to their own node.
-//! sorock does not tell who leads, so every node names the founder. The application takes no snapshots.
+//! sorock does not expose its leader, so every node reports [`FOUNDER`]. The application takes no
+//! snapshots.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,12 +23,12 @@ use crate::kv::{self, Kv};
 use crate::node::{Peer, Setup, View};
 
 const SHARD: u32 = 0;
-/// The node that founds the cluster and leads it first.
+/// The node that bootstraps the cluster and is its first leader.
 const FOUNDER: u64 = 1;
 /// Every log of sorock starts with an empty snapshot at this index.
 const EMPTY_SNAPSHOT: LogIndex = 1;
-/// The founder waits so long before it adds a node. If the leader has not committed an entry of its
-/// term yet, sorock's handler panics.
+/// Delay before each node is added. If the leader has not committed an entry of its term yet,
+/// sorock's handler panics.
 const SETTLE: Duration = Duration::from_secs(1);
 
 struct Map(Kv);

@@ -28,7 +28,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Of this map.
+    /// Creates a state machine over this map.
     pub fn new(kv: Kv) -> Self {
         Self { kv, applied: Arc::default() }
     }

@@ -1,8 +1,8 @@
 //! openraft with a log in memory, over frames on bare TCP.
 //!
-//! Not as shipped: an election timeout of one to two seconds, because that of 150 to 300 ms elects
-//! again and again while all cores are full; and no snapshots, because one per 5000 entries would
-//! copy the whole map each time.
+//! Changed from the defaults: the election timeout is one to two seconds, because 150 to 300 ms
+//! causes repeated elections when all cores are busy. Snapshots are off, because one per 5000
+//! entries would copy the whole map each time.
 
 mod machine;
 mod network;
@@ -29,7 +29,7 @@ use store::Log;
 type Raft = openraft::Raft<Types, Machine>;
 type Snapshot = SnapshotOf<Types, Vec<u8>>;
 
-/// What is replicated.
+/// The replicated command.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Command(#[serde(with = "serde_bytes")] Vec<u8>);
 
@@ -76,7 +76,8 @@ pub async fn start(setup: &Setup) -> Result<Node> {
             setup.members().map(|(id, addr)| (id, BasicNode::new(addr))).collect();
         let raft = raft.clone();
         tokio::spawn(async move {
-            // Until the others listen: a refused connection is tried again late.
+            // Wait until the others listen, because a refused connection is retried only after a
+            // long delay.
             tokio::time::sleep(Duration::from_millis(300)).await;
             if let Err(e) = raft.initialize(members).await {
                 eprintln!("openraft cannot found a cluster: {e}");

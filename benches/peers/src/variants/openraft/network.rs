@@ -24,13 +24,13 @@ use tokio::sync::Mutex;
 use super::{Raft, Snapshot, Types};
 use crate::wire::{self, Connection};
 
-/// Unanswered appends on a connection at most; the next one waits for an answer. openraft's
-/// follower queues as many.
+/// Maximum number of unanswered appends per connection. This equals the length of the queue of
+/// openraft's follower.
 const WINDOW: usize = 64;
 
 type Sent<T> = Result<T, RPCError<Types>>;
 
-/// Makes the links.
+/// Creates a [`Link`] for each peer.
 pub struct Network;
 
 /// Sends to one other node.
