@@ -75,6 +75,7 @@ mod types;
 mod admin;
 mod cluster;
 mod driver;
+mod host;
 pub mod log;
 mod mailbox;
 mod node;

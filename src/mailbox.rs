@@ -22,11 +22,12 @@ use tokio::time::Instant;
 
 use crate::config::LONGEST_TIMEOUT;
 use crate::driver::applier::reentry;
-use crate::driver::metrics::spans;
+use crate::driver::group::outcomes::Path;
+use crate::driver::group::{Group, KeyTracking};
 use crate::driver::reachability::failure_period;
-use crate::driver::reachability::outcomes::Path;
-use crate::driver::shared::{KeyTracking, Phase, Shared};
+use crate::driver::spans;
 use crate::error::{Error, Result, legacy};
+use crate::host::Phase;
 use crate::node::envelope::{self, V2};
 use crate::node::event::{Again, Applied, Event, Freshness, Proposal, Read};
 use crate::reply::clock::{self, Time};
@@ -80,21 +81,21 @@ impl From<Applied> for Answer {
 /// the error, and would wait forever.
 #[derive(Clone, Debug)]
 pub struct Mailbox {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) group: Arc<Group>,
     timeout: Duration,
 }
 
 impl Mailbox {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        let timeout = shared.config.request_timeout;
-        Self { shared, timeout }
+    pub(crate) fn new(group: Arc<Group>) -> Self {
+        let timeout = group.host.config.request_timeout;
+        Self { group, timeout }
     }
 
     /// The same handle with a different timeout than `Config::request_timeout`. Timeouts are capped
     /// at 30 days.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { shared: self.shared.clone(), timeout: timeout.min(LONGEST_TIMEOUT) }
+        Self { group: self.group.clone(), timeout: timeout.min(LONGEST_TIMEOUT) }
     }
 
     /// Replicates a command and returns the Store's reply, once it was applied here, or on the
@@ -148,10 +149,10 @@ impl Mailbox {
         let message = message.into();
         self.check(&message)?;
         let data = envelope::with_key(key.as_ref(), &message).map_err(Error::Invalid)?;
-        self.shared.key_tracking.check()?;
-        let is_first = matches!(self.shared.key_tracking, KeyTracking::Store)
-            && !self.shared.status.borrow().uses_keys;
-        let program = if is_first { self.shared.config.program_version } else { 0 };
+        self.group.key_tracking.check()?;
+        let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
+            && !self.group.status.borrow().uses_keys;
+        let program = if is_first { self.group.host.config.program_version } else { 0 };
         let left = self.await_versions(V2, program).await?;
         let waiter = self.post(data, true)?;
         Ok(self.await_proposal(waiter, left).await.map_err(legacy::keyed_error)?.into())
@@ -162,12 +163,12 @@ impl Mailbox {
     pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
         self.check_caller()?;
         let knows = |s: &Status| s.protocol >= protocol && s.program_version >= program;
-        if knows(&self.shared.status.borrow()) {
+        if knows(&self.group.status.borrow()) {
             return Ok(self.timeout);
         }
         let begin = Time::now();
         let known = self.explain(self.wait_for(knows).await);
-        let status = self.shared.status.borrow();
+        let status = self.group.status.borrow();
         let reason = match known {
             Ok(_) => {
                 return Ok(self
@@ -244,18 +245,18 @@ impl Mailbox {
     /// [`Role::Starting`].
     pub async fn status(&self) -> Result<Status> {
         // An idle or joining node has no loop yet that could answer.
-        if self.shared.status.borrow().role == Role::Starting {
-            return Ok(self.shared.status.borrow().clone());
+        if self.group.status.borrow().role == Role::Starting {
+            return Ok(self.group.status.borrow().clone());
         }
         let mut status = self.ask(|reply| Event::Status { reply }).await?;
-        self.shared.complete(&mut status);
+        self.group.complete(&mut status);
         Ok(status)
     }
 
     /// The status as it changes; the newest is always there.
     #[doc(alias = "metrics")]
     pub fn watch(&self) -> watch::Receiver<Status> {
-        self.shared.status.subscribe()
+        self.group.status.subscribe()
     }
 
     /// A stream of the current leader and of every later change. Changes that come faster than they
@@ -334,21 +335,21 @@ impl Mailbox {
     /// # Errors
     /// Currently none. An error that stopped the node is returned by `start`, `lead` or `join`.
     pub async fn shutdown(&self) -> Result<()> {
-        let idle = self.shared.phase() == Phase::Idle;
-        self.shared.enter(Phase::Stopping);
+        let idle = self.group.host.phase() == Phase::Idle;
+        self.group.host.enter(Phase::Stopping);
         if idle {
-            self.shared.inbox.close();
+            self.group.inbox.close();
             return Ok(());
         }
-        if !reentry::is_store(&self.shared.inbox) {
-            self.shared.reached(Phase::Ended).await;
+        if !reentry::is_store(&self.group.inbox) {
+            self.group.host.reached(Phase::Ended).await;
         }
         Ok(())
     }
 
     /// Fails if the caller is this node's Store, and the call would wait for it.
     pub(crate) fn check_caller(&self) -> Result<()> {
-        if reentry::is_store(&self.shared.inbox) { Err(Error::Reentrant) } else { Ok(()) }
+        if reentry::is_store(&self.group.inbox) { Err(Error::Reentrant) } else { Ok(()) }
     }
 
     fn submit(&self, data: Bytes) -> Result<Waiter<Applied>> {
@@ -357,7 +358,7 @@ impl Mailbox {
     }
 
     fn check(&self, data: &Bytes) -> Result<()> {
-        (self.shared.check)(data).map_err(|e| match e {
+        (self.group.check)(data).map_err(|e| match e {
             // Nothing was appended, whereas `Rejected` would mean that the command was applied.
             Error::Rejected(reason) => Error::Invalid(reason),
             other => other,
@@ -367,8 +368,8 @@ impl Mailbox {
     fn post(&self, data: Bytes, keyed: bool) -> Result<Waiter<Applied>> {
         let admitted = self.admit(&data);
         let (reply, waiter) =
-            admitted.inspect_err(|e| self.shared.metrics().proposal_ended(Some(e)))?;
-        self.shared.inbox.request(Event::Propose(Proposal {
+            admitted.inspect_err(|e| self.group.metrics().proposal_ended(Some(e)))?;
+        self.group.inbox.request(Event::Propose(Proposal {
             data,
             keyed,
             reply,
@@ -379,19 +380,19 @@ impl Mailbox {
 
     fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         self.check_caller()?;
-        let (size, limit) = (data.len() as u64, self.shared.config.max_entry_size);
+        let (size, limit) = (data.len() as u64, self.group.host.config.max_entry_size);
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        self.shared.admit(size)
+        self.group.admit(size)
     }
 
     /// Waits for the result of a proposal, and records it in the metrics.
     async fn await_proposal(&self, waiter: Waiter<Applied>, timeout: Duration) -> Result<Applied> {
-        let span = spans::propose(&self.shared);
+        let span = spans::propose(&self.group);
         let result = waiter.wait(timeout).await;
         spans::ended(&span, &result);
-        self.shared.metrics().proposal_ended(result.as_ref().err());
+        self.group.metrics().proposal_ended(result.as_ref().err());
         self.explain(result)
     }
 
@@ -403,9 +404,9 @@ impl Mailbox {
         self.check_caller()?;
         let size = query.as_ref().map_or(0, Vec::len) as u64;
         let needs_leader = freshness == Freshness::Linearizable;
-        let read = self.shared.post(size, |reply| Event::Read(Read { query, freshness, reply }));
+        let read = self.group.post(size, |reply| Event::Read(Read { query, freshness, reply }));
         let read = async { read?.wait(self.timeout).await }.await;
-        self.shared.metrics().read_ended(read.as_ref().err());
+        self.group.metrics().read_ended(read.as_ref().err());
         if !needs_leader {
             return read;
         }
@@ -417,14 +418,13 @@ impl Mailbox {
     /// was not unusually short.
     fn note_read(&self, read: &Result<Applied>) {
         match read {
-            Ok(_) => self.shared.calls.succeeded(Path::Read),
+            Ok(_) => self.group.calls.succeeded(Path::Read),
             Err(Error::Timeout)
-                if self.timeout >= failure_period(&self.shared)
-                    && self.shared.leader().is_some() =>
+                if self.timeout >= failure_period(&self.group) && self.group.leader().is_some() =>
             {
                 let now = Instant::now();
                 let began = now.checked_sub(self.timeout).unwrap_or(now);
-                self.shared.calls.failed(
+                self.group.calls.failed(
                     Path::Read,
                     began,
                     "linearizable reads time out".to_owned(),
@@ -437,7 +437,7 @@ impl Mailbox {
     /// Replaces `Timeout` by a more specific error, if the status shows the cause.
     fn explain<T>(&self, result: Result<T>) -> Result<T> {
         let Err(Error::Timeout) = result else { return result };
-        let status = self.shared.status.borrow();
+        let status = self.group.status.borrow();
         Err(match status.role {
             Role::Starting if status.waiting.is_empty() => {
                 Error::NotReady { reason: status.health.clone() }
@@ -453,7 +453,7 @@ impl Mailbox {
     }
 
     pub(crate) async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
-        self.shared.ask(self.timeout, event).await
+        self.group.ask(self.timeout, event).await
     }
 }
 

@@ -84,7 +84,7 @@ impl Mailbox {
         let mut attempts = 1;
         loop {
             let position = patient.take_snapshot().await?.position;
-            let snapshots = self.shared.snapshots.get().ok_or(Error::ShuttingDown)?.clone();
+            let snapshots = self.group.snapshots.get().ok_or(Error::ShuttingDown)?.clone();
             let verified = on_thread(move |_| {
                 let mut reader = snapshots.open_snapshot(position)?;
                 reader.verify()?;
@@ -97,7 +97,7 @@ impl Mailbox {
                 end => return end,
             }
             // NB: the node ignores it if it has a newer snapshot by now.
-            self.shared.inbox.complete(Event::SnapshotUnreadable { position });
+            self.group.inbox.complete(Event::SnapshotUnreadable { position });
         }
     }
 }

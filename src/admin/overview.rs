@@ -20,14 +20,14 @@ const PEER_TIMEOUT: Duration = Duration::from_millis(1500);
 impl Mailbox {
     /// The published status, which is available even while the disk blocks the event loop.
     fn own_view(&self, charts: bool) -> String {
-        let status = self.shared.status.borrow().clone();
+        let status = self.group.status.borrow().clone();
         let health = status.health_for(Audience::Operator, &status.alarms());
-        let view = self.shared.view();
+        let view = self.group.host.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights: BTreeMap<_, _> =
             members.map(|m| (m.node_id.to_string(), m.leader_weight())).collect();
         let (status, health, weights) = (json(&status), json(&health), json(&weights));
-        let history = json(&charts.then(|| self.shared.metrics().history.samples()));
+        let history = json(&charts.then(|| self.group.metrics().history.samples()));
         format!(
             r#"{{"status":{status},"health":{health},"weights":{weights},"history":{history}}}"#
         )
@@ -35,12 +35,12 @@ impl Mailbox {
 
     /// The same if this node leads, otherwise null.
     pub(super) fn view_as_leader(&self) -> String {
-        if self.shared.leads() { self.own_view(true) } else { NULL.to_owned() }
+        if self.group.leads() { self.own_view(true) } else { NULL.to_owned() }
     }
 
     /// The same if this node has a problem that its leader may not know of, otherwise null.
     pub(super) fn trouble(&self) -> String {
-        let is_well = self.shared.status.borrow().health().problems.is_empty();
+        let is_well = self.group.status.borrow().health().problems.is_empty();
         if is_well { NULL.to_owned() } else { self.own_view(false) }
     }
 
@@ -48,7 +48,7 @@ impl Mailbox {
     /// If no leader answers, the field `leader` is null. The status page replaces the first text of
     /// each pair in `words` by the second.
     pub(crate) async fn overview(&self, words: &[(String, String)]) -> String {
-        let (view, leader) = (self.shared.view(), self.shared.leader());
+        let (view, leader) = (self.group.host.view(), self.group.leader());
         let own = view.identity.map_or(0, |identity| identity.node_id);
         // Without a leader, every member would report the same problem.
         let is_other = |id| id != own && leader.as_ref().is_some_and(|leader| leader.id != id);
@@ -67,9 +67,10 @@ impl Mailbox {
     }
 
     async fn view_of(&self, addr: String, order: &'static str) -> Option<String> {
-        let cluster = self.shared.view().cluster()?.0;
+        let cluster = self.group.host.view().cluster()?.0;
         let request = pb::Request { order: order.into(), ..pb::Request::default() };
-        let answer = self.shared.caller()?.send(&addr, Some(cluster), request, PEER_TIMEOUT).await;
+        let answer =
+            self.group.host.caller()?.send(&addr, Some(cluster), request, PEER_TIMEOUT).await;
         let response::Kind::Proposed(mut answer) = answer.ok()?? else { return None };
         let outcome::Kind::Reply(view) = answer.outcomes.pop()?.kind? else { return None };
         String::from_utf8(view.into()).ok().filter(|view| view != NULL)

@@ -39,7 +39,7 @@ pub(crate) struct Remote {
 impl Remote {
     /// `own_listener`: the library accepts the connections, so that it knows whether they use TLS.
     pub(crate) fn new(mailbox: Mailbox, own_listener: bool) -> Self {
-        let config = &mailbox.shared.config;
+        let config = &mailbox.group.host.config;
         let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
         let may_act = certified || config.admin_without_tls;
         Self { mailbox, may_act, download: Transfer::default(), upload: Transfer::default() }
@@ -78,7 +78,7 @@ impl Remote {
 
     /// Returns the index of a snapshot, the id of a download or an upload, or 0.
     async fn act(&self, action: &[&str], seconds: u64) -> Result<u64> {
-        info!(self.mailbox.shared.logger, #ALWAYS, "executing a raftctl command"; "order" => ?action.join(" "));
+        info!(self.mailbox.group.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?action.join(" "));
         let mailbox = self.mailbox.with_timeout(Duration::from_secs(seconds));
         match *action {
             ["add-voter", id, addr] => mailbox.add_voter(number(id)?, addr).await?,
@@ -119,6 +119,10 @@ fn unknown() -> Error {
 
 #[async_trait]
 impl Orders for Remote {
+    async fn restore(&self, step: pb::Restore) -> pb::Response {
+        super::restore::member::respond(&self.mailbox.group, step).await
+    }
+
     async fn carry_out(&self, order: &[u8]) -> pb::Response {
         outcomes::respond(match self.execute(order).await {
             Ok(reply) => {

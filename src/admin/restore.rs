@@ -1,6 +1,7 @@
 //! Replaces the state of a running cluster by a backup.
 
 mod coordinator;
+pub(super) mod member;
 mod source;
 
 use std::io::Read;
@@ -96,9 +97,9 @@ impl Mailbox {
     async fn replace_state(&self, source: Source, foreign: bool) -> Result<Index> {
         // A member of an earlier release would take a newer file, and stop at it.
         self.await_versions(V2.max(source.meta.membership.protocol), 0).await?;
-        let caller = self.shared.caller().ok_or(Error::ShuttingDown)?;
+        let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
         let theirs = source.meta.membership.cluster_id;
-        let ours = self.shared.view().cluster().ok_or(Error::NoLeader)?.0;
+        let ours = self.group.host.view().cluster().ok_or(Error::NoLeader)?.0;
         if theirs != ours && !foreign {
             return Err(Error::Invalid(format!(
                 "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the \
@@ -109,7 +110,7 @@ impl Mailbox {
         self.read_index().await?;
         let waits = Arc::new(());
         let watched = Arc::downgrade(&waits);
-        let restore = Restore::new(self.shared.clone(), caller.clone())?;
+        let restore = Restore::new(self.group.clone(), caller.clone())?;
         let ended = caller.run(restore.run(source, move || watched.strong_count() == 0)).await;
         let index = ended.ok_or_else(|| Error::unknown("this node has ended"))??;
         let restored = async {

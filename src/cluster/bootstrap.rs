@@ -53,11 +53,11 @@ use slog::{debug, info, warn};
 use tokio::time::Instant;
 
 use super::join::{INFO_TIMEOUT, RECONNECT_INTERVAL};
-use crate::driver::lifecycle::bootstrap_inbox::{BootstrapRequest, BootstrapRequests};
-use crate::driver::lifecycle::open::{Opened, blocking};
-use crate::driver::requests::caller::Caller;
-use crate::driver::shared::Shared;
+use crate::driver::data_dir::{Opened, blocking};
+use crate::driver::group::Group;
 use crate::error::{Error, Result};
+use crate::host::bootstrap_inbox::{BootstrapRequest, BootstrapRequests};
+use crate::host::caller::Caller;
 use crate::pb;
 use crate::replica::changes::check_addr;
 use crate::retry::Retry;
@@ -84,7 +84,7 @@ pub(crate) enum End {
 }
 
 struct Bootstrap<'a> {
-    shared: &'a Arc<Shared>,
+    group: &'a Arc<Group>,
     caller: &'a Caller,
     opened: Opened,
     me: BootstrapPeer,
@@ -107,14 +107,14 @@ struct Bootstrap<'a> {
 /// # Errors
 /// A configuration error that waiting cannot fix, with the remedy; or an error of the log.
 pub(crate) async fn run(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     opened: Opened,
     addr: &str,
     given: &[String],
     requests: &mut BootstrapRequests,
 ) -> Result<End> {
-    let expect = shared.config.bootstrap_expect;
+    let expect = group.host.config.bootstrap_expect;
     let config = match BootstrapConfig::behind_name(addr, given, expect) {
         Some(config) if caller.has_common_names() => config,
         Some(_) | None => BootstrapConfig::new(addr, given, expect)?,
@@ -124,16 +124,16 @@ pub(crate) async fn run(
         incarnation: opened.identity.incarnation,
         addr: addr.to_owned(),
         config,
-        protocol: shared.config.newest_protocol(),
+        protocol: group.host.config.newest_protocol(),
         agreed: opened.agreed()?,
         heard: Vec::new(),
     };
     let bootstrap = Bootstrap {
-        shared,
+        group,
         caller,
         opened,
         me,
-        extra_addrs: shared.config.peers.clone(),
+        extra_addrs: group.host.config.peers.clone(),
         agreed_since: false,
         present: BTreeSet::new(),
         conflict: None,
@@ -147,7 +147,7 @@ pub(crate) async fn run(
 impl Bootstrap<'_> {
     async fn run(mut self, requests: &mut BootstrapRequests) -> Result<End> {
         let (mut backoff, mut quick) = (Retry::with_backoff(), Retry::every(AGREED_PAUSE));
-        let timeout = self.shared.config.request_timeout.min(INFO_TIMEOUT);
+        let timeout = self.group.host.config.request_timeout.min(INFO_TIMEOUT);
         loop {
             self.agreed_since = false;
             let mut round =
@@ -191,7 +191,7 @@ impl Bootstrap<'_> {
     /// Refuses to bootstrap a cluster that could never elect a leader. Joining an existing one is
     /// allowed.
     fn require_min_members(&self, step: Step) -> Step {
-        let (count, min) = (self.me.config.count(), self.shared.config.min_members);
+        let (count, min) = (self.me.config.count(), self.group.host.config.min_members);
         if count >= min {
             return step;
         }
@@ -228,8 +228,8 @@ impl Bootstrap<'_> {
     /// The reason not to bootstrap behind a common name yet. Unlike a fixed list, DNS can omit
     /// members that still have a cluster.
     fn reason_to_wait(&self) -> Option<String> {
-        let (name, view) = (self.me.config.common_name(&self.me.addr)?, self.shared.view());
-        if let Some(foreign) = self.shared.reports().callers(&view) {
+        let (name, view) = (self.me.config.common_name(&self.me.addr)?, self.group.host.view());
+        if let Some(foreign) = self.group.host.reports().callers(&view) {
             return Some(format!(
                 "{foreign}. This node joins when {name} leads to a member; to create another \
                  cluster, stop that one"
@@ -303,7 +303,7 @@ impl Bootstrap<'_> {
             self.learn_addresses(&from);
             self.conflict = self.conflict.take().or_else(|| self.conflict_with(&from));
             if let Some(Ok(proposed)) = found.propose.map(Membership::from_pb) {
-                let min = self.shared.config.min_members;
+                let min = self.group.host.config.min_members;
                 let enough = match proposed.members.len() {
                     count if count < min => Err(too_few(count, min).to_string()),
                     _ => self.reason_to_wait().map_or(Ok(()), Err),
@@ -312,7 +312,7 @@ impl Bootstrap<'_> {
                     Ok(()) if self.me.agreed.as_ref() == Some(&proposed) => {}
                     Ok(()) => self = self.agree(Some(proposed)).await?,
                     Err(e) => {
-                        debug!(self.shared.logger, "rejected a bootstrap proposal";
+                        debug!(self.group.host.logger, "rejected a bootstrap proposal";
                             "proposed_by" => from.node_id, "addr" => &from.addr, "reason" => &e);
                         reason = e;
                     }
@@ -342,21 +342,21 @@ impl Bootstrap<'_> {
 
     /// Agrees to a record, or to none; durable when it returns.
     async fn agree(self, record: Option<Membership>) -> Result<Self> {
-        let Self { mut opened, shared, mut me, .. } = self;
+        let Self { mut opened, group, mut me, .. } = self;
         me.agreed.clone_from(&record);
         let opened = blocking(move || opened.agree(record.as_ref()).map(|()| opened)).await?;
         if let Some(record) = &me.agreed {
-            info!(shared.logger, "agreed to bootstrap a cluster"; "cluster" => %record.cluster_id,
+            info!(group.host.logger, "agreed to bootstrap a cluster"; "cluster" => %record.cluster_id,
                 "members" => record.members.len());
         }
         Ok(Self { opened, me, agreed_since: true, ..self })
     }
 
     async fn commit(self, record: Membership, how: &'static str) -> Result<End> {
-        let Self { mut opened, shared, .. } = self;
+        let Self { mut opened, group, .. } = self;
         let members: Vec<String> = record.members.iter().map(|m| m.addr.clone()).collect();
-        shared.set_waiting("");
-        info!(shared.logger, "{} a cluster together with others", how;
+        group.set_waiting("");
+        info!(group.host.logger, "{} a cluster together with others", how;
             "cluster" => %record.cluster_id, "members" => members.join(" "));
         Ok(End::Bootstrapped(blocking(move || opened.bootstrap(&record).map(|()| opened)).await?))
     }
@@ -366,8 +366,8 @@ impl Bootstrap<'_> {
         let others = members.map(|(addr, _)| addr.clone()).filter(|addr| *addr != through);
         let known = [through.clone()].into_iter().chain(others).collect();
         let text = format!("joins the cluster through {through}");
-        self.shared.set_waiting(&text);
-        info!(self.shared.logger, "discovered a cluster, and asks to join"; "through" => through);
+        self.group.set_waiting(&text);
+        info!(self.group.host.logger, "discovered a cluster, and asks to join"; "through" => through);
         End::Join(self.opened, known)
     }
 
@@ -382,11 +382,11 @@ impl Bootstrap<'_> {
         if news || again {
             // A short wait is normal, so only a repetition is a warning.
             if again {
-                warn!(self.shared.logger, "no cluster yet"; "reason" => &text);
+                warn!(self.group.host.logger, "no cluster yet"; "reason" => &text);
             } else {
-                info!(self.shared.logger, "no cluster yet"; "reason" => &text);
+                info!(self.group.host.logger, "no cluster yet"; "reason" => &text);
             }
-            self.shared.set_waiting(&text);
+            self.group.set_waiting(&text);
             self.reported = Some((text, now));
         }
         news

@@ -16,9 +16,10 @@ use std::time::Duration;
 use slog::{info, warn};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-use crate::driver::requests::caller::Caller;
-use crate::driver::shared::{Phase, Shared, View};
+use crate::driver::group::Group;
 use crate::error::{Error, Result};
+use crate::host::caller::Caller;
+use crate::host::{Phase, View};
 use crate::node::event::{Change, Event};
 use crate::pb::InfoAnswer;
 use crate::pb::request::Kind;
@@ -76,35 +77,35 @@ fn misses(status: &Status) -> bool {
 
 /// Announces this node's address and searches for missing members, once per election timeout.
 /// Returns when the node stops.
-pub(crate) async fn run(shared: &Arc<Shared>, addr: &str) {
-    let period = shared.config.election_timeout();
+pub(crate) async fn run(group: &Arc<Group>, addr: &str) {
+    let period = group.host.config.election_timeout();
     let mut pace = interval_at(Instant::now() + period, period);
     pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
     tokio::select! {
         biased;
-        () = shared.reached(Phase::Stopping) => {}
-        () = run_at(shared, addr, pace) => {}
+        () = group.host.reached(Phase::Stopping) => {}
+        () = run_at(group, addr, pace) => {}
     }
 }
 
-async fn run_at(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
+async fn run_at(group: &Arc<Group>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
     // Announce only once, so that an address that an operator sets later is not overwritten.
     let mut announced = false;
     let mut last_error = String::new();
     loop {
         let begun = Instant::now();
-        let view = shared.view();
-        let due = search.is_due(&shared.status.borrow());
+        let view = group.host.view();
+        let due = search.is_due(&group.status.borrow());
         if !announced && moved(&view, addr).is_none() {
-            let recorded = is_recorded(shared, &view, addr).await;
-            announced = recorded && moved(&shared.view(), addr).is_none();
+            let recorded = is_recorded(group, &view, addr).await;
+            announced = recorded && moved(&group.host.view(), addr).is_none();
         }
-        let moved = moved(&shared.view(), addr).filter(|_| !announced);
+        let moved = moved(&group.host.view(), addr).filter(|_| !announced);
         if due || moved.is_some() {
-            let answers = probe_addresses(shared, &view, addr).await;
+            let answers = probe_addresses(group, &view, addr).await;
             if let Some(identity) = moved {
-                announced = announce(shared, identity, addr, &answers, &mut last_error).await;
+                announced = announce(group, identity, addr, &answers, &mut last_error).await;
             }
         }
         // A round that took long is followed by a whole pause.
@@ -116,17 +117,17 @@ async fn run_at(shared: &Arc<Shared>, addr: &str, mut pace: Interval) {
 }
 
 /// Whether the leader has recorded this address. The local membership may be out of date.
-async fn is_recorded(shared: &Arc<Shared>, view: &View, addr: &str) -> bool {
-    if shared.leads() {
-        let status = shared.status.borrow();
+async fn is_recorded(group: &Arc<Group>, view: &View, addr: &str) -> bool {
+    if group.leads() {
+        let status = group.status.borrow();
         return status.applied >= status.commit;
     }
     let (Some(caller), Some(leader), Some((_, me))) =
-        (shared.caller(), shared.leader(), view.cluster())
+        (group.host.caller(), group.leader(), view.cluster())
     else {
         return false;
     };
-    let answers = caller.infos(&[leader.addr], shared.config.election_timeout()).await;
+    let answers = caller.infos(&[leader.addr], group.host.config.election_timeout()).await;
     let leads = |info: &&InfoAnswer| info.leader_id == info.node_id;
     let recorded =
         answers.iter().map(|(_, info)| info).find(leads).and_then(|info| info.membership.as_ref());
@@ -135,28 +136,28 @@ async fn is_recorded(shared: &Arc<Shared>, view: &View, addr: &str) -> bool {
 }
 
 /// Probes all known addresses, and records where members answered.
-async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answers {
+async fn probe_addresses(group: &Arc<Group>, view: &View, addr: &str) -> Answers {
     let Some((cluster, me)) = view.cluster() else { return Vec::new() };
-    let Some(caller) = shared.caller() else { return Vec::new() };
-    let timeout = shared.config.election_timeout() / 2;
+    let Some(caller) = group.host.caller() else { return Vec::new() };
+    let timeout = group.host.config.election_timeout() / 2;
     let known = known(view, addr);
     let mut answers = ask(&caller, cluster, &known, timeout).await;
     let named = named(&answers, |at| at != addr && !known.contains(at));
     answers.extend(ask(&caller, cluster, &named, timeout).await);
 
-    let boot_counters = shared.boot_counters();
+    let boot_counters = group.host.boot_counters();
     let runs = |info: &InfoAnswer| boot_counters.check(info.raft_id, info.boot, &info.addr).is_ok();
     let running = || answers.iter().filter(|(_, info)| info.raft_id != me && runs(info));
-    if !shared.was_removed() && running().any(|(_, info)| removes(info, me)) {
+    if !group.host.was_removed() && running().any(|(_, info)| removes(info, me)) {
         // The leader may not know this node's address, so no peer would report the removal in a
         // handshake.
-        info!(shared.logger, "this node was removed from the cluster");
-        shared.note_removal();
-        shared.departure.notify_one();
+        info!(group.host.logger, "this node was removed from the cluster");
+        group.note_removal();
+        group.host.departure.notify_one();
     }
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut news = false;
-    shared.update_view(|View { membership, addresses, generation, .. }| {
+    group.host.update_view(|View { membership, addresses, generation, .. }| {
         // A hello that arrived meanwhile may be newer than the answers.
         let same = *generation == view.generation;
         let Some(m) = membership.as_ref().filter(|_| same) else { return };
@@ -167,9 +168,9 @@ async fn probe_addresses(shared: &Arc<Shared>, view: &View, addr: &str) -> Answe
     });
     drop(boot_counters);
     if news {
-        info!(shared.logger, "the discovered addresses of members have changed";
-            "places" => shared.view().addresses.beside().collect::<Vec<_>>().join(" "));
-        caller.set_peers(shared.clone());
+        info!(group.host.logger, "the discovered addresses of members have changed";
+            "places" => group.host.view().addresses.beside().collect::<Vec<_>>().join(" "));
+        group.host.set_peers(&caller);
     }
     answers
 }
@@ -232,19 +233,19 @@ fn moved(view: &View, addr: &str) -> Option<Identity> {
 
 /// Asks the leader to record this address. True once the change is committed, or waits for that.
 async fn announce(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     identity: Identity,
     addr: &str,
     answers: &Answers,
     last_error: &mut String,
 ) -> bool {
-    let Err(e) = send_announcement(shared, identity, addr, answers).await else {
-        info!(shared.logger, "announced a new address"; "addr" => addr.to_owned());
+    let Err(e) = send_announcement(group, identity, addr, answers).await else {
+        info!(group.host.logger, "announced a new address"; "addr" => addr.to_owned());
         return true;
     };
     let reason = e.to_string();
     if *last_error != reason {
-        warn!(shared.logger, "could not announce the new address yet";
+        warn!(group.host.logger, "could not announce the new address yet";
             "addr" => addr.to_owned(), "reason" => &reason);
         *last_error = reason;
     }
@@ -252,18 +253,18 @@ async fn announce(
 }
 
 async fn send_announcement(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     Identity { node_id, incarnation, cluster, boot }: Identity,
     addr: &str,
     answers: &Answers,
 ) -> Result<()> {
     let change = Change::Announce { node_id, incarnation, addr: addr.to_owned() };
-    let timeout = shared.config.election_timeout();
-    if shared.leads() {
-        shared.ask(timeout, |reply| Event::Change { change, reply }).await?;
+    let timeout = group.host.config.election_timeout();
+    if group.leads() {
+        group.ask(timeout, |reply| Event::Change { change, reply }).await?;
         return Ok(());
     }
-    let Some(caller) = shared.caller() else { return Err(Error::ShuttingDown) };
+    let Some(caller) = group.host.caller() else { return Err(Error::ShuttingDown) };
     let cluster = cluster.map(|(id, _)| id);
     // A partitioned member may name an old leader, so try each one.
     let leaders: BTreeSet<&String> = answers.iter().map(|(_, info)| &info.leader_addr).collect();
@@ -337,31 +338,30 @@ mod tests {
     }
 
     /// The leader, as [`view`] has it, at n1:1.
-    fn leader() -> Arc<Shared> {
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let shared = Arc::new(Shared::new(Config::default(), logger, |_| Ok(())));
+    fn leader() -> Arc<Group> {
+        let group = Arc::new(Group::for_tests(Config::default()));
         let Member { node_id, incarnation, .. } = Member::numbered(1);
         let cluster = Some((ClusterId::from_u128(9), 1));
         let identity = Some(Identity { node_id, incarnation, cluster, boot: 1 });
-        shared.update_view(|now| *now = View { identity, ..view() });
+        group.host.update_view(|now| *now = View { identity, ..view() });
         let status = Status { role: Role::Leader, leader_id: 1, ..Status::default() };
-        shared.status.send_replace(status);
-        shared
+        group.status.send_replace(status);
+        group
     }
 
-    fn is_recorded_at(shared: &Shared, addr: &str) {
-        shared.update_view(|view| {
+    fn is_recorded_at(group: &Group, addr: &str) {
+        group.host.update_view(|view| {
             addr.clone_into(&mut view.membership.as_mut().unwrap().members[0].addr);
         });
     }
 
     /// The address that it asks to have recorded within a minute.
-    async fn tells(shared: &Arc<Shared>) -> Option<String> {
+    async fn tells(group: &Arc<Group>) -> Option<String> {
         let mut taken = Input::default();
         let asked = async {
             loop {
-                shared.inbox.turn(tokio::time::sleep(Duration::from_secs(3600)), false).await;
-                shared.inbox.take(&mut taken);
+                group.inbox.turn(tokio::time::sleep(Duration::from_secs(3600)), false).await;
+                group.inbox.take(&mut taken);
                 if let Some(Event::Change { change: Change::Announce { addr, .. }, .. }) =
                     taken.requests.drain(..).next()
                 {
@@ -374,26 +374,26 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_address_that_a_person_records_is_not_taken_back() {
-        let shared = leader();
-        let keeps = shared.clone();
+        let group = leader();
+        let keeps = group.clone();
         let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
-        assert_eq!(tells(&shared).await, None, "it is where the membership has it");
-        is_recorded_at(&shared, "n1:9");
-        assert_eq!(tells(&shared).await, None);
+        assert_eq!(tells(&group).await, None, "it is where the membership has it");
+        is_recorded_at(&group, "n1:9");
+        assert_eq!(tells(&group).await, None);
         keeps.abort();
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_older_move_that_is_applied_late_is_put_right() {
-        let shared = leader();
+        let group = leader();
         // It holds more than it has applied.
-        shared.status.send_modify(|s| s.commit = 7);
-        let keeps = shared.clone();
+        group.status.send_modify(|s| s.commit = 7);
+        let keeps = group.clone();
         let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
-        assert_eq!(tells(&shared).await, None);
-        is_recorded_at(&shared, "n1:9");
-        shared.status.send_modify(|s| s.applied = 7);
-        assert_eq!(tells(&shared).await.as_deref(), Some("n1:1"));
+        assert_eq!(tells(&group).await, None);
+        is_recorded_at(&group, "n1:9");
+        group.status.send_modify(|s| s.applied = 7);
+        assert_eq!(tells(&group).await.as_deref(), Some("n1:1"));
         keeps.abort();
     }
 

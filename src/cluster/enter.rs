@@ -16,11 +16,12 @@ use crate::cluster::bootstrap::decide::record;
 use crate::cluster::bootstrap::{self, End};
 use crate::cluster::join::{Probe, RECONNECT_INTERVAL};
 use crate::cluster::{join, restored};
-use crate::driver::lifecycle::open::{Opened, blocking};
-use crate::driver::peer_reports::Foreign;
-use crate::driver::requests::caller::Caller;
-use crate::driver::shared::{Phase, Shared};
+use crate::driver::data_dir::{Opened, blocking};
+use crate::driver::group::Group;
 use crate::error::{Error, Result};
+use crate::host::Phase;
+use crate::host::caller::Caller;
+use crate::host::peer_reports::Foreign;
 use crate::pb::InfoAnswer;
 use crate::retry::Retry;
 use crate::tasks;
@@ -61,7 +62,7 @@ impl StartMode {
 
 /// Makes sure that the directory belongs to a cluster; `known` are further addresses.
 pub(crate) async fn enter(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     opened: Opened,
     addr: &str,
@@ -70,10 +71,10 @@ pub(crate) async fn enter(
 ) -> Result<Opened> {
     let all = unique(mode.given().iter().cloned().chain(known), addr);
     if all.is_empty() && caller.has_common_names() {
-        tasks::spawn(watch_own_name(shared.clone(), caller.clone()));
+        tasks::spawn(watch_own_name(group.clone(), caller.clone()));
     }
     if let Some((cluster, _)) = opened.identity.cluster {
-        return resume(shared, caller, opened, &mode, all, cluster).await;
+        return resume(group, caller, opened, &mode, all, cluster).await;
     }
     for given in mode.given() {
         check_seed(caller, given).map_err(|reason| Error::Config { field: "peers", reason })?;
@@ -85,13 +86,13 @@ pub(crate) async fn enter(
         // node.
         (_, Some(record)) if record.members.len() > 1 => commit_record(opened, record).await?,
         (StartMode::Lead, interrupted) => {
-            lead(shared, caller, opened, addr, all, interrupted).await?
+            lead(group, caller, opened, addr, all, interrupted).await?
         }
         (StartMode::Start { .. }, Some(record)) => {
-            lead(shared, caller, opened, addr, all, Some(record)).await?
+            lead(group, caller, opened, addr, all, Some(record)).await?
         }
         (StartMode::Start { given }, None) => {
-            return start(shared, caller, opened, addr, &given, all).await;
+            return start(group, caller, opened, addr, &given, all).await;
         }
         (StartMode::Join { .. }, Some(_)) => {
             return Err(refuse(
@@ -102,10 +103,10 @@ pub(crate) async fn enter(
         }
         (StartMode::Join { .. }, None) => {
             check_no_agreement(&opened)?;
-            return join(shared, caller, opened, addr, &all).await;
+            return join(group, caller, opened, addr, &all).await;
         }
     };
-    shared.set_identity(opened.identity, opened.membership()?);
+    group.host.set_identity(opened.identity, opened.membership()?);
     Ok(opened)
 }
 
@@ -140,15 +141,15 @@ async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()
 
 /// Waits briefly for a connection from a cluster in which this node is a member that has lost its
 /// directory. A cluster that only knew another node at this address does not count.
-async fn wait_for_old_cluster(shared: &Shared, caller: &Caller) -> Option<Foreign> {
+async fn wait_for_old_cluster(group: &Group, caller: &Caller) -> Option<Foreign> {
     let mut retry = Retry::every(RECONNECT_INTERVAL / 30).within(RECONNECT_INTERVAL);
-    let identity = shared.view().identity?;
+    let identity = group.host.view().identity?;
     let is_member = |info: &InfoAnswer| {
         let members = info.membership.iter().flat_map(|m| &m.members);
         members.into_iter().any(|m| m.node_id == identity.node_id)
     };
-    while shared.view().is_known && retry.wait().await {
-        let foreign = shared.reports().callers(&shared.view()).cloned();
+    while group.host.view().is_known && retry.wait().await {
+        let foreign = group.host.reports().callers(&group.host.view()).cloned();
         if let Some(foreign) = foreign {
             let answers =
                 caller.infos(std::slice::from_ref(&foreign.addr), RECONNECT_INTERVAL).await;
@@ -162,7 +163,7 @@ async fn wait_for_old_cluster(shared: &Shared, caller: &Caller) -> Option<Foreig
 
 /// Resumes a directory that belongs to a cluster.
 async fn resume(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     opened: Opened,
     mode: &StartMode,
@@ -171,25 +172,25 @@ async fn resume(
 ) -> Result<Opened> {
     for addr in &known {
         if let Err(reason) = check_seed(caller, addr) {
-            warn!(shared.logger, "an address that was given can never be reached, and would be \
+            warn!(group.host.logger, "an address that was given can never be reached, and would be \
                 missed if this node lost its disk"; "reason" => reason);
         }
     }
     if !mode.given().is_empty() {
-        let asked = unique(mode.given().iter().cloned(), &shared.view().addr);
-        tasks::spawn(warn_of_other_cluster(shared.clone(), caller.clone(), asked, cluster));
+        let asked = unique(mode.given().iter().cloned(), &group.host.view().addr);
+        tasks::spawn(warn_of_other_cluster(group.clone(), caller.clone(), asked, cluster));
     }
     if opened.membership()?.is_none() {
-        let membership = join::find_membership(shared, caller, &known, cluster).await;
-        announce_peers(shared, caller, &opened, membership);
+        let membership = join::find_membership(group, caller, &known, cluster).await;
+        announce_peers(group, caller, &opened, membership);
     }
-    restored::guard(shared, caller, known, opened.recovered.hard_state.term).await;
+    restored::guard(group, caller, known, opened.recovered.hard_state.term).await;
     Ok(opened)
 }
 
 /// Bootstraps a cluster of one, unless a cluster is found.
 async fn lead(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     opened: Opened,
     addr: &str,
@@ -197,40 +198,40 @@ async fn lead(
     interrupted: Option<Membership>,
 ) -> Result<Opened> {
     check_no_agreement(&opened)?;
-    if let Some(Foreign { addr, cluster, .. }) = wait_for_old_cluster(shared, caller).await {
+    if let Some(Foreign { addr, cluster, .. }) = wait_for_old_cluster(group, caller).await {
         return Err(Error::ClusterExists { addr, cluster });
     }
-    let probe = join::find_cluster(caller, &known, shared.config.request_timeout).await;
+    let probe = join::find_cluster(caller, &known, group.host.config.request_timeout).await;
     if let Some((addr, cluster)) = probe.cluster {
         return Err(Error::ClusterExists { addr, cluster });
     }
-    if shared.config.min_members > 1 {
-        return Err(bootstrap::too_few(1, shared.config.min_members));
+    if group.host.config.min_members > 1 {
+        return Err(bootstrap::too_few(1, group.host.config.min_members));
     }
-    warn_of_unseen(shared, &probe);
+    warn_of_unseen(group, &probe);
     let initial = match interrupted {
         Some(record) => record,
         None => {
             let cluster = ClusterId::random()
                 .map_err(|e| Error::Internal { part: "random generator", reason: e.to_string() })?;
             let own = (opened.identity.node_id, opened.identity.incarnation, addr);
-            record(cluster, shared.config.newest_protocol(), [own].into_iter())
+            record(cluster, group.host.config.newest_protocol(), [own].into_iter())
         }
     };
     commit_record(opened, initial).await
 }
 
 /// Warns about addresses that may end up in a second cluster.
-fn warn_of_unseen(shared: &Shared, probe: &Probe) {
+fn warn_of_unseen(group: &Group, probe: &Probe) {
     let Probe { cluster: _, empty, silent } = probe;
     if !silent.is_empty() {
-        warn!(shared.logger, "bootstrapping a cluster of one although not every address answered: \
+        warn!(group.host.logger, "bootstrapping a cluster of one although not every address answered: \
             if one of them belongs to a cluster, also one of another library, there are two now. \
             Raft::start waits for them instead";
             "silent" => silent.join(" "));
     }
     if !empty.is_empty() {
-        warn!(shared.logger, "bootstrapping a cluster of one although other nodes are starting: \
+        warn!(group.host.logger, "bootstrapping a cluster of one although other nodes are starting: \
             each that does the same creates another cluster. Raft::start bootstraps one with all \
             of them";
             "others" => empty.join(" "));
@@ -243,7 +244,7 @@ async fn commit_record(mut opened: Opened, record: Membership) -> Result<Opened>
 
 /// Joins an existing cluster.
 async fn join(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     mut opened: Opened,
     addr: &str,
@@ -256,17 +257,17 @@ async fn join(
         );
         return Err(Error::Config { field: "leader_addr", reason });
     }
-    let joined = join::join(shared, caller, &opened.identity, addr, known).await?;
+    let joined = join::join(group, caller, &opened.identity, addr, known).await?;
     let (cluster, raft_id) = (joined.cluster_id, joined.raft_id);
     let opened = blocking(move || opened.belong(cluster, raft_id).map(|()| opened)).await?;
     // The transport can answer the others before the first snapshot has come.
-    announce_peers(shared, caller, &opened, joined.membership);
+    announce_peers(group, caller, &opened, joined.membership);
     Ok(opened)
 }
 
 /// On an empty directory: joins a cluster, or bootstraps one with the other nodes.
 async fn start(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     opened: Opened,
     addr: &str,
@@ -275,26 +276,26 @@ async fn start(
 ) -> Result<Opened> {
     check_alone(caller, addr, given).await?;
     if given.iter().all(|given| given == addr)
-        && let Some(foreign) = wait_for_old_cluster(shared, caller).await
+        && let Some(foreign) = wait_for_old_cluster(group, caller).await
     {
-        warn!(shared.logger, "this node is a member of an existing cluster and has lost its data \
+        warn!(group.host.logger, "this node is a member of an existing cluster and has lost its data \
             directory: joining instead of bootstrapping"; "called_by" => &foreign.addr, "cluster" => %foreign.cluster);
-        return join(shared, caller, opened, addr, &[foreign.addr]).await;
+        return join(group, caller, opened, addr, &[foreign.addr]).await;
     }
     // DNS may have more records by now.
     check_alone(caller, addr, given).await?;
-    let mut requests = shared.bootstrap.open();
-    match bootstrap::run(shared, caller, opened, addr, given, &mut requests).await? {
+    let mut requests = group.host.bootstrap.open();
+    match bootstrap::run(group, caller, opened, addr, given, &mut requests).await? {
         // NB: while `requests` lives, the bootstrap task answers the other initial members;
         // afterwards the node does. So the node must know its cluster before `requests` is dropped.
         End::Bootstrapped(opened) => {
-            shared.set_identity(opened.identity, opened.membership()?);
+            group.host.set_identity(opened.identity, opened.membership()?);
             Ok(opened)
         }
         End::Join(opened, through) => {
             drop(requests);
             let known = unique(through.into_iter().chain(known), addr);
-            join(shared, caller, opened, addr, &known).await
+            join(group, caller, opened, addr, &known).await
         }
     }
 }
@@ -318,33 +319,33 @@ fn refuse(opened: Opened, reason: &str) -> Error {
 
 /// Makes the others known, so that the transport can answer them before the first snapshot.
 pub(crate) fn announce_peers(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     opened: &Opened,
     membership: Membership,
 ) {
-    shared.set_identity(opened.identity, Some(membership));
-    caller.set_peers(shared.clone());
+    group.host.set_identity(opened.identity, Some(membership));
+    group.host.set_peers(&caller);
 }
 
 /// While this node is the only member, checks whether its own address also resolves to another
 /// cluster. If DNS was late at the first start, several nodes may have bootstrapped under one name.
-async fn watch_own_name(shared: Arc<Shared>, caller: Caller) {
-    while timeout(RECHECK_INTERVAL, shared.reached(Phase::Stopping)).await.is_err() {
-        let view = shared.view();
+async fn watch_own_name(group: Arc<Group>, caller: Caller) {
+    while timeout(RECHECK_INTERVAL, group.host.reached(Phase::Stopping)).await.is_err() {
+        let view = group.host.view();
         let Some(membership) = &view.membership else { continue };
         if membership.members.len() > 1 {
             return;
         }
         let others = unique(caller.places([view.addr.clone()]).await.into_iter(), &view.addr);
-        warn_of_other_cluster(shared.clone(), caller.clone(), others, membership.cluster_id).await;
+        warn_of_other_cluster(group.clone(), caller.clone(), others, membership.cluster_id).await;
     }
 }
 
 /// Warns if a given address belongs to another cluster than the data directory. The node resumes
 /// its own, which may have been bootstrapped by mistake.
 async fn warn_of_other_cluster(
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     caller: Caller,
     addrs: Vec<String>,
     own: ClusterId,
@@ -352,21 +353,23 @@ async fn warn_of_other_cluster(
     let mut known = None;
     loop {
         let found = tokio::select! {
-            () = shared.reached(Phase::Stopping) => return,
-            found = join::find_cluster(&caller, &addrs, shared.config.request_timeout) => found,
+            () = group.host.reached(Phase::Stopping) => return,
+            found = join::find_cluster(&caller, &addrs, group.host.config.request_timeout) => found,
         };
         let Some((addr, theirs)) = found.cluster.filter(|(_, theirs)| *theirs != own) else {
-            return shared.set_foreign_cluster(String::new());
+            group.host.set_foreign_cluster(String::new());
+            return group.refresh_status();
         };
         if known.replace(theirs) != Some(theirs) {
-            warn!(shared.logger, "the data directory belongs to another cluster than an address \
+            warn!(group.host.logger, "the data directory belongs to another cluster than an address \
                 that was given; it resumes its own. To join the other, start with an empty data \
                 directory";
                 "addr" => &addr, "own" => %own, "other" => %theirs);
-            shared.set_foreign_cluster(format!(
+            group.host.set_foreign_cluster(format!(
                 "the data directory belongs to cluster {own}, and {addr}, which was given, to \
                  cluster {theirs}"
             ));
+            group.refresh_status();
         }
         // Repeat until the configuration is fixed.
         sleep(RECHECK_INTERVAL).await;

@@ -17,9 +17,9 @@ use litemap::LiteMap;
 use slog::{info, warn};
 use tokio::time::{Instant, timeout};
 
-use crate::driver::requests::caller::Caller;
-use crate::driver::shared::Shared;
+use crate::driver::group::Group;
 use crate::error::{Error, Result};
+use crate::host::caller::Caller;
 use crate::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
 use crate::protocol;
 use crate::replica::outcomes;
@@ -121,7 +121,7 @@ pub(crate) async fn find_leader(
 /// Fetches the membership of this cluster from any of these addresses. Retries without a limit, and
 /// reports that it is waiting.
 pub(crate) async fn find_membership(
-    shared: &Shared,
+    group: &Group,
     caller: &Caller,
     addrs: &[String],
     cluster: ClusterId,
@@ -135,7 +135,7 @@ pub(crate) async fn find_membership(
         let answers =
             caller.infos_until(addrs, INFO_TIMEOUT, |info| membership_in(info).is_some()).await;
         if let Some(membership) = answers.iter().find_map(|(_, info)| membership_in(info)) {
-            shared.set_waiting("");
+            group.set_waiting("");
             return membership;
         }
         let reason = format!(
@@ -143,9 +143,9 @@ pub(crate) async fn find_membership(
              member of that cluster answers at {}. Give the address of one that runs",
             addrs.join(", ")
         );
-        if shared.status.borrow().waiting != reason {
-            warn!(shared.logger, "waiting for a member of the cluster"; "reason" => &reason);
-            shared.set_waiting(&reason);
+        if group.status.borrow().waiting != reason {
+            warn!(group.host.logger, "waiting for a member of the cluster"; "reason" => &reason);
+            group.set_waiting(&reason);
         }
         retry.wait().await;
     }
@@ -176,7 +176,7 @@ type Finished = (String, String, Result<Attempt>);
 /// A refusal that lasts for a few election timeouts. A shorter one may be temporary: if a node is
 /// wiped and restarted at once, the leader has just heard from its old directory.
 pub(crate) async fn join(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     identity: &Identity,
     addr: &str,
@@ -186,12 +186,12 @@ pub(crate) async fn join(
         node_id: identity.node_id,
         incarnation: Bytes::copy_from_slice(&identity.incarnation.to_bytes()),
         addr: addr.to_owned(),
-        learner_only: !shared.config.auto_promote,
+        learner_only: !group.host.config.auto_promote,
         protocol: protocol::NEWEST,
-        program: shared.config.program_version,
+        program: group.host.config.program_version,
     });
     let request = (identity.cluster.map(|(cluster, _)| cluster), request);
-    let mut attempts = Attempts { shared, refused_since: None, reasons: LiteMap::new() };
+    let mut attempts = Attempts { group, refused_since: None, reasons: LiteMap::new() };
     let mut retry = Retry::with_backoff();
     let mut asked = FuturesUnordered::new();
     let mut silent: BTreeSet<String> = BTreeSet::new();
@@ -202,7 +202,7 @@ pub(crate) async fn join(
             if !silent.insert(first.clone()) {
                 continue;
             }
-            asked.push(follow(shared, caller, first, request.clone()));
+            asked.push(follow(group, caller, first, request.clone()));
             if let Ok(Some(finished)) = timeout(NEXT_ADDR_DELAY, asked.next()).await {
                 silent.remove(&finished.0);
                 if let Some(joined) = attempts.record(finished)? {
@@ -226,11 +226,11 @@ pub(crate) async fn join(
 }
 
 /// Asks one address, and follows its leader hints.
-async fn follow(shared: &Shared, caller: &Caller, first: String, request: Request) -> Finished {
+async fn follow(group: &Group, caller: &Caller, first: String, request: Request) -> Finished {
     let mut target = first.clone();
     for _ in 0..MAX_HOPS {
-        match attempt(shared, caller, &target, request.clone()).await {
-            Ok(Attempt::Hint(next)) if next == shared.view().addr => {
+        match attempt(group, caller, &target, request.clone()).await {
+            Ok(Attempt::Hint(next)) if next == group.host.view().addr => {
                 let reason =
                     "its leader ran at the address of this node: wait until it has elected another";
                 return (first, target, Ok(Attempt::Later(reason.to_owned())));
@@ -245,7 +245,7 @@ async fn follow(shared: &Shared, caller: &Caller, first: String, request: Reques
 
 /// Evaluates and reports the results of the attempts to join.
 struct Attempts<'a> {
-    shared: &'a Arc<Shared>,
+    group: &'a Arc<Group>,
     /// When the cluster first refused this node.
     refused_since: Option<Instant>,
     /// Why the last attempt failed, by the address that was asked first; and whether that is
@@ -255,21 +255,21 @@ struct Attempts<'a> {
 
 impl Attempts<'_> {
     fn record(&mut self, (first, target, answer): Finished) -> Result<Option<Joined>> {
-        let shared = self.shared;
+        let group = self.group;
         let no_leader = matches!(answer, Ok(Attempt::NoLeader(_)));
         let reason = match answer {
             Ok(Attempt::Joined(joined)) => {
-                info!(shared.logger, "joined the cluster"; "through" => target,
+                info!(group.host.logger, "joined the cluster"; "through" => target,
                     "cluster" => %joined.cluster_id);
-                shared.set_waiting("");
-                tasks::spawn(advice::warn_without_snapshot(shared.clone()));
+                group.set_waiting("");
+                tasks::spawn(advice::warn_without_snapshot(group.clone()));
                 return Ok(Some(joined));
             }
             Ok(Attempt::Hint(_)) => return Ok(None),
             Ok(Attempt::Later(reason) | Attempt::NoLeader(reason)) => reason,
             Err(e @ Error::Membership(_)) => {
                 let since = *self.refused_since.get_or_insert_with(Instant::now);
-                if since.elapsed() >= shared.config.election_timeout() * FINAL_REFUSAL {
+                if since.elapsed() >= group.host.config.election_timeout() * FINAL_REFUSAL {
                     return Err(e);
                 }
                 e.to_string()
@@ -278,27 +278,27 @@ impl Attempts<'_> {
         };
         let current = (no_leader, format!("cannot join through {target} yet: {reason}"));
         if self.reasons.insert(first, current.clone()).as_ref() != Some(&current) {
-            warn!(shared.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
+            warn!(group.host.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
         }
         // A member without a leader explains more than an address that is down or empty.
         let shown = self.reasons.values().find(|(no_leader, _)| *no_leader).unwrap_or(&current);
-        shared.set_waiting(&shown.1);
+        group.set_waiting(&shown.1);
         Ok(None)
     }
 }
 
 async fn attempt(
-    shared: &Shared,
+    group: &Group,
     caller: &Caller,
     target: &str,
     request: Request,
 ) -> Result<Attempt> {
-    let timeout = shared.config.request_timeout;
+    let timeout = group.host.config.request_timeout;
     let (cluster, kind) = request;
     match caller.call(target, cluster, kind, timeout).await {
         Ok(Some(Answer::Joined(joined))) => read(joined).map(Attempt::Joined),
         Ok(Some(Answer::Refused(refused))) if names_no_leader(&refused) => {
-            let reason = advice::no_leader(shared, caller, target).await;
+            let reason = advice::no_leader(group, caller, target).await;
             Ok(reason.unwrap_or_else(|| Attempt::Later("that node knows no leader".to_owned())))
         }
         Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
@@ -316,7 +316,7 @@ async fn attempt(
         Err(e) => {
             // A leader that loses its quorum holds the request until it times out.
             let reason = match e {
-                TransportError::Lost { .. } => advice::no_leader(shared, caller, target).await,
+                TransportError::Lost { .. } => advice::no_leader(group, caller, target).await,
                 _ => None,
             };
             Ok(reason.unwrap_or_else(|| Attempt::Later(format!("{e}. {CHECK_PEER}"))))

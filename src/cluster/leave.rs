@@ -15,65 +15,66 @@ use std::time::Duration;
 use slog::info;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::driver::addresses::known::KnownAddresses;
 use crate::driver::applier::reentry;
-use crate::driver::requests::caller::Caller;
-use crate::driver::shared::{Phase, Shared};
+use crate::driver::group::Group;
 use crate::error::{Error, Result};
+use crate::host::Phase;
+use crate::host::addresses::KnownAddresses;
+use crate::host::caller::Caller;
 use crate::node::event::{Change, Event};
 use crate::retry::Retry;
 use crate::types::{Identity, Member, Membership, NodeId, RaftId};
 
 /// Leaves the cluster and ends the node.
-pub(crate) async fn leave(shared: &Arc<Shared>, timeout: Duration) -> Result<()> {
+pub(crate) async fn leave(group: &Arc<Group>, timeout: Duration) -> Result<()> {
     let deadline = Instant::now() + timeout;
-    shared.begin_leaving();
-    if let Err(e) = remove_self(shared, deadline).await {
+    group.host.begin_leaving();
+    if let Err(e) = remove_self(group, deadline).await {
         // After an unknown outcome, a later removal must not be reported as a failure.
         if !e.outcome_unknown() {
-            shared.end_leaving();
+            group.host.end_leaving();
         }
         return Err(e);
     }
-    let until = deadline.max(Instant::now() + shared.config.election_timeout() * 4);
-    if timeout_at(until, linger(shared)).await.is_err() {
+    let until = deadline.max(Instant::now() + group.host.config.election_timeout() * 4);
+    if timeout_at(until, linger(group)).await.is_err() {
         return Err(Error::unknown(
             "this node was removed, but no quorum of the voters knows that yet; it keeps running \
              until one does",
         ));
     }
-    shared.enter(Phase::Stopping);
+    group.host.enter(Phase::Stopping);
     // The node ends only after its Store has.
-    if !reentry::is_store(&shared.inbox) {
-        shared.reached(Phase::Ended).await;
+    if !reentry::is_store(&group.inbox) {
+        group.host.reached(Phase::Ended).await;
     }
     Ok(())
 }
 
 /// Waits until this node learns of its own removal, and ends it once the others know too: a voter
 /// that has not applied the removal may need this node's vote to elect a leader.
-pub(crate) async fn end_when_removed(shared: Arc<Shared>) {
-    shared.departure.notified().await;
-    linger(&shared).await;
+pub(crate) async fn end_when_removed(group: Arc<Group>) {
+    group.host.departure.notified().await;
+    linger(&group).await;
     // A shutdown that began meanwhile is not reported as a failure.
-    if shared.phase() < Phase::Stopping {
-        shared.end_removed();
+    if group.host.phase() < Phase::Stopping {
+        group.end_removed();
     }
 }
 
-async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {
+async fn remove_self(group: &Arc<Group>, deadline: Instant) -> Result<()> {
     // A new leader may refuse the change until it has heard from all voters.
-    let warm_up = shared.config.election_timeout() * 2;
+    let warm_up = group.host.config.election_timeout() * 2;
     let limit = deadline.saturating_duration_since(Instant::now());
-    let mut retry = Retry::every(shared.config.heartbeat).within(limit);
+    let mut retry = Retry::every(group.host.config.heartbeat).within(limit);
     let mut last = Error::Timeout;
     let mut lost = None;
     while Instant::now() < deadline {
         // A peer has reported the removal.
-        if shared.was_removed() {
+        if group.host.was_removed() {
             return Ok(());
         }
-        let view = shared.view();
+        let view = group.host.view();
         let (Some(identity), Some(membership)) = (view.identity, view.membership.as_ref()) else {
             if retry.wait().await {
                 continue;
@@ -85,12 +86,12 @@ async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {
                 "the last voter cannot leave: the cluster would be gone. Shut it down instead";
             return Err(lost.unwrap_or_else(|| Error::Membership(reason.to_owned())));
         }
-        match step(shared, &identity, membership, deadline).await {
+        match step(group, &identity, membership, deadline).await {
             Ok(true) => return Ok(()),
             Ok(false) => continue,
-            Err(_) if shared.was_removed() => return Ok(()),
+            Err(_) if group.host.was_removed() => return Ok(()),
             Err(e) if e.outcome_unknown() => {
-                if timeout_at(deadline, is_removed_elsewhere(shared)).await == Ok(true) {
+                if timeout_at(deadline, is_removed_elsewhere(group)).await == Ok(true) {
                     return Ok(());
                 }
                 lost = Some(e);
@@ -108,7 +109,7 @@ async fn remove_self(shared: &Arc<Shared>, deadline: Instant) -> Result<()> {
 
 /// One attempt. Returns true once this node is no longer a member.
 async fn step(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     identity: &Identity,
     membership: &Membership,
     deadline: Instant,
@@ -118,12 +119,12 @@ async fn step(
         return Ok(true);
     }
     let left = deadline.saturating_duration_since(Instant::now());
-    if shared.leads() {
-        let handed = shared.ask(left, |reply| Event::HandOver { reply }).await;
+    if group.leads() {
+        let handed = group.ask(left, |reply| Event::HandOver { reply }).await;
         // The removal was not requested yet, so its outcome is known even if that of the transfer
         // is not.
         handed.map_err(|e| if e.outcome_unknown() { Error::Timeout } else { e })?;
-        let mut watch = shared.status.subscribe();
+        let mut watch = group.status.subscribe();
         let handed = watch.wait_for(|s| s.leader_id != 0 && s.leader_id != identity.node_id);
         let _ = timeout_at(deadline, handed).await;
         return Ok(false);
@@ -131,36 +132,36 @@ async fn step(
     // Identify this node by its incarnation, because another directory may have replaced it.
     let (node_id, incarnation) = (identity.node_id, identity.incarnation);
     let change = Change::Leave { node_id, incarnation };
-    shared.ask(left, |reply| Event::Change { change, reply }).await?;
+    group.ask(left, |reply| Event::Change { change, reply }).await?;
     Ok(true)
 }
 
 /// Whether any other member reports that this node was removed.
-async fn is_removed_elsewhere(shared: &Arc<Shared>) -> bool {
-    awareness(shared).await.members > 0
+async fn is_removed_elsewhere(group: &Arc<Group>) -> bool {
+    awareness(group).await.members > 0
 }
 
 /// Waits until all other members know of the removal, or after two election timeouts a quorum of
 /// the voters. Without that it keeps waiting, because a voter with the old configuration may need
 /// this node's vote. For example, if one of two voters is removed, the other could never elect
 /// itself alone.
-async fn linger(shared: &Arc<Shared>) {
-    let until = Instant::now() + shared.config.election_timeout() * 2;
+async fn linger(group: &Arc<Group>) {
+    let until = Instant::now() + group.host.config.election_timeout() * 2;
     let mut told = false;
-    while shared.phase() < Phase::Stopping {
-        let awareness = awareness(shared).await;
+    while group.host.phase() < Phase::Stopping {
+        let awareness = awareness(group).await;
         let late = Instant::now() >= until;
         if awareness.is_enough(late) {
             return;
         }
         if late && !told {
             told = true;
-            info!(shared.logger, "this node was removed, and keeps running until a quorum knows \
+            info!(group.host.logger, "this node was removed, and keeps running until a quorum knows \
                 that";
                 "members_that_know" => awareness.members, "of" => awareness.of_members);
         }
-        let pause = shared.config.heartbeat;
-        sleep(if late { shared.config.election_timeout() } else { pause }).await;
+        let pause = group.host.config.heartbeat;
+        sleep(if late { group.host.config.election_timeout() } else { pause }).await;
     }
 }
 
@@ -234,15 +235,15 @@ impl Inquiry {
     }
 }
 
-async fn awareness(shared: &Arc<Shared>) -> Awareness {
-    let view = shared.view();
+async fn awareness(group: &Arc<Group>) -> Awareness {
+    let view = group.host.view();
     let (Some(caller), Some((_, me)), Some(membership)) =
-        (shared.caller(), view.cluster(), view.membership.clone())
+        (group.host.caller(), view.cluster(), view.membership.clone())
     else {
         return Awareness::default();
     };
     let inquiry = Inquiry::new(me, membership, view.addresses.clone());
-    inquiry.run(&caller, &[], shared.config.election_timeout()).await.end()
+    inquiry.run(&caller, &[], group.host.config.election_timeout()).await.end()
 }
 
 impl Awareness {
@@ -275,16 +276,15 @@ impl Awareness {
 mod tests {
     use super::*;
     use crate::config::Config;
-    use crate::driver::shared::View;
+    use crate::host::View;
     use crate::replica::input::Input;
     use crate::transport::Peer;
     use crate::types::{ClusterId, ConfState, Incarnation};
 
-    fn member_of_two() -> Arc<Shared> {
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let shared = Arc::new(Shared::new(Config::default(), logger, |_| Ok(())));
+    fn member_of_two() -> Arc<Group> {
+        let group = Arc::new(Group::for_tests(Config::default()));
         let cluster_id = ClusterId::from_u128(9);
-        shared.update_view(|view| {
+        group.host.update_view(|view| {
             *view = View {
                 identity: Some(Identity {
                     node_id: 1,
@@ -303,16 +303,16 @@ mod tests {
                 ..View::default()
             }
         });
-        shared
+        group
     }
 
     /// Answers what is asked for: the first with `first`, the rest with `NoLeader`.
-    async fn answer(shared: Arc<Shared>, first: Error) {
+    async fn answer(group: Arc<Group>, first: Error) {
         let mut first = Some(first);
         let mut taken = Input::default();
         loop {
-            shared.inbox.turn(sleep(Duration::from_secs(3600)), false).await;
-            shared.inbox.take(&mut taken);
+            group.inbox.turn(sleep(Duration::from_secs(3600)), false).await;
+            group.inbox.take(&mut taken);
             for event in taken.requests.drain(..) {
                 let error = first.take().unwrap_or(Error::NoLeader);
                 match event {
@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn members_that_moved_are_asked_where_they_say_that_they_are() {
-        let membership = member_of_two().view().membership.clone().unwrap();
+        let membership = member_of_two().host.view().membership.clone().unwrap();
         let Member { raft_id, node_id, incarnation, .. } = membership.members[1].clone();
         let peer = Peer { raft_id, node_id, incarnation, addr: "n2:9".to_owned() };
         let mut addresses = KnownAddresses::default();
@@ -359,8 +359,8 @@ mod tests {
 
     #[test]
     fn who_must_know_is_told_by_the_newest_membership() {
-        let shared = member_of_two();
-        let membership = shared.view().membership.clone().unwrap();
+        let group = member_of_two();
+        let membership = group.host.view().membership.clone().unwrap();
         let none = BTreeSet::new();
         assert!(!Awareness::of(&membership, 1, &none).is_enough(true), "node 2 may need its vote");
         let told = BTreeSet::from([2]);
@@ -374,8 +374,8 @@ mod tests {
 
     #[test]
     fn both_halves_of_a_joint_configuration_must_know() {
-        let shared = member_of_two();
-        let mut joint = shared.view().membership.clone().unwrap();
+        let group = member_of_two();
+        let mut joint = group.host.view().membership.clone().unwrap();
         let third = Member { node_id: 3, raft_id: 3, ..joint.members[1].clone() };
         let fourth = Member { node_id: 4, raft_id: 4, ..joint.members[1].clone() };
         joint.members.extend([third, fourth]);
@@ -393,39 +393,43 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_removal_that_may_still_happen_is_not_denied_by_what_is_heard_after_it() {
         for (first, unknown) in [(Error::unknown("lost"), true), (Error::NoLeader, false)] {
-            let shared = member_of_two();
-            let leader = tokio::spawn(answer(shared.clone(), first));
+            let group = member_of_two();
+            let leader = tokio::spawn(answer(group.clone(), first));
             let (begun, timeout) = (Instant::now(), Duration::from_millis(950));
-            let error = leave(&shared, timeout).await.unwrap_err();
+            let error = leave(&group, timeout).await.unwrap_err();
             assert!(begun.elapsed() < timeout + Duration::from_millis(10), "no longer than that");
             leader.abort();
             assert_eq!(error.outcome_unknown(), unknown, "{error}");
-            assert_eq!(shared.is_leaving(), unknown, "its end is a failure unless it was asked");
+            assert_eq!(
+                group.host.is_leaving(),
+                unknown,
+                "its end is a failure unless it was asked"
+            );
         }
     }
 
     /// Leadership may still go to another, and yet nobody was asked to remove this node.
     #[tokio::test(start_paused = true)]
     async fn a_leader_that_could_not_hand_over_was_not_asked_to_go() {
-        let shared = member_of_two();
-        shared.status.send_modify(|s| s.role = crate::status::Role::Leader);
-        let leader = tokio::spawn(answer(shared.clone(), Error::unknown("it may still")));
-        let error = leave(&shared, Duration::from_secs(1)).await.unwrap_err();
+        let group = member_of_two();
+        group.status.send_modify(|s| s.role = crate::status::Role::Leader);
+        let leader = tokio::spawn(answer(group.clone(), Error::unknown("it may still")));
+        let error = leave(&group, Duration::from_secs(1)).await.unwrap_err();
         leader.abort();
-        assert!(!error.outcome_unknown() && !shared.is_leaving(), "{error}");
+        assert!(!error.outcome_unknown() && !group.host.is_leaving(), "{error}");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_leave_that_fails_does_not_speak_for_another() {
-        let shared = member_of_two();
+        let group = member_of_two();
         let other = tokio::spawn({
-            let shared = shared.clone();
-            async move { leave(&shared, Duration::from_secs(60)).await }
+            let group = group.clone();
+            async move { leave(&group, Duration::from_secs(60)).await }
         });
         tokio::task::yield_now().await;
-        let leader = tokio::spawn(answer(shared.clone(), Error::NoLeader));
-        leave(&shared, Duration::from_secs(1)).await.unwrap_err();
-        assert!(shared.is_leaving(), "the other one may still succeed");
+        let leader = tokio::spawn(answer(group.clone(), Error::NoLeader));
+        leave(&group, Duration::from_secs(1)).await.unwrap_err();
+        assert!(group.host.is_leaving(), "the other one may still succeed");
         leader.abort();
         other.abort();
     }

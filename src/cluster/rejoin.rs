@@ -12,10 +12,10 @@ use slog::info;
 use crate::cluster::enter::{StartMode, announce_peers, enter, unique};
 use crate::cluster::join;
 use crate::cluster::leave::Inquiry;
-use crate::driver::lifecycle::open::{Opened, blocking, random_failed};
-use crate::driver::requests::caller::Caller;
-use crate::driver::shared::Shared;
+use crate::driver::data_dir::{Opened, blocking, random_failed};
+use crate::driver::group::Group;
 use crate::error::Result;
+use crate::host::caller::Caller;
 use crate::types::{Identity, Incarnation};
 
 /// Joins again if the members report that this node was removed. Otherwise it does what [`enter`]
@@ -24,50 +24,50 @@ use crate::types::{Identity, Incarnation};
 /// # Errors
 /// Those of [`enter`]. If the cluster refuses the node, the directory keeps its data.
 pub(crate) async fn enter_again(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     opened: Opened,
     mode: StartMode,
     known: Vec<String>,
     reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
 ) -> Result<Opened> {
-    let view = shared.view();
+    let view = group.host.view();
     if let Some((cluster, me)) = opened.identity.cluster {
         let seeds = unique(mode.given().iter().chain(&known).cloned(), &view.addr);
         let newest = match view.membership.clone() {
             Some(membership) => membership,
-            None => join::find_membership(shared, caller, &seeds, cluster).await,
+            None => join::find_membership(group, caller, &seeds, cluster).await,
         };
         let inquiry = Inquiry::new(me, newest, view.addresses.clone());
-        let inquiry = inquiry.run(caller, &seeds, shared.config.election_timeout()).await;
+        let inquiry = inquiry.run(caller, &seeds, group.host.config.election_timeout()).await;
         let through = inquiry.remaining().map(|m| unique(m.chain(&seeds).cloned(), &view.addr));
         if let Some(through) = through {
-            return rejoin(shared, caller, opened, &through, reopen).await;
+            return rejoin(group, caller, opened, &through, reopen).await;
         }
     }
-    shared.update_view(|view| view.may_rejoin = false);
-    enter(shared, caller, opened, &view.addr, mode, known).await
+    group.host.update_view(|view| view.may_rejoin = false);
+    enter(group, caller, opened, &view.addr, mode, known).await
 }
 
 /// Joins the cluster of the directory through one of these addresses, and hands the directory to
 /// the new member.
 async fn rejoin(
-    shared: &Arc<Shared>,
+    group: &Arc<Group>,
     caller: &Caller,
     opened: Opened,
     through: &[String],
     reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
 ) -> Result<Opened> {
     let reason = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
-    info!(shared.logger, "{}", reason);
-    shared.set_waiting(reason);
-    let (old, addr) = (opened.identity, shared.view().addr.clone());
+    info!(group.host.logger, "{}", reason);
+    group.set_waiting(reason);
+    let (old, addr) = (opened.identity, group.host.view().addr.clone());
     let incarnation = Incarnation::random().map_err(random_failed)?;
     let mut new = Identity { incarnation, boot: 0, ..old };
-    let joined = join::join(shared, caller, &new, &addr, through).await?;
+    let joined = join::join(group, caller, &new, &addr, through).await?;
     new.cluster = Some((joined.cluster_id, joined.raft_id));
     let opened = blocking(move || reopen(opened, new)).await?;
-    announce_peers(shared, caller, &opened, joined.membership);
-    shared.update_view(|view| view.may_rejoin = false);
+    announce_peers(group, caller, &opened, joined.membership);
+    group.host.update_view(|view| view.may_rejoin = false);
     Ok(opened)
 }

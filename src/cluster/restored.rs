@@ -15,8 +15,9 @@ use std::sync::Arc;
 use tokio::time::{sleep, timeout};
 
 use super::join::INFO_TIMEOUT;
-use crate::driver::requests::caller::Caller;
-use crate::driver::shared::{Phase, Shared, View};
+use crate::driver::group::Group;
+use crate::host::caller::Caller;
+use crate::host::{Phase, View};
 use crate::offline::numbering;
 use crate::status::Role;
 use crate::status::alarm::Kind;
@@ -32,20 +33,20 @@ const WAITING: &str =
 
 /// Returns when the node may start, and keeps checking until another member has joined. `term` is
 /// that of its log.
-pub(super) async fn guard(shared: &Arc<Shared>, caller: &Caller, addrs: Vec<String>, term: Term) {
-    if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&shared.view()) {
+pub(super) async fn guard(group: &Arc<Group>, caller: &Caller, addrs: Vec<String>, term: Term) {
+    if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&group.host.view()) {
         return;
     }
-    let mut guard = Guard { shared: shared.clone(), caller: caller.clone(), addrs, rounds_left: 0 };
-    let period = shared.config.election_timeout();
+    let mut guard = Guard { group: group.clone(), caller: caller.clone(), addrs, rounds_left: 0 };
+    let period = group.host.config.election_timeout();
     while guard.round().await {
-        shared.set_waiting(WAITING);
+        group.set_waiting(WAITING);
         sleep(period).await;
     }
     tasks::spawn(async move {
-        while timeout(period, guard.shared.reached(Phase::Stopping)).await.is_err() {
-            if !is_alone(&guard.shared.view()) {
-                return guard.shared.set_alarm(Kind::RestoredAlone, None);
+        while timeout(period, guard.group.host.reached(Phase::Stopping)).await.is_err() {
+            if !is_alone(&guard.group.host.view()) {
+                return guard.group.set_alarm(Kind::RestoredAlone, None);
             }
             guard.round().await;
         }
@@ -62,7 +63,7 @@ fn is_alone(view: &View) -> bool {
 }
 
 struct Guard {
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     caller: Caller,
     addrs: Vec<String>,
     /// Quiet rounds until the alarm ends. 0: it is not set.
@@ -72,15 +73,15 @@ struct Guard {
 impl Guard {
     /// Asks every address once. Returns whether the alarm is set.
     async fn round(&mut self) -> bool {
-        let Self { shared, caller, addrs, rounds_left } = self;
-        let Some((own, _)) = shared.view().cluster() else { return false };
+        let Self { group, caller, addrs, rounds_left } = self;
+        let Some((own, _)) = group.host.view().cluster() else { return false };
         let answers = caller.infos(addrs, INFO_TIMEOUT).await;
         let others = answers.iter().filter_map(|(addr, info)| {
             Some((addr, ClusterId::from_slice(&info.cluster_id).filter(|theirs| *theirs != own)?))
         });
-        match others.min_by_key(|(addr, _)| *addr).filter(|_| is_alone(&shared.view())) {
+        match others.min_by_key(|(addr, _)| *addr).filter(|_| is_alone(&group.host.view())) {
             Some((addr, theirs)) => {
-                let served = match shared.status.borrow().role {
+                let served = match group.status.borrow().role {
                     Role::Starting => "",
                     _ => "; this node served calls before it found that, so it may hold new writes",
                 };
@@ -89,10 +90,10 @@ impl Guard {
                      which is on its list, belongs to cluster {theirs}{served}"
                 );
                 *rounds_left = QUIET_ROUNDS;
-                shared.set_alarm(Kind::RestoredAlone, Some(found));
+                group.set_alarm(Kind::RestoredAlone, Some(found));
             }
             None if *rounds_left == 1 => {
-                shared.set_alarm(Kind::RestoredAlone, None);
+                group.set_alarm(Kind::RestoredAlone, None);
                 *rounds_left = 0;
             }
             None => *rounds_left = rounds_left.saturating_sub(1),

@@ -41,12 +41,12 @@ use slog::{Logger, warn};
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::fatal::FatalSink;
 use super::inbox::Inbox;
 use super::metrics::Metrics;
 use super::resources::StoreDisk;
 use crate::config::Config;
 use crate::error::{Error, Result};
+use crate::host::fatal::FatalSink;
 use crate::logger::Throttle;
 use crate::node::effect::{Committed, Job};
 use crate::node::event::{Applied, Read};

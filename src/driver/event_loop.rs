@@ -1,6 +1,6 @@
 //! The event loop: waits for input, steps the [`Replica`], and carries out its effects.
 //!
-//! It shares a thread with the transport's tasks ([`super::host`]). Invariants:
+//! It shares a thread with the transport's tasks ([`super::host_thread`]). Invariants:
 //! - it awaits only the inbox, until the replica's deadline at the latest (R13), and yields once
 //!   between handing messages to the network and waking the log and the Store;
 //! - it awaits no effect. It writes the log inline only while no other work is pending (R12: a
@@ -15,10 +15,10 @@ use slog::warn;
 use tokio::time::Instant;
 
 use super::applier::Applier;
+use super::group::Group;
 use super::log_writer::{Close, LogQueue};
 use super::metrics::observer::Observer;
 use super::requests::forwarder::Forwarder;
-use super::shared::Shared;
 use super::snapshot_transfer::Snapshotter;
 use crate::error::Error;
 use crate::node::Node;
@@ -65,7 +65,7 @@ pub(crate) struct EventLoop {
     replica: Replica,
     /// The origin of the replica's uptime.
     started: Instant,
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     ports: Ports,
     observer: Observer,
     input: Input,
@@ -81,12 +81,12 @@ pub(crate) struct EventLoop {
 }
 
 impl EventLoop {
-    pub(crate) fn new(node: Node, shared: Arc<Shared>, ports: Ports) -> Self {
+    pub(crate) fn new(node: Node, group: Arc<Group>, ports: Ports) -> Self {
         Self {
-            replica: Replica::new(node, &shared.config),
+            replica: Replica::new(node, &group.host.config),
             started: Instant::now(),
-            observer: Observer::new(shared.metrics()),
-            shared,
+            observer: Observer::new(group.metrics()),
+            group,
             ports,
             input: Input::default(),
             effects: Vec::new(),
@@ -102,12 +102,12 @@ impl EventLoop {
         let end = self.turns().await;
         self.jobs.extend(self.replica.last_jobs());
         self.wake_store();
-        let end = end.map_err(|error| self.shared.fatal.report(error));
+        let end = end.map_err(|error| self.group.host.fatal.report(error));
         // Snapshot transfers must end before the directory lock is released.
         self.ports.snapshotter.close().await;
-        let shared = self.shared.clone();
+        let group = self.group.clone();
         // If this fails, the next start removes the partial backup.
-        let _ = tasks::blocking(move || shared.staging.close()).await;
+        let _ = tasks::blocking(move || group.staging.close()).await;
         if end == Ok(Stop::Drain) {
             self.ports.log.close(Close::Seal);
         }
@@ -115,20 +115,20 @@ impl EventLoop {
 
     /// Runs turns until the replica stops.
     async fn turns(&mut self) -> Result<Stop, Error> {
-        let mut timer = Timer::new(self.shared.config.own_thread);
+        let mut timer = Timer::new(self.group.host.config.own_thread);
         loop {
             self.step()?;
             self.start_work().await?;
             if self.replica.node().has_replayed() {
-                self.shared.inbox.end_replay();
+                self.group.inbox.end_replay();
             }
             // A reply frees its permit without waking the loop. The replica's deadline does that.
-            let has_requests = self.shared.admission.in_flight().0 > 0;
+            let has_requests = self.group.admission.in_flight().0 > 0;
             if self.replica.is_drained(self.started.elapsed(), has_requests) {
                 return Ok(Stop::Drain);
             }
             self.wait(&mut timer).await;
-            self.shared.inbox.take(&mut self.input);
+            self.group.inbox.take(&mut self.input);
             if self.input.stop == Some(Stop::Now) {
                 return Ok(Stop::Now);
             }
@@ -164,13 +164,13 @@ impl EventLoop {
         if self.hurried {
             return;
         }
-        let is_crowded = self.shared.admission.in_flight().0 > 1;
-        self.shared.inbox.turn(timer.sleep_until(until), busy).await;
-        if self.shared.config.own_thread {
+        let is_crowded = self.group.admission.in_flight().0 > 1;
+        self.group.inbox.turn(timer.sleep_until(until), busy).await;
+        if self.group.host.config.own_thread {
             return;
         }
         if is_crowded && !busy {
-            self.shared.inbox.gather().await;
+            self.group.inbox.gather().await;
         }
         self.warn_if_late(until.max(now));
     }
@@ -178,8 +178,8 @@ impl EventLoop {
     /// Warns if the user's runtime resumed the loop long after `due`.
     fn warn_if_late(&self, due: Instant) {
         let late = due.elapsed();
-        if late > self.shared.config.election_timeout() / 4 {
-            warn!(self.shared.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
+        if late > self.group.host.config.election_timeout() / 4 {
+            warn!(self.group.host.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
                 code that blocks to spawn_blocking, or set Config::own_thread to true"; "elapsed" => ?late);
         }
     }
@@ -191,7 +191,7 @@ impl EventLoop {
     async fn start_work(&mut self) -> Result<(), Error> {
         let sent = std::mem::take(&mut self.sent);
         if sent && (self.ports.log.is_asleep() || !self.jobs.is_empty()) {
-            let due = (!self.shared.config.own_thread).then(Instant::now);
+            let due = (!self.group.host.config.own_thread).then(Instant::now);
             tasks::give_way().await;
             if let Some(due) = due {
                 self.warn_if_late(due);
@@ -202,7 +202,7 @@ impl EventLoop {
         }
         // A thread of the caller's runtime must not wait for a disk.
         let may_wait =
-            self.shared.config.own_thread && !sent && !self.replica.node().leads_others();
+            self.group.host.config.own_thread && !sent && !self.replica.node().leads_others();
         self.wrote_log = self.ports.log.write_inline(may_wait)?;
         if !self.wrote_log {
             self.ports.log.wake();
@@ -241,14 +241,14 @@ impl EventLoop {
             Effect::DropSnapshots(obsolete) => ports.snapshotter.remove(obsolete),
             Effect::Forward { leader, work } => {
                 self.sent = true;
-                let leader = self.shared.view().reach(leader);
+                let leader = self.group.host.view().reach(leader);
                 ports.forwarder.forward(&leader, work);
             }
             Effect::SetPeers(membership) => self.set_peers(membership),
             // Completed under the lock, so that concurrent updates by other tasks are not lost.
-            Effect::Publish(status) => self.shared.status.send_modify(|s| {
+            Effect::Publish(status) => self.group.status.send_modify(|s| {
                 *s = *status;
-                self.shared.complete(s);
+                self.group.complete(s);
             }),
             Effect::Fatal(error) => return Err(error),
         }
@@ -256,17 +256,17 @@ impl EventLoop {
     }
 
     fn set_peers(&mut self, membership: Membership) {
-        let identity = self.shared.view().identity;
+        let identity = self.group.host.view().identity;
         let me = identity.and_then(|i| i.cluster).map(|(_, me)| me);
         if me.is_some_and(|me| membership.was_removed(me)) {
-            self.shared.departure.notify_one();
+            self.group.host.departure.notify_one();
         }
-        self.shared.update_view(|view| {
+        self.group.host.update_view(|view| {
             view.generation += 1;
             view.addresses.prune(&membership);
             view.membership = Some(membership);
         });
-        if let Some(peers) = self.shared.view().peers() {
+        if let Some(peers) = self.group.host.view().peers() {
             self.ports.transport.set_peers(peers);
         }
     }

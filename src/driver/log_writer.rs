@@ -30,8 +30,8 @@ use self::gauge::Gauge;
 use self::writer::Writer;
 use super::inbox::Inbox;
 use super::resources::Monitor;
-use super::shared::Shared;
 use crate::error::{Error, StorageError};
+use crate::host::fatal::FatalSink;
 use crate::lock::lock;
 use crate::log::{FreeSpace, LogBatch, LogStorage};
 use crate::node::event::Event;
@@ -411,7 +411,7 @@ fn volume(batch: &LogBatch, cost: usize) -> u64 {
 ///
 /// # Errors
 /// If the thread cannot be spawned.
-pub(crate) fn spawn(queue: Arc<LogQueue>, shared: Arc<Shared>) -> std::io::Result<JoinHandle<()>> {
+pub(crate) fn spawn(queue: Arc<LogQueue>, fatal: FatalSink) -> std::io::Result<JoinHandle<()>> {
     tasks::thread("raftline-log", move || {
         let ran = run(&queue);
         // Dropping the log releases the directory lock.
@@ -420,7 +420,7 @@ pub(crate) fn spawn(queue: Arc<LogQueue>, shared: Arc<Shared>) -> std::io::Resul
             Ok(())
         });
         if let Err(error) = ran.and(gone) {
-            shared.fatal.report(error);
+            fatal.report(error);
         }
     })
 }

@@ -8,7 +8,6 @@
 pub(crate) mod gauges;
 mod history;
 pub(crate) mod observer;
-pub(crate) mod spans;
 
 use std::sync::{Arc, LazyLock};
 

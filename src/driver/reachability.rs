@@ -4,13 +4,12 @@
 //! as failed calls, and the health report gets the last error. It probes only while the leader is
 //! known and unchanged, because the status already covers the other cases.
 
-pub(crate) mod outcomes;
-
 use std::time::Duration;
 
 use tokio::time::{Instant, Interval};
 
-use super::shared::Shared;
+use super::group::Group;
+use super::group::outcomes::Path;
 use crate::error::Leader;
 use crate::node::event::{Event, Freshness, Links, Read};
 use crate::pb;
@@ -18,7 +17,6 @@ use crate::pb::response::Kind as Answer;
 use crate::reply::reply;
 use crate::status::alarm::Kind;
 use crate::status::{Status, StoreState};
-use outcomes::Path;
 
 /// Without failures, probe once per this many election timeouts, unless a real call has succeeded.
 const QUIET_TIMEOUTS: u32 = 3;
@@ -27,53 +25,58 @@ const QUIET_TIMEOUTS: u32 = 3;
 const MAX_FAILURE_PERIOD: Duration = Duration::from_secs(10);
 
 /// For how long calls must fail before health reports it: about as long as a caller waits.
-pub(crate) fn failure_period(shared: &Shared) -> Duration {
-    shared.config.request_timeout.min(MAX_FAILURE_PERIOD).max(2 * shared.config.election_timeout())
+pub(crate) fn failure_period(group: &Group) -> Duration {
+    group
+        .host
+        .config
+        .request_timeout
+        .min(MAX_FAILURE_PERIOD)
+        .max(2 * group.host.config.election_timeout())
 }
 
 /// Probes periodically, and raises or clears the alarm. Never returns.
-pub(super) async fn watch(shared: &Shared, mut pace: Interval) {
+pub(super) async fn watch(group: &Group, mut pace: Interval) {
     let (mut links, mut rounds) = (Links::default(), 0);
     loop {
         pace.tick().await;
         rounds = (rounds + 1) % QUIET_TIMEOUTS;
-        if rounds == 0 || shared.calls.has_failures() {
-            probe(shared).await;
+        if rounds == 0 || group.calls.has_failures() {
+            probe(group).await;
         }
-        let (now, period) = (Instant::now(), failure_period(shared));
-        shared.set_alarm(Kind::CallsFail, shared.calls.failure(now, period));
-        let calls_fail = shared.calls.probe_fails(Path::Forward, period);
-        let found = Links { calls_fail, unreached: shared.reports().unreached() };
+        let (now, period) = (Instant::now(), failure_period(group));
+        group.set_alarm(Kind::CallsFail, group.calls.failure(now, period));
+        let calls_fail = group.calls.probe_fails(Path::Forward, period);
+        let found = Links { calls_fail, unreached: group.host.reports().unreached() };
         if found != links {
             links = found;
-            shared.inbox.complete(Event::Links(links.clone()));
+            group.inbox.complete(Event::Links(links.clone()));
         }
     }
 }
 
 /// Tries both paths once, unless the leader changes meanwhile.
-async fn probe(shared: &Shared) {
-    let mut status = shared.status.subscribe();
+async fn probe(group: &Group) {
+    let mut status = group.status.subscribe();
     let (own, leader_id, term) = {
         let now = status.borrow();
         (now.id, now.leader_id, now.term)
     };
-    shared.calls.follow(term, leader_id == own, failure_period(shared));
-    let Some(leader) = shared.leader() else { return };
+    group.calls.follow(term, leader_id == own, failure_period(group));
+    let Some(leader) = group.leader() else { return };
     let paths = async {
         tokio::join!(
             async {
                 if leader.id != own {
-                    try_path(shared, Path::Forward, forward(shared, &leader)).await;
+                    try_path(group, Path::Forward, forward(group, &leader)).await;
                 }
             },
             async {
                 // A read would make a starting node restore a snapshot that is about to be
                 // replaced.
-                if shared.status.borrow().store == StoreState::Current {
-                    try_path(shared, Path::Read, read(shared)).await;
+                if group.status.borrow().store == StoreState::Current {
+                    try_path(group, Path::Read, read(group)).await;
                 } else {
-                    shared.calls.succeeded(Path::Read);
+                    group.calls.succeeded(Path::Read);
                 }
             }
         )
@@ -86,19 +89,19 @@ async fn probe(shared: &Shared) {
     }
 }
 
-async fn try_path(shared: &Shared, path: Path, call: impl Future<Output = Result<(), String>>) {
-    if !shared.calls.take_success(path) {
+async fn try_path(group: &Group, path: Path, call: impl Future<Output = Result<(), String>>) {
+    if !group.calls.take_success(path) {
         let began = Instant::now();
-        shared.calls.probed(path, began, call.await);
+        group.calls.probed(path, began, call.await);
     }
 }
 
 /// Forwards an empty proposal request, on the same connection as real ones.
-async fn forward(shared: &Shared, Leader { id, addr }: &Leader) -> Result<(), String> {
-    let Some(caller) = shared.caller() else { return Ok(()) };
-    let cluster = shared.view().cluster().map(|(cluster, _)| cluster);
+async fn forward(group: &Group, Leader { id, addr }: &Leader) -> Result<(), String> {
+    let Some(caller) = group.host.caller() else { return Ok(()) };
+    let cluster = group.host.view().cluster().map(|(cluster, _)| cluster);
     let request = pb::request::Kind::Propose(pb::Propose::default());
-    let reason = match caller.call(addr, cluster, request, failure_period(shared)).await {
+    let reason = match caller.call(addr, cluster, request, failure_period(group)).await {
         Ok(Some(Answer::Proposed(_))) => return Ok(()),
         Ok(Some(Answer::Refused(refused))) => format!("{addr} refuses: {}", refused.message),
         Ok(_) => format!("{addr} sent an unexpected response"),
@@ -108,14 +111,14 @@ async fn forward(shared: &Shared, Leader { id, addr }: &Leader) -> Result<(), St
 }
 
 /// Does a linearizable read without a query. It takes no permit, so it also works under overload.
-async fn read(shared: &Shared) -> Result<(), String> {
+async fn read(group: &Group) -> Result<(), String> {
     let (reply, waiter) = reply(None);
-    shared.inbox.request(Event::Read(Read {
+    group.inbox.request(Event::Read(Read {
         query: None,
         freshness: Freshness::Linearizable,
         reply,
     }));
-    match waiter.wait(failure_period(shared)).await {
+    match waiter.wait(failure_period(group)).await {
         Ok(_) => Ok(()),
         Err(error) => Err(format!("linearizable reads fail: {error}")),
     }

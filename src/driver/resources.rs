@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use slog::{info, warn};
 
-use super::shared::Shared;
+use super::group::Group;
 use crate::error::StorageError;
 use crate::lock::lock;
 use crate::log::FreeSpace;
@@ -113,7 +113,7 @@ impl StoreDisk {
 /// Reports free space and file descriptors to the node and to its health status.
 #[derive(Debug)]
 pub(crate) struct Monitor {
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     snapshots: SnapshotDir,
     store: StoreDisk,
     reported: Mutex<Reported>,
@@ -126,8 +126,8 @@ struct Reported {
 }
 
 impl Monitor {
-    pub(crate) fn new(shared: Arc<Shared>, snapshots: SnapshotDir, store: StoreDisk) -> Self {
-        Self { shared, snapshots, store, reported: Mutex::default() }
+    pub(crate) fn new(group: Arc<Group>, snapshots: SnapshotDir, store: StoreDisk) -> Self {
+        Self { group, snapshots, store, reported: Mutex::default() }
     }
 
     /// The bytes that must stay free for the Store. None if it is in memory.
@@ -137,7 +137,7 @@ impl Monitor {
 
     /// Measures the disks. `files` is the error of a call that found no free file descriptor.
     pub(super) fn report(&self, files: Option<String>) {
-        let Shared { logger, inbox, .. } = &*self.shared;
+        let (logger, inbox) = (&self.group.host.logger, &self.group.inbox);
         let mut reported = lock(&self.reported);
         let (disk_free, store) = (self.snapshots.free_space(), self.store.room());
         let resources = Resources { disk_free, store, out_of_files: files.is_some() };
@@ -155,12 +155,12 @@ impl Monitor {
                 }
                 None => info!(logger, "the process has free file descriptors again"),
             }
-            self.shared.set_alarm(Kind::OutOfFiles, files);
+            self.group.set_alarm(Kind::OutOfFiles, files);
         }
         let store_lack = self.store.lack();
         if store_lack != reported.store_lack {
             reported.store_lack.clone_from(&store_lack);
-            self.shared.set_alarm(Kind::StoreDiskFull, store_lack);
+            self.group.set_alarm(Kind::StoreDiskFull, store_lack);
         }
     }
 }

@@ -26,9 +26,9 @@ impl Mailbox {
         &self,
         after: Index,
     ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<> {
-        let (mut changes, mailbox) = (self.shared.feed.follow(after).fuse(), self.clone());
+        let (mut changes, mailbox) = (self.group.feed.follow(after).fuse(), self.clone());
         // Posted now and not at the first poll, because the log may have passed `after` by then.
-        let barrier = (after > self.shared.status.borrow().commit).then(|| self.post_barrier());
+        let barrier = (after > self.group.status.borrow().commit).then(|| self.post_barrier());
         let checked = async move {
             let unreached =
                 async { mailbox.reached(barrier?).await.filter(|index| *index < after) };
@@ -46,13 +46,13 @@ impl Mailbox {
 
     fn post_barrier(&self) -> Result<Waiter<Applied>> {
         let freshness = Freshness::Linearizable;
-        self.shared.post(0, |reply| Event::Read(Read { query: None, freshness, reply }))
+        self.group.post(0, |reply| Event::Read(Read { query: None, freshness, reply }))
     }
 
     /// An index at or above all that the cluster had returned when `barrier` was posted. None: the
     /// node has ended.
     async fn reached(&self, mut barrier: Result<Waiter<Applied>>) -> Option<Index> {
-        let mut retry = Retry::on_any_executor(self.shared.config.heartbeat);
+        let mut retry = Retry::on_any_executor(self.group.host.config.heartbeat);
         loop {
             match async { barrier?.wait(self.timeout).await }.await {
                 Ok(applied) => return Some(applied.index),

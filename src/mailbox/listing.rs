@@ -29,7 +29,13 @@ impl Mailbox {
     pub fn members(&self) -> Members<'_> {
         let list = Box::pin(async {
             self.read_index().await?;
-            Ok(self.shared.view().membership.as_ref().map_or_else(Vec::new, |m| m.members.clone()))
+            Ok(self
+                .group
+                .host
+                .view()
+                .membership
+                .as_ref()
+                .map_or_else(Vec::new, |m| m.members.clone()))
         });
         Members { mailbox: self, list }
     }

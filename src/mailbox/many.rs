@@ -58,12 +58,12 @@ impl Mailbox {
                 // The rest is posted once these commands are answered, which frees their permits.
                 Err(Error::Overloaded { .. }) if !proposals.is_empty() => break,
                 Err(error) => {
-                    self.shared.metrics().proposal_ended(Some(&error));
+                    self.group.metrics().proposal_ended(Some(&error));
                     waiters.push(Err(error));
                 }
             }
         }
-        self.shared.inbox.request(Event::ProposeAll(proposals));
+        self.group.inbox.request(Event::ProposeAll(proposals));
         waiters
     }
 }

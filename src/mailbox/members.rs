@@ -19,8 +19,8 @@ use bytes::Bytes;
 
 use super::Mailbox;
 use crate::cluster::leave;
-use crate::driver::shared::Phase;
 use crate::error::{Error, Result};
+use crate::host::Phase;
 use crate::node::event::{Change, Changed, Event};
 use crate::replica::changes;
 use crate::reply::clock;
@@ -97,7 +97,7 @@ impl Mailbox {
     /// `Membership` when it is the last voter, or when a majority of the voters that are left is
     /// not reachable: the cluster would be lost.
     pub async fn remove(&self, node_id: NodeId) -> Result<()> {
-        if self.shared.view().identity.is_some_and(|i| i.node_id == node_id) {
+        if self.group.host.view().identity.is_some_and(|i| i.node_id == node_id) {
             return self.leave().await;
         }
         self.change(Change::Remove { node_id }).await
@@ -183,15 +183,15 @@ impl Mailbox {
     /// running.
     pub async fn leave(&self) -> Result<()> {
         // A stopped node learns nothing new, so it does not wait for the whole timeout.
-        let stopped = self.shared.phase() >= Phase::Stopping;
-        let most = if stopped { self.shared.config.heartbeat } else { self.timeout };
-        clock::with_timers(leave::leave(&self.shared, most.min(self.timeout))).await
+        let stopped = self.group.host.phase() >= Phase::Stopping;
+        let most = if stopped { self.group.host.config.heartbeat } else { self.timeout };
+        clock::with_timers(leave::leave(&self.group, most.min(self.timeout))).await
     }
 
     /// Requests a change that does not wait for a node to catch up.
     async fn change(&self, change: Change) -> Result<()> {
         changes::check(&change)?;
-        let change = self.shared.normalize_addr(change)?;
+        let change = self.group.host.normalize_addr(change)?;
         let retry = self.retry();
         match self.ask_change(change.clone(), self.timeout).await {
             Err(e) if e.outcome_unknown() => self.poll_until_in_effect(&change, retry, e).await,
@@ -207,9 +207,9 @@ impl Mailbox {
         mut retry: Retry,
         lost: Error,
     ) -> Result<()> {
-        while self.shared.phase() < Phase::Stopping {
+        while self.group.host.phase() < Phase::Stopping {
             let there = self.with_timeout(retry.remaining()).read_index().await.is_ok();
-            let view = self.shared.view();
+            let view = self.group.host.view();
             if there && view.membership.as_ref().is_some_and(|m| is_in_effect(change, m)) {
                 return Ok(());
             }
@@ -219,16 +219,16 @@ impl Mailbox {
         }
         // A removed node runs until a quorum knows of the removal, so everything that it applied up
         // to then is in effect.
-        let view = self.shared.view();
+        let view = self.group.host.view();
         let is_confirmed =
             view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
-                self.shared.was_removed() && m.was_removed(me) && is_in_effect(change, m)
+                self.group.host.was_removed() && m.was_removed(me) && is_in_effect(change, m)
             });
         if is_confirmed { Ok(()) } else { Err(lost) }
     }
 
     fn retry(&self) -> Retry {
-        Retry::on_any_executor(self.shared.config.heartbeat.max(MIN_PAUSE)).within(self.timeout)
+        Retry::on_any_executor(self.group.host.config.heartbeat.max(MIN_PAUSE)).within(self.timeout)
     }
 
     /// Repeats a change that waits for a node to catch up, until it is in effect. So it survives
@@ -240,7 +240,7 @@ impl Mailbox {
         mut on_progress: impl FnMut(Progress) + Send,
     ) -> Result<()> {
         changes::check(&change)?;
-        change = self.shared.normalize_addr(change)?;
+        change = self.group.host.normalize_addr(change)?;
         let mut retry = self.retry();
         let mut known = None;
         let mut last = None;
@@ -281,7 +281,7 @@ impl Mailbox {
 
     async fn ask_change(&self, change: Change, timeout: Duration) -> Result<Changed> {
         let event = |reply| Event::Change { change, reply };
-        self.explain(self.shared.ask(timeout, event).await)
+        self.explain(self.group.ask(timeout, event).await)
     }
 }
 

@@ -24,12 +24,12 @@ impl Mailbox {
         let left = self.await_versions(VITALS, 0).await?;
         // So that the leader is known, and has applied the stamps of earlier leaders.
         self.read_index().await?;
-        if self.shared.leads() {
+        if self.group.leads() {
             return self.ask(|reply| Event::ResetTime { reply }).await.map(drop);
         }
-        let addr = self.shared.leader().ok_or(Error::NoLeader)?.addr;
-        let caller = self.shared.caller().ok_or(Error::ShuttingDown)?;
-        let cluster = self.shared.view().cluster().map(|(cluster, _)| cluster);
+        let addr = self.group.leader().ok_or(Error::NoLeader)?.addr;
+        let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
+        let cluster = self.group.host.view().cluster().map(|(cluster, _)| cluster);
         let request = pb::Request { order: RESET_TIME.into(), ..pb::Request::default() };
         match caller.send(&addr, cluster, request, left).await {
             Ok(Some(Answer::Done(_))) => Ok(()),

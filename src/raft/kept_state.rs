@@ -18,7 +18,7 @@ use futures::FutureExt;
 use slog::{Logger, debug, warn};
 
 use crate::driver::applier::capture::write_snapshot;
-use crate::driver::lifecycle::open::{BOOTSTRAP, Storage, blocking};
+use crate::driver::data_dir::{BOOTSTRAP, Storage, blocking};
 use crate::error::{Error, Result};
 use crate::node::Boot;
 use crate::replica::batch::{panicked, reason_of};

@@ -15,8 +15,8 @@ use tokio::time::timeout;
 use super::late_log::LateLog;
 use crate::config::{Config, Durability};
 use crate::driver::applier::notes::Notes;
-use crate::driver::lifecycle::open::{Opened, Storage};
-use crate::driver::shared::{Lifetime, Shared};
+use crate::driver::data_dir::{Opened, Storage};
+use crate::driver::group::{Group, Lifetime};
 use crate::error::{Error, Result};
 use crate::log::LogStorage;
 use crate::log::memory::MemoryLog;
@@ -108,13 +108,13 @@ pub(super) struct Given {
 /// Opens log and snapshots as configured. Everything is checked before anything is
 /// written.
 pub(super) fn open(
-    shared: &Shared,
+    group: &Group,
     log: Option<Box<dyn LogStorage>>,
     vfs: Arc<dyn Vfs>,
     given: Given,
     lifetime: Option<&Arc<Lifetime>>,
 ) -> Result<Opened> {
-    let (config, id) = (&shared.config, given.id);
+    let (config, id) = (&group.host.config, given.id);
     let dir = config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("raftline-{id}")));
     if config.rejoin && log.is_some() {
         let reason = "only the default log can be handed to a new member: turn it off, or do not \
@@ -135,7 +135,7 @@ pub(super) fn open(
     opened.lifetime = lifetime.cloned();
     opened.first = rejoin::first(&*vfs, &dir)?;
     if let Some(lost) = opened.check(given.store_applied)? {
-        warn!(shared.logger, "a snapshot is damaged or missing: the node starts from what is \
+        warn!(group.host.logger, "a snapshot is damaged or missing: the node starts from what is \
             intact, loses nothing, and takes a new snapshot now. If this happens again, check the \
             disk";
             "damage" => %lost.damage, "starts_from" => %lost.instead);
@@ -152,14 +152,14 @@ pub(super) fn open(
     }
     opened.count()?;
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
-    shared.override_addresses(membership.as_ref(), moved);
+    group.host.override_addresses(membership.as_ref(), moved);
     Ok(opened)
 }
 
 /// Returns a function that hands the directory of a removed member to its new identity, and opens
 /// it again (R25).
 pub(super) fn reopen(
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     given: Given,
 ) -> impl FnOnce(Opened, Identity) -> Result<Opened> {
     move |opened, new| {
@@ -168,7 +168,7 @@ pub(super) fn reopen(
         // Releases the lock of the directory.
         drop(opened);
         rejoin::begin(&RealVfs, &dir, &old, new)?;
-        open(&shared, None, Arc::new(RealVfs), Given { others: true, ..given }, lifetime.as_ref())
+        open(&group, None, Arc::new(RealVfs), Given { others: true, ..given }, lifetime.as_ref())
     }
 }
 

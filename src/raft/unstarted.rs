@@ -20,13 +20,15 @@ use crate::config::Config;
 use crate::driver::applier::notes::{Note, Notes};
 use crate::driver::applier::reentry;
 use crate::driver::applier::thread::lend;
-use crate::driver::host::Host;
-use crate::driver::lifecycle::open::{Opened, Storage, blocking};
-use crate::driver::requests::caller::Caller;
+use crate::driver::data_dir::{Opened, Storage, blocking};
+use crate::driver::group::{Group, KeyTracking, Lifetime};
+use crate::driver::host_thread::HostThread;
 use crate::driver::requests::handler::PeerHandler;
-use crate::driver::shared::{KeyTracking, Lifetime, Phase, Shared};
 use crate::driver::{self, AbortOnDrop};
 use crate::error::{Error, Result};
+use crate::host::Host;
+use crate::host::Phase;
+use crate::host::caller::Caller;
 use crate::lock::lock;
 use crate::log::LogStorage;
 use crate::logger;
@@ -81,11 +83,11 @@ pub(super) struct Unstarted {
 
 /// The parts that serve peers, also before the start.
 struct Core {
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     transport: Arc<dyn Transport>,
     handler: Arc<PeerHandler>,
     lifetime: Arc<Lifetime>,
-    host: Mutex<Option<Host>>,
+    thread: Mutex<Option<HostThread>>,
 }
 
 impl fmt::Debug for Unstarted {
@@ -140,30 +142,30 @@ impl Unstarted {
         program: Program,
     ) -> Self {
         let Program { store, check, check_snapshot, logger, config } = program;
-        let mut shared = Shared::new(config.effective(), logger::harmless(logger), check);
-        shared.check_snapshot = check_snapshot;
-        let store = IdempotentStore::new(store, shared.feed.clone());
-        shared.key_tracking = match (store.applied(), store.remembers_answers()) {
+        let mut group = Group::new(Host::new(config.effective(), logger::harmless(logger)), check);
+        group.check_snapshot = check_snapshot;
+        let store = IdempotentStore::new(store, group.feed.clone());
+        group.key_tracking = match (store.applied(), store.remembers_answers()) {
             (None, _) => KeyTracking::Library(store.in_memory.clone()),
             (Some(_), true) => KeyTracking::Store,
             (Some(_), false) => KeyTracking::Unsupported,
         };
-        shared.staging.store_takes_it = store.restores_at_any_index();
-        let shared = Arc::new(shared);
-        let mut handler = PeerHandler::new(shared.clone());
-        handler.orders = Some(Box::new(Remote::new(Mailbox::new(shared.clone()), own_listener)));
+        group.staging.store_takes_it = store.restores_at_any_index();
+        let group = Arc::new(group);
+        let mut handler = PeerHandler::new(group.clone());
+        handler.orders = Some(Box::new(Remote::new(Mailbox::new(group.clone()), own_listener)));
         let core = Core {
             transport,
             handler: Arc::new(handler),
-            lifetime: Lifetime::new(shared.clone()),
-            host: Mutex::default(),
-            shared,
+            lifetime: Lifetime::new(group.clone()),
+            thread: Mutex::default(),
+            group,
         };
         Self { store, core, listen, is_known: false, log: None, asked: Mutex::default() }
     }
 
     pub(super) fn mailbox(&self) -> Mailbox {
-        Mailbox::new(self.core.shared.clone())
+        Mailbox::new(self.core.group.clone())
     }
 
     pub(super) fn find_leader(
@@ -174,7 +176,7 @@ impl Unstarted {
         Box::pin(async move {
             let caller = core.serve("raftline".to_owned())?;
             lock(asked).extend(peers.iter().cloned());
-            let config = &core.shared.config;
+            let config = &core.group.host.config;
             let (timeout, pause) = (config.request_timeout, config.heartbeat);
             let asked = join::find_leader(&caller, &peers, timeout, pause, has_data(config));
             clock::with_timers(asked).await
@@ -190,7 +192,7 @@ impl Unstarted {
         mode: StartMode,
     ) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
-            let logger = self.core.shared.logger.clone();
+            let logger = self.core.group.host.logger.clone();
             let ended = self.run_to_end(id, addr, mode).await;
             match &ended {
                 Ok(()) => info!(logger, "ended"; "node" => id),
@@ -205,19 +207,19 @@ impl Unstarted {
 
     async fn run_to_end(self, id: NodeId, addr: Option<String>, mode: StartMode) -> Result<()> {
         let Self { store, core, listen, is_known, log, asked } = self;
-        let shared = core.shared.clone();
-        let _abort = AbortOnDrop(shared.clone());
-        if shared.phase() >= Phase::Stopping {
+        let group = core.group.clone();
+        let _abort = AbortOnDrop(group.clone());
+        if group.host.phase() >= Phase::Stopping {
             return Ok(());
         }
-        shared.enter(Phase::Running);
+        group.start();
         require_runtime()?;
         check_id(id)?;
-        shared.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
+        group.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
         let transport = core.transport.clone();
         let mode = mode.map(|addr| canonical(&*transport, addr));
-        let addr = own_addr(&*transport, &shared.config, (addr, listen), mode.given()).await?;
-        let peers = shared.config.peers.iter().map(|addr| canonical(&*transport, addr.clone()));
+        let addr = own_addr(&*transport, &group.host.config, (addr, listen), mode.given()).await?;
+        let peers = group.host.config.peers.iter().map(|addr| canonical(&*transport, addr.clone()));
         let peers: Vec<String> = peers.collect();
         let asked = lock(&asked).iter().map(|addr| canonical(&*transport, addr.clone())).collect();
         let known = [asked, peers.clone()].concat();
@@ -226,34 +228,34 @@ impl Unstarted {
         let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
         let (log, vfs) = log.unzip();
         let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
-        let vfs = opening::file_layer(&shared.config, vfs);
-        let (opening, files, lifetime) = (shared.clone(), vfs.clone(), core.lifetime.clone());
+        let vfs = opening::file_layer(&group.host.config, vfs);
+        let (opening, files, lifetime) = (group.clone(), vfs.clone(), core.lifetime.clone());
         let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
-        shared.status.send_modify(|s| s.id = id);
-        shared.update_view(|view| {
+        group.status.send_modify(|s| s.id = id);
+        group.host.update_view(|view| {
             view.addr.clone_from(&addr);
             view.is_known = is_known;
-            view.may_rejoin = shared.config.rejoin;
+            view.may_rejoin = group.host.config.rejoin;
             view.seeds = [mode.given(), &peers].concat();
         });
-        shared.set_identity(opened.identity, opened.membership()?);
+        group.host.set_identity(opened.identity, opened.membership()?);
         let caller = core.serve(format!("raftline-{id}"))?;
         let entering = async {
-            let opened = match shared.config.rejoin {
+            let opened = match group.host.config.rejoin {
                 true => {
-                    let reopen = opening::reopen(shared.clone(), given);
-                    rejoin::enter_again(&shared, &caller, opened, mode, known, reopen).await?
+                    let reopen = opening::reopen(group.clone(), given);
+                    rejoin::enter_again(&group, &caller, opened, mode, known, reopen).await?
                 }
-                false => enter(&shared, &caller, opened, &addr, mode, known).await?,
+                false => enter(&group, &caller, opened, &addr, mode, known).await?,
             };
             core.make_ready(opened, vfs, store, store_applied).await
         };
         let entered = tokio::select! {
             biased;
-            () = shared.reached(Phase::Stopping) => Ok(None),
+            () = group.host.reached(Phase::Stopping) => Ok(None),
             entered = entering => entered.map(Some),
         };
-        caller.detach(leave::end_when_removed(shared.clone()));
+        caller.detach(leave::end_when_removed(group.clone()));
         core.run(entered, &addr).await
     }
 }
@@ -264,18 +266,18 @@ type Ready = (Boot, Storage, (Notes, Vec<Note>), IdempotentStore<dyn Store>);
 impl Core {
     /// Runs a node that has entered its cluster. `Ok(None)`: it was shut down before that.
     async fn run(&self, entered: Result<Option<Ready>>, addr: &str) -> Result<()> {
-        let shared = &self.shared;
-        let Some(host) = lock(&self.host).take() else { return Err(Error::ShuttingDown) };
+        let group = &self.group;
+        let Some(thread) = lock(&self.thread).take() else { return Err(Error::ShuttingDown) };
         let (boot, storage, notes, store) = match entered {
             Ok(Some(entered)) => entered,
-            Ok(None) => return host.cancel().await,
-            Err(e) => return host.cancel().await.and(Err(e)),
+            Ok(None) => return thread.cancel().await,
+            Err(e) => return thread.cancel().await.and(Err(e)),
         };
-        info!(shared.logger, "starts"; "node" => boot.identity.node_id, "addr" => addr,
+        info!(group.host.logger, "starts"; "node" => boot.identity.node_id, "addr" => addr,
             "cluster" => boot.identity.cluster.map(|(c, _)| c.to_string()),
             "boot" => boot.identity.boot);
         let start = driver::Start {
-            shared: shared.clone(),
+            group: group.clone(),
             transport: self.transport.clone(),
             handler: self.handler.clone(),
             oldest_key: store.oldest.clone(),
@@ -284,7 +286,7 @@ impl Core {
             storage,
             notes,
         };
-        tokio::join!(biased; driver::run(start, host), discovery::run(shared, addr)).0
+        tokio::join!(biased; driver::run(start, thread), discovery::run(group, addr)).0
     }
 
     /// Prepares the directory and the Store of a node that belongs to a cluster.
@@ -306,8 +308,8 @@ impl Core {
             Ok((boot, storage, (notes, found), lifetime))
         };
         let (boot, storage, notes, lifetime) = blocking(ready).await?;
-        let start = Start::new(&boot, &storage, directory, &self.shared.logger);
-        let inbox = self.shared.inbox.clone();
+        let start = Start::new(&boot, &storage, directory, &self.group.host.logger);
+        let inbox = self.group.inbox.clone();
         let prepared =
             lend(store, lifetime, |store| reentry::scope(inbox, prepare(store, start)).boxed());
         let (store, prepared) = prepared.await?;
@@ -316,16 +318,11 @@ impl Core {
 
     /// Starts the node's host, which serves peers, if it does not run yet.
     fn serve(&self, name: String) -> Result<Caller> {
-        let mut host = lock(&self.host);
-        if host.is_none() {
-            *host = Some(Host::start(
-                name,
-                &self.shared,
-                self.transport.clone(),
-                self.handler.clone(),
-                self.lifetime.clone(),
-            )?);
+        let mut thread = lock(&self.thread);
+        if thread.is_none() {
+            let (transport, handler) = (self.transport.clone(), self.handler.clone());
+            *thread = Some(HostThread::start(name, transport, handler, self.lifetime.clone())?);
         }
-        self.shared.caller().ok_or(Error::ShuttingDown)
+        self.group.host.caller().ok_or(Error::ShuttingDown)
     }
 }

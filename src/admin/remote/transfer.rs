@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::admin::chunks;
-use crate::driver::lifecycle::open::random_number;
+use crate::driver::data_dir::random_number;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
@@ -40,7 +40,7 @@ impl Transfer {
     ) -> Result<u64> {
         let (id, (sender, requests)) = (random_number()?, mpsc::channel(1));
         *lock(&self.0) = Some((id, sender));
-        mailbox.shared.caller().ok_or(Error::ShuttingDown)?.detach(serve(mailbox, requests));
+        mailbox.group.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(mailbox, requests));
         Ok(id)
     }
 

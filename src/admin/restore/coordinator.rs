@@ -1,7 +1,7 @@
 //! Replaces the state of a running cluster by a backup (R27).
 //!
 //! The node that was asked sends the file to every member, and then asks the leader for the entry
-//! that names it. [`staging`] is the other end. Invariant: the entry is asked for only after every
+//! that names it. [`member`] is the other end. Invariant: the entry is asked for only after every
 //! member has confirmed that the whole file is durable there, and that its program can read it
 //! (`Store::check_snapshot`).
 
@@ -12,12 +12,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use slog::{info, warn};
 
+use super::member;
 use super::source::Source;
-use crate::driver::lifecycle::open::random_number;
-use crate::driver::requests::caller::Caller;
-use crate::driver::restore::staging;
-use crate::driver::shared::Shared;
+use crate::driver::data_dir::random_number;
+use crate::driver::group::Group;
 use crate::error::{Error, Leader, Result, legacy};
+use crate::host::caller::Caller;
 use crate::pb::restore::Step;
 use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::outcomes;
@@ -31,7 +31,7 @@ const ELECTIONS: u32 = 10;
 
 /// One attempt to restore a backup. It runs in the node's runtime.
 pub(crate) struct Restore {
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     caller: Caller,
     membership: Membership,
     number: u64,
@@ -42,8 +42,8 @@ pub(crate) struct Restore {
 impl Restore {
     /// # Errors
     /// `Membership` if a member has no data directory yet.
-    pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Result<Self> {
-        let membership = shared.view().membership.clone().ok_or(Error::NoLeader)?;
+    pub(crate) fn new(group: Arc<Group>, caller: Caller) -> Result<Self> {
+        let membership = group.host.view().membership.clone().ok_or(Error::NoLeader)?;
         if let Some(Member { node_id, .. }) = membership.members.iter().find(|m| !m.has_joined()) {
             return Err(Error::Membership(format!(
                 "every member needs the backup, and node {node_id} has not joined: start it or \
@@ -51,7 +51,7 @@ impl Restore {
             )));
         }
         let number = random_number()?.max(1);
-        Ok(Self { shared, caller, membership, number, lacks_space: AtomicBool::new(false) })
+        Ok(Self { group, caller, membership, number, lacks_space: AtomicBool::new(false) })
     }
 
     /// Returns the index of the entry when that is committed. If `given_up` returns true before the
@@ -60,7 +60,7 @@ impl Restore {
     /// # Errors
     /// `Unknown` if the entry may be committed; after any other error it is not.
     pub(crate) async fn run(self, source: Source, given_up: impl Fn() -> bool) -> Result<Index> {
-        info!(self.shared.logger, "sending a backup to all members"; "bytes" => source.meta.size);
+        info!(self.group.host.logger, "sending a backup to all members"; "bytes" => source.meta.size);
         let mut finishes = false;
         let steps = async {
             self.send(source, &given_up).await?;
@@ -86,7 +86,7 @@ impl Restore {
         match self.ask_leader(0, || false).await {
             Ok(_) | Err(Error::Membership(_)) => {}
             Err(error) => {
-                warn!(self.shared.logger, "the members keep their copy of the backup until the \
+                warn!(self.group.host.logger, "the members keep their copy of the backup until the \
                     next restore or change of the members"; "reason" => %error)
             }
         }
@@ -110,7 +110,7 @@ impl Restore {
     /// Runs one step on every member. Steps are idempotent, so they are retried after a lost
     /// answer.
     async fn ask_all(&self, step: Step, given_up: &impl Fn() -> bool) -> Result<()> {
-        let (config, step) = (&self.shared.config, &step);
+        let (config, step) = (&self.group.host.config, &step);
         let insist = |member| async move {
             let (timeout, mut retry) = (config.request_timeout, Retry::every(config.heartbeat));
             loop {
@@ -126,7 +126,7 @@ impl Restore {
                         Duration::MAX
                     }
                     // The member has a part of another backup, whose sender may have crashed.
-                    Error::Overloaded { .. } => timeout + staging::takeover(config),
+                    Error::Overloaded { .. } => timeout + member::takeover(config),
                     _ => Duration::ZERO,
                 };
                 retry = retry.within(limit);
@@ -139,14 +139,14 @@ impl Restore {
     }
 
     async fn ask_leader(&self, number: u64, given_up: impl Fn() -> bool) -> Result<Index> {
-        let config = &self.shared.config;
+        let config = &self.group.host.config;
         let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
         let mut retry = Retry::every(config.heartbeat).within(limit);
         loop {
             if given_up() {
                 return Err(Error::Timeout);
             }
-            let answer = match self.shared.leader().and_then(|l| self.membership.by_node(l.id)) {
+            let answer = match self.group.leader().and_then(|l| self.membership.by_node(l.id)) {
                 Some(leader) => self.ask(leader, Step::Commit(number)).await,
                 None => Err(Error::NoLeader),
             };
@@ -160,19 +160,20 @@ impl Restore {
         let begins = matches!(step, Step::Begin(_));
         let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
         let request = pb::Restore { membership, number, to, step: Some(step) };
-        let view = self.shared.view();
+        let view = self.group.host.view();
         if view.cluster().is_some_and(|(_, me)| me == to) {
-            return match staging::serve(&self.shared, request).await {
+            return match member::serve(&self.group, request).await {
                 Err(Error::DiskFull { reserve, .. }) if begins => {
                     self.lacks_space.store(true, Ordering::Relaxed);
-                    Err(staging::no_space(reserve))
+                    Err(member::no_space(reserve))
                 }
                 result => result,
             };
         }
         let addr = view.reach(Leader { id: member.node_id, addr: member.addr.clone() }).addr;
         let request = pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
-        let (cluster, timeout) = (self.membership.cluster_id, self.shared.config.request_timeout);
+        let (cluster, timeout) =
+            (self.membership.cluster_id, self.group.host.config.request_timeout);
         match self.caller.send(&addr, Some(cluster), request, timeout).await {
             Ok(Some(Answer::Done(done))) => Ok(done.index),
             Ok(Some(Answer::Refused(refused))) if refused.code() == Code::Invalid => {

@@ -154,8 +154,8 @@ mod tests {
                 };
                 let groups: Vec<_> = subsets(nodes, expect).into_iter().filter(may).collect();
                 for (a, b) in groups.iter().flat_map(|a| groups.iter().map(move |b| (a, b))) {
-                    let shared = a.iter().filter(|n| b.contains(n)).count();
-                    assert!(shared > expect / 2, "{a:?} and {b:?} of {seeds} seeds");
+                    let group = a.iter().filter(|n| b.contains(n)).count();
+                    assert!(group > expect / 2, "{a:?} and {b:?} of {seeds} seeds");
                     tried += 1;
                 }
             }

@@ -16,7 +16,7 @@ use litemap::LiteMap;
 
 use super::messages;
 use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
-use crate::driver::lifecycle::open::BOOTSTRAP;
+use crate::driver::data_dir::BOOTSTRAP;
 use crate::error::Error;
 use crate::protocol;
 use crate::types::{ClusterId, ConfState, Incarnation, Member, Membership, NodeId, RaftId};

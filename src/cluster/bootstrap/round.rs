@@ -12,7 +12,7 @@ use super::config::BootstrapConfig;
 use super::decide::is_conclusive;
 use super::messages::{self, Failures};
 use super::peer::{Answer, Answers, BootstrapPeer, proposer};
-use crate::driver::requests::caller::Caller;
+use crate::host::caller::Caller;
 use crate::pb::{self, request::Kind, response::Kind as Reply};
 use crate::protocol;
 use crate::replica::changes::check_addr;

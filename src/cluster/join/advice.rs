@@ -7,8 +7,9 @@ use tokio::time::timeout;
 
 use super::{Attempt, INFO_TIMEOUT};
 use crate::config::Durability;
-use crate::driver::requests::caller::Caller;
-use crate::driver::shared::{Phase, Shared};
+use crate::driver::group::Group;
+use crate::host::Phase;
+use crate::host::caller::Caller;
 use crate::status::{NO_FIRST_SNAPSHOT, Role};
 use crate::types::{Member, Membership};
 
@@ -20,7 +21,7 @@ pub(crate) const CHECK_PEER: &str = "Check that a raftline node is running there
 const SNAPSHOT_OVERDUE: u32 = 10;
 
 /// Asks the node at `target` why it has no leader. None if it has one, or does not answer.
-pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) -> Option<Attempt> {
+pub(super) async fn no_leader(group: &Group, caller: &Caller, target: &str) -> Option<Attempt> {
     let answer = caller.infos(&[target.to_owned()], INFO_TIMEOUT).await.pop();
     let (_, info) = answer.filter(|(_, info)| info.leader_id == 0)?;
     if info.cluster_id.is_empty() {
@@ -28,7 +29,7 @@ pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) ->
                       start them again with Raft::start, or one of them with Raft::lead";
         return Some(Attempt::Later(reason.to_owned()));
     }
-    let own = shared.view().identity;
+    let own = group.host.view().identity;
     let was_voter = |m: Membership| {
         let is_lost = |old: &Member| {
             let is_own = own.is_some_and(|own| {
@@ -43,7 +44,7 @@ pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) ->
         true => " This node was a voter and has lost its state, so it cannot vote.",
         false => "",
     };
-    let remedy = match shared.config.durability {
+    let remedy = match group.host.config.durability {
         Durability::Volatile => {
             "If a quorum of the voters has stopped or restarted, no leader can be elected again \
              (Durability::Volatile): stop all nodes, then start them again; the new cluster is \
@@ -61,14 +62,14 @@ pub(super) async fn no_leader(shared: &Shared, caller: &Caller, target: &str) ->
 
 /// Logs a warning if this node has joined and then receives nothing: it can reach the leader, but
 /// probably the leader cannot reach it.
-pub(super) async fn warn_without_snapshot(shared: Arc<Shared>) {
-    let overdue = shared.config.election_timeout() * SNAPSHOT_OVERDUE;
-    if timeout(overdue, shared.reached(Phase::Stopping)).await.is_ok() {
+pub(super) async fn warn_without_snapshot(group: Arc<Group>) {
+    let overdue = group.host.config.election_timeout() * SNAPSHOT_OVERDUE;
+    if timeout(overdue, group.host.reached(Phase::Stopping)).await.is_ok() {
         return;
     }
-    let status = shared.status.borrow().clone();
+    let status = group.status.borrow().clone();
     if status.role == Role::Starting && status.receives_percent.is_none() {
-        warn!(shared.logger, "joined the cluster, but no snapshot has arrived";
-            "addr" => &shared.view().addr, "remedy" => NO_FIRST_SNAPSHOT);
+        warn!(group.host.logger, "joined the cluster, but no snapshot has arrived";
+            "addr" => &group.host.view().addr, "remedy" => NO_FIRST_SNAPSHOT);
     }
 }

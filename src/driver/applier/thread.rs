@@ -14,8 +14,8 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, block_in_place};
 
-use crate::driver::fatal::FatalSink;
 use crate::error::{Error, Result};
+use crate::host::fatal::FatalSink;
 use crate::store::Store;
 use crate::tasks;
 

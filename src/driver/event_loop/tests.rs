@@ -14,7 +14,7 @@ use super::super::applier::Parts;
 use super::*;
 use crate::cluster::bootstrap::decide::record;
 use crate::config::Config;
-use crate::driver::lifecycle::open::{BOOTSTRAP, Opened, Storage};
+use crate::driver::data_dir::{BOOTSTRAP, Opened, Storage};
 use crate::log::memory::MemoryLog;
 use crate::node::Boot;
 use crate::node::event::Event;
@@ -116,46 +116,45 @@ fn patience(mut node: Node) -> u32 {
 
 /// Node 1 of three, and whom it asks for votes.
 struct Lone {
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     log: MemoryLog,
     votes: Arc<Votes>,
 }
 
 impl Lone {
     fn new(heartbeat: Duration) -> Self {
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
         let config = Config { heartbeat, ..Config::default() };
-        let shared = Arc::new(Shared::new(config, logger, |_| Ok(())));
-        Self { shared, log: MemoryLog::new(), votes: Arc::default() }
+        let group = Arc::new(Group::for_tests(config));
+        Self { group, log: MemoryLog::new(), votes: Arc::default() }
     }
 
     fn node(&self) -> (Node, Storage) {
         let (boot, storage) = boot(&self.log);
-        (Node::new(&self.shared.config, boot, SEED, &self.shared.logger).unwrap(), storage)
+        (Node::new(&self.group.host.config, boot, SEED, &self.group.host.logger).unwrap(), storage)
     }
 
     /// Its loop, without a log thread: it writes what there is by itself.
     fn run(&self) -> JoinHandle<()> {
-        let shared = self.shared.clone();
+        let group = self.group.clone();
         let (node, storage) = self.node();
-        let (inbox, logger) = (shared.inbox.clone(), shared.logger.clone());
+        let (inbox, logger) = (group.inbox.clone(), group.host.logger.clone());
         let transport: Arc<dyn Transport> = self.votes.clone();
         let parts = Parts {
             disk: Default::default(),
-            metrics: shared.metrics().clone(),
+            metrics: group.metrics().clone(),
             inbox: inbox.clone(),
             snapshots: storage.snapshots.clone(),
-            fatal: shared.fatal.clone(),
+            fatal: group.host.fatal.clone(),
             logger: logger.clone(),
             holds: std::sync::mpsc::channel().0,
         };
-        let (apply, _) = Applier::spawn(&Handle::current(), (), 0, &shared.config, parts);
-        let forwarder = Forwarder::new(shared.clone(), transport.clone());
+        let (apply, _) = Applier::spawn(&Handle::current(), (), 0, &group.host.config, parts);
+        let forwarder = Forwarder::new(group.clone(), transport.clone());
         let snapshotter =
             Snapshotter::new(storage.snapshots, inbox.clone(), transport.clone(), logger);
         let queue = Arc::new(LogQueue::new(storage.log, inbox));
         let ports = Ports::new(transport, queue, apply, forwarder, Arc::new(snapshotter));
-        tokio::spawn(EventLoop::new(node, shared, ports).run())
+        tokio::spawn(EventLoop::new(node, group, ports).run())
     }
 }
 
@@ -170,11 +169,11 @@ async fn a_tick_that_waited_for_a_message_is_no_part_of_the_silence_after_it() {
     // Half a period after its ticks.
     for n in 0..HEARTBEATS {
         sleep_until(start + MS * (n * 100 + 50)).await;
-        lone.shared.inbox.deliver(2, vec![heartbeat()]);
+        lone.group.inbox.deliver(2, vec![heartbeat()]);
     }
     let due = MS * 100 * (HEARTBEATS - 1 + patience);
     sleep_until(start + due + MS * 50).await;
-    lone.shared.inbox.stop(Stop::Now);
+    lone.group.inbox.stop(Stop::Now);
     running.await.unwrap();
     let asked = lone.votes.0.lock().unwrap().first().map(|at| at.duration_since(start));
     let at_its_tick = asked.is_some_and(|at| at >= due && at < due + MS * 10);
@@ -186,12 +185,12 @@ async fn a_tick_that_waited_for_a_message_is_no_part_of_the_silence_after_it() {
 #[tokio::test(start_paused = true)]
 async fn a_drain_ends_in_time_between_two_ticks() {
     let lone = Lone::new(Duration::from_secs(3600));
-    let _permit = lone.shared.admission.admit(1).unwrap();
+    let _permit = lone.group.admission.admit(1).unwrap();
     let start = Instant::now();
     let running = lone.run();
-    lone.shared.inbox.stop(Stop::Drain);
+    lone.group.inbox.stop(Stop::Drain);
     running.await.unwrap();
     let took = start.elapsed();
-    let most = lone.shared.config.request_timeout;
+    let most = lone.group.host.config.request_timeout;
     assert!(took >= most && took < most + MS * 10, "{took:?}");
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::config::Config;
+use crate::driver::group::Group;
 use crate::log::memory::MemoryLog;
 use crate::log::{MAX_WRITE_BYTES, Recovered, SnapshotRecord};
 use crate::replica::input::Input;
@@ -68,27 +69,26 @@ fn entry(index: u64) -> LogBatch {
 
 struct World {
     queue: Arc<LogQueue>,
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     calls: Arc<Mutex<Vec<String>>>,
     room: Arc<AtomicU64>,
 }
 
 impl World {
     fn new() -> Self {
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let shared = Arc::new(Shared::new(Config::default(), logger, |_| Ok(())));
+        let group = Arc::new(Group::for_tests(Config::default()));
         let calls = Arc::default();
         let room: Arc<AtomicU64> = Arc::default();
         let log = Told { log: MemoryLog::new(), calls: Arc::clone(&calls), room: room.clone() };
-        let queue = Arc::new(LogQueue::new(Box::new(log), shared.inbox.clone()));
-        Self { queue, shared, calls, room }
+        let queue = Arc::new(LogQueue::new(Box::new(log), group.inbox.clone()));
+        Self { queue, group, calls, room }
     }
 
     fn run_to_the_end(self) -> (Vec<String>, Vec<Event>) {
-        spawn(self.queue, self.shared.clone()).unwrap().join().unwrap();
-        assert!(!self.shared.fatal.is_reported());
+        spawn(self.queue, self.group.host.fatal.clone()).unwrap().join().unwrap();
+        assert!(!self.group.host.fatal.is_reported());
         let mut classes = Input::default();
-        self.shared.inbox.take(&mut classes);
+        self.group.inbox.take(&mut classes);
         let calls = self.calls.lock().unwrap().clone();
         (calls, classes.completions)
     }
@@ -129,7 +129,7 @@ fn what_is_much_is_written_and_told_in_groups() {
 
 fn told(world: &World) -> Vec<u64> {
     let mut classes = Input::default();
-    world.shared.inbox.take(&mut classes);
+    world.group.inbox.take(&mut classes);
     let numbers = classes.completions.into_iter().map(|event| match event {
         Event::Persisted { number } => number,
         other => panic!("{other:?}"),
@@ -223,7 +223,7 @@ fn wait_for_room(world: &World, wanted: impl Fn(FreeSpace) -> bool) {
     let start = Instant::now();
     while start.elapsed() < Duration::from_secs(60) {
         classes.completions.clear();
-        world.shared.inbox.take(&mut classes);
+        world.group.inbox.take(&mut classes);
         let told = classes.completions.iter();
         if told
             .filter_map(|e| if let Event::FreeSpace(room) = e { Some(*room) } else { None })
@@ -242,7 +242,7 @@ fn an_idle_log_tells_of_the_room_on_its_disk() {
     let mut world = World::new();
     world.queue = Arc::new(Arc::into_inner(world.queue).unwrap().with_reserve(100));
     world.room.store(99, Ordering::Relaxed);
-    let thread = spawn(world.queue.clone(), world.shared.clone()).unwrap();
+    let thread = spawn(world.queue.clone(), world.group.host.fatal.clone()).unwrap();
     wait_for_room(&world, FreeSpace::is_low);
     world.room.store(100, Ordering::Relaxed);
     wait_for_room(&world, |room| !room.is_low());

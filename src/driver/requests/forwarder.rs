@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use crate::driver::reachability::outcomes::Path;
-use crate::driver::shared::Shared;
+use crate::driver::group::Group;
+use crate::driver::group::outcomes::Path;
 use crate::error::{Error, Leader, Result};
 use crate::node::effect::Forward;
 use crate::pb::{self, request::Kind, response::Kind as Answer};
@@ -19,18 +19,18 @@ use crate::transport::{Transport, TransportError};
 /// Sends requests to the leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Forwarder {
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     transport: Arc<dyn Transport>,
 }
 
 impl Forwarder {
-    pub(crate) fn new(shared: Arc<Shared>, transport: Arc<dyn Transport>) -> Self {
-        Self { shared, transport }
+    pub(crate) fn new(group: Arc<Group>, transport: Arc<dyn Transport>) -> Self {
+        Self { group, transport }
     }
 
     /// Must be called inside the node's runtime. Returns at once.
     pub(crate) fn forward(&self, leader: &Leader, work: Forward) {
-        for forwarding in Forwarding::plan(leader, work, self.shared.config.message_size()) {
+        for forwarding in Forwarding::plan(leader, work, self.group.host.config.message_size()) {
             tasks::spawn(self.clone().run(forwarding));
         }
     }
@@ -49,18 +49,18 @@ impl Forwarder {
             } else {
                 Err(Error::NoLeader)
             };
-            let (view, limit) = (self.shared.view(), self.shared.config.max_entry_size);
+            let (view, limit) = (self.group.host.view(), self.group.host.config.max_entry_size);
             match forwarding.finish(response, view.membership.as_ref(), limit) {
                 Next::Done => return,
                 Next::Send(next) => forwarding = next,
-                Next::Retry(retry) => return self.shared.inbox.retry(retry),
+                Next::Retry(retry) => return self.group.inbox.retry(retry),
             }
         }
     }
 
     async fn connect(&self, leader: &Leader) -> bool {
         let began = Instant::now();
-        let reached = self.transport.reach(&leader.addr, self.shared.config.request_timeout);
+        let reached = self.transport.reach(&leader.addr, self.group.host.config.request_timeout);
         tokio::select! {
             biased;
             reached = reached => reached.inspect_err(|e| self.note_failure(leader, began, e)).is_ok(),
@@ -69,16 +69,18 @@ impl Forwarder {
     }
 
     async fn call(&self, leader: &Leader, kind: Kind) -> Result<Answer> {
-        let Some((cluster, _)) = self.shared.view().cluster() else { return Err(Error::NoLeader) };
+        let Some((cluster, _)) = self.group.host.view().cluster() else {
+            return Err(Error::NoLeader);
+        };
         let cluster_id = Bytes::copy_from_slice(&cluster.to_bytes());
         let request = pb::Request { cluster_id, kind: Some(kind), ..pb::Request::default() };
         let began = Instant::now();
-        let timeout = self.shared.config.request_timeout;
+        let timeout = self.group.host.config.request_timeout;
         let response = self.transport.call(&leader.addr, request, timeout).await;
         match &response {
             // The health probe decides whether refusals are a problem.
             Ok(pb::Response { kind: Some(Answer::Refused(_)) }) => {}
-            Ok(_) => self.shared.calls.succeeded(Path::Forward),
+            Ok(_) => self.group.calls.succeeded(Path::Forward),
             Err(error) => self.note_failure(leader, began, error),
         }
         forward::response(leader, response)
@@ -87,15 +89,15 @@ impl Forwarder {
     /// Waits until another node leads.
     async fn replaced(&self, leader: &Leader) {
         // Nearly all responses come sooner, so their tasks need not wake at each new status.
-        tokio::time::sleep(self.shared.config.heartbeat).await;
-        let mut status = self.shared.status.subscribe();
+        tokio::time::sleep(self.group.host.config.heartbeat).await;
+        let mut status = self.group.status.subscribe();
         // The sender lives in `shared`, so the wait cannot fail.
         let _ = status.wait_for(|status| forward::is_replaced(leader, status.leader_id)).await;
     }
 
     fn note_failure(&self, leader: &Leader, began: Instant, error: &TransportError) {
         let reason = format!("writes do not reach the leader, node {}: {error}", leader.id);
-        self.shared.calls.failed(Path::Forward, began, reason);
+        self.group.calls.failed(Path::Forward, began, reason);
     }
 }
 

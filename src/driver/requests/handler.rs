@@ -18,10 +18,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use slog::{info, warn};
 
-use crate::driver::restore::staging;
-use crate::driver::shared::{Shared, View};
+use crate::driver::group::Group;
 use crate::driver::snapshot_transfer::Snapshotter;
 use crate::error::{Error, Result};
+use crate::host::View;
 use crate::node::event::{Applied, Change, Changed, Event};
 use crate::node::versions;
 use crate::pb;
@@ -38,23 +38,27 @@ use crate::zoo::{self, Bug};
 /// The request of a member for [`Event::ResetTime`].
 pub(crate) const RESET_TIME: &str = "reset-time";
 
-/// Executes `raftctl` commands.
+/// Serves the requests of the `admin` layer, which the driver cannot import.
 #[async_trait]
 pub(crate) trait Orders: Send + Sync {
+    /// Executes one step of a restore.
+    async fn restore(&self, step: pb::Restore) -> pb::Response;
+
+    /// Executes a `raftctl` command.
     async fn carry_out(&self, order: &[u8]) -> pb::Response;
 }
 
 /// The [`Handler`] that a node gives to its transport.
 pub(crate) struct PeerHandler {
-    shared: Arc<Shared>,
+    group: Arc<Group>,
     /// None until the snapshot directory is open.
     snapshots: OnceLock<Arc<Snapshotter>>,
     pub(crate) orders: Option<Box<dyn Orders>>,
 }
 
 impl PeerHandler {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, snapshots: OnceLock::new(), orders: None }
+    pub(crate) fn new(group: Arc<Group>) -> Self {
+        Self { group, snapshots: OnceLock::new(), orders: None }
     }
 
     /// Starts accepting snapshots.
@@ -67,7 +71,7 @@ impl PeerHandler {
     fn record_hello(&self, view: &View, hello: &pb::Hello) -> std::result::Result<(), Refusal> {
         let (from, boot, addr) = (hello.from, hello.from_boot, &hello.from_addr);
         // Held until the address is recorded, so that an older hello cannot overwrite it.
-        let mut boot_counters = self.shared.boot_counters();
+        let mut boot_counters = self.group.host.boot_counters();
         if let Some(fresh) = boot_counters.take_in(view.membership.as_ref(), from, boot, addr)? {
             self.note_address(view, hello, fresh);
         }
@@ -89,7 +93,7 @@ impl PeerHandler {
         let mut news = false;
         // The address is usually unchanged, so try it on a copy first to avoid the write lock.
         if fresh || view.addresses.clone().heard(view.membership.as_ref(), peer.clone(), fresh) {
-            self.shared.update_view(|view| {
+            self.group.host.update_view(|view| {
                 view.generation += u64::from(fresh);
                 news = view.addresses.heard(view.membership.as_ref(), peer, fresh);
             });
@@ -97,16 +101,16 @@ impl PeerHandler {
         if !news {
             return;
         }
-        info!(self.shared.logger, "learned the address of a peer"; "peer" => hello.from_node,
+        info!(self.group.host.logger, "learned the address of a peer"; "peer" => hello.from_node,
             "addr" => &hello.from_addr);
-        if let Some(caller) = self.shared.caller() {
-            caller.set_peers(self.shared.clone());
+        if let Some(caller) = self.group.host.caller() {
+            self.group.host.set_peers(&caller);
         }
     }
 
     fn info(&self) -> pb::Response {
-        let view = self.shared.view();
-        let leader = self.shared.leader();
+        let view = self.group.host.view();
+        let leader = self.group.leader();
         let (leader_id, leader_addr) = leader.map_or((0, String::new()), |l| (l.id, l.addr));
         respond(Answer::Info(pb::InfoAnswer {
             node_id: view.identity.map_or(0, |i| i.node_id),
@@ -126,7 +130,7 @@ impl PeerHandler {
 
     /// Passes the request to the bootstrap in progress. Without one, responds as to `Info`.
     async fn found(&self, found: pb::Found) -> pb::Response {
-        match self.shared.bootstrap.ask(found).await {
+        match self.group.host.bootstrap.ask(found).await {
             Some(info) => respond(Answer::Info(info)),
             None => self.info(),
         }
@@ -134,19 +138,20 @@ impl PeerHandler {
 
     /// Posts a request of a peer and waits for its answer.
     async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
-        self.shared.ask(self.shared.config.request_timeout, event).await
+        self.group.ask(self.group.host.config.request_timeout, event).await
     }
 
     async fn join(&self, join: pb::Join) -> Result<Answer> {
-        let (spoken, used) = (protocol::or_oldest(join.protocol), self.shared.view().protocol());
+        let (spoken, used) =
+            (protocol::or_oldest(join.protocol), self.group.host.view().protocol());
         if spoken < used {
             return Err(Error::Membership(protocol::too_old(spoken, used)));
         }
-        let program = self.shared.status.borrow().program_version;
+        let program = self.group.status.borrow().program_version;
         if join.program < program {
             return Err(Error::Membership(versions::too_old(join.program, program).to_string()));
         }
-        let change = self.shared.normalize_addr(changes::from_join(join)?)?;
+        let change = self.group.host.normalize_addr(changes::from_join(join)?)?;
         let Change::Join { node_id, incarnation, .. } = change else {
             return Err(Error::Membership("a request to join of an unknown kind".to_owned()));
         };
@@ -164,7 +169,7 @@ impl PeerHandler {
 
     async fn change(&self, change: pb::Change) -> Result<Answer> {
         let boot = change.boot;
-        let change = self.shared.normalize_addr(changes::from_pb(change)?)?;
+        let change = self.group.host.normalize_addr(changes::from_pb(change)?)?;
         self.check_boot(&change, boot)?;
         let changed = self.ask(|reply| Event::Change { change, reply }).await?;
         Ok(Answer::Done(changes::done(&changed)))
@@ -173,13 +178,16 @@ impl PeerHandler {
     /// Refuses an address change from a copy of a data directory that runs alongside the original.
     fn check_boot(&self, change: &Change, boot: u64) -> Result<()> {
         let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
-        let view = self.shared.view();
+        let view = self.group.host.view();
         let member =
             view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
         match member.filter(|_| boot != 0) {
-            Some(m) => {
-                self.shared.boot_counters().check(m.raft_id, boot, addr).map_err(Error::Membership)
-            }
+            Some(m) => self
+                .group
+                .host
+                .boot_counters()
+                .check(m.raft_id, boot, addr)
+                .map_err(Error::Membership),
             None => Ok(()),
         }
     }
@@ -213,17 +221,17 @@ impl PeerHandler {
     }
 
     fn leader_hint(&self) -> Option<crate::error::Leader> {
-        self.shared.leader()
+        self.group.leader()
     }
 }
 
 #[async_trait]
 impl Handler for PeerHandler {
     fn admit(&self, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refusal> {
-        let view = self.shared.view();
+        let view = self.group.host.view();
         let back = validate_hello(&view, hello).inspect_err(|refusal| {
             if matches!(refusal, Refusal::Cluster { .. } | Refusal::Busy(_)) {
-                self.shared.reports().called(hello);
+                self.group.host.reports().called(hello);
             }
         })?;
         self.record_hello(&view, hello)?;
@@ -231,31 +239,34 @@ impl Handler for PeerHandler {
     }
 
     fn hello(&self, peers: &Peers, to: &Peer) -> pb::Hello {
-        pb::Hello { protocol: self.shared.view().protocol(), ..peers.hello(to) }
+        pb::Hello { protocol: self.group.host.view().protocol(), ..peers.hello(to) }
     }
 
     fn messages(&self, from: RaftId, messages: Vec<Message>) {
         // Raft resends the messages that the size limit drops.
-        let _ = self.shared.inbox.deliver(from, messages);
+        let _ = self.group.inbox.deliver(from, messages);
     }
 
     fn unreachable(&self, peer: RaftId) {
-        self.shared.inbox.complete(Event::Unreachable { peer });
+        self.group.inbox.complete(Event::Unreachable { peer });
     }
 
     fn connected(&self, peer: RaftId, failure: Option<String>) {
-        self.shared.note_connected(peer, failure);
+        let host = &self.group.host;
+        if host.reports().connected(&host.view(), peer, failure) {
+            self.group.status.send_modify(|s| self.group.complete(s));
+        }
     }
 
     fn refused(&self, peer: RaftId, refusal: Refusal) {
-        let view = self.shared.view();
+        let view = self.group.host.view();
         let Refusal::Removed(_) = refusal else {
-            let news = self.shared.reports().refused(&view, peer, &refusal);
+            let news = self.group.host.reports().refused(&view, peer, &refusal);
             let member = view.membership.as_ref().and_then(|m| m.by_raft(peer));
             // Do not warn if this node refused itself: its lost data directory is still a member at
             // the same address.
             if news && member.map(|m| m.node_id) != view.identity.map(|own| own.node_id) {
-                warn!(self.shared.logger, "a peer turns this node away";
+                warn!(self.group.host.logger, "a peer turns this node away";
                     "peer" => member.map_or(0, |m| m.node_id),
                     "reason" => %refusal);
             }
@@ -265,9 +276,9 @@ impl Handler for PeerHandler {
         // This is final: it comes from a member of our cluster, and raft ids are never reused.
         if view.cluster().is_some() {
             let teller = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
-            info!(self.shared.logger, "this node was removed from the cluster"; "told_by" => teller);
-            self.shared.note_removal();
-            self.shared.departure.notify_one();
+            info!(self.group.host.logger, "this node was removed from the cluster"; "told_by" => teller);
+            self.group.note_removal();
+            self.group.host.departure.notify_one();
         }
     }
 
@@ -288,7 +299,7 @@ impl Handler for PeerHandler {
     }
 
     async fn call(&self, request: pb::Request) -> pb::Response {
-        if let Err(e) = self.check_request(&request, &self.shared.view()) {
+        if let Err(e) = self.check_request(&request, &self.group.host.view()) {
             return outcomes::refused(&e, self.leader_hint());
         }
         if request.order == RESET_TIME && !request.cluster_id.is_empty() {
@@ -300,14 +311,14 @@ impl Handler for PeerHandler {
         if let Some(orders) = self.orders.as_ref().filter(|_| is_order(&request)) {
             return orders.carry_out(&request.order).await;
         }
-        if let (None, Some(restore)) = (&request.kind, request.restore) {
-            return staging::respond(&self.shared, *restore).await;
+        if let (Some(orders), None, Some(step)) = (&self.orders, &request.kind, request.restore) {
+            return orders.restore(*step).await;
         }
         let Some(kind) = request.kind else {
             let e = Error::Membership("a request of an unknown kind".to_owned());
             return outcomes::refused(&e, None);
         };
-        if !matches!(kind, Kind::Info(_) | Kind::Found(_)) && !self.shared.leads() {
+        if !matches!(kind, Kind::Info(_) | Kind::Found(_)) && !self.group.leads() {
             return outcomes::refused(&Error::NotLeader { leader: self.leader_hint() }, None);
         }
         let answer = match kind {

@@ -7,7 +7,7 @@ use futures::FutureExt;
 
 use super::*;
 use crate::config::Config;
-use crate::driver::shared::Shared;
+use crate::driver::group::Group;
 use crate::error::Outcome;
 use crate::node::event::Applied;
 use crate::replica::input::Input;
@@ -20,12 +20,12 @@ const LONG: Duration = Duration::from_secs(3600);
 type Says = fn() -> Result<Progress>;
 
 /// A leader that gives these answers, one after the other; forever the last.
-async fn answer(shared: Arc<Shared>, mut answers: VecDeque<Says>) {
+async fn answer(group: Arc<Group>, mut answers: VecDeque<Says>) {
     let mut taken = Input::default();
     let mut added = false;
     loop {
-        shared.inbox.turn(tokio::time::sleep(LONG), false).await;
-        shared.inbox.take(&mut taken);
+        group.inbox.turn(tokio::time::sleep(LONG), false).await;
+        group.inbox.take(&mut taken);
         for event in taken.requests.drain(..) {
             let (change, reply) = match event {
                 Event::Change { change, reply } => (change, reply),
@@ -92,11 +92,10 @@ enum Call {
 }
 
 async fn outcome(call: Call, answers: &[Says]) -> Result<()> {
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let shared = Arc::new(Shared::new(Config::default(), logger, |_| Ok(())));
-    shared.update_view(|view| view.membership = Some(members()));
-    let mailbox = Mailbox::new(shared.clone()).with_timeout(Duration::from_secs(2));
-    let leader = tokio::spawn(answer(shared, answers.iter().copied().collect()));
+    let group = Arc::new(Group::for_tests(Config::default()));
+    group.host.update_view(|view| view.membership = Some(members()));
+    let mailbox = Mailbox::new(group.clone()).with_timeout(Duration::from_secs(2));
+    let leader = tokio::spawn(answer(group, answers.iter().copied().collect()));
     let told = match call {
         Call::Add => mailbox.add_voter(4, "n4:1").await,
         Call::Replace => mailbox.replace(1, 4).await,
@@ -128,10 +127,9 @@ async fn what_was_lost_sight_of_stays_unknown_whatever_is_answered_later() {
 
 #[tokio::test]
 async fn no_deadline_is_too_late() {
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let shared = Arc::new(Shared::new(Config::default(), logger, |_| Ok(())));
-    shared.update_view(|view| view.membership = Some(members()));
-    let mailbox = Mailbox::new(shared).with_timeout(Duration::MAX);
+    let group = Arc::new(Group::for_tests(Config::default()));
+    group.host.update_view(|view| view.membership = Some(members()));
+    let mailbox = Mailbox::new(group).with_timeout(Duration::MAX);
     assert!(mailbox.propose_many(["a"]).now_or_never().is_none());
     assert!(mailbox.query(Vec::new()).now_or_never().is_none());
     assert!(mailbox.add_voter(4, "n4:1").now_or_never().is_none());
@@ -208,10 +206,9 @@ fn what_holds_is_told_from_what_does_not() {
 #[tokio::test(start_paused = true)]
 async fn load_keeps_nobody_from_asking_for_the_status_or_a_change() {
     let config = Config { max_pending_requests: 1, ..Config::default() };
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let shared = Arc::new(Shared::new(config, logger, |_| Ok(())));
-    shared.status.send_modify(|s| s.role = crate::status::Role::Leader);
-    let mailbox = Mailbox::new(shared);
+    let group = Arc::new(Group::for_tests(config));
+    group.status.send_modify(|s| s.role = crate::status::Role::Leader);
+    let mailbox = Mailbox::new(group);
     let waiting = mailbox.submit("a command".into()).expect("it is the first");
     let refused = mailbox.propose("another").await.expect_err("there is no place");
     assert!(matches!(refused, Error::Overloaded { .. }), "{refused}");

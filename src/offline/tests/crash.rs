@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::config::Config;
-use crate::driver::lifecycle::open::{Opened, Storage};
+use crate::driver::data_dir::{Opened, Storage};
 use crate::node::Node;
 use crate::node::effect::Effect;
 use crate::testing::vfs::{CrashStyle, Fault};

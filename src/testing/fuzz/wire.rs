@@ -13,8 +13,8 @@ use tonic::Status;
 
 use super::runtime;
 use crate::config::Config;
+use crate::driver::group::Group;
 use crate::driver::requests::handler::PeerHandler;
-use crate::driver::shared::Shared;
 use crate::pb;
 use crate::replica::outcomes as answers;
 use crate::status::Role;
@@ -219,18 +219,17 @@ pub(super) fn ours() -> pb::Hello {
 }
 
 fn handler(role: Role) -> PeerHandler {
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let shared = Arc::new(Shared::new(Config::default(), logger, |_| Ok(())));
+    let group = Arc::new(Group::for_tests(Config::default()));
     let identity = Identity {
         node_id: 1,
         incarnation: Incarnation::from_u128(1),
         cluster: Some((ClusterId::from_u128(9), OURS)),
         boot: 4,
     };
-    shared.update_view(|view| {
+    group.host.update_view(|view| {
         view.identity = Some(identity);
         view.membership = Some(members());
     });
-    shared.status.send_modify(|s| s.role = role);
-    PeerHandler::new(shared)
+    group.status.send_modify(|s| s.role = role);
+    PeerHandler::new(group)
 }

@@ -54,17 +54,16 @@ impl Transport for Silent {
     async fn close(&self) {}
 }
 
-fn setup(cut_off: bool) -> (Arc<Shared>, Forwarder) {
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let shared = Arc::new(Shared::new(Config::default(), logger, |_| Ok(())));
+fn setup(cut_off: bool) -> (Arc<Group>, Forwarder) {
+    let group = Arc::new(Group::for_tests(Config::default()));
     let identity = Identity {
         node_id: 1,
         incarnation: Incarnation::from_u128(1),
         cluster: Some((ClusterId::from_u128(9), 1)),
         boot: 1,
     };
-    shared.update_view(|view| view.identity = Some(identity));
-    (shared.clone(), Forwarder::new(shared, Arc::new(Silent { cut_off })))
+    group.host.update_view(|view| view.identity = Some(identity));
+    (group.clone(), Forwarder::new(group, Arc::new(Silent { cut_off })))
 }
 
 fn leader() -> Leader {
@@ -78,9 +77,9 @@ fn proposal(data: &'static [u8]) -> (Proposal, Waiter<Applied>) {
 }
 
 /// The requests that came back to the inbox.
-fn returned(shared: &Shared) -> Vec<Event> {
+fn returned(group: &Group) -> Vec<Event> {
     let mut input = Input::default();
-    shared.inbox.take(&mut input);
+    group.inbox.take(&mut input);
     input.retries.into_iter().flat_map(|retry| retry.events).collect()
 }
 
@@ -89,7 +88,7 @@ const SECOND: Duration = Duration::from_secs(1);
 #[tokio::test(start_paused = true)]
 async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads() {
     for cut_off in [false, true] {
-        let (shared, forwarder) = setup(cut_off);
+        let (group, forwarder) = setup(cut_off);
         let session = SessionId { origin: 1, start: 2, token: 3 };
         let ((mut numbered, _a), (mut plain, _b)) = (proposal(b"a"), proposal(b"b"));
         plain.again = Again::Allowed;
@@ -97,9 +96,9 @@ async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads
         forwarder.forward(&leader(), Forward::Propose(vec![plain, numbered]));
         // The command without a number comes back only if it was never sent.
         for (leader_id, count) in [(2, 0), (0, 0), (3, 1 + usize::from(cut_off))] {
-            shared.status.send_modify(|s| s.leader_id = leader_id);
+            group.status.send_modify(|s| s.leader_id = leader_id);
             tokio::time::sleep(SECOND).await;
-            let back = returned(&shared);
+            let back = returned(&group);
             assert_eq!(back.len(), count, "leader {leader_id}, cut off: {cut_off}");
             let fits =
                 |e: &Event| matches!(e, Event::Propose(p) if p.reply.is_in_doubt() != cut_off);

@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::PeerHandler;
-use crate::driver::metrics::spans;
+use crate::driver::spans;
 use crate::error::{Error, Result};
 use crate::node::event::{Applied, Event};
 use crate::pb;
@@ -21,10 +21,10 @@ impl PeerHandler {
         if waiters.is_empty() {
             return Answer::Proposed(pb::Proposed::default());
         }
-        self.shared.inbox.request(Event::ProposeAll(proposals));
-        let deadline = Instant::now() + self.shared.config.request_timeout;
+        self.group.inbox.request(Event::ProposeAll(proposals));
+        let deadline = Instant::now() + self.group.host.config.request_timeout;
         let mut outcomes = Vec::with_capacity(waiters.len());
-        let span = spans::lead(&self.shared, origin);
+        let span = spans::lead(&self.group, origin);
         for waiter in waiters {
             let left = deadline.saturating_duration_since(Instant::now());
             let result = match waiter {
@@ -34,18 +34,18 @@ impl PeerHandler {
             spans::ended(&span, &result);
             outcomes.push(outcomes::outcome(result, self.leader_hint()));
         }
-        outcomes::proposed(outcomes, self.shared.config.message_size())
+        outcomes::proposed(outcomes, self.group.host.config.message_size())
     }
 
     fn admit_command(&self, data: &[u8], keyed: bool) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         if keyed {
-            self.shared.key_tracking.check()?;
+            self.group.key_tracking.check()?;
         }
         let size = data.len() as u64;
-        let limit = self.shared.config.max_entry_size;
+        let limit = self.group.host.config.max_entry_size;
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        self.shared.admit(size)
+        self.group.admit(size)
     }
 }

@@ -1,7 +1,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use super::*;
-use crate::driver::addresses::boot_counters::MAX_SENDERS;
+use crate::host::boot_counters::MAX_SENDERS;
 use crate::types::{ConfState, Identity, Member, Membership};
 
 fn view() -> View {
@@ -42,10 +42,9 @@ fn hello() -> pb::Hello {
 }
 
 fn handler(config: crate::config::Config) -> PeerHandler {
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let shared = Arc::new(Shared::new(config, logger, |_| Ok(())));
-    shared.update_view(|now| *now = view());
-    PeerHandler::new(shared)
+    let group = Arc::new(Group::for_tests(config));
+    group.host.update_view(|now| *now = view());
+    PeerHandler::new(group)
 }
 
 fn code(response: &pb::Response) -> Option<pb::refused::Code> {
@@ -77,7 +76,7 @@ fn room_is_made_for_newcomers_where_removed_members_were_heard() {
         matches!(handler.admit(&next), Err(Refusal::Busy(_))),
         "all of them may be members yet"
     );
-    handler.shared.update_view(|view| {
+    handler.group.host.update_view(|view| {
         view.membership.as_mut().unwrap().next_raft_id = last;
     });
     handler.admit(&next).unwrap();
@@ -115,7 +114,7 @@ fn what_a_copy_of_a_directory_announces_is_not_recorded() {
 fn a_peer_that_moved_is_reached_where_its_newest_start_says() {
     let handler = handler(crate::config::Config::default());
     let reached = || {
-        let peers = handler.shared.view().peers().unwrap();
+        let peers = handler.group.host.view().peers().unwrap();
         peers.others.into_iter().map(|p| (p.raft_id, p.addr)).collect::<Vec<_>>()
     };
     let moved = pb::Hello { from_boot: 2, from_addr: "n2:9".to_owned(), ..hello() };
@@ -166,7 +165,7 @@ async fn requests_of_strangers_other_clusters_and_to_followers_are_refused() {
 async fn a_refusal_names_the_leader_where_it_is_reached() {
     let handler = handler(crate::config::Config::default());
     let leads = |addr: &str| {
-        handler.shared.status.send_modify(|s| {
+        handler.group.status.send_modify(|s| {
             (s.leader_id, s.leader_addr) = (2, addr.to_owned());
         });
     };
@@ -201,7 +200,7 @@ async fn peers_take_permits_like_everybody() {
         ..crate::config::Config::default()
     };
     let handler = handler(config);
-    handler.shared.status.send_modify(|s| s.role = crate::status::Role::Leader);
+    handler.group.status.send_modify(|s| s.role = crate::status::Role::Leader);
     let commands = vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")];
     let request = pb::Request {
         cluster_id: Bytes::copy_from_slice(&ClusterId::from_u128(9).to_bytes()),
@@ -266,16 +265,16 @@ async fn whoever_is_turned_away_is_told_the_remedy() {
 #[test]
 fn a_member_that_is_still_expected_here_is_let_in_and_spoken_to() {
     let handler = handler(crate::config::Config::default());
-    handler.shared.update_view(|view| {
+    handler.group.host.update_view(|view| {
         let member = view.membership.as_mut().unwrap().members.iter_mut().find(|m| m.raft_id == 2);
         member.unwrap().incarnation = Incarnation::from_u128(0);
     });
-    assert_eq!(handler.shared.view().peers().unwrap().others, []);
+    assert_eq!(handler.group.host.view().peers().unwrap().others, []);
     let other = pb::Hello { from_node: 3, ..hello() };
     let text = handler.admit(&other).unwrap_err().to_string();
     assert!(text.contains("this member is node 2"), "{text}");
     handler.admit(&hello()).unwrap();
-    let others = handler.shared.view().peers().unwrap().others;
+    let others = handler.group.host.view().peers().unwrap().others;
     assert_eq!(others[0].incarnation, Incarnation::from_u128(2));
 }
 

@@ -8,12 +8,14 @@ use super::*;
 use crate::config::Config;
 use crate::store::stream::Snapshot;
 use crate::testing::vfs::FaultyVfs;
-use crate::types::{ClusterId, ConfState, Identity, Incarnation, Membership, Position};
+use crate::types::{
+    ClusterId, ConfState, Identity, Incarnation, Membership, Position, SnapshotMeta,
+};
 use crate::vfs::Vfs;
 
 const BODY: &[u8] = b"abcdef";
 
-struct Rig(Arc<Shared>, FaultyVfs);
+struct Rig(Arc<Group>, FaultyVfs);
 
 fn membership(index: Index) -> Membership {
     let (cluster_id, conf_state) = (ClusterId::from_u128(9), ConfState::default());
@@ -35,17 +37,16 @@ impl Rig {
     }
 
     fn checking(config: Config, check: fn(&mut Snapshot) -> Result<()>) -> Self {
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let (mut shared, vfs) = (Shared::new(config, logger, |_| Ok(())), FaultyVfs::new());
-        (shared.staging.store_takes_it, shared.check_snapshot) = (true, check);
-        shared.snapshots.set(SnapshotDir::open(Arc::new(vfs.clone()), "/s").unwrap()).unwrap();
+        let (mut group, vfs) = (Group::for_tests(config), FaultyVfs::new());
+        (group.staging.store_takes_it, group.check_snapshot) = (true, check);
+        group.snapshots.set(SnapshotDir::open(Arc::new(vfs.clone()), "/s").unwrap()).unwrap();
         let (incarnation, cluster) =
             (Incarnation::from_u128(1), Some((ClusterId::from_u128(9), 1)));
-        shared.set_identity(
+        group.host.set_identity(
             Identity { node_id: 1, incarnation, cluster, boot: 1 },
             Some(membership(5)),
         );
-        Self(Arc::new(shared), vfs)
+        Self(Arc::new(group), vfs)
     }
 
     /// Gives the steps to `serve` until it refuses one, and returns its error as text. Returns ""
@@ -93,8 +94,11 @@ async fn a_backup_that_is_not_whole_leaves_no_file_and_gets_no_entry() {
 async fn a_backup_is_refused_without_room_or_after_a_change_of_the_members() {
     let rig = Rig::new();
     assert_eq!(rig.take(7, [begin(), piece(0, BODY)]).await, "");
-    rig.0.update_view(|view| view.membership = Some(membership(6)));
-    assert!(rig.take(7, [Step::Finish(true)]).await.contains(LATE) && rig.files().is_empty());
+    rig.0.host.update_view(|view| view.membership = Some(membership(6)));
+    assert!(
+        rig.take(7, [Step::Finish(true)]).await.contains("members have changed")
+            && rig.files().is_empty()
+    );
     rig.1.leave_room(Some(11));
     let request = pb::Restore { membership: 5, number: 8, to: 1, step: Some(begin()) };
     let Some(Answer::Refused(refused)) = respond(&rig.0, request).await.kind else { panic!() };

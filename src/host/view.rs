@@ -1,6 +1,6 @@
 //! The identity of this node, the applied membership, and the current addresses of the peers.
 
-use crate::driver::addresses::known::KnownAddresses;
+use super::addresses::KnownAddresses;
 use crate::error::Leader;
 use crate::protocol;
 use crate::transport::Peers;

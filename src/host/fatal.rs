@@ -12,11 +12,11 @@ use crate::lock::lock;
 /// Receives fatal errors. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FatalSink {
-    shared: Arc<Shared>,
+    slot: Arc<Slot>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct Slot {
     state: Mutex<State>,
     wake: Notify,
 }
@@ -31,18 +31,18 @@ impl FatalSink {
     /// Keeps the first error and drops later ones, which are its consequences. Never blocks, and
     /// may be called from any thread.
     pub(crate) fn report(&self, error: Error) {
-        let mut state = lock(&self.shared.state);
+        let mut state = lock(&self.slot.state);
         if !state.reported {
             state.reported = true;
             state.error = Some(error);
-            self.shared.wake.notify_one();
+            self.slot.wake.notify_one();
         }
     }
 
     #[cfg(test)]
     /// Whether anything was reported.
     pub(crate) fn is_reported(&self) -> bool {
-        lock(&self.shared.state).reported
+        lock(&self.slot.state).reported
     }
 
     /// Waits for the error and takes it, so only one waiter gets it.
@@ -51,9 +51,9 @@ impl FatalSink {
     /// The error is not lost when the future is dropped.
     pub(crate) async fn wait(&self) -> Error {
         loop {
-            let woken = self.shared.wake.notified();
+            let woken = self.slot.wake.notified();
             let error = {
-                let mut state = lock(&self.shared.state);
+                let mut state = lock(&self.slot.state);
                 state.error.take()
             };
             if let Some(error) = error {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use litemap::LiteMap;
 use slog::{info, warn};
 
-use super::Shared;
+use super::Group;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::status::Status;
@@ -35,7 +35,7 @@ impl Alarms {
     }
 }
 
-impl Shared {
+impl Group {
     /// Raises an alarm with this detail, or clears it.
     pub(crate) fn set_alarm(&self, kind: Kind, detail: Option<String>) {
         let before = match detail.clone() {
@@ -48,9 +48,11 @@ impl Shared {
         match (&before, &detail) {
             _ if before == detail => return,
             (None, Some(reason)) => {
-                warn!(self.logger, "this node is unavailable"; "reason" => reason)
+                warn!(self.host.logger, "this node is unavailable"; "reason" => reason)
             }
-            (Some(reason), None) => info!(self.logger, "a problem has ended"; "problem" => reason),
+            (Some(reason), None) => {
+                info!(self.host.logger, "a problem has ended"; "problem" => reason)
+            }
             _ => {}
         }
         self.status.send_modify(|status| {

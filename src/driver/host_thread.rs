@@ -14,9 +14,10 @@ use futures::future::BoxFuture;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-use super::requests::caller::Caller;
-use super::shared::{Lifetime, Phase, Shared};
+use super::group::Lifetime;
 use crate::error::{Error, Result};
+use crate::host::caller::Caller;
+use crate::host::{Host, Phase};
 use crate::store::panic_text;
 use crate::tasks::{self, TaskSet};
 use crate::transport::{Handler, Transport};
@@ -34,35 +35,29 @@ pub(crate) struct Launch {
     pub(crate) store_gone: mpsc::Receiver<()>,
 }
 
-/// A handle to the thread or task. Dropping it before [`Host::run`] stops the host.
-pub(crate) struct Host {
+/// A handle to the thread or task. Dropping it before [`HostThread::run`] stops the host.
+pub(crate) struct HostThread {
     launch: oneshot::Sender<Launch>,
     ended: oneshot::Receiver<()>,
 }
 
-impl Host {
+impl HostThread {
     /// Starts serving peers.
     ///
     /// # Errors
     /// If there is no thread or runtime, or the transport fails to start.
     pub(crate) fn start(
         name: String,
-        shared: &Arc<Shared>,
         transport: Arc<dyn Transport>,
         handler: Arc<dyn Handler>,
         lifetime: Arc<Lifetime>,
     ) -> Result<Self> {
         let (launch, launches) = oneshot::channel();
         let (end, ended) = oneshot::channel();
-        let state = HostState {
-            shared: shared.clone(),
-            transport,
-            launches,
-            parts: None,
-            end,
-            _lifetime: lifetime,
-        };
-        match shared.config.own_thread {
+        let host = lifetime.group.host.clone();
+        let state =
+            HostState { host: host.clone(), transport, launches, parts: None, end, lifetime };
+        match host.config.own_thread {
             true => state.on_thread(&name, handler)?,
             false => state.in_runtime(handler)?,
         }
@@ -98,13 +93,13 @@ fn needs_runtime(found: &str) -> Error {
 
 /// The state that the host's thread or task owns.
 struct HostState {
-    shared: Arc<Shared>,
+    host: Arc<Host>,
     transport: Arc<dyn Transport>,
     launches: oneshot::Receiver<Launch>,
     /// `log_thread` and `store_gone` of the [`Launch`].
     parts: Option<(JoinHandle<()>, mpsc::Receiver<()>)>,
     end: oneshot::Sender<()>,
-    _lifetime: Arc<Lifetime>,
+    lifetime: Arc<Lifetime>,
 }
 
 impl HostState {
@@ -149,31 +144,30 @@ impl HostState {
         let start = || task_set.spawner().enter(|| self.transport.start(handler));
         match catch_unwind(AssertUnwindSafe(start)) {
             Ok(started) => started.map_err(internal)?,
-            Err(panic) if self.shared.config.own_thread => {
+            Err(panic) if self.host.config.own_thread => {
                 return Err(internal(panic_text(&*panic)));
             }
             Err(panic) => return Err(needs_runtime(&panic_text(&*panic))),
         }
-        self.shared
-            .set_caller(Some(Caller::new(task_set.spawner().clone(), self.transport.clone())));
+        self.host.set_caller(Some(Caller::new(task_set.spawner().clone(), self.transport.clone())));
         Ok(task_set)
     }
 
     async fn run(&mut self) {
         if let Ok(launch) = (&mut self.launches).await {
             self.parts = Some((launch.log_thread, launch.store_gone));
-            contain(&self.shared, "event loop", launch.main).await;
+            contain(&self.host, "event loop", launch.main).await;
         }
-        self.shared.enter(Phase::Stopping);
-        self.shared.inbox.close();
-        self.shared.set_caller(None);
+        self.host.enter(Phase::Stopping);
+        self.lifetime.group.inbox.close();
+        self.host.set_caller(None);
         let transport = &self.transport;
         let close = async {
             // If the transport does not close in time, the task set drops its remaining tasks.
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, transport.close()).await;
             Ok(())
         };
-        contain(&self.shared, "transport", close.boxed()).await;
+        contain(&self.host, "transport", close.boxed()).await;
     }
 
     /// Blocks until the log thread and the Store are gone.
@@ -187,16 +181,16 @@ impl HostState {
         let _ = log_thread.join();
         drop(self.end);
         // Nothing is ever sent. A Store that hangs is abandoned after the timeout.
-        let _ = store_gone.recv_timeout(super::shutdown_timeout(&self.shared));
+        let _ = store_gone.recv_timeout(super::shutdown_timeout(&self.host));
     }
 }
 
 /// Runs a component, and reports its error or panic as fatal.
-async fn contain(shared: &Shared, part: &'static str, work: BoxFuture<'_, Result<()>>) {
+async fn contain(host: &Host, part: &'static str, work: BoxFuture<'_, Result<()>>) {
     match AssertUnwindSafe(work).catch_unwind().await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => shared.fatal.report(error),
-        Err(panic) => shared.fatal.report(Error::Internal { part, reason: panic_text(&*panic) }),
+        Ok(Err(error)) => host.fatal.report(error),
+        Err(panic) => host.fatal.report(Error::Internal { part, reason: panic_text(&*panic) }),
     }
 }
 
@@ -207,13 +201,13 @@ struct HostGuard(Option<HostState>);
 impl Drop for HostGuard {
     fn drop(&mut self) {
         let Some(state) = self.0.take() else { return };
-        let shared = state.shared.clone();
-        if shared.caller().is_some() {
-            shared.set_caller(None);
-            shared.fatal.report(needs_runtime("it was shut down"));
+        let host = state.host.clone();
+        if host.caller().is_some() {
+            host.set_caller(None);
+            host.fatal.report(needs_runtime("it was shut down"));
         }
         if let Err(error) = tasks::thread("raftline-end", move || state.wait_for_parts()) {
-            shared.fatal.report(internal(error));
+            host.fatal.report(internal(error));
         }
     }
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::driver::shared::Lifetime;
+use crate::driver::group::Lifetime;
 use crate::error::{Error, Result, StorageError};
 use crate::log::{LogBatch, LogStorage, Recovered};
 use crate::node::Boot;

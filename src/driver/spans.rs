@@ -3,7 +3,7 @@
 
 use tracing::{Level, Span, enabled, trace, trace_span};
 
-use crate::driver::shared::Shared;
+use crate::driver::group::Group;
 use crate::error::Result;
 use crate::node::event::Applied;
 use crate::types::{NodeId, RaftId};
@@ -11,26 +11,26 @@ use crate::types::{NodeId, RaftId};
 const TARGET: &str = "raftline::proposal";
 
 /// Covers a proposal from the mailbox call to its reply. A child of the caller's span.
-pub(crate) fn propose(shared: &Shared) -> Span {
+pub(crate) fn propose(group: &Group) -> Span {
     // With the feature `log` of `tracing`, a disabled span would compute its fields, too.
     if !enabled!(target: TARGET, Level::TRACE) {
         return Span::none();
     }
-    let leader = || shared.status.borrow().leader_id;
-    trace_span!(target: TARGET, "propose", node = own_id(shared), leader = leader())
+    let leader = || group.status.borrow().leader_id;
+    trace_span!(target: TARGET, "propose", node = own_id(group), leader = leader())
 }
 
 /// On the leader, from the arrival of a follower's commands to their answers.
-pub(crate) fn lead(shared: &Shared, origin: RaftId) -> Span {
+pub(crate) fn lead(group: &Group, origin: RaftId) -> Span {
     if !enabled!(target: TARGET, Level::TRACE) {
         return Span::none();
     }
-    let from = || Some(shared.view().membership.as_ref()?.by_raft(origin)?.node_id);
-    trace_span!(target: TARGET, "lead", node = own_id(shared), from = from())
+    let from = || Some(group.host.view().membership.as_ref()?.by_raft(origin)?.node_id);
+    trace_span!(target: TARGET, "lead", node = own_id(group), from = from())
 }
 
-fn own_id(shared: &Shared) -> NodeId {
-    shared.status.borrow().id
+fn own_id(group: &Group) -> NodeId {
+    group.status.borrow().id
 }
 
 /// Records the result. The index links the spans of the follower and the leader.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 use tokio::time::Instant;
 
-use super::shared::View;
+use super::View;
 use crate::pb;
 use crate::status::{MemberStatus, Status};
 use crate::transport::Refusal;

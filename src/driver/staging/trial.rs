@@ -18,12 +18,12 @@ use crate::types::BackupId;
 
 /// A check that runs on a thread of its own, or its result.
 #[derive(Clone, Debug)]
-pub(super) struct Trial(watch::Receiver<Option<Result<(), String>>>);
+pub(crate) struct Trial(watch::Receiver<Option<Result<(), String>>>);
 
 impl Trial {
     /// # Errors
     /// If no thread can be started.
-    pub(super) fn begin(
+    pub(crate) fn begin(
         check: fn(&mut Snapshot) -> Result<()>,
         dir: SnapshotDir,
         backup: BackupId,
@@ -44,7 +44,7 @@ impl Trial {
     /// # Errors
     /// `Invalid` if the Store cannot read the backup; `Overloaded` if the check is still running
     /// after `patience`.
-    pub(super) async fn passed(mut self, patience: Duration) -> Result<()> {
+    pub(crate) async fn passed(mut self, patience: Duration) -> Result<()> {
         let Ok(ended) = timeout(patience, self.0.wait_for(Option::is_some)).await else {
             return Err(Error::Overloaded { what: "the check of a backup", bound: 1 });
         };

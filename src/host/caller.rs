@@ -11,23 +11,22 @@ use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::oneshot;
 
-use crate::driver::shared::Shared;
 use crate::pb;
 use crate::pb::response::Kind as Answer;
 use crate::tasks::{self, Spawner};
-use crate::transport::{Transport, TransportError};
+use crate::transport::{Peers, Transport, TransportError};
 use crate::types::ClusterId;
 
 /// Sends requests to nodes by address; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
-    group: Spawner,
+    spawner: Spawner,
     transport: Arc<dyn Transport>,
 }
 
 impl Caller {
-    pub(crate) fn new(group: Spawner, transport: Arc<dyn Transport>) -> Self {
-        Self { group, transport }
+    pub(crate) fn new(spawner: Spawner, transport: Arc<dyn Transport>) -> Self {
+        Self { spawner, transport }
     }
 
     fn spawn<T: Send + 'static>(
@@ -35,13 +34,13 @@ impl Caller {
         work: impl Future<Output = T> + Send + 'static,
     ) -> oneshot::Receiver<T> {
         let (task, result) = tasks::with_result(work);
-        self.group.spawn(task);
+        self.spawner.spawn(task);
         result
     }
 
     /// Starts a task that ends with the node at the latest.
     pub(crate) fn detach(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.group.spawn(Box::pin(work));
+        self.spawner.spawn(Box::pin(work));
     }
 
     /// See [`Transport::check_addr`].
@@ -74,13 +73,11 @@ impl Caller {
         places
     }
 
-    /// Passes the current peers to the transport: before the event loop runs, and when a peer
-    /// reports its address. It reads the view in the same task set as the event loop, which also
-    /// does this, so the newest view is always passed last.
-    pub(crate) fn set_peers(&self, shared: Arc<Shared>) {
+    /// Calls `peers` in the node's runtime, and passes the result to the transport.
+    pub(super) fn set_peers(&self, peers: impl FnOnce() -> Option<Peers> + Send + 'static) {
         let transport = self.transport.clone();
         self.detach(async move {
-            if let Some(peers) = shared.view().peers() {
+            if let Some(peers) = peers() {
                 transport.set_peers(peers);
             }
         });

@@ -107,11 +107,11 @@ impl Outcomes {
     }
 
     /// Returns and clears the flag that a real call has succeeded.
-    pub(super) fn take_success(&self, path: Path) -> bool {
+    pub(crate) fn take_success(&self, path: Path) -> bool {
         self.record(path).succeeded.swap(false, Relaxed)
     }
 
-    pub(super) fn probed(&self, path: Path, began: Instant, result: Result<(), String>) {
+    pub(crate) fn probed(&self, path: Path, began: Instant, result: Result<(), String>) {
         self.record(path).change(|streaks| match result {
             Ok(()) => streaks.probes = None,
             Err(reason) => extend(&mut streaks.probes, began, reason),
@@ -121,7 +121,7 @@ impl Outcomes {
     /// Forgets failures when the term changes, because they say little about the new leader. Probes
     /// that have failed for a whole period are kept until one succeeds, so that a node behind a
     /// firewall does not look healthy after each election.
-    pub(super) fn follow(&self, term: Term, leads: bool, period: Duration) {
+    pub(crate) fn follow(&self, term: Term, leads: bool, period: Duration) {
         if std::mem::replace(&mut *lock(&self.term), term) != term {
             for record in [&self.forward, &self.read] {
                 record.change(|streaks| {
@@ -135,16 +135,16 @@ impl Outcomes {
         }
     }
 
-    pub(super) fn has_failures(&self) -> bool {
+    pub(crate) fn has_failures(&self) -> bool {
         self.forward.failed.load(Relaxed) || self.read.failed.load(Relaxed)
     }
 
-    pub(super) fn probe_fails(&self, path: Path, period: Duration) -> bool {
+    pub(crate) fn probe_fails(&self, path: Path, period: Duration) -> bool {
         lock(&self.record(path).streaks).probes.as_ref().is_some_and(|streak| streak.lasts(period))
     }
 
     /// Why calls through this node fail. None: they work, as far as is known.
-    pub(super) fn failure(&self, now: Instant, period: Duration) -> Option<String> {
+    pub(crate) fn failure(&self, now: Instant, period: Duration) -> Option<String> {
         let reason = |record: &Record| {
             record.change(|Streaks { probes, calls }| {
                 calls.take_if(|s| now.saturating_duration_since(s.until) > period);

@@ -1,0 +1,148 @@
+//! Receives the backup that another member sends in chunks, and keeps it for the entry that will
+//! name it.
+//!
+//! Invariants:
+//! - One backup arrives at a time. If its sender is silent for [`SILENCE`], the partial file is
+//!   removed. Another backup may take its place sooner.
+//! - Every step is idempotent.
+
+mod trial;
+
+use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use crate::error::{Error, Result};
+use crate::host::Host;
+use crate::lock::lock;
+use crate::offline::numbering;
+use crate::pb::restore::Step;
+use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::store::SnapshotCheck;
+use crate::store::stream::BoxError;
+use crate::tasks;
+use crate::types::{BackupId, SnapshotMeta, Term};
+use trial::Trial;
+
+const SILENCE: Duration = Duration::from_secs(60);
+
+const LATE: &str = "the members have changed meanwhile: restore it again";
+
+/// The backup that this member is receiving, or has received.
+#[derive(Debug, Default)]
+pub(crate) struct Staging {
+    /// [`Store::restores_at_any_index`](crate::Store::restores_at_any_index) at the start.
+    pub(crate) store_takes_it: bool,
+    state: Mutex<State>,
+}
+
+/// The files of [`Staging`]. Its methods block on the disk.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// The backup being received, its file, and the time of its last chunk.
+    partial: Option<(BackupId, SnapshotWriter, Instant)>,
+    /// The last backup that is durable here.
+    pub(crate) finished: Option<Finished>,
+}
+
+/// A complete backup, and its check.
+#[derive(Clone, Debug)]
+pub(crate) struct Finished {
+    pub(crate) backup: BackupId,
+    pub(crate) trial: Trial,
+    /// The minimum term of its entry. For a backup of another cluster, it lies above the terms of
+    /// that one.
+    pub(crate) term: Term,
+}
+
+impl State {
+    /// Removes the partial file of another backup, if its sender has been silent for `silence`.
+    /// Returns whether `backup` needs a new file.
+    pub(crate) fn make_way(&mut self, backup: BackupId, silence: Duration) -> Result<bool> {
+        match &self.partial {
+            Some((other, ..)) if *other == backup => {}
+            Some((.., last)) if last.elapsed() < silence => {
+                let what = "another backup is being restored, so the number of restores";
+                return Err(Error::Overloaded { what, bound: 1 });
+            }
+            _ => self.partial = None,
+        }
+        Ok(self.partial.is_none())
+    }
+
+    /// Executes one step of the upload.
+    pub(crate) fn take(
+        &mut self,
+        host: &Host,
+        check: SnapshotCheck,
+        dir: &SnapshotDir,
+        backup: BackupId,
+        step: Step,
+    ) -> Result<(), BoxError> {
+        // If the members have changed, no entry can name the backup any more.
+        let is_late =
+            || host.view().membership.as_ref().is_some_and(|m| m.index > backup.membership);
+        let own = self.partial.take_if(|(id, ..)| *id == backup).map(|(_, writer, _)| writer);
+        let writer = match (step, own) {
+            (Step::Begin(_), Some(writer)) => writer,
+            (Step::Begin(header), None) => dir.receive(SnapshotMeta::from_pb(header)?)?,
+            (Step::Piece(_), Some(_)) if is_late() => return Err(LATE.into()),
+            (Step::Piece(piece), Some(mut writer)) => {
+                // If a piece is missing, the file ends early, and is not kept.
+                if piece.offset == writer.written().0 {
+                    writer.write(&piece.data)?;
+                }
+                writer
+            }
+            (Step::Finish(_), Some(writer)) => {
+                let meta = dir.keep_backup(backup, writer)?;
+                // Check after the rename: a membership change may have deleted the backup files
+                // just before it.
+                if is_late() {
+                    dir.drop_backup(backup)?;
+                    return Err(LATE.into());
+                }
+                let trial = Trial::begin(check, dir.clone(), backup)?;
+                self.finished = Some(Finished { backup, trial, term: least_term(host, &meta) });
+                return Ok(());
+            }
+            (Step::Finish(_), None)
+                if self.finished.as_ref().is_some_and(|f| f.backup == backup) =>
+            {
+                return Ok(());
+            }
+            (Step::Piece(_) | Step::Finish(_), None) => {
+                return Err("it has lost the beginning of the backup: restore it again".into());
+            }
+            (Step::Cancel(_) | Step::Commit(_), _) => return Ok(()),
+        };
+        self.partial = Some((backup, writer, Instant::now()));
+        Ok(())
+    }
+}
+
+fn least_term(host: &Host, backup: &SnapshotMeta) -> Term {
+    match host.view().cluster() {
+        Some((own, _)) if own == backup.membership.cluster_id => 0,
+        _ => numbering::term_above(backup.position.term, numbering::now()),
+    }
+}
+
+impl Staging {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    /// Removes a partial file whose sender is silent. It does not wait for the disk.
+    pub(crate) fn expire(&self) {
+        // If the lock is held, a piece is being written.
+        let Ok(mut state) = self.state.try_lock() else { return };
+        if let Some(partial) = state.partial.take_if(|(.., last)| last.elapsed() > SILENCE) {
+            drop(tasks::blocking(move || drop(partial)));
+        }
+    }
+
+    /// Removes the partial file, because the node ends. Blocks on the disk.
+    pub(crate) fn close(&self) {
+        self.lock().partial = None;
+    }
+}
