@@ -5,19 +5,19 @@
 //! cargo bench --bench cluster -- load --reads --clients 1,64,256,1024
 //! cargo bench --bench cluster -- load --memory --on follower --payload 1024
 //! cargo bench --bench cluster -- load --batch 256         # 256 proposals a call
-//! cargo bench --bench cluster -- load --tls             # certificates between the nodes
+//! cargo bench --bench cluster -- load --tls               # TLS between the nodes
 //! cargo bench --bench cluster -- failover --kills 20
 //! cargo bench --bench cluster -- idle
 //! cargo bench --bench cluster -- join                     # 100 MB, and 1,000,000 entries
 //! cargo bench --bench cluster -- big-proposal
 //! cargo bench --bench cluster -- steady                   # 60 s, with snapshots
-//! cargo bench --bench cluster -- overload                 # three times what it can take
+//! cargo bench --bench cluster -- overload                 # three times its capacity
 //! cargo bench --bench cluster -- join-under-load
 //! cargo bench --bench cluster -- restart                  # with 1,000,000 commands
 //! cargo bench --bench cluster -- state --mb 1,100
 //! cargo bench --bench cluster -- transfer --gb 5          # a wiped node, a state in redb
-//! cargo bench --bench cluster -- transfer --gb 0.8 --jobs # the same with the Store of examples/jobs
-//! cargo bench --bench cluster -- guard                    # counters within their bounds?
+//! cargo bench --bench cluster -- transfer --gb 0.8 --jobs # the same with examples/jobs
+//! cargo bench --bench cluster -- guard                    # regression check
 //! ```
 //!
 //! Clients are closed loops inside the process of the node that they call. `load` also measures the

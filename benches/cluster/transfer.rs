@@ -1,5 +1,5 @@
-//! A node with a large database loses its disk, and is sent a snapshot over a connection that breaks twice.
-//! Clients write on the leader all the while.
+//! A node with a large database loses its disk, and is sent a snapshot over a connection that
+//! breaks twice. Clients write on the leader all the while.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -168,7 +168,7 @@ impl<S: Store> Cluster<S> {
     pub async fn crash(&mut self, id: NodeId) -> Result<()> {
         let running = self.take(id)?;
         running.task.abort();
-        // NB: an aborted task has no result.
+        // An aborted task has no result.
         let _ = running.task.await;
         running.mailbox.shutdown().await
     }

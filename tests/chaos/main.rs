@@ -3,14 +3,14 @@
 //! disk. Every operation is recorded and checked.
 //!
 //! ```sh
-//! cargo test --release --test chaos -- gate                    # all of it, about five minutes
+//! cargo test --release --test chaos -- gate                    # the main scenarios, five minutes
 //! cargo test --release --test chaos -- run --nodes 3 --ops 50000 --faults 40 --seed 7
-//! cargo test --release --test chaos -- found --times 10        # empty nodes, killed while they found
-//! cargo test --release --test chaos -- namespaces              # as root: the kernel's own network
+//! cargo test --release --test chaos -- found --times 10        # kills during bootstrap
+//! cargo test --release --test chaos -- namespaces              # as root: network namespaces
 //! cargo test --release --test chaos -- disk-full               # as root: a small tmpfs
 //! cargo test --release --test chaos -- slow-link               # a snapshot over 2 Mbit/s
-//! cargo test --release --test chaos -- once --seconds 600      # the leader is killed every few seconds, and nothing counts twice
-//! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # from a release to today's
+//! cargo test --release --test chaos -- once --seconds 600      # exactly once despite leader kills
+//! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # rolling upgrade
 //! ```
 //!
 //! The seed determines the order, parameters and targets of the faults, but not the scheduling of

@@ -104,7 +104,8 @@ async fn a_node_whose_directory_was_deleted_ends_and_says_so() {
     assert!(error.contains("was deleted while the node ran"), "{error}");
 }
 
-/// Appends twice the bytes of each command to a file on the disk of the log. A query gives the number of commands.
+/// Appends twice the bytes of each command to a file on the disk of the log. A query gives the
+/// number of commands.
 struct Database {
     disk: FaultyVfs,
     mark: Option<Mark>,

@@ -132,7 +132,8 @@ fn a_start_removes_the_rows_of_a_restore_that_broke_off() {
     assert_eq!(open().begin_read().unwrap().list_tables().unwrap().count(), 0);
 }
 
-/// Commits a transaction that replaces one row, with or without a sync. Returns how many pages were in use before.
+/// Commits a transaction that replaces one row, with or without a sync. Returns how many pages were
+/// in use before.
 fn replace(db: &mut Smooth, end: fn(&mut Smooth, WriteTransaction) -> Result<(), BoxError>) -> u64 {
     let tx = db.begin_write().unwrap();
     let pages = tx.stats().unwrap().allocated_pages();

@@ -127,7 +127,8 @@ fn a_line_becomes_an_event_of_tracing_with_its_fields() {
     assert_eq!(seen.try_recv().unwrap(), event);
 }
 
-/// The subscriber is global, because the leader's span begins on its own thread. No other test has these node ids.
+/// The subscriber is global, because the leader's span begins on its own thread. No other test has
+/// these node ids.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proposal_has_a_span_on_the_follower_and_on_the_leader() {
     let (dir, (events, seen)) = (tempfile::tempdir().unwrap(), mpsc::channel());

@@ -2,10 +2,10 @@
 //! run.
 //!
 //! ```sh
-//! cargo run --release -- run                  # all that is there, writes
+//! cargo run --release -- run                  # writes, on every available variant
 //! cargo run --release -- run --reads          # linearizable reads, too
 //! cargo run --release -- run --only raftline-memory,openraft --clients 64,256 --seconds 2
-//! cargo run --release -- ceilings             # what the machine gives at best
+//! cargo run --release -- ceilings             # only the upper bounds of the machine
 //! ```
 //!
 //! The README describes where the setups are comparable and where they differ.

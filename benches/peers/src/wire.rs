@@ -1,7 +1,7 @@
 //! A transport for the libraries that have none: frames over TCP.
 //!
-//! A frame is `length u32 | body`, in little endian. The sender writes all queued frames at once. Frames
-//! of one connection arrive in order.
+//! A frame is `length u32 | body`, in little endian. The sender writes all queued frames at once.
+//! Frames of one connection arrive in order.
 
 use std::io;
 

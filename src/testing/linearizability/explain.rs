@@ -83,7 +83,8 @@ fn from<S: std::fmt::Debug>(starts: &[Reached<S>], before: usize) -> String {
     }
 }
 
-/// The history up to `until`: calls that were running then have no answer, and later ones are left out.
+/// The history up to `until`: calls that were running then have no answer, and later ones are left
+/// out.
 fn prefix<'a, M: Model>(tasks: &[Task<'a, M>], until: Instant) -> Vec<Task<'a, M>> {
     let begun = tasks.iter().filter(|task| task.begin <= until);
     begun

@@ -14,8 +14,8 @@
 //! | [`check_values`] | only the answers | exponential in the concurrency within a key |
 //!
 //! [`check_indices`] assumes that a write of unknown outcome took effect wherever the answers need
-//! it. [`check_values`] does not use the indices, so it finds errors in them, too. It works well for
-//! about 100 operations per key.
+//! it. [`check_values`] does not use the indices, so it finds errors in them, too. It works well
+//! for about 100 operations per key.
 //!
 //! The index of a write is the one at which its command was applied; several commands may share it.
 //! The index of a read is that of the last entry in the state that answered it, and that entry was
@@ -189,7 +189,8 @@ impl fmt::Display for Verdict {
 pub enum Rule {
     /// An acknowledged write is not in the log at its index.
     LostWrite,
-    /// The log contains a command that was never called, was reported as not applied, or was applied twice.
+    /// The log contains a command that was never called, was reported as not applied, or was
+    /// applied twice.
     UnexplainedCommand,
     /// An answer differs from that of the model at the same place in the log.
     WrongAnswer,

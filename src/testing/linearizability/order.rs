@@ -33,7 +33,8 @@ pub(super) struct RealTime {
     /// The earliest pair in the wrong order: the first operation returned before the second was
     /// invoked, but has a higher place.
     pub(super) reversed: Option<(OpId, OpId)>,
-    /// For each operation, the highest place of those that returned before it began; 0 if there are none.
+    /// For each operation, the highest place of those that returned before it began; 0 if there are
+    /// none.
     pub(super) floors: Vec<u64>,
 }
 

@@ -8,10 +8,11 @@
 //! Invariants:
 //! - An operation is taken only after every operation that ended before it began.
 //! - An operation without an end may be taken at any time after its beginning, or never.
-//! - A read whose answer fits is taken at once and is never undone: if an order exists without it at this
-//!   place, one exists with it. NB: this is not true for a write that changes nothing here, because it may
-//!   be needed later, where it changes something.
-//! - An operation without an end is not taken where it changes nothing, because it need not happen at all.
+//! - A read whose answer fits is taken at once and is never undone: if an order exists without it
+//!   at this place, one exists with it. This is not true for a write that changes nothing here,
+//!   because it may be needed later, where it changes something.
+//! - An operation without an end is not taken where it changes nothing, because it need not happen
+//!   at all.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt::Debug;
@@ -83,7 +84,8 @@ struct Search<'a, 's, M: Model> {
     model: &'s M,
     due: Vec<&'s Task<'a, M>>,
     open: Vec<&'s Task<'a, M>>,
-    /// A linked list of beginnings and ends, in order. Node 0 is its head and follows the last node.
+    /// A linked list of beginnings and ends, in order. Node 0 is its head and follows the last
+    /// node.
     next: Vec<usize>,
     previous: Vec<usize>,
     /// For each node: the due task, and whether the node is the beginning of that task.
@@ -112,7 +114,8 @@ pub(super) fn search<M: Model>(model: &M, tasks: &[Task<'_, M>], steps: u64) -> 
     search_from(model, model.initial(), tasks, steps, None)
 }
 
-/// Like [`search`], from another state. Keeps the answers that the watched operation could have got.
+/// Like [`search`], from another state. Keeps the answers that the watched operation could have
+/// got.
 pub(super) fn search_from<M: Model>(
     model: &M,
     start: M::State,
@@ -154,7 +157,8 @@ impl<'a, 's, M: Model> Search<'a, 's, M> {
         open.retain(|task| matches!(task.call, Call::Write(_)));
         due.sort_by_key(|task| (task.begin, task.op));
         open.sort_by_key(|task| (task.begin, task.op));
-        // At the same instant, beginnings come before ends, because the two operations are concurrent.
+        // At the same instant, beginnings come before ends, because the two operations are
+        // concurrent.
         let mut events: Vec<(Instant, bool, usize)> = Vec::with_capacity(due.len() * 2);
         for (n, task) in due.iter().enumerate() {
             events.push((task.begin, false, n));

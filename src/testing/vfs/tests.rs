@@ -1,4 +1,4 @@
-//! The faults of the file system do what their names say.
+//! Tests the effect of each fault of the file system.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -41,7 +41,8 @@ impl Replica {
         serde_json::from_slice(&answer.unwrap()).unwrap()
     }
 
-    /// Adds a job and takes the first free one. Returns the id of the former and the lease of the latter.
+    /// Adds a job and takes the first free one. Returns the id of the former and the lease of the
+    /// latter.
     async fn work(&mut self) -> [u64; 2] {
         let added = self.run(Command::Enqueue { text: "job".to_owned() }).await;
         let taken = self.run(Command::Take { seconds: 9 }).await;

@@ -69,7 +69,8 @@ fn run(rng: &mut Rng, shape: Shape) -> Run {
     let mut operations = history.operations().to_vec();
     let mut log = Vec::new();
     let mut state = Kv.initial();
-    // Commands that take effect at the same instant share an entry. So do some with nothing in between.
+    // Commands that take effect at the same instant share an entry. So do some with nothing in
+    // between.
     let mut index = 1;
     let mut entry_opened = 0;
     let mut read_seen = true;
@@ -210,8 +211,9 @@ fn histories_of_a_linearizable_object_pass() {
     }
 }
 
-/// The requirements for each check: the search over values gives the same verdict as brute force; the
-/// checks with indices find everything that this search finds; and all of them accept a correct history.
+/// The requirements for each check: the search over values gives the same verdict as brute force;
+/// the checks with indices find everything that this search finds; and all of them accept a correct
+/// history.
 #[test]
 fn a_changed_history_is_illegal_exactly_when_the_brute_force_says_so() {
     let (mut illegal, mut harmless, mut by_index, mut by_log) = (0, 0, 0, 0);

@@ -1,7 +1,8 @@
 //! The network that openraft is given, with pipelined appends.
 //!
-//! A connection carries a stream of appends, or one vote, or one snapshot. Answers come in the order
-//! of the requests. The network sets no timeouts: on loopback, a node that ends closes its sockets.
+//! A connection carries a stream of appends, or one vote, or one snapshot. Answers come in the
+//! order of the requests. The network sets no timeouts: on loopback, a node that ends closes its
+//! sockets.
 
 use std::future::ready;
 use std::io;
