@@ -9,6 +9,7 @@
 
 use bytes::Bytes;
 
+use crate::log::cache;
 use crate::pb;
 use crate::pb::refusal::Kind;
 use crate::transport::Refusal;
@@ -103,8 +104,7 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
 pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     let msg_type = message_type(wire.msg_type)?;
     let vitals = take_vitals(&mut wire);
-    let entries =
-        wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, Refusal>>()?;
+    let entries = wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, _>>()?;
     let mut inner = eraftpb::Message::default();
     inner.set_msg_type(msg_type);
     inner.to = wire.to;
@@ -126,30 +126,16 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     let snapshot = match (msg_type == MessageType::MsgSnapshot, wire.snapshot) {
         (true, Some(header)) => {
             let meta = SnapshotMeta::from_pb(header).map_err(Refusal::Malformed)?;
-            inner.set_snapshot(engine_snapshot(&meta));
+            inner.set_snapshot(cache::header(&meta));
             Some(Box::new(meta))
         }
         (false, None) => None,
         (true, None) => return Err(malformed("snapshot message without a header")),
         (false, Some(_)) => return Err(malformed("snapshot header on another message")),
     };
-    let aside = HeartbeatExtra {
-        applied: wire.applied,
-        health: wire.health,
-        protocol: wire.protocol,
-        program: wire.program,
-    };
+    let pb::Message { applied, health, protocol, program, .. } = wire;
+    let aside = HeartbeatExtra { applied, health, protocol, program };
     Ok(Message { snapshot, sessions, aside, vitals, ..Message::new(inner) })
-}
-
-/// The snapshot metadata for raft-rs. The data stays in its file.
-fn engine_snapshot(meta: &SnapshotMeta) -> eraftpb::Snapshot {
-    let mut snapshot = eraftpb::Snapshot::default();
-    let metadata = snapshot.mut_metadata();
-    metadata.index = meta.position.index;
-    metadata.term = meta.position.term;
-    metadata.set_conf_state((&meta.membership.conf_state).into());
-    snapshot
 }
 
 fn take_vitals(wire: &mut pb::Message) -> Option<Bytes> {
@@ -182,13 +168,8 @@ fn entry_from_wire(wire: pb::Entry) -> Result<eraftpb::Entry, Refusal> {
         2 => EntryType::EntryConfChangeV2,
         other => return Err(malformed(format!("entry type {other}"))),
     };
-    let mut entry = eraftpb::Entry::default();
-    entry.set_entry_type(entry_type);
-    entry.term = wire.term;
-    entry.index = wire.index;
-    entry.data = wire.data;
-    entry.context = wire.context;
-    Ok(entry)
+    let pb::Entry { term, index, data, context, .. } = wire;
+    Ok(eraftpb::Entry { entry_type, term, index, data, context, ..Default::default() })
 }
 
 fn message_type(wire: u32) -> Result<MessageType, Refusal> {
@@ -248,10 +229,8 @@ pub(crate) fn refusal_from_wire(wire: pb::Refusal) -> Option<Refusal> {
 
 /// Truncates a text to [`MAX_TEXT`] bytes, at a character boundary.
 pub(super) fn clip(mut text: String) -> String {
-    if text.len() > MAX_TEXT {
-        let end = (0..=MAX_TEXT).rev().find(|&i| text.is_char_boundary(i)).unwrap_or(0);
-        text.truncate(end);
-    }
+    let end = (0..=MAX_TEXT.min(text.len())).rfind(|&i| text.is_char_boundary(i));
+    text.truncate(end.unwrap_or(0));
     text
 }
 

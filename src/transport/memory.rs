@@ -35,12 +35,7 @@ impl MemoryNetwork {
     /// Creates a transport at this address. Only one started transport can use an address at a
     /// time. After it is closed, another one can start there.
     pub fn endpoint(&self, addr: impl Into<String>) -> MemoryTransport {
-        let local = Local { handler: None, peers: None, links: LiteMap::new() };
-        MemoryTransport {
-            network: self.clone(),
-            addr: addr.into(),
-            local: Arc::new(Mutex::new(local)),
-        }
+        MemoryTransport { network: self.clone(), addr: addr.into(), local: Arc::default() }
     }
 }
 
@@ -51,6 +46,7 @@ pub struct MemoryTransport {
     local: Arc<Mutex<Local>>,
 }
 
+#[derive(Default)]
 struct Local {
     handler: Option<Listener>,
     peers: Option<Peers>,
@@ -92,13 +88,6 @@ impl MemoryTransport {
         Some((peer.clone(), peers.hello(peer)))
     }
 
-    fn send_to(&self, to: RaftId, messages: Vec<Message>) {
-        match self.connect(to) {
-            Ok((peer, listener, from)) => self.transmit(&peer, &listener, from, messages),
-            Err(failure) => self.report(to, failure),
-        }
-    }
-
     /// Performs the handshake if needed, and returns the peer's listener.
     fn connect(&self, to: RaftId) -> Result<(Peer, Listener, RaftId), Failure> {
         let (peer, hello) = self.peer(to).ok_or(Failure::Down)?;
@@ -131,15 +120,8 @@ impl MemoryTransport {
         link.admitted = None;
         let was_down = std::mem::replace(&mut link.down, true);
         let report = match failure {
-            // A removal is reported once, any other refusal each time.
-            Failure::Refused(refusal)
-                if link.refusal.as_ref() != Some(&refusal)
-                    || !matches!(refusal, Refusal::Removed(_)) =>
-            {
-                link.refusal = Some(refusal.clone());
-                Some(refusal)
-            }
-            Failure::Refused(_) | Failure::Down => None,
+            Failure::Refused(refusal) => refusal.is_due(&mut link.refusal).then_some(refusal),
+            Failure::Down => None,
         };
         drop(local);
         if let Some(refusal) = report {
@@ -179,8 +161,7 @@ impl MemoryTransport {
     }
 
     fn unreachable(&self, addr: &str) -> TransportError {
-        let reason = format!("no route from {}", self.addr);
-        TransportError::Unreachable { addr: addr.to_owned(), reason }
+        TransportError::unreachable(addr, format!("no route from {}", self.addr))
     }
 }
 
@@ -198,10 +179,8 @@ impl Transport for MemoryTransport {
     fn start(&self, handler: Arc<dyn Handler>) -> io::Result<()> {
         let mut hub = self.network.hub();
         if hub.listeners.contains_key(&self.addr) {
-            return Err(io::Error::new(
-                io::ErrorKind::AddrInUse,
-                format!("another endpoint serves {}", self.addr),
-            ));
+            let reason = format!("another endpoint serves {}", self.addr);
+            return Err(io::Error::new(io::ErrorKind::AddrInUse, reason));
         }
         hub.runs += 1;
         let listener = Listener { handler, run: hub.runs, cuts: 0, peer_changes: 0 };
@@ -239,7 +218,10 @@ impl Transport for MemoryTransport {
             by_peer.entry(message.to()).or_default().push(message);
         }
         for (to, messages) in by_peer {
-            self.send_to(to, messages);
+            match self.connect(to) {
+                Ok((peer, listener, from)) => self.transmit(&peer, &listener, from, messages),
+                Err(failure) => self.report(to, failure),
+            }
         }
     }
 
@@ -253,11 +235,9 @@ impl Transport for MemoryTransport {
         let (peer, listener, from) = self.connect_for_snapshot(message.to())?;
         sleep(self.network.delay()).await;
         let link = (self.network.clone(), self.addr.clone(), peer.addr.clone(), listener.clone());
-        let result = listener.handler.snapshot(from, message, checked_body(body, size, link)).await;
-        result?;
+        listener.handler.snapshot(from, message, checked_body(body, size, link)).await?;
         if self.network.route(&peer.addr, &self.addr).is_none() {
-            let reason = "the response was lost".to_owned();
-            return Err(TransportError::Lost { addr: peer.addr, reason });
+            return Err(TransportError::lost(&peer.addr, "the response was lost"));
         }
         Ok(())
     }
@@ -286,20 +266,13 @@ impl Transport for MemoryTransport {
             sleep(self.network.delay()).await;
             self.network.route(addr, &self.addr).map(|_| response)
         };
-        let lost = |reason: String| TransportError::Lost { addr: addr.to_owned(), reason };
-        match timeout(limit, answer).await {
-            Ok(Some(response)) => Ok(response),
-            Ok(None) => Err(lost("the link was cut".to_owned())),
-            Err(_) => Err(lost(format!("no answer within {limit:?}"))),
-        }
+        let answer =
+            timeout(limit, answer).await.map_err(|_| TransportError::unanswered(addr, limit))?;
+        answer.ok_or_else(|| TransportError::lost(addr, "the link was cut"))
     }
 
     async fn close(&self) {
-        let mut local = lock(&self.local);
-        let listener = local.handler.take();
-        local.peers = None;
-        let links = std::mem::take(&mut local.links);
-        drop(local);
+        let Local { handler: listener, links, .. } = std::mem::take(&mut *lock(&self.local));
         drop(links);
         let mut hub = self.network.hub();
         if let Some(listener) = listener
@@ -317,23 +290,17 @@ fn checked_body(
     size: u64,
     link: (MemoryNetwork, String, String, Listener),
 ) -> SnapshotStream {
-    let state = Some((body, size, link));
-    stream::unfold(state, |state| async move {
-        let (mut body, left, link) = state?;
+    stream::try_unfold((body, size, link), |(mut body, left, link)| async move {
         let chunk = body.next().await;
         let (network, from, to, listener) = &link;
         if network.route(from, to).is_none_or(|now| !now.same(listener)) {
-            return Some((Err(io::ErrorKind::ConnectionReset.into()), None));
+            return Err(io::Error::from(io::ErrorKind::ConnectionReset));
         }
-        match chunk {
-            Some(Ok(data)) => match left.checked_sub(data.len() as u64) {
-                Some(left) => Some((Ok(data), Some((body, left, link)))),
-                None => Some((Err(io::ErrorKind::InvalidData.into()), None)),
-            },
-            Some(Err(error)) => Some((Err(error), None)),
-            None if left == 0 => None,
-            None => Some((Err(io::ErrorKind::UnexpectedEof.into()), None)),
-        }
+        let Some(data) = chunk.transpose()? else {
+            return if left == 0 { Ok(None) } else { Err(io::ErrorKind::UnexpectedEof.into()) };
+        };
+        let left = left.checked_sub(data.len() as u64).ok_or(io::ErrorKind::InvalidData)?;
+        Ok(Some((data, (body, left, link))))
     })
     .boxed()
 }

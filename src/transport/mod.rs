@@ -164,6 +164,14 @@ pub enum Refusal {
     Malformed(String),
 }
 
+impl Refusal {
+    /// Remembers this refusal in `last`, and returns whether to report it: a removal is reported
+    /// once, any other refusal each time.
+    fn is_due(&self, last: &mut Option<Self>) -> bool {
+        last.replace(self.clone()).as_ref() != Some(self) || !matches!(self, Self::Removed(_))
+    }
+}
+
 /// The error of a transport operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -187,6 +195,20 @@ pub enum TransportError {
     /// The peer refused it.
     #[error(transparent)]
     Refused(#[from] Refusal),
+}
+
+impl TransportError {
+    fn unreachable(addr: &str, reason: impl Into<String>) -> Self {
+        Self::Unreachable { addr: addr.to_owned(), reason: reason.into() }
+    }
+
+    fn lost(addr: &str, reason: impl Into<String>) -> Self {
+        Self::Lost { addr: addr.to_owned(), reason: reason.into() }
+    }
+
+    fn unanswered(addr: &str, limit: Duration) -> Self {
+        Self::lost(addr, format!("no answer within {limit:?}"))
+    }
 }
 
 /// Moves messages between nodes. All calls come from the node's runtime. If `Config::own_thread` is

@@ -31,7 +31,7 @@ use tonic::transport::server::Connected;
 use super::GrpcOptions;
 use super::closing::Closing;
 use super::socket::{explain, is_closed_by_peer};
-use super::tls::{Accepted, PeerCertificate};
+use super::tls::{Io, PeerCertificate};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
 use crate::logger::Throttle;
@@ -90,19 +90,18 @@ pub(super) async fn accept_all(
     listener: TcpListener,
     options: Arc<GrpcOptions>,
     closing: Closing,
-    mut take: impl FnMut(Connection),
+    mut take: impl FnMut(TcpStream, OwnedSemaphorePermit),
 ) {
     let permits = Arc::new(Semaphore::new(options.max_connections));
     let mut throttle = Throttle::default();
     let accepting = async {
         while let Ok(permit) = permits.clone().acquire_owned().await {
-            let io = accept(&listener, &options.logger, &mut throttle).await;
-            take(Connection::new(io, &options, closing.clone(), permit));
+            take(accept(&listener, &options.logger, &mut throttle).await, permit);
         }
     };
     tokio::select! {
         biased;
-        () = closing.clone().closed() => {}
+        () = closing.closed() => {}
         () = accepting => {}
     }
 }
@@ -186,7 +185,7 @@ impl Drop for Busy {
 
 /// A connection that closes itself when it is not used.
 pub(super) struct Connection {
-    io: Accepted,
+    io: Io,
     /// The byte that `peek` has read, until it is read again.
     first: Option<u8>,
     activity: Activity,
@@ -205,26 +204,35 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    fn new(
+    /// Completes the TLS handshake, if the client begins one. `None`: it has failed or timed out,
+    /// or the transport has closed.
+    pub(super) async fn open(
         io: TcpStream,
         options: &GrpcOptions,
         closing: Closing,
         permit: OwnedSemaphorePermit,
-    ) -> Self {
-        let (io, shown) = options.security.accept(io);
-        Self {
+    ) -> Option<Self> {
+        let mut timer = Box::pin(sleep(options.handshake_timeout));
+        let mut closed = closing.closed().boxed();
+        let (io, shown) = tokio::select! {
+            biased;
+            accepted = options.security.accept(io) => accepted.ok()?,
+            () = &mut closed => return None,
+            () = &mut timer => return None,
+        };
+        Some(Self {
             io,
             first: None,
             activity: Activity { usage: Arc::default(), shown },
             seen: 0,
-            timer: Box::pin(sleep(options.handshake_timeout)),
+            timer,
             idle: options.idle_timeout.min(LONGEST_TIMEOUT),
             blocked: false,
             resumed: false,
-            closed: closing.closed().boxed(),
+            closed,
             leaving: false,
             permit,
-        }
+        })
     }
 
     /// Returns the first byte after the TLS handshake. The next read returns it again.
@@ -234,46 +242,39 @@ impl Connection {
     }
 
     /// Returns the socket without its first byte, for a caller that applies its own timeouts.
-    pub(super) fn into_parts(self) -> (Accepted, Activity, OwnedSemaphorePermit) {
+    pub(super) fn into_parts(self) -> (Io, Activity, OwnedSemaphorePermit) {
         (self.io, self.activity, self.permit)
     }
 
     /// Ready when the connection must be closed.
     fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
+        let aborted = |why| Poll::Ready(io::Error::new(io::ErrorKind::ConnectionAborted, why));
         if self.closed.poll_unpin(cx).is_ready() {
-            return Poll::Ready(io::Error::new(io::ErrorKind::ConnectionAborted, "closing"));
+            return aborted("closing");
         }
         let usage = &self.activity.usage;
         usage.waker.register(cx.waker());
         if usage.over.load(Ordering::Acquire) && !usage.busy() {
             if self.leaving {
-                let error = io::Error::new(
-                    io::ErrorKind::ConnectionAborted,
-                    "replaced by a newer connection",
-                );
-                return Poll::Ready(error);
+                return aborted("replaced by a newer connection");
             }
             // Close in the next poll, so that the final status is written first.
             self.leaving = true;
             cx.waker().wake_by_ref();
         }
         while self.timer.as_mut().poll(cx).is_ready() {
-            let usage = &self.activity.usage;
             let begun = usage.begun.load(Ordering::Relaxed);
             // The client is still reading a long response over a slow link.
             let taking = std::mem::take(&mut self.resumed) && begun > 0;
             if begun == self.seen && !usage.busy() && !taking {
-                let error = io::Error::new(io::ErrorKind::TimedOut, "an idle connection");
-                return Poll::Ready(error);
+                return Poll::Ready(io::Error::new(io::ErrorKind::TimedOut, "an idle connection"));
             }
             self.seen = begun;
             self.timer.as_mut().reset(Instant::now() + self.idle);
         }
         Poll::Pending
     }
-}
 
-impl Connection {
     /// Checks the timeouts when a write blocks, because the HTTP stack does not read meanwhile.
     fn written<T>(
         &mut self,
@@ -309,12 +310,7 @@ impl AsyncRead for Connection {
         }
         let read = Pin::new(&mut self.io).poll_read(cx, buf);
         // A client that keeps sending is also checked here, as soon as it pauses.
-        if read.is_pending()
-            && let Poll::Ready(error) = self.poll_expired(cx)
-        {
-            return Poll::Ready(Err(error));
-        }
-        read
+        if read.is_pending() { self.poll_expired(cx).map(Err) } else { read }
     }
 }
 
@@ -381,7 +377,7 @@ mod tests {
         let handshake_timeout = Duration::from_millis(100);
         let options = GrpcOptions { handshake_timeout, ..GrpcOptions::default() };
         let (_closer, closing) = closing();
-        let mut connection = Connection::new(near, &options, closing, permit);
+        let mut connection = Connection::open(near, &options, closing, permit).await.unwrap();
         let writes = async { while connection.write_all(&[0; 1 << 16]).await.is_ok() {} };
         tokio::time::timeout(Duration::from_secs(60), writes).await.expect("it is hung up on");
     }

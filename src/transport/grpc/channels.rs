@@ -1,7 +1,7 @@
 //! Caches connections for requests, and replaces those that have failed.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -88,17 +88,17 @@ impl Channels {
 
     /// Evicts a channel that has failed. The name may resolve to another host now.
     pub(super) fn forget(&self, addr: &str, number: u64) {
-        self.lock().forget(addr, number);
+        lock(&self.cache).forget(addr, number);
     }
 
     /// Closes all channels.
     pub(super) fn clear(&self) {
-        self.lock().by_addr.clear();
+        lock(&self.cache).by_addr.clear();
     }
 
     /// Returns the attempt to connect to `addr`, and whether this call started it.
     fn attempt(&self, addr: &str, options: &Arc<GrpcOptions>) -> (Entry, bool) {
-        let mut cache = self.lock();
+        let mut cache = lock(&self.cache);
         let max_silence = options.keepalive_interval.saturating_add(OVERDUE);
         if let Some(entry) = cache.by_addr.get_mut(addr)
             && entry.used.elapsed() < MAX_IDLE
@@ -121,10 +121,6 @@ impl Channels {
         }
         (entry, true)
     }
-
-    fn lock(&self) -> MutexGuard<'_, Cache> {
-        lock(&self.cache)
-    }
 }
 
 impl Cache {
@@ -134,7 +130,7 @@ impl Cache {
     }
 
     fn forget(&mut self, addr: &str, number: u64) {
-        if self.by_addr.get(addr).is_some_and(|entry| entry.number == number) {
+        if self.used(addr, number).is_some() {
             self.by_addr.remove(addr);
         }
     }
@@ -237,7 +233,7 @@ mod tests {
         let target = addr.to_string();
         assert!(channels.get(&target, &options, later()).now_or_never().is_none(), "under way");
         let forgotten = async {
-            while !channels.lock().by_addr.is_empty() {
+            while !lock(&channels.cache).by_addr.is_empty() {
                 tokio::task::yield_now().await;
             }
         };
@@ -276,13 +272,13 @@ mod tests {
         assert_eq!(channels.get(&addr, &options, later()).await.unwrap().1, old, "used again");
         tokio::time::advance(MAX_IDLE * 3 / 4).await;
         tokio::task::yield_now().await;
-        assert!(channels.lock().by_addr.contains_key(&addr), "not idle for long enough");
+        assert!(lock(&channels.cache).by_addr.contains_key(&addr), "not idle for long enough");
         tokio::time::advance(MAX_IDLE / 4).await;
         tokio::time::resume();
         let mut sent = Vec::new();
         let end = tokio::io::AsyncReadExt::read_to_end(&mut far, &mut sent);
         timeout(Duration::from_secs(30), end).await.unwrap().unwrap();
-        assert!(channels.lock().by_addr.is_empty());
+        assert!(lock(&channels.cache).by_addr.is_empty());
         assert_ne!(channels.get(&addr, &options, later()).await.unwrap().1, old);
     }
 
@@ -294,7 +290,7 @@ mod tests {
             let attempt = ready(Err("never asked for".to_owned())).boxed().shared();
             let entry =
                 Entry { attempt, progress: Arc::default(), number: 1, used: Instant::now() };
-            channels.lock().by_addr.insert(addr.clone(), entry);
+            lock(&channels.cache).by_addr.insert(addr.clone(), entry);
             let cache = Arc::downgrade(&channels.cache);
             let forgotten = evict_when_stale(addr.clone(), cache, 1, at.parse().unwrap());
             let used_all_the_time = async {
@@ -322,8 +318,8 @@ mod tests {
         }
         let (_, first) = channels.get(&addr(0), &options, later()).await.unwrap();
         channels.get(&addr(MAX_CHANNELS), &options, later()).await.unwrap();
-        assert_eq!(channels.lock().by_addr.len(), MAX_CHANNELS);
+        assert_eq!(lock(&channels.cache).by_addr.len(), MAX_CHANNELS);
         assert_eq!(channels.get(&addr(0), &options, later()).await.unwrap().1, first);
-        assert!(!channels.lock().by_addr.contains_key(&addr(1)));
+        assert!(!lock(&channels.cache).by_addr.contains_key(&addr(1)));
     }
 }

@@ -41,7 +41,6 @@ use crate::transport::{Handler, Peer, Refusal, check_welcome, newest};
 use crate::types::Message;
 
 /// The two lanes to one peer. Dropping it closes their connections.
-#[derive(Debug)]
 pub(super) struct Link {
     pub(super) peer: Peer,
     handshake: Arc<Mutex<Handshake>>,
@@ -69,12 +68,6 @@ struct Lane {
     start: AtomicU64,
 }
 
-impl std::fmt::Debug for Lane {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Lane").field("open", &self.outbox.is_open()).finish_non_exhaustive()
-    }
-}
-
 impl End {
     fn of(status: &Status) -> Self {
         refusal(status).map_or_else(|| Self::Lost(describe(status)), Self::Refused)
@@ -99,20 +92,21 @@ impl Link {
         });
         let handshake = Arc::new(Mutex::new(Handshake { hello, spoken: [None; 2] }));
         let newest = watch::Sender::new(0);
-        let mut traffic = [Traffic::Bulk, Traffic::Light].into_iter();
-        let tasks = lanes.each_ref().map(|lane| {
-            let run = Run {
-                lane: lane.clone(),
-                traffic: traffic.next().unwrap_or(Traffic::Light),
-                peer: peer.clone(),
-                handshake: handshake.clone(),
-                options: options.clone(),
-                peer_status: peer_status.clone(),
-                newest: newest.subscribe(),
-                frames_failed: AtomicBool::new(false),
-            };
-            tasks::spawn(run.forever())
-        });
+
+        let tasks =
+            [(&lanes[0], Traffic::Bulk), (&lanes[1], Traffic::Light)].map(|(lane, traffic)| {
+                let run = Run {
+                    lane: lane.clone(),
+                    traffic,
+                    peer: peer.clone(),
+                    handshake: handshake.clone(),
+                    options: options.clone(),
+                    peer_status: peer_status.clone(),
+                    newest: newest.subscribe(),
+                    frames_failed: AtomicBool::new(false),
+                };
+                tasks::spawn(run.forever())
+            });
         Self { peer, handshake, lanes, tasks, newest }
     }
 
@@ -259,11 +253,8 @@ impl Run {
         let mut client = dial::client(channel, &self.options);
         let welcome = async {
             let (metadata, mut answers, _) = client.exchange(batches(session)).await?.into_parts();
-            Ok::<_, Status>((
-                answers.message().await?,
-                answers,
-                metadata.contains_key(frames::OFFER),
-            ))
+            let offered = metadata.contains_key(frames::OFFER);
+            Ok::<_, Status>((answers.message().await?, answers, offered))
         };
         let (welcome, answers, offered) =
             match timeout(self.options.handshake_timeout, welcome).await {
@@ -310,20 +301,12 @@ impl Run {
         }
     }
 
-    /// The number of this lane on the wire.
-    fn number(&self) -> u32 {
-        match self.traffic {
-            Traffic::Bulk => 1,
-            Traffic::Light => 2,
-        }
-    }
-
     fn hello(&self) -> pb::Hello {
         lock(&self.handshake).hello.clone()
     }
 
     fn begin(&self) -> Session {
-        self.lane.outbox.begin(self.hello(), self.number(), self.options.batch_limits())
+        self.lane.outbox.begin(self.hello(), self.traffic as u32, self.options.batch_limits())
     }
 
     /// Opens a second connection to the same machine, for bare frames. `took` is the duration of
@@ -339,11 +322,8 @@ impl Run {
             let Target { addr, node, traffic } = self.target();
             let io = self.options.security.dial(at, addr, node).await?;
             let mut frames = Frames::dialled(Box::new(io), traffic.keepalive(&self.options));
-            frames.push(pb::Batch {
-                hello: Some(self.hello()),
-                messages: Vec::new(),
-                lane: self.number(),
-            });
+            let (hello, lane) = (Some(self.hello()), traffic as u32);
+            frames.push(pb::Batch { hello, messages: Vec::new(), lane });
             let welcome = frames.receive().await.map_err(|status| describe(&status))?;
             self.check(Some(welcome)).map_err(|refusal| refusal.to_string())?;
             Ok(frames)

@@ -34,23 +34,20 @@ const TIMEOUT_HINT: &str =
 /// behind the data that was sent before it.
 const BULK_TIMEOUT_FACTOR: u32 = 5;
 
-/// What a connection is for.
+/// What a connection is for. The value is the number of its lane on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Traffic {
     /// Small messages. A dead peer must be detected quickly.
-    Light,
+    Light = 2,
     /// Log entries and snapshots.
-    Bulk,
+    Bulk = 1,
 }
 
 impl Traffic {
     /// The keep-alive interval and timeout.
     pub(super) fn keepalive(self, o: &GrpcOptions) -> (Duration, Duration) {
-        let after = o.keepalive_timeout.saturating_mul(if self == Self::Bulk {
-            BULK_TIMEOUT_FACTOR
-        } else {
-            1
-        });
+        let factor = if self == Self::Bulk { BULK_TIMEOUT_FACTOR } else { 1 };
+        let after = o.keepalive_timeout.saturating_mul(factor);
         (o.keepalive_interval.min(LONGEST_TIMEOUT), after.min(LONGEST_TIMEOUT))
     }
 }
@@ -117,10 +114,8 @@ pub(super) async fn connect_with(
             }
         }
     };
-    match timeout(options.connect_timeout, attempt).await {
-        Ok(result) => result,
-        Err(_) => Err(progress.timed_out(options.connect_timeout)),
-    }
+    let limit = options.connect_timeout;
+    timeout(limit, attempt).await.map_err(|_| progress.timed_out(limit))?
 }
 
 /// Waits until the name no longer resolves to any of these addresses.

@@ -135,7 +135,7 @@ impl fmt::Debug for GrpcTransport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("GrpcTransport")
             .field("local_addr", &self.local_addr)
-            .field("peers", &self.links().peers)
+            .field("peers", &lock(&self.links).peers)
             .finish_non_exhaustive()
     }
 }
@@ -218,8 +218,8 @@ impl GrpcTransport {
         let listener = tokio::net::TcpListener::from_std(listener)?;
         let (for_grpc, mut grpc_connections) = mpsc::unbounded_channel();
         let service = self.service.clone();
-        let dispatch = move |connection| {
-            drop(tasks::spawn(service.clone().dispatch(connection, for_grpc.clone())))
+        let dispatch = move |socket, permit| {
+            drop(tasks::spawn(service.clone().dispatch(socket, permit, for_grpc.clone())))
         };
         let accepting = accept::accept_all(listener, o.clone(), self.closing.clone(), dispatch);
         let connections =
@@ -250,20 +250,13 @@ impl GrpcTransport {
     /// Returns a connection for requests, and its number. On an error, nothing has been sent.
     async fn channel(&self, addr: &str, until: Instant) -> Result<(Dialled, u64), TransportError> {
         let kept = self.channels.get(addr, &self.options, until).await;
-        kept.map_err(|reason| TransportError::Unreachable { addr: addr.to_owned(), reason })
+        kept.map_err(|reason| TransportError::unreachable(addr, reason))
     }
 
     /// Returns a member, and the hello for it.
     fn member(&self, id: RaftId) -> Result<(Peer, pb::Hello), TransportError> {
-        let found = self.links().by_raft.get(&id).map(|l| (l.peer.clone(), l.hello()));
-        found.ok_or_else(|| TransportError::Unreachable {
-            addr: "a former member".to_owned(),
-            reason: "it is not a member".to_owned(),
-        })
-    }
-
-    fn links(&self) -> MutexGuard<'_, Links> {
-        lock(&self.links)
+        let found = lock(&self.links).by_raft.get(&id).map(|l| (l.peer.clone(), l.hello()));
+        found.ok_or_else(|| TransportError::unreachable("a former member", "it is not a member"))
     }
 }
 
@@ -293,7 +286,7 @@ impl Links {
 impl Transport for GrpcTransport {
     fn start(&self, handler: Arc<dyn Handler>) -> std::io::Result<()> {
         self.service.set_handler(Some(handler.clone()));
-        let mut links = self.links();
+        let mut links = lock(&self.links);
         links.handler = Some(handler);
         links.adjust(&self.options);
         drop(links);
@@ -313,20 +306,16 @@ impl Transport for GrpcTransport {
 
     fn set_peers(&self, peers: Peers) {
         self.options.security.set_member(peers.identity.node_id, &peers.addr);
-        let mut links = self.links();
+        let mut links = lock(&self.links);
         links.peers = Some(peers);
         let replaced = links.adjust(&self.options);
-        let handler = links.handler.clone();
-        drop(links);
-        if let Some(handler) = handler {
-            replaced.into_iter().for_each(|peer| handler.unreachable(peer));
-        }
+        report_unreachable(links, replaced);
         self.service.recheck_streams();
     }
 
     fn send(&self, messages: Vec<Message>) {
         let mut lost = Vec::new();
-        let links = self.links();
+        let links = lock(&self.links);
         for message in messages {
             let to = message.to();
             // A snapshot needs its body, so it must go through `send_snapshot`.
@@ -335,11 +324,7 @@ impl Transport for GrpcTransport {
                 lost.push(to);
             }
         }
-        let handler = links.handler.clone();
-        drop(links);
-        if let Some(handler) = handler {
-            lost.into_iter().for_each(|peer| handler.unreachable(peer));
-        }
+        report_unreachable(links, lost);
     }
 
     async fn send_snapshot(
@@ -401,10 +386,7 @@ impl Transport for GrpcTransport {
                 answer = timeout(left, answer) => match answer {
                     Ok(Ok(response)) => return Ok(response.into_inner()),
                     Ok(Err(status)) => status,
-                    Err(_) => return Err(TransportError::Lost {
-                        addr: addr.to_owned(),
-                        reason: format!("no answer within {limit:?}"),
-                    }),
+                    Err(_) => return Err(TransportError::unanswered(addr, limit)),
                 },
                 () = self.closing.clone().closed() => return Err(closed(addr)),
             };
@@ -426,7 +408,7 @@ impl Transport for GrpcTransport {
     }
 
     fn plain_is_unneeded(&self) -> bool {
-        let links = self.links();
+        let links = lock(&self.links);
         let members = links.by_raft.values().map(|link| link.peer.node_id);
         links.peers.is_some() && self.options.security.plain_is_unneeded(members)
     }
@@ -434,7 +416,7 @@ impl Transport for GrpcTransport {
     async fn close(&self) {
         self.closer.close();
         self.service.set_handler(None);
-        drop(std::mem::take(&mut *self.links()));
+        drop(std::mem::take(&mut *lock(&self.links)));
         self.channels.clear();
         drop(lock(&self.listener).take());
         let serving = lock(&self.serving).take();
@@ -447,5 +429,12 @@ impl Transport for GrpcTransport {
 }
 
 fn closed(addr: &str) -> TransportError {
-    TransportError::Lost { addr: addr.to_owned(), reason: "this node is shutting down".to_owned() }
+    TransportError::lost(addr, "this node is shutting down")
+}
+
+/// Releases the lock before it calls the handler.
+fn report_unreachable(links: MutexGuard<'_, Links>, peers: Vec<RaftId>) {
+    let Some(handler) = links.handler.clone() else { return };
+    drop(links);
+    peers.into_iter().for_each(|peer| handler.unreachable(peer));
 }

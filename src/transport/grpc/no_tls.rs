@@ -12,10 +12,8 @@ use crate::error::{Error, Result};
 use crate::transport::Refusal;
 use crate::types::NodeId;
 
-/// A connection that this node made.
+/// An established connection.
 pub(super) type Io = TcpStream;
-/// A connection that this node accepted.
-pub(super) type Accepted = TcpStream;
 
 /// Empty: without TLS, a client has no certificate.
 #[derive(Clone, Debug, Default)]
@@ -55,8 +53,8 @@ impl Security {
         true
     }
 
-    pub(super) fn accept(self: &Arc<Self>, io: TcpStream) -> (Accepted, PeerCertificate) {
-        (io, PeerCertificate)
+    pub(super) async fn accept(&self, io: TcpStream) -> std::io::Result<(Io, PeerCertificate)> {
+        Ok((io, PeerCertificate))
     }
 
     pub(super) async fn dial(

@@ -10,7 +10,7 @@
 
 use std::collections::VecDeque;
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use prost::Message as _;
 use tokio::sync::Notify;
@@ -64,7 +64,7 @@ impl Outbox {
     /// Queues a message. An empty queue accepts a message of any size.
     pub(super) fn push(&self, message: Message) -> Push {
         let size = message.size();
-        let mut q = self.lock();
+        let mut q = lock(&self.queue);
         if q.bytes > 0 && q.bytes + size > self.bound {
             let first = !mem::replace(&mut q.overflowing, true);
             return Push::Dropped { first };
@@ -84,7 +84,7 @@ impl Outbox {
         lane: u32,
         limits: (usize, usize),
     ) -> Session {
-        let mut q = self.lock();
+        let mut q = lock(&self.queue);
         let wake = Arc::new(Notify::new());
         mem::replace(&mut q.wake, wake.clone()).notify_one();
         q.open = false;
@@ -102,19 +102,19 @@ impl Outbox {
 
     /// Allows the newest session to send.
     pub(super) fn open(&self) {
-        let mut q = self.lock();
+        let mut q = lock(&self.queue);
         q.open = true;
         q.wake.notify_one();
     }
 
     /// Whether the newest session may send.
     pub(super) fn is_open(&self) -> bool {
-        self.lock().open
+        lock(&self.queue).open
     }
 
     /// Ends the session and drops the queued messages.
     pub(super) fn reset(&self) {
-        let mut q = self.lock();
+        let mut q = lock(&self.queue);
         let dropped = mem::take(&mut *q);
         drop(q);
         dropped.wake.notify_one();
@@ -123,7 +123,7 @@ impl Outbox {
     /// Swaps the queued messages with the empty queue of a session.
     fn take(&self, wake: &Arc<Notify>, emptied: &mut VecDeque<Message>) -> Taken {
         emptied.shrink_to(KEPT_CAPACITY);
-        let mut q = self.lock();
+        let mut q = lock(&self.queue);
         if !Arc::ptr_eq(&q.wake, wake) {
             return Taken::Ended;
         }
@@ -135,15 +135,11 @@ impl Outbox {
     }
 
     fn release(&self, session: &Session, bytes: usize) {
-        let mut q = self.lock();
+        let mut q = lock(&self.queue);
         if Arc::ptr_eq(&q.wake, &session.wake) {
             q.bytes = q.bytes.saturating_sub(bytes);
             q.overflowing &= q.bytes > 0;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        lock(&self.queue)
     }
 }
 
@@ -309,7 +305,7 @@ mod tests {
         assert_eq!(indexes(&session.batch().await.unwrap()), [2]);
         assert_eq!(indexes(&session.batch().await.unwrap()), [3]);
         oversized.notified().await;
-        assert_eq!(outbox.lock().bytes, 0, "what is dropped is released too");
+        assert_eq!(lock(&outbox.queue).bytes, 0, "what is dropped is released too");
     }
 
     #[tokio::test]

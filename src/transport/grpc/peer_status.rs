@@ -6,7 +6,7 @@
 //!   and at most one outage of a flapping peer is logged in ten seconds.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use slog::{Logger, info, o, warn};
@@ -51,12 +51,6 @@ struct Outage {
     logged: bool,
 }
 
-impl std::fmt::Debug for PeerStatus {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Teller").field("down", &self.down).finish_non_exhaustive()
-    }
-}
-
 impl PeerStatus {
     pub(super) fn new(peer: &Peer, logger: &Logger, handler: Arc<dyn Handler>) -> Self {
         Self {
@@ -74,7 +68,7 @@ impl PeerStatus {
         self.down.store(false, Ordering::Relaxed);
         self.handler.connected(self.peer, None);
         *lock(&self.refusal) = None;
-        let mut outage = self.outage();
+        let mut outage = lock(&self.outage);
         outage.since = None;
         let logged = std::mem::take(&mut outage.logged);
         drop(outage);
@@ -94,12 +88,8 @@ impl PeerStatus {
             End::Refused(refusal) => {
                 // A peer that refuses is reachable.
                 self.handler.connected(self.peer, None);
-                let mut last = lock(&self.refusal);
-                let is_new = last.as_ref() != Some(&refusal);
-                *last = Some(refusal.clone());
-                drop(last);
-                // A removal is reported once, any other refusal each time.
-                if is_new || !matches!(refusal, Refusal::Removed(_)) {
+                let is_due = refusal.is_due(&mut lock(&self.refusal));
+                if is_due {
                     self.handler.refused(self.peer, refusal);
                 }
             }
@@ -116,7 +106,7 @@ impl PeerStatus {
 
     fn log_outage(&self, reason: &str) {
         let now = Instant::now();
-        let mut outage = self.outage();
+        let mut outage = lock(&self.outage);
         let lasts = now - *outage.since.get_or_insert(now) >= MIN_LOGGED_OUTAGE;
         if outage.logged || !lasts || outage.throttle.admit().is_none() {
             return;
@@ -125,10 +115,6 @@ impl PeerStatus {
         drop(outage);
         warn!(self.log, "peer is unreachable; retrying. Check that it is running, and that its \
             address is reachable from this machine"; "reason" => reason);
-    }
-
-    fn outage(&self) -> MutexGuard<'_, Outage> {
-        lock(&self.outage)
     }
 }
 

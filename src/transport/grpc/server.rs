@@ -12,7 +12,7 @@
 //!   connection never arrive after newer ones. On our own listener this also closes the connection,
 //!   which a vanished client would never do.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::{fmt, mem};
 
 use async_trait::async_trait;
@@ -21,8 +21,9 @@ use futures::stream::{self, BoxStream};
 use litemap::LiteMap;
 use pb::chunk::Part;
 use pb::request::Kind;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc::UnboundedSender;
-use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit, watch};
 use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -63,12 +64,6 @@ struct Shared {
     peers_changed: watch::Sender<()>,
 }
 
-impl Shared {
-    fn newest(&self) -> MutexGuard<'_, LiteMap<(RaftId, u32), Arc<Notify>>> {
-        lock(&self.newest)
-    }
-}
-
 impl fmt::Debug for RaftService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RaftService").finish_non_exhaustive()
@@ -81,18 +76,17 @@ impl RaftService {
         closing: Closing,
         on_admitted: OnAdmitted,
     ) -> Self {
-        Self {
-            shared: Arc::new(Shared {
-                handler: RwLock::default(),
-                options,
-                closing,
-                on_admitted,
-                calls: Semaphore::new(MAX_CALLS),
-                snapshots: Semaphore::new(MAX_SNAPSHOTS),
-                newest: Mutex::default(),
-                peers_changed: watch::Sender::default(),
-            }),
-        }
+        let shared = Shared {
+            handler: RwLock::default(),
+            options,
+            closing,
+            on_admitted,
+            calls: Semaphore::new(MAX_CALLS),
+            snapshots: Semaphore::new(MAX_SNAPSHOTS),
+            newest: Mutex::default(),
+            peers_changed: watch::Sender::default(),
+        };
+        Self { shared: Arc::new(shared) }
     }
 
     /// Sets the handler. Without one, everything is refused as busy.
@@ -167,7 +161,7 @@ impl RaftService {
         let (handler, ours) = self.admit(first.hello.as_ref(), activity.as_ref())?;
         let hello = first.hello.unwrap_or_default();
         let replaced = Arc::new(Notify::new());
-        let old = self.shared.newest().insert((hello.from, first.lane), replaced.clone());
+        let old = lock(&self.shared.newest).insert((hello.from, first.lane), replaced.clone());
         if let Some(old) = old {
             old.notify_one();
         }
@@ -189,10 +183,13 @@ impl RaftService {
     /// bounds that channel.
     pub(super) async fn dispatch(
         self,
-        mut connection: Connection,
+        socket: TcpStream,
+        permit: OwnedSemaphorePermit,
         for_grpc: UnboundedSender<Connection>,
     ) {
         let options = &self.shared.options;
+        let opened = Connection::open(socket, options, self.shared.closing.clone(), permit);
+        let Some(mut connection) = opened.await else { return };
         let Ok(first) = connection.peek().await else { return };
         if first != frames::OPENING || !options.bare_lanes {
             return drop(for_grpc.send(connection));
@@ -329,6 +326,11 @@ struct Lane {
 }
 
 impl Lane {
+    /// Whether no later stream has replaced this one.
+    fn is_newest(&self, all: &LiteMap<(RaftId, u32), Arc<Notify>>) -> bool {
+        all.get(&(self.hello.from, self.number)).is_some_and(|n| Arc::ptr_eq(n, &self.replaced))
+    }
+
     /// Delivers messages until the stream ends. Returns the reason, and a guard if the connection
     /// must be closed too.
     async fn run(self, mut source: Source) -> (Status, Option<HangUp>) {
@@ -377,11 +379,8 @@ impl Lane {
             return Err(malformed("a snapshot without its body"));
         }
         // On another thread, a newer stream may have begun meanwhile.
-        let newest = self.shared.newest();
-        if newest
-            .get(&(self.hello.from, self.number))
-            .is_some_and(|n| Arc::ptr_eq(n, &self.replaced))
-        {
+        let newest = lock(&self.shared.newest);
+        if self.is_newest(&newest) {
             self.handler.messages(self.hello.from, messages);
         }
         Ok(())
@@ -390,10 +389,9 @@ impl Lane {
 
 impl Drop for Lane {
     fn drop(&mut self) {
-        let mut newest = self.shared.newest();
-        let key = (self.hello.from, self.number);
-        if newest.get(&key).is_some_and(|n| Arc::ptr_eq(n, &self.replaced)) {
-            newest.remove(&key);
+        let mut newest = lock(&self.shared.newest);
+        if self.is_newest(&newest) {
+            newest.remove(&(self.hello.from, self.number));
         }
     }
 }

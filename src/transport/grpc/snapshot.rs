@@ -39,7 +39,6 @@ pub(super) async fn send(
     options: &GrpcOptions,
 ) -> Result<(), TransportError> {
     let addr = &peer.addr;
-    let lost = |reason: String| TransportError::Lost { addr: addr.clone(), reason };
     let mut client = connect(peer, options).await?;
     let resume = message.resume;
     let start = pb::SnapshotStart { hello: Some(hello), message: Some(convert::to_wire(message)) };
@@ -49,21 +48,22 @@ pub(super) async fn send(
     let outgoing = Outgoing {
         body,
         rest: Bytes::new(),
-        broken: Some(broken),
+        broken,
         progress: progress.clone(),
-        done: Some(done.clone()),
+        done: done.clone(),
     };
     let first = stream::iter([pb::Chunk { part: Some(Part::Start(start)) }]);
     let transfer = client.snapshot(snapshot_resume::request(first.chain(chunks(outgoing)), resume));
     tokio::select! {
-        answer = transfer => match answer {
-            Ok(_) => Ok(()),
-            Err(s) => Err(status::failure(addr, &s)),
-        },
+        answer = transfer => answer.map(drop).map_err(|s| status::failure(addr, &s)),
         // Dropping the request resets the stream. The peer's HTTP stack may report that as a normal
         // end, so the receiver detects a truncated body by its length.
-        Ok(error) = failure => Err(lost(format!("reading the snapshot failed: {error}"))),
-        () = stalled(progress, done, options) => Err(lost("the transfer stalled".to_owned())),
+        Ok(error) = failure => {
+            Err(TransportError::lost(addr, format!("reading the snapshot failed: {error}")))
+        }
+        () = stalled(progress, done, options) => {
+            Err(TransportError::lost(addr, "the transfer stalled"))
+        }
     }
 }
 
@@ -77,9 +77,8 @@ pub(super) async fn connect(
 ) -> Result<RaftClient<Channel>, TransportError> {
     let addr = &peer.addr;
     let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
-    let dialled = dial::connect(to, options)
-        .await
-        .map_err(|reason| TransportError::Unreachable { addr: addr.clone(), reason })?;
+    let dialled = dial::connect(to, options).await;
+    let dialled = dialled.map_err(|reason| TransportError::unreachable(addr, reason))?;
     Ok(dial::client(dialled.channel, options))
 }
 
@@ -102,9 +101,9 @@ async fn stalled(progress: Arc<Notify>, done: Arc<Notify>, options: &GrpcOptions
 struct Outgoing {
     body: SnapshotStream,
     rest: Bytes,
-    broken: Option<oneshot::Sender<io::Error>>,
+    broken: oneshot::Sender<io::Error>,
     progress: Arc<Notify>,
-    done: Option<Arc<Notify>>,
+    done: Arc<Notify>,
 }
 
 fn chunks(outgoing: Outgoing) -> impl Stream<Item = pb::Chunk> + Send + 'static {
@@ -113,16 +112,12 @@ fn chunks(outgoing: Outgoing) -> impl Stream<Item = pb::Chunk> + Send + 'static 
             match out.body.next().await {
                 Some(Ok(bytes)) => out.rest = bytes,
                 Some(Err(error)) => {
-                    if let Some(broken) = out.broken.take() {
-                        let _ = broken.send(error);
-                    }
+                    let _ = out.broken.send(error);
                     // Do not end the stream normally: `send` resets it.
-                    std::future::pending::<()>().await;
+                    return std::future::pending().await;
                 }
                 None => {
-                    if let Some(done) = out.done.take() {
-                        done.notify_one();
-                    }
+                    out.done.notify_one();
                     return None;
                 }
             }
@@ -139,17 +134,10 @@ pub(crate) fn body(
     size: u64,
     stall: Duration,
 ) -> SnapshotStream {
-    let state = Some((chunks, size));
-    stream::unfold(state, move |state| async move {
-        let (mut chunks, left) = state?;
-        match next(&mut chunks, left, stall).await {
-            Ok(Some(data)) => {
-                let left = left - data.len() as u64;
-                Some((Ok(data), Some((chunks, left))))
-            }
-            Ok(None) => None,
-            Err(error) => Some((Err(error), None)),
-        }
+    stream::try_unfold((chunks, size), move |(mut chunks, left)| async move {
+        let Some(data) = next(&mut chunks, left, stall).await? else { return Ok(None) };
+        let left = left - data.len() as u64;
+        Ok(Some((data, (chunks, left))))
     })
     .boxed()
 }

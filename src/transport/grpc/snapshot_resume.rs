@@ -38,10 +38,8 @@ pub(super) async fn ask(
     let chunks = stream::iter([pb::Chunk { part: Some(pb::chunk::Part::Start(start)) }]);
     let asked = client.snapshot(request(chunks, Resume { file, offset: 0 }));
     let limit = options.handshake_timeout;
-    let Ok(answer) = timeout(limit, asked).await else {
-        let reason = format!("no answer within {limit:?}");
-        return Err(TransportError::Lost { addr: peer.addr.clone(), reason });
-    };
+    let answer = timeout(limit, asked).await;
+    let answer = answer.map_err(|_| TransportError::unanswered(&peer.addr, limit))?;
     match answer.map_err(|s| status::failure(&peer.addr, &s)) {
         Ok(answer) => {
             let metadata = answer.metadata();

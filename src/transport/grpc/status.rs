@@ -53,7 +53,7 @@ pub(super) fn failure(addr: &str, status: &Status) -> TransportError {
 /// - the peer refused the stream, or its GOAWAY named an earlier stream as the last (RFC 9113,
 ///   section 8.7). Streams up to that one may have been processed, and fail with another error.
 fn is_unprocessed(status: &Status) -> bool {
-    has_cause(status, |error| {
+    causes(status.source()).any(|error| {
         error.is::<tonic::ConnectError>()
             || error.downcast_ref().is_some_and(hyper::Error::is_canceled)
             || error.downcast_ref().is_some_and(|e: &h2::Error| e.is_remote() && e.is_go_away())
@@ -64,7 +64,7 @@ fn is_unprocessed(status: &Status) -> bool {
 /// Whether the peer refused only this stream because of its stream limit. The connection stays
 /// usable.
 pub(super) fn is_refused_stream(status: &Status) -> bool {
-    has_cause(status, is_refusal_of_a_stream)
+    causes(status.source()).any(is_refusal_of_a_stream)
 }
 
 fn is_refusal_of_a_stream(error: &(dyn Error + 'static)) -> bool {
@@ -73,15 +73,11 @@ fn is_refusal_of_a_stream(error: &(dyn Error + 'static)) -> bool {
     })
 }
 
-fn has_cause(status: &Status, is_it: impl Fn(&(dyn Error + 'static)) -> bool) -> bool {
-    let mut cause = status.source();
-    while let Some(error) = cause {
-        if is_it(error) {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
+/// An error, its source, the source of that, and so on.
+pub(super) fn causes<'a>(
+    first: Option<&'a (dyn Error + 'static)>,
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(first, |&error| error.source())
 }
 
 /// Describes a status for an error message.
@@ -114,13 +110,11 @@ pub(super) fn chain(error: &dyn Error) -> String {
     append_causes(error.to_string(), error.source())
 }
 
-fn append_causes(mut text: String, mut cause: Option<&dyn Error>) -> String {
-    while let Some(error) = cause {
-        let more = error.to_string();
+fn append_causes(mut text: String, cause: Option<&(dyn Error + 'static)>) -> String {
+    for more in causes(cause).map(ToString::to_string) {
         if !text.contains(&more) {
             text = format!("{text}: {more}");
         }
-        cause = error.source();
     }
     text
 }

@@ -129,7 +129,9 @@ impl MemoryNetwork {
     }
 
     pub(super) fn route(&self, from: &str, to: &str) -> Option<Listener> {
-        self.hub().route(from, to)
+        let (hub, link) = (self.hub(), (from.to_owned(), to.to_owned()));
+        let listener = hub.listeners.get(to).filter(|_| !hub.cuts.contains(&link))?;
+        Some(Listener { cuts: hub.cut_times.get(&link).copied().unwrap_or(0), ..listener.clone() })
     }
 
     pub(super) fn delay(&self) -> Duration {
@@ -138,16 +140,6 @@ impl MemoryNetwork {
 }
 
 impl Hub {
-    fn route(&self, from: &str, to: &str) -> Option<Listener> {
-        let link = (from.to_owned(), to.to_owned());
-        if self.cuts.contains(&link) {
-            return None;
-        }
-        let mut listener = self.listeners.get(to)?.clone();
-        listener.cuts = self.cut_times.get(&link).copied().unwrap_or(0);
-        Some(listener)
-    }
-
     fn delay(&mut self) -> Duration {
         let spread = self.faults.max_delay.saturating_sub(self.faults.min_delay);
         self.faults.min_delay + up_to(&mut self.random, spread)

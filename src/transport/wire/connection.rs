@@ -159,16 +159,12 @@ impl Connection {
         match answer {
             Ok(Frame::Refused(refusal)) => Err(refusal.into()),
             Ok(frame) => Ok(frame),
-            Err(error) => Err(self.lost(error.to_string())),
+            Err(error) => Err(TransportError::lost(&self.addr, error.to_string())),
         }
     }
 
     fn unexpected(&self) -> TransportError {
-        self.lost("the peer sent an unexpected frame".to_owned())
-    }
-
-    fn lost(&self, reason: String) -> TransportError {
-        TransportError::Lost { addr: self.addr.clone(), reason }
+        TransportError::lost(&self.addr, "the peer sent an unexpected frame")
     }
 }
 

@@ -8,6 +8,7 @@ use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 use super::names::Names;
 use crate::transport::grpc::socket::is_closed_by_peer;
 use crate::transport::grpc::state::CertificateRefused;
+use crate::transport::grpc::status::causes;
 
 /// The algorithms of the crypto provider.
 pub(super) const ALGORITHMS: &str = "use ECDSA on P-256 or P-384 with SHA-256 or SHA-384, Ed25519, or \
@@ -40,17 +41,12 @@ pub(super) fn speaks_no_tls(error: &io::Error) -> bool {
 pub(super) fn dialled(error: &io::Error, names: &str, shown: Option<&Names>) -> String {
     let names = &shown
         .map_or_else(|| names.to_owned(), |shown| format!("{names}, but for {}", shown.describe()));
-    match find(error) {
-        _ if speaks_no_tls(error) => {
-            "that node speaks no TLS: set Config::tls there; while a cluster \
+    if speaks_no_tls(error) {
+        return "that node speaks no TLS: set Config::tls there; while a cluster \
             changes to TLS, set allow_plain on the nodes that have it"
-                .to_owned()
-        }
-        Some(Error::InvalidCertificate(reason)) => theirs(reason, names),
-        Some(Error::AlertReceived(alert)) => ours(*alert),
-        Some(other) => format!("TLS failed: {other}"),
-        None => format!("the connection broke during the TLS handshake: {error}"),
+            .to_owned();
     }
+    handshake_failure(error, names)
 }
 
 /// Explains why an established connection ended. With TLS 1.3, a client certificate is refused only
@@ -68,11 +64,17 @@ pub(super) fn accepted(error: &(dyn StdError + 'static)) -> String {
         Some(Error::NoCertificatesPresented) => {
             "it presents no certificate: a node needs one from the CA in Config::tls".to_owned()
         }
-        Some(Error::InvalidCertificate(reason)) => theirs(reason, "a node"),
-        Some(Error::AlertReceived(alert)) => ours(*alert),
-        Some(other) => format!("TLS failed: {other}"),
-        None => format!("the connection broke during the TLS handshake: {error}"),
+        _ => handshake_failure(error, "a node"),
     }
+}
+
+/// Why a handshake has failed. The other node's certificate must be made for `names`.
+fn handshake_failure(error: &(dyn StdError + 'static), names: &str) -> String {
+    if let Some(Error::InvalidCertificate(reason)) = find(error) {
+        return theirs(reason, names);
+    }
+    ended(error)
+        .unwrap_or_else(|| format!("the connection broke during the TLS handshake: {error}"))
 }
 
 /// Explains why this node refuses the peer's certificate.
@@ -164,17 +166,9 @@ fn refusal(alert: AlertDescription) -> Option<CertificateRefused> {
 
 /// Finds the rustls error among the causes of an error.
 fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
-    let mut cause = Some(error);
-    while let Some(error) = cause {
-        if let Some(found) = error.downcast_ref::<Error>() {
-            return Some(found);
-        }
+    causes(Some(error)).find_map(|error| {
         // `io::Error::source` skips the wrapped error itself.
-        let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        if let Some(found) = wrapped.and_then(|inner| inner.downcast_ref::<Error>()) {
-            return Some(found);
-        }
-        cause = error.source();
-    }
-    None
+        let wrapped = || error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref();
+        error.downcast_ref().or_else(wrapped)
+    })
 }

@@ -26,8 +26,8 @@ use std::time::Duration;
 use slog::{Logger, info, warn};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::{TlsConnector, TlsStream};
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::names::host;
 use super::socket;
@@ -40,8 +40,8 @@ use crate::transport::Refusal;
 use crate::types::NodeId;
 use chain::{Role, Time};
 use files::{Files, Loaded, Renewal, Requirements};
-use io::Encrypted;
-pub(super) use io::{Accepted, Io, time_left};
+
+pub(super) use io::{Io, time_left};
 pub(super) use messages::ended;
 use names::{AnyOf, Names, check_member};
 use open::{Grant, Grants};
@@ -49,17 +49,12 @@ use open::{Grant, Grants};
 /// How often the files are read again, and how often open connections are checked.
 const RECHECK: Duration = Duration::from_secs(1);
 
-/// The names in the client certificate of an accepted connection. Unset if it has none.
-#[derive(Clone, Debug, Default)]
-pub(super) struct PeerCertificate(Arc<OnceLock<Names>>);
+/// The first byte of every TLS connection: a handshake record (RFC 8446, section 5.1).
+const HANDSHAKE: u8 = 0x16;
 
-impl PeerCertificate {
-    fn certificate(&self, chain: &[CertificateDer<'_>]) {
-        let names = chain.first().map_or_else(Names::default, Names::of);
-        // A connection has only one handshake, so this cannot fail.
-        let _ = self.0.set(names);
-    }
-}
+/// The names in the client certificate of an accepted connection. `None` without TLS.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PeerCertificate(Option<Arc<Names>>);
 
 /// The TLS configuration and state of a transport.
 pub(super) struct Security {
@@ -143,10 +138,24 @@ impl Security {
         self.tls.is_none()
     }
 
-    /// Wraps an accepted connection. The certificate is filled in after the handshake.
-    pub(super) fn accept(self: &Arc<Self>, io: TcpStream) -> (Accepted, PeerCertificate) {
-        let shown = PeerCertificate::default();
-        (Accepted::new(io, self.clone(), shown.clone()), shown)
+    /// Detects TLS by the first byte of an accepted connection, and completes the handshake. The
+    /// caller limits the time.
+    pub(super) async fn accept(&self, io: TcpStream) -> std::io::Result<(Io, PeerCertificate)> {
+        let (from, mut first) = (io.peer_addr().ok(), [0]);
+        if !self.is_off() {
+            io.peek(&mut first).await?;
+        }
+        let Some(loaded) = self.loaded().ok().filter(|_| first == [HANDSHAKE]) else {
+            // If TLS is required, the service refuses a plain connection with a clear message.
+            return Ok((Io::new(io, None), PeerCertificate(None)));
+        };
+        let began = chain::now();
+        let accepted = TlsAcceptor::from(loaded.server.clone()).accept(io).await;
+        let stream = accepted.inspect_err(|error| self.failed(from, error))?;
+        let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let names = peer.first().map_or_else(Names::default, Names::of);
+        let grant = self.grants.add(&loaded, Role::Server, peer, began);
+        Ok((Io::new(stream, Some(grant)), PeerCertificate(Some(Arc::new(names)))))
     }
 
     fn loaded(&self) -> Result<Arc<Loaded>, String> {
@@ -169,7 +178,7 @@ impl Security {
         node: Option<NodeId>,
     ) -> Result<Io, String> {
         let Some(tls) = &self.tls else {
-            return Ok(Io::Plain(socket::connect(target, addr).await?));
+            return Ok(Io::new(socket::connect(target, addr).await?, None));
         };
         let names = self.expected(tls, addr, node);
         let servers: Result<Vec<_>, _> =
@@ -194,11 +203,11 @@ impl Security {
                 }
                 lock(&self.with_tls).extend(node);
                 let grant = self.grants.add(&loaded, Role::Client, peer, began);
-                Ok(Io::Tls(Box::new(Encrypted { stream: TlsStream::Client(stream), grant })))
+                Ok(Io::new(stream, Some(grant)))
             }
             Err(error) if tls.allow_plain && messages::speaks_no_tls(&error) => {
                 lock(&self.with_tls).retain(|other| Some(*other) != node);
-                Ok(Io::Plain(socket::connect(target, addr).await?))
+                Ok(Io::new(socket::connect(target, addr).await?, None))
             }
             Err(error) => {
                 Err(messages::dialled(&error, &names.join(" or "), verifier.refused.get()))
@@ -228,7 +237,7 @@ impl Security {
     ) -> Result<(), Refusal> {
         let Some(tls) = &self.tls else { return Ok(()) };
         let refuse = |reason: String| Err(Refusal::Sender(reason));
-        let Some(has) = shown.0.get() else {
+        let Some(has) = &shown.0 else {
             if tls.allow_plain {
                 return Ok(());
             }

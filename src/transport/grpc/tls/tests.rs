@@ -108,7 +108,8 @@ async fn meet(from: &Security, to: &Arc<Security>, host: &str) -> Result<PeerCer
     let answering = async {
         // A peer without TLS is dialled again, without it.
         loop {
-            let (mut io, shown) = to.accept(listener.accept().await.unwrap().0);
+            let accepted = to.accept(listener.accept().await.unwrap().0).await;
+            let Ok((mut io, shown)) = accepted else { continue };
             let mut byte = [0];
             if io.read_exact(&mut byte).await.is_ok() && byte == [7] {
                 io.write_all(&byte).await.unwrap();
@@ -142,7 +143,7 @@ async fn both_ends_show_a_certificate_of_one_ca() {
     let (one, two) = (with(Some(ca.node())), with(Some(ca.node())));
     for host in ["localhost", "127.0.0.1"] {
         let shown = meet(&one, &two, host).await.unwrap();
-        assert_eq!(shown.0.get().unwrap().describe(), "localhost, 127.0.0.1");
+        assert_eq!(shown.0.as_ref().unwrap().describe(), "localhost, 127.0.0.1");
         assert_eq!(two.admit(&shown, Some((1, "localhost:1"))), Ok(()));
     }
 }
@@ -182,10 +183,10 @@ async fn a_plain_end_is_told_to_use_tls_unless_the_cluster_is_changing() {
     assert!(error.contains("speaks no TLS"), "{error}");
     assert!(!changing.plain_is_unneeded([1]), "who knows");
     let shown = meet(&changing, &required, "localhost").await.unwrap();
-    assert!(shown.0.get().is_some(), "TLS where the other end speaks it");
+    assert!(shown.0.is_some(), "TLS where the other end speaks it");
     assert!(changing.plain_is_unneeded([1]) && !changing.plain_is_unneeded([1, 2]));
     let shown = meet(&changing, &plain, "localhost").await.unwrap();
-    assert!(shown.0.get().is_none(), "plain");
+    assert!(shown.0.is_none(), "plain");
     assert!(!changing.plain_is_unneeded([1]));
     assert!(!required.plain_is_unneeded([]), "it accepts no such connection");
 }
@@ -243,7 +244,7 @@ async fn new_files_are_used_and_broken_ones_are_reported() {
     own.set_member(1, "kv-2:5000");
     assert_eq!(says(), "");
     let shown = meet(&own, &peer, "localhost").await.unwrap();
-    assert_eq!(shown.0.get().unwrap().dns, ["kv-2"]);
+    assert_eq!(shown.0.as_ref().unwrap().dns, ["kv-2"]);
 }
 
 /// With TLS 1.3 the refusal comes after the handshake, and races with the request.
@@ -321,7 +322,7 @@ async fn a_peer_that_hangs_up_during_the_handshake_is_no_failure() {
             .write_all(bytes)
             .await
             .unwrap();
-        security.accept(listener.accept().await.unwrap().0).0.read_u8().await.unwrap_err();
+        assert!(security.accept(listener.accept().await.unwrap().0).await.is_err());
         assert_eq!(lock(&security.failures).admit().is_none(), is_logged);
     }
 }

@@ -32,11 +32,11 @@ fn trust(tls: &Tls, cas: &[&Ca]) {
 }
 
 /// Both ends of an open connection.
-async fn connect(from: &Security, to: &Arc<Security>) -> (Io, Accepted) {
+async fn connect(from: &Security, to: &Arc<Security>) -> (Io, Io) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let dialling = from.dial(listener.local_addr().unwrap(), "localhost:1", Some(1));
     let accepting = async {
-        let mut io = to.accept(listener.accept().await.unwrap().0).0;
+        let mut io = to.accept(listener.accept().await.unwrap().0).await.unwrap().0;
         io.flush().await.unwrap();
         io
     };
