@@ -7,7 +7,7 @@ mod codes;
 pub(crate) mod legacy;
 
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::types::{ClusterId, Index, NodeId};
 
@@ -301,6 +301,17 @@ pub enum StorageError {
     /// A call broke the contract of the log.
     #[error("the log cannot be used: {0}")]
     Contract(String),
+}
+
+impl StorageError {
+    /// For `map_err`: the operation `op` on `path` has failed.
+    pub(crate) fn io(op: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+        move |source| Self::Io { op, path: path.to_path_buf(), source }
+    }
+
+    pub(crate) fn foreign(path: &Path, reason: impl Into<String>) -> Self {
+        Self::Foreign { path: path.to_path_buf(), reason: reason.into() }
+    }
 }
 
 impl Error {

@@ -46,10 +46,10 @@ pub(crate) use self::recover::unfinished;
 pub use self::recover::{Plan, RecoverOptions, Recovered};
 pub use self::report::{LogReport, Report, SnapshotFile, TermRange};
 pub use self::survey::{Advice, Quorum, Survey};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, StorageError};
 use crate::snapshot::sequential::BackupReader;
-use crate::types::NodeId;
-use crate::vfs::{RealVfs, Vfs};
+use crate::types::{Member, Membership, NodeId};
+use crate::vfs::{OpenMode, RealVfs, Vfs};
 
 /// The name of a backup that comes from a reader, in errors.
 pub(crate) const STREAM: &str = "the input";
@@ -72,10 +72,10 @@ pub fn inspect(dir: impl AsRef<Path>) -> Result<Report> {
 /// # Errors
 /// The errors of [`inspect`] for each directory; `DataDir` if `dirs` is empty.
 pub fn survey<P: AsRef<Path>>(dirs: &[P]) -> Result<Survey> {
-    let Some(first) = dirs.first() else {
+    if dirs.is_empty() {
         return Err(refuse(Path::new("."), "name the data directories that are left"));
-    };
-    survey::survey(&real(), first.as_ref(), dirs.iter().skip(1).map(AsRef::as_ref))
+    }
+    survey::survey(&real(), dirs)
 }
 
 /// Reports what [`recover`] would do with this directory, and what may be lost. Changes nothing.
@@ -161,7 +161,9 @@ fn recover_named(
 /// # Errors
 /// `Storage` if the file is damaged, incomplete, compressed, or not a backup.
 pub fn inspect_backup(backup: impl AsRef<Path>) -> Result<Backup> {
-    backup::inspect(backup.as_ref())
+    let path = backup.as_ref();
+    let file = std::fs::File::open(path).map_err(StorageError::io("open", path))?;
+    Ok(Backup::of(&BackupReader::new(file, path)?.verify()?))
 }
 
 /// As [`inspect_backup`], for a backup that comes from a reader. Reads it to its end.
@@ -237,4 +239,23 @@ fn listed<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
         Some(last) if all.is_empty() => last,
         Some(last) => format!("{} and {last}", all.join(", ")),
     }
+}
+
+/// The member with this node id, or an error that lists the members.
+fn member<'a>(dir: &Path, membership: &'a Membership, node_id: NodeId) -> Result<&'a Member> {
+    membership.by_node(node_id).ok_or_else(|| {
+        let ids = listed(membership.members.iter().map(|m| m.node_id));
+        refuse(dir, format!("node {node_id} is no member of its cluster; the members are {ids}"))
+    })
+}
+
+/// Replaces the file `name` atomically and durably, by way of `name.tmp`, which must not exist.
+fn replace_file(vfs: &dyn Vfs, dir: &Path, name: &str, bytes: &[u8]) -> Result<(), StorageError> {
+    let (path, temp) = (dir.join(name), dir.join(format!("{name}.tmp")));
+    let mut file = vfs.open(&temp, OpenMode::Create).map_err(StorageError::io("create", &temp))?;
+    file.write_all_at(bytes, 0).map_err(StorageError::io("write", &temp))?;
+    file.sync_data().map_err(StorageError::io("sync", &temp))?;
+    drop(file);
+    vfs.rename(&temp, &path).map_err(StorageError::io("replace", &path))?;
+    vfs.sync_dir(dir).map_err(StorageError::io("sync directory", dir))
 }

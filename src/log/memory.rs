@@ -2,9 +2,9 @@
 //!
 //! Clones share their entries. To test a restart, load a clone.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
-use super::{LogBatch, LogStorage, Recovered};
+use super::{LogBatch, LogStorage, Recovered, check_compaction};
 use crate::error::StorageError;
 use crate::lock::lock;
 use crate::types::{Identity, Index, Position};
@@ -12,22 +12,14 @@ use crate::types::{Identity, Index, Position};
 /// The log in memory.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryLog {
+    /// Each change is checked before it begins, so it never fails half way.
     held: Arc<Mutex<Recovered>>,
-}
-
-fn contract(what: &str) -> StorageError {
-    StorageError::Contract(what.to_owned())
 }
 
 impl MemoryLog {
     /// An empty log.
     pub fn new() -> Self {
         Self::default()
-    }
-
-    // Each change is checked before it begins, so it never fails half way.
-    fn held(&self) -> MutexGuard<'_, Recovered> {
-        lock(&self.held)
     }
 }
 
@@ -36,26 +28,8 @@ fn count(compacted: Position, index: Index) -> usize {
     usize::try_from(index.saturating_sub(compacted.index)).unwrap_or(usize::MAX)
 }
 
-fn check(held: &Recovered, batches: &[LogBatch]) -> Result<(), StorageError> {
-    let mut floor = held.compacted.index;
-    let mut last = floor + held.entries.len() as u64;
-    for batch in batches {
-        if let Some(position) = batch.reset {
-            if position.index < floor {
-                return Err(contract("the reset position is below the compaction point"));
-            }
-            (floor, last) = (position.index, position.index);
-        }
-        let Some(first) = batch.entries.first() else { continue };
-        if first.index <= floor || first.index - 1 > last {
-            return Err(contract("entries leave a gap, or replace compacted ones"));
-        }
-        if batch.entries.iter().zip(first.index..).any(|(e, index)| e.index != index) {
-            return Err(contract("the entries of a batch are not contiguous"));
-        }
-        last = first.index - 1 + batch.entries.len() as u64;
-    }
-    Ok(())
+fn last(held: &Recovered) -> Index {
+    held.compacted.index + held.entries.len() as u64
 }
 
 fn apply(held: &mut Recovered, batch: &LogBatch) {
@@ -67,15 +41,9 @@ fn apply(held: &mut Recovered, batch: &LogBatch) {
         held.entries.truncate(count(held.compacted, first.index - 1));
         held.entries.extend(batch.entries.iter().cloned());
     }
-    if let Some(hard_state) = batch.hard_state {
-        held.hard_state = hard_state;
-    }
-    if let Some(membership) = &batch.membership {
-        held.membership = Some(membership.clone());
-    }
-    if let Some(snapshot) = batch.snapshot {
-        held.snapshot = Some(snapshot);
-    }
+    held.hard_state = batch.hard_state.unwrap_or(held.hard_state);
+    held.membership = batch.membership.clone().or(held.membership.take());
+    held.snapshot = batch.snapshot.or(held.snapshot);
 }
 
 impl LogStorage for MemoryLog {
@@ -84,17 +52,17 @@ impl LogStorage for MemoryLog {
     }
 
     fn load(&mut self) -> Result<Recovered, StorageError> {
-        Ok(self.held().clone())
+        Ok(lock(&self.held).clone())
     }
 
     fn identify(&mut self, identity: &Identity) -> Result<(), StorageError> {
-        self.held().identity = Some(*identity);
+        lock(&self.held).identity = Some(*identity);
         Ok(())
     }
 
     fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError> {
-        let mut held = self.held();
-        check(&held, batches)?;
+        let mut held = lock(&self.held);
+        batches.iter().try_fold((held.compacted, last(&held)), |log, batch| batch.check(log))?;
         for batch in batches {
             apply(&mut held, batch);
         }
@@ -102,17 +70,12 @@ impl LogStorage for MemoryLog {
     }
 
     fn compact(&mut self, through: Position) -> Result<(), StorageError> {
-        let mut held = self.held();
+        let mut held = lock(&self.held);
         if through.index <= held.compacted.index {
             return Ok(());
         }
-        if held.snapshot.is_none_or(|s| through.index > s.position.index) {
-            return Err(contract("the compaction point is above the newest snapshot"));
-        }
+        check_compaction(through.index, held.snapshot, last(&held))?;
         let dropped = count(held.compacted, through.index);
-        if dropped > held.entries.len() {
-            return Err(contract("the compaction point is above the last entry"));
-        }
         held.entries.drain(..dropped);
         held.compacted = through;
         Ok(())

@@ -104,6 +104,50 @@ impl LogBatch {
             && self.membership.is_none()
             && self.snapshot.is_none()
     }
+
+    /// Checks this batch against a log with entries above `compacted` up to `last`, and returns
+    /// that pair after the batch.
+    fn check(
+        &self,
+        (compacted, last): (Position, Index),
+    ) -> Result<(Position, Index), StorageError> {
+        if self.reset.is_some_and(|reset| reset.index < compacted.index) {
+            return Err(contract("the reset position is below the compaction point"));
+        }
+        let (compacted, mut last) = self.reset.map_or((compacted, last), |to| (to, to.index));
+        if let Some(first) = self.entries.first() {
+            if first.index <= compacted.index || first.index - 1 > last {
+                return Err(contract("entries leave a gap, or replace compacted ones"));
+            }
+            last = first.index - 1;
+        }
+        for entry in &self.entries {
+            if Some(entry.index) != last.checked_add(1) {
+                return Err(contract("the entries of a batch are not contiguous"));
+            }
+            last = entry.index;
+        }
+        Ok((compacted, last))
+    }
+}
+
+/// Checks that a log with this snapshot and last index may drop its entries up to `through`.
+fn check_compaction(
+    through: Index,
+    snapshot: Option<SnapshotRecord>,
+    last: Index,
+) -> Result<(), StorageError> {
+    if snapshot.is_none_or(|s| through > s.position.index) {
+        return Err(contract("the compaction point is above the newest snapshot"));
+    }
+    if through > last {
+        return Err(contract("the compaction point is above the last entry"));
+    }
+    Ok(())
+}
+
+fn contract(what: &str) -> StorageError {
+    StorageError::Contract(what.to_owned())
 }
 
 /// The state that a log holds when it is opened.

@@ -14,18 +14,16 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::{listed, refuse};
+use super::{member, refuse, replace_file};
 use crate::error::{Error, Result, StorageError};
 use crate::log::wal::{Wal, WalOptions, examine};
-use crate::types::{self, Membership, NodeId};
+use crate::types::{self, MAX_ADDR, Membership, NodeId};
 use crate::vfs::{OpenMode, Vfs, read_full};
 
 const FILE: &str = "addresses";
 const TEMP: &str = "addresses.tmp";
 /// Large enough for a membership of thousands of members.
 const MAX_BYTES: u64 = 4 << 20;
-/// The same limit as for members in messages.
-const MAX_ADDR: usize = 1 << 10;
 const HEAD: &str = "# Where members of this raftline cluster are reached, until it has recorded it \
                     itself.\n# node id, address as recorded, address as it is now\n";
 
@@ -53,20 +51,15 @@ impl fmt::Display for Moved {
     }
 }
 
-fn io(op: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> StorageError {
-    let path = path.to_path_buf();
-    move |source| StorageError::Io { op, path, source }
-}
-
 /// All overrides in a directory, including obsolete ones.
 pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError> {
     let path = dir.join(FILE);
     let file = match vfs.open(&path, OpenMode::Read) {
         Ok(file) => file,
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(e) => return Err(io("open", &path)(e)),
+        Err(e) => return Err(StorageError::io("open", &path)(e)),
     };
-    let length = file.len().map_err(io("read", &path))?;
+    let length = file.len().map_err(StorageError::io("read", &path))?;
     if length > MAX_BYTES {
         return Err(unreadable(
             path,
@@ -74,7 +67,7 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError
         ));
     }
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
-    let n = read_full(&*file, &mut bytes, 0).map_err(io("read", &path))?;
+    let n = read_full(&*file, &mut bytes, 0).map_err(StorageError::io("read", &path))?;
     bytes.truncate(n);
     let Ok(text) = String::from_utf8(bytes) else {
         return Err(unreadable(path, "it is not valid UTF-8".to_owned()));
@@ -83,13 +76,11 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError
 }
 
 fn unreadable(path: PathBuf, reason: String) -> StorageError {
-    StorageError::Foreign {
-        path,
-        reason: format!(
-            "{reason}; rewrite it with raftline::offline::set_addresses or raftctl addresses, or \
+    let reason = format!(
+        "{reason}; rewrite it with raftline::offline::set_addresses or raftctl addresses, or \
              remove it if the addresses in the membership are correct"
-        ),
-    }
+    );
+    StorageError::Foreign { path, reason }
 }
 
 fn parse(text: &str) -> Result<Vec<Moved>, String> {
@@ -198,13 +189,7 @@ fn moved(
 ) -> Result<Vec<Moved>> {
     let mut all: Vec<Moved> = Vec::new();
     for (node_id, current) in addresses {
-        let Some(member) = membership.by_node(*node_id) else {
-            let ids = listed(membership.members.iter().map(|m| m.node_id));
-            return Err(refuse(
-                dir,
-                format!("node {node_id} is no member of its cluster; the members are {ids}"),
-            ));
-        };
+        let member = member(dir, membership, *node_id)?;
         check_addr(current).map_err(|reason| refuse(dir, reason))?;
         if all.iter().any(|m| m.node_id == *node_id) {
             return Err(refuse(dir, format!("node {node_id} is named twice; name it once")));
@@ -223,27 +208,21 @@ fn moved(
 
 /// Replaces the file: writes and syncs a temporary file, renames it, and syncs the directory.
 fn write(vfs: &dyn Vfs, dir: &Path, moved: &[Moved]) -> Result<(), Error> {
-    let (path, temp) = (dir.join(FILE), dir.join(TEMP));
-    remove(vfs, &temp)?;
+    remove(vfs, &dir.join(TEMP))?;
     if moved.is_empty() {
-        remove(vfs, &path)?;
-        return Ok(vfs.sync_dir(dir).map_err(io("sync directory", dir))?);
+        remove(vfs, &dir.join(FILE))?;
+        return Ok(vfs.sync_dir(dir).map_err(StorageError::io("sync directory", dir))?);
     }
     let mut text = HEAD.to_owned();
     for m in moved {
         text.push_str(&format!("{} {} {}\n", m.node_id, m.recorded, m.current));
     }
-    let mut file = vfs.open(&temp, OpenMode::Create).map_err(io("create", &temp))?;
-    file.write_all_at(text.as_bytes(), 0).map_err(io("write", &temp))?;
-    file.sync_data().map_err(io("sync", &temp))?;
-    drop(file);
-    vfs.rename(&temp, &path).map_err(io("replace", &path))?;
-    Ok(vfs.sync_dir(dir).map_err(io("sync directory", dir))?)
+    Ok(replace_file(vfs, dir, FILE, text.as_bytes())?)
 }
 
 fn remove(vfs: &dyn Vfs, path: &Path) -> Result<(), StorageError> {
     match vfs.remove(path) {
-        Err(e) if e.kind() != ErrorKind::NotFound => Err(io("remove", path)(e)),
+        Err(e) if e.kind() != ErrorKind::NotFound => Err(StorageError::io("remove", path)(e)),
         _ => Ok(()),
     }
 }

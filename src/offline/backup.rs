@@ -12,7 +12,7 @@
 //! - The new cluster begins above every term and index of earlier ones: see [`numbering`].
 
 use std::fmt;
-use std::fs::File;
+
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::error::{Error, Result, StorageError};
 use crate::log::wal::Wal;
 use crate::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
-use crate::snapshot::io_error;
+
 use crate::snapshot::sequential::BackupReader;
 use crate::types::{
     ClusterId, ConfState, HardState, Identity, Incarnation, Index, Member, Membership, NodeId,
@@ -98,12 +98,6 @@ impl fmt::Display for Restored {
             backup.position.index
         )
     }
-}
-
-/// See [`super::inspect_backup`].
-pub(super) fn inspect(path: &Path) -> Result<Backup> {
-    let file = File::open(path).map_err(|e| io_error("open", path, e))?;
-    Ok(Backup::of(&BackupReader::new(file, path)?.verify()?))
 }
 
 /// See [`super::restore_backup`].
@@ -229,6 +223,6 @@ fn copy(
     Ok(writer)
 }
 
-fn random(e: std::io::Error) -> Error {
+pub(super) fn random(e: std::io::Error) -> Error {
     Error::Internal { part: "random generator", reason: e.to_string() }
 }

@@ -27,9 +27,7 @@ pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<Report> {
         Err(e) if e.kind() == ErrorKind::NotFound => {
             return Err(refuse(dir, "there is no such directory"));
         }
-        Err(source) => {
-            return Err(StorageError::Io { op: "list", path: dir.into(), source }.into());
-        }
+        Err(e) => return Err(StorageError::io("list", dir)(e).into()),
     }
     let _lock = examine::lock(&**vfs, dir)?;
     let mut report = Report::of(dir);
@@ -57,11 +55,8 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report) -> Option<Recovered> {
         Salvaged::default()
     });
     let mut record = salvaged.membership.clone();
-    match examine::identity(vfs, &dir) {
-        Ok(identity) => report.identity = identity,
-        // Without an identity the log cannot be validated. `examine` returns the same error.
-        Err(_) => report.identity = None,
-    }
+    // Without an identity the log cannot be validated. `examine` returns the same error.
+    report.identity = examine::identity(vfs, &dir).ok().flatten();
     let mut log = None;
     match examine::examine(vfs, &dir) {
         Ok(Some(examined)) => {

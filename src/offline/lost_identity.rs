@@ -2,22 +2,19 @@
 //! rest is taken from the log.
 //!
 //! The membership in the log records to which cluster the node belongs, and the random id of its
-//! data directory. That id is needed to read the log, so a wrong node id is detected. To get the
-//! bytes of the new identity file, the log writes one in memory.
+//! data directory. That id is needed to read the log, so a wrong node id is detected.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::{listed, refuse};
+use super::{listed, member, refuse, replace_file};
 use crate::error::{Result, StorageError};
-use crate::log::wal::{Wal, WalOptions, examine};
-use crate::log::{LogBatch, LogStorage};
+use crate::log::wal::examine;
+use crate::log::wal::identity::{FILE, TEMP, encode_with_log};
 use crate::types::{Identity, Membership, NodeId};
-use crate::vfs::{MemVfs, OpenMode, Vfs, VfsFile, VfsLock, read_full};
+use crate::vfs::{MemVfs, OpenMode, Vfs, VfsFile, VfsLock};
 
-const FILE: &str = "identity";
-const TEMP: &str = "identity.tmp";
 /// The new boot counter. It is higher than any that peers have seen.
 const BOOT: u64 = 1 << 32;
 
@@ -27,8 +24,7 @@ const BOOT: u64 = 1 << 32;
 pub(super) struct WithIdentity {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
-    /// Holds only the identity file, under the same path.
-    memory: MemVfs,
+    identity: Identity,
 }
 
 /// Tries to read the directory as that of the node `node_id`. None if the directory has an
@@ -52,19 +48,15 @@ pub(super) fn reconstruct(
     let Some(Ok(membership)) = record else {
         return Err(refuse(dir, "its log names no members: there is nothing to recover"));
     };
+    let member = member(dir, &membership, node_id)?;
     let ids = listed(membership.members.iter().map(|m| m.node_id));
-    let Some(member) = membership.by_node(node_id) else {
-        let reason = format!("node {node_id} is no member of its cluster; the members are {ids}");
-        return Err(refuse(dir, reason));
-    };
     let identity = Identity {
         node_id,
         incarnation: member.incarnation,
         cluster: Some((membership.cluster_id, member.raft_id)),
         boot: BOOT,
     };
-    let named =
-        WithIdentity { vfs: vfs.clone(), dir: dir.to_path_buf(), memory: write(dir, &identity)? };
+    let named = WithIdentity { vfs: vfs.clone(), dir: dir.to_path_buf(), identity };
     match examine::examine(&named, dir) {
         Err(StorageError::Foreign { .. }) => Err(refuse(
             dir,
@@ -75,17 +67,6 @@ pub(super) fn reconstruct(
     }
 }
 
-/// Writes an identity for a directory that has a log.
-fn write(dir: &Path, identity: &Identity) -> Result<MemVfs, StorageError> {
-    let memory = MemVfs::default();
-    let options = WalOptions { segment_size: 1 << 10, prepare_ahead: false };
-    let mut wal = Wal::open(Arc::new(memory.clone()), dir, options)?;
-    wal.load()?;
-    wal.identify(identity)?;
-    wal.append(&[LogBatch::default()])?;
-    Ok(memory)
-}
-
 impl WithIdentity {
     /// Writes the identity file to the directory. The caller must not hold the lock of the
     /// directory.
@@ -93,25 +74,12 @@ impl WithIdentity {
     /// # Errors
     /// `Locked`, `Io`.
     pub(super) fn persist(&self) -> Result<(), StorageError> {
-        let (path, temp) = (self.dir.join(FILE), self.dir.join(TEMP));
         let _lock = examine::lock(&*self.vfs, &self.dir)?;
-        let io = |op, path: &Path| {
-            let path = path.to_path_buf();
-            move |source| StorageError::Io { op, path, source }
-        };
-        let file = self.memory.open(&path, OpenMode::Read).map_err(io("open", &path))?;
-        let length = file.len().map_err(io("read", &path))?;
-        let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
-        read_full(&*file, &mut bytes, 0).map_err(io("read", &path))?;
+
         // Errors are ignored: usually there is no such file, only sometimes one of an earlier
         // attempt.
-        let _ = self.vfs.remove(&temp);
-        let mut file = self.vfs.open(&temp, OpenMode::Create).map_err(io("create", &temp))?;
-        file.write_all_at(&bytes, 0).map_err(io("write", &temp))?;
-        file.sync_data().map_err(io("sync", &temp))?;
-        drop(file);
-        self.vfs.rename(&temp, &path).map_err(io("replace", &path))?;
-        self.vfs.sync_dir(&self.dir).map_err(io("sync directory", &self.dir))
+        let _ = self.vfs.remove(&self.dir.join(TEMP));
+        replace_file(&*self.vfs, &self.dir, FILE, &encode_with_log(self.identity))
     }
 }
 
@@ -130,7 +98,9 @@ impl Vfs for WithIdentity {
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Box<dyn VfsFile>> {
         if path == self.dir.join(FILE) {
-            return self.memory.open(path, mode);
+            let mut file = MemVfs::default().open(Path::new(FILE), OpenMode::Create)?;
+            file.write_all_at(&encode_with_log(self.identity), 0)?;
+            return Ok(file);
         }
         self.vfs.open(path, mode)
     }

@@ -24,7 +24,7 @@ use prost::Message as _;
 use super::addresses::check_addr;
 use super::report::Report;
 use super::survey::{Survey, nodes};
-use super::{inspect, numbering, refuse};
+use super::{backup, inspect, numbering, refuse};
 use crate::error::{Error, Result};
 use crate::log::wal::{Wal, WalOptions, rejoin};
 use crate::log::{LogBatch, LogStorage, Recovered as Log};
@@ -197,7 +197,7 @@ fn check_losses(survey: &Survey, dir: &Path, force: bool) -> Result<()> {
         return Err(removed(dir));
     }
     if survey.has_majority() && !force {
-        let present = unique(survey.quorums.iter().flat_map(|q| q.present.clone()).collect());
+        let present = survey.voters(|quorum| &quorum.present);
         let them = if present.len() == 1 { "it" } else { "them" };
         return Err(refuse(
             dir,
@@ -228,12 +228,6 @@ fn removed(dir: &Path) -> Error {
         dir,
         "its node is no member of the cluster any more; recover from the directory of a member",
     )
-}
-
-fn unique(mut ids: Vec<NodeId>) -> Vec<NodeId> {
-    ids.sort_unstable();
-    ids.dedup();
-    ids
 }
 
 /// See [`super::recover`].
@@ -273,11 +267,9 @@ fn write_new_cluster(
     old: &Membership,
     addr: Option<String>,
 ) -> Result<(ClusterId, RaftId)> {
-    let own = identity.cluster.and_then(|(_, raft_id)| old.by_raft(raft_id));
-    let Some(own) = own else { return Err(removed(dir)) };
+    let own = identity.cluster.and_then(|(_, id)| old.by_raft(id)).ok_or_else(|| removed(dir))?;
     let raft_id = highest_raft_id(log, old) + 1;
-    let cluster_id = ClusterId::random()
-        .map_err(|e| Error::Internal { part: "random generator", reason: e.to_string() })?;
+    let cluster_id = ClusterId::random().map_err(backup::random)?;
     let last = log.entries.last();
     let last = last.map_or(log.compacted, |e| Position { index: e.index, term: e.term });
     let addr = addr.unwrap_or_else(|| own.addr.clone());

@@ -4,6 +4,7 @@
 //! Logs are compared as voters do it (Raft paper, section 5.4.1): first by the term of the last
 //! entry, then by length. This code only reads.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -69,16 +70,8 @@ impl Quorum {
 }
 
 /// See [`super::survey`].
-pub(super) fn survey<'a>(
-    vfs: &Arc<dyn Vfs>,
-    first: &Path,
-    others: impl Iterator<Item = &'a Path>,
-) -> Result<Survey> {
-    let mut reports = vec![inspect(vfs, first)?];
-    for dir in others {
-        reports.push(inspect(vfs, dir)?);
-    }
-    Ok(Survey::of(reports))
+pub(super) fn survey(vfs: &Arc<dyn Vfs>, dirs: &[impl AsRef<Path>]) -> Result<Survey> {
+    dirs.iter().map(|dir| inspect(vfs, dir.as_ref())).collect::<Result<_>>().map(Survey::of)
 }
 
 impl Survey {
@@ -156,7 +149,7 @@ impl Survey {
         let Some(report) = self.reports.get(i) else { return Vec::new() };
         let (last, commit) = (report.log.last, report.log.hard_state.commit);
         let mut losses = Vec::new();
-        let missing = self.missing();
+        let missing = self.voters(|quorum| &quorum.missing);
         if !missing.is_empty() {
             losses.push(format!(
                 "What only {} had beyond index {} (term {}) is lost for good, acknowledged or not.",
@@ -212,11 +205,10 @@ impl Survey {
         losses
     }
 
-    fn missing(&self) -> Vec<NodeId> {
-        let mut missing: Vec<_> = self.quorums.iter().flat_map(|q| q.missing.clone()).collect();
-        missing.sort_unstable();
-        missing.dedup();
-        missing
+    /// The present or the missing voters of all quorums, in order and each once.
+    pub(super) fn voters(&self, which: fn(&Quorum) -> &Vec<NodeId>) -> Vec<NodeId> {
+        let all: BTreeSet<NodeId> = self.quorums.iter().flat_map(which).copied().collect();
+        all.into_iter().collect()
     }
 }
 
@@ -258,16 +250,16 @@ impl fmt::Display for Survey {
             writeln!(f, "{conflict}.")?;
         }
         for quorum in &self.quorums {
+            let (found, needed) = (quorum.present.len(), quorum.needed());
             write!(
                 f,
-                "Found {} of {} voters, {} are needed",
-                quorum.present.len(),
-                quorum.present.len() + quorum.missing.len(),
-                quorum.needed()
+                "Found {found} of {} voters, {needed} are needed",
+                found + quorum.missing.len()
             )?;
             match quorum.missing.as_slice() {
                 [] => writeln!(f, ".")?,
-                missing => writeln!(f, "; {} {} missing.", nodes(missing), is_are(missing))?,
+                one @ [_] => writeln!(f, "; {} is missing.", nodes(one))?,
+                many => writeln!(f, "; {} are missing.", nodes(many))?,
             }
         }
         match self.advice() {
@@ -294,8 +286,4 @@ impl fmt::Display for Survey {
             Advice::Neither => write!(f, "No cluster can be recovered from these as they are."),
         }
     }
-}
-
-fn is_are(ids: &[NodeId]) -> &'static str {
-    if ids.len() == 1 { "is" } else { "are" }
 }

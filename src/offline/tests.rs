@@ -144,7 +144,7 @@ fn report_of(disk: &FaultyVfs, id: NodeId) -> Report {
 
 fn survey_of(disk: &FaultyVfs, ids: &[NodeId]) -> Survey {
     let dirs: Vec<PathBuf> = ids.iter().map(|id| dir(*id)).collect();
-    survey::survey(&shared(disk), &dirs[0], dirs[1..].iter().map(PathBuf::as_path)).unwrap()
+    survey::survey(&shared(disk), &dirs).unwrap()
 }
 
 fn options(others: &[NodeId], force: bool) -> RecoverOptions {

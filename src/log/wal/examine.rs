@@ -14,11 +14,11 @@ use super::record::{Record, State};
 use super::recovery::{self, Found, Recovery};
 use super::scan::Scan;
 use super::segment::{SegmentHeader, Start, slot_of};
-use super::{REMEDY, StorageError, explain, frame, io_error};
+use super::{StorageError, explain, frame, io_error};
 use crate::log::{Recovered, SnapshotRecord};
 use crate::protocol::NEWEST;
 use crate::types::{HardState, Identity, Index};
-use crate::vfs::{OpenMode, Vfs, VfsLock, read_full};
+use crate::vfs::{OpenMode, Vfs, VfsLock};
 
 /// The result of reading a log.
 #[derive(Debug)]
@@ -82,12 +82,7 @@ pub(super) fn read(
 ) -> Result<Read, StorageError> {
     let segments = identity::survey(vfs, dir, true)?;
     if stored.has_log && segments.is_empty() {
-        return Err(StorageError::Corrupt {
-            path: dir.to_path_buf(),
-            offset: 0,
-            reason: "the files of the log are missing".to_owned(),
-            remedy: REMEDY,
-        });
+        return Err(recovery::corrupt(dir, 0, "the files of the log are missing"));
     }
     let next_slot = segments.last().map_or(1, |(slot, _)| slot.saturating_add(1));
     let paths: Vec<PathBuf> = segments.into_iter().map(|(_, path)| path).collect();
@@ -193,18 +188,15 @@ pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError>
 
 /// One file, with the valid records at its beginning.
 fn scan_file(vfs: &dyn Vfs, path: PathBuf) -> Result<(SegmentFile, Option<Scan>), StorageError> {
-    let file = vfs.open(&path, OpenMode::Read).map_err(io_error("open segment", &path))?;
-    let length = file.len().map_err(io_error("read segment", &path))?;
-    let mut bytes = vec![0u8; usize::try_from(length).unwrap_or(0)];
-    let n = read_full(&*file, &mut bytes, 0).map_err(io_error("read segment", &path))?;
-    bytes.truncate(n);
+    let bytes = recovery::read_segment(vfs, &path)?;
+    let length = bytes.len() as u64;
     let mut seen =
         SegmentFile { path, length, generation: None, end: 0, records: 0, entries: None };
     let Start::Header(header) = SegmentHeader::parse(&bytes) else { return Ok((seen, None)) };
     seen.generation = Some(header.generation);
-    let (checksum, salt) = (header.encode().1, Salt::of(header.incarnation));
+    let salt = Salt::of(header.incarnation);
     // `read` reports records that cannot be decoded.
-    let Ok(scan) = Scan::read(seen.path.clone(), &bytes.into(), header, checksum, salt) else {
+    let Ok(scan) = Scan::read(seen.path.clone(), &bytes, header, salt) else {
         return Ok((seen, None));
     };
     seen.end = scan.end as u64;

@@ -153,6 +153,14 @@ pub(super) struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
+    /// Appends the last frames of a write, and returns the checksum of the final one.
+    pub(super) fn put_all(&mut self, frames: &[Frame<'_>]) -> u32 {
+        for (i, frame) in frames.iter().enumerate() {
+            self.put(*frame, frames.len() - 1 - i);
+        }
+        self.chain
+    }
+
     /// Adds one frame. `left` more frames of this write will follow.
     pub(super) fn put(&mut self, frame: Frame<'_>, left: usize) {
         let start = self.buf.len();

@@ -11,8 +11,10 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use super::frame::{u32_at, u64_at};
+use super::recovery::corrupt;
 use super::segment::slot_of;
-use super::{REMEDY, explain, io_error, is_full};
+use super::{explain, io_error, is_full};
 use crate::error::StorageError;
 use crate::protocol::{self, Release};
 use crate::types::{ClusterId, Identity, Incarnation};
@@ -24,8 +26,8 @@ const MAGIC: &[u8; 8] = b"RAFTLID\0";
 /// record.
 const FORMAT_VERSION: u32 = 1;
 const LENGTH: usize = 80;
-pub(super) const FILE: &str = "identity";
-pub(super) const TEMP: &str = "identity.tmp";
+pub(crate) const FILE: &str = "identity";
+pub(crate) const TEMP: &str = "identity.tmp";
 /// The file whose lock protects the directory.
 pub(super) const LOCK: &str = "LOCK";
 const HAS_CLUSTER: u32 = 1;
@@ -39,17 +41,16 @@ pub(super) struct Stored {
     pub(super) has_log: bool,
 }
 
+/// The contents of the identity file of a directory that has a log.
+pub(crate) fn encode_with_log(identity: Identity) -> [u8; LENGTH] {
+    Stored { identity, has_log: true }.encode()
+}
+
 impl Stored {
     fn encode(&self) -> [u8; LENGTH] {
         let Identity { node_id, incarnation, cluster, boot } = self.identity;
         let (cluster_id, raft_id) = cluster.unwrap_or((ClusterId::from_u128(0), 0));
-        let mut flags = 0;
-        if cluster.is_some() {
-            flags |= HAS_CLUSTER;
-        }
-        if self.has_log {
-            flags |= HAS_LOG;
-        }
+        let flags = cluster.map_or(0, |_| HAS_CLUSTER) | if self.has_log { HAS_LOG } else { 0 };
         let mut out = [0u8; LENGTH];
         out[..8].copy_from_slice(MAGIC);
         out[8..12].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
@@ -66,53 +67,41 @@ impl Stored {
 
     /// Decodes the fields of a file whose magic, version and checksum are correct.
     fn decode(bytes: &[u8; LENGTH]) -> Option<Self> {
-        let u64_at = |at: usize| bytes.get(at..at + 8)?.try_into().ok().map(u64::from_le_bytes);
-        let flags = u32::from_le_bytes(bytes.get(12..16)?.try_into().ok()?);
+        let flags = u32_at(bytes, 12)?;
         if flags & !(HAS_CLUSTER | HAS_LOG) != 0 {
             return None;
         }
         let cluster = match flags & HAS_CLUSTER {
             0 => None,
-            _ => Some((ClusterId::from_slice(bytes.get(40..56)?)?, u64_at(56)?)),
+            _ => Some((ClusterId::from_slice(bytes.get(40..56)?)?, u64_at(bytes, 56)?)),
         };
         let incarnation = Incarnation::from_slice(bytes.get(24..40)?)?;
-        let identity = Identity { node_id: u64_at(16)?, incarnation, cluster, boot: u64_at(64)? };
+        let (node_id, boot) = (u64_at(bytes, 16)?, u64_at(bytes, 64)?);
+        let identity = Identity { node_id, incarnation, cluster, boot };
         Some(Self { identity, has_log: flags & HAS_LOG != 0 })
     }
 
     /// Decodes the bytes of an identity file.
     fn parse(path: &Path, bytes: &[u8]) -> Result<Self, StorageError> {
-        let foreign = |reason: String| StorageError::Foreign { path: path.to_path_buf(), reason };
-        let corrupt = |offset: usize, reason: &str| StorageError::Corrupt {
-            path: path.to_path_buf(),
-            offset: offset as u64,
-            reason: reason.to_owned(),
-            remedy: REMEDY,
-        };
         if bytes.get(..8) != Some(MAGIC) {
-            return Err(foreign(
-                "is not the identity file of a raftline node: choose another data directory, or, \
+            let reason = "is not the identity file of a raftline node: choose another data directory, or, \
                  if this node ran here before, remove it from the cluster and let it join again \
-                 with an empty one"
-                    .to_owned(),
-            ));
+                 with an empty one";
+            return Err(StorageError::foreign(path, reason));
         }
-        let version = bytes.get(8..12).and_then(|b| b.try_into().ok()).map(u32::from_le_bytes);
-        if let Some(version) = version.filter(|v| *v != FORMAT_VERSION) {
-            let release = bytes.get(72..76).and_then(|b| b.try_into().ok()).map(u32::from_le_bytes);
-            let release = Release(release.unwrap_or(0));
-            return Err(foreign(protocol::too_new(version, FORMAT_VERSION, release)));
+        if let Some(version) = u32_at(bytes, 8).filter(|v| *v != FORMAT_VERSION) {
+            let release = Release(u32_at(bytes, 72).unwrap_or(0));
+            let reason = protocol::too_new(version, FORMAT_VERSION, release);
+            return Err(StorageError::foreign(path, reason));
         }
         let Ok(whole) = <&[u8; LENGTH]>::try_from(bytes) else {
-            return Err(corrupt(
-                bytes.len().min(LENGTH),
-                "it has the wrong length for an identity file",
-            ));
+            let end = bytes.len().min(LENGTH) as u64;
+            return Err(corrupt(path, end, "it has the wrong length for an identity file"));
         };
         if crc32fast::hash(&whole[..76]).to_le_bytes() != whole[76..] {
-            return Err(corrupt(0, "its checksum is wrong"));
+            return Err(corrupt(path, 0, "its checksum is wrong"));
         }
-        Self::decode(whole).ok_or_else(|| corrupt(12, "it has unknown flags"))
+        Self::decode(whole).ok_or_else(|| corrupt(path, 12, "it has unknown flags"))
     }
 }
 

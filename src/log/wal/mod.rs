@@ -17,7 +17,7 @@
 mod dir_lock;
 pub(crate) mod examine;
 mod frame;
-mod identity;
+pub(crate) mod identity;
 #[cfg(any(test, feature = "internal"))]
 pub(crate) mod newer;
 mod pool;
@@ -41,7 +41,7 @@ use self::dir_lock::DirLock;
 pub use self::examine::SegmentFile;
 use self::identity::Stored;
 use self::writer::Writer;
-use super::{LogBatch, LogStorage, ReadBack, Recovered};
+use super::{LogBatch, LogStorage, ReadBack, Recovered, contract};
 use crate::error::StorageError;
 use crate::protocol::{NEWEST, OLDEST};
 use crate::types::{Identity, Index, Position};
@@ -180,7 +180,7 @@ impl Wal {
     /// # Errors
     /// [`StorageError::Foreign`], [`StorageError::Corrupt`], [`StorageError::Io`].
     pub fn peek(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Identity>, StorageError> {
-        Ok(identity::read(vfs, dir)?.map(|stored| stored.identity))
+        examine::identity(vfs, dir)
     }
 
     /// The identity of this directory. None if it is empty.
@@ -240,11 +240,9 @@ impl Wal {
 
     /// The writer, if a change is allowed now.
     fn writer(&mut self) -> Result<&mut Writer, StorageError> {
-        let slot = match &mut self.phase {
-            Phase::Loaded(slot) => slot,
-            Phase::Poisoned => return Err(StorageError::Poisoned),
-            Phase::Opened | Phase::Read(_) => return Err(contract("it was not loaded")),
-            Phase::Closed => return Err(contract("it is closed")),
+        self.require_loaded()?;
+        let Phase::Loaded(slot) = &mut self.phase else {
+            return Err(contract("it was not loaded"));
         };
         let writer = slot.as_deref_mut();
         let writer = writer.ok_or_else(|| contract("the directory has no identity yet"))?;
@@ -298,10 +296,6 @@ impl Wal {
         self.writer()?.ready_file()?;
         self.write_identity(&Stored { has_log: true, ..stored })
     }
-}
-
-fn contract(what: &str) -> StorageError {
-    StorageError::Contract(what.to_owned())
 }
 
 impl LogStorage for Wal {
@@ -386,14 +380,8 @@ impl LogStorage for Wal {
     }
 
     fn room(&mut self) -> Result<Option<u64>, StorageError> {
-        match self.phase {
-            Phase::Loaded(Some(_)) => self.writer()?.room(),
-            Phase::Opened
-            | Phase::Read(_)
-            | Phase::Loaded(None)
-            | Phase::Poisoned
-            | Phase::Closed => Ok(None),
-        }
+        let has_writer = matches!(self.phase, Phase::Loaded(Some(_)));
+        if has_writer { self.writer()?.room() } else { Ok(None) }
     }
 
     fn close(&mut self) -> Result<(), StorageError> {
@@ -405,11 +393,7 @@ impl LogStorage for Wal {
             Phase::Poisoned => return Err(StorageError::Poisoned),
             Phase::Opened | Phase::Read(_) | Phase::Loaded(None) | Phase::Closed => {}
             Phase::Loaded(Some(writer)) => {
-                let result = writer.close();
-                if result.is_err() {
-                    self.phase = Phase::Poisoned;
-                    return result;
-                }
+                writer.close().inspect_err(|_| self.phase = Phase::Poisoned)?;
             }
         }
         self.phase = Phase::Closed;

@@ -14,9 +14,9 @@ const UNKNOWN_KIND: u8 = 99;
 /// Makes the last record of a segment one of an unknown kind. None if the file holds no record.
 pub(crate) fn with_unknown_record(file: &[u8]) -> Option<Vec<u8>> {
     let Start::Header(header) = SegmentHeader::parse(file) else { return None };
-    let (checksum, salt) = (header.encode().1, Salt::of(header.incarnation));
+    let salt = Salt::of(header.incarnation);
     let bytes = Bytes::copy_from_slice(file);
-    let scan = Scan::read(PathBuf::new(), &bytes, header, checksum, salt).ok()?;
+    let scan = Scan::read(PathBuf::new(), &bytes, header, salt).ok()?;
     let at = scan.frames.last()?.offset;
     let mut changed = file.to_vec();
     let frame = changed.get_mut(at..at + FRAME_HEADER)?;

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use super::{StorageError, io_error, is_full};
+use super::{StorageError, WalOptions, io_error, is_full};
 use crate::tasks;
 use crate::vfs::{self, OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
@@ -69,7 +69,7 @@ pub(super) struct Pool {
     ahead: bool,
     /// Files that the log does not need, with their lengths.
     spares: Vec<(PathBuf, u64)>,
-    next_slot: u64,
+    pub(super) next_slot: u64,
     /// The bytes that must stay free for the Store. 0: it does not write to the disk.
     pub(super) leave: u64,
     /// Whether the last file was one of [`QUICK_SIZE`] bytes. The thread then had little time to
@@ -80,21 +80,14 @@ pub(super) struct Pool {
 }
 
 impl Pool {
-    pub(super) fn new(
-        vfs: Arc<dyn Vfs>,
-        dir: &Path,
-        segment_size: u64,
-        ahead: bool,
-        next_slot: u64,
-    ) -> Self {
-        let dir = dir.to_path_buf();
+    pub(super) fn new(vfs: Arc<dyn Vfs>, dir: &Path, options: WalOptions) -> Self {
         Self {
             vfs,
-            dir,
-            segment_size,
-            ahead,
+            dir: dir.to_path_buf(),
+            segment_size: options.segment_size,
+            ahead: options.prepare_ahead,
             spares: Vec::new(),
-            next_slot,
+            next_slot: 1,
             leave: 0,
             hurried: false,
             preparing: None,
@@ -421,7 +414,8 @@ mod tests {
         for (count, length, in_thread) in [(30, 8, true), (5, 8, false), (30, u64::MAX / 30, false)]
         {
             let dir = tempfile::tempdir().unwrap();
-            let mut pool = Pool::new(Arc::new(RealVfs), dir.path(), 8, true, 1);
+            let options = WalOptions { segment_size: 8, prepare_ahead: true };
+            let mut pool = Pool::new(Arc::new(RealVfs), dir.path(), options);
             let files: Vec<_> = (0..count).map(|_| (pool.next_path(), length)).collect();
             files.iter().for_each(|(path, _)| std::fs::write(path, []).unwrap());
             pool.recycle_all(files).unwrap();

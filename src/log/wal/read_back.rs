@@ -22,7 +22,7 @@ pub(super) fn entries(
 ) -> Result<Vec<Entry>, StorageError> {
     let bytes = read_segment(vfs, &path)?;
     let Start::Header(header) = SegmentHeader::parse(&bytes) else { return Ok(Vec::new()) };
-    let mut frames = Scan::read(path, &bytes, header, header.encode().1, salt)?.frames;
+    let mut frames = Scan::read(path, &bytes, header, salt)?.frames;
     // A crash may have torn the last write.
     while frames.pop_if(|last| last.frame.left > 0).is_some() {}
     let mut entries: Vec<Entry> = Vec::new();

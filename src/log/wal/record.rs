@@ -3,10 +3,10 @@
 //! Decoding accepts any bytes. Malformed ones return None, and never cause an allocation that is
 //! larger than the input.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use super::contract;
-use super::frame::{FRAME_HEADER, Kind, u32_at, u64_at};
+use super::frame::{FRAME_HEADER, Kind};
 use crate::error::StorageError;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::types::{Entry, EntryKind, HardState, Index, Position, Term};
@@ -40,27 +40,9 @@ impl State {
     pub(super) fn after(&self, batches: &[LogBatch]) -> Result<Self, StorageError> {
         let mut state = self.clone();
         for batch in batches {
-            if let Some(position) = batch.reset {
-                if position.index < state.compacted.index {
-                    return Err(contract("the reset position is below the compaction point"));
-                }
-                state.compacted = position;
-                state.last = position.index;
-            }
-            if let Some(first) = batch.entries.first() {
-                if first.index <= state.compacted.index || first.index - 1 > state.last {
-                    return Err(contract("entries leave a gap, or replace compacted ones"));
-                }
-                state.last = first.index - 1;
-            }
-            for entry in &batch.entries {
-                if Some(entry.index) != state.last.checked_add(1) {
-                    return Err(contract("the entries of a batch are not contiguous"));
-                }
-                if u32::try_from(entry.data.len().max(entry.context.len())).is_err() {
-                    return Err(contract("an entry is larger than 4 GiB"));
-                }
-                state.last = entry.index;
+            (state.compacted, state.last) = batch.check((state.compacted, state.last))?;
+            if batch.entries.iter().any(|e| e.data.len().max(e.context.len()) > u32::MAX as usize) {
+                return Err(contract("an entry is larger than 4 GiB"));
             }
             state.adopt(batch.hard_state, batch.membership.clone(), batch.snapshot);
         }
@@ -246,23 +228,24 @@ impl Reader {
     }
 
     fn u8(&mut self) -> Option<u8> {
-        self.take(1)?.first().copied()
+        self.bytes.try_get_u8().ok()
     }
 
     fn u32(&mut self) -> Option<u32> {
-        u32_at(&self.take(4)?, 0)
+        self.bytes.try_get_u32_le().ok()
     }
 
     fn u64(&mut self) -> Option<u64> {
-        u64_at(&self.take(8)?, 0)
+        self.bytes.try_get_u64_le().ok()
     }
 
     fn bool(&mut self) -> Option<bool> {
-        match self.u8()? {
-            0 => Some(false),
-            1 => Some(true),
-            _ => None,
-        }
+        self.u8().filter(|byte| *byte <= 1).map(|byte| byte == 1)
+    }
+
+    /// Reads a field that exists only if its `flag` is not 0.
+    fn optional<T>(&mut self, flag: u8, read: fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
+        if flag == 0 { Some(None) } else { read(self).map(Some) }
     }
 
     fn position(&mut self) -> Option<Position> {
@@ -311,23 +294,14 @@ impl Reader {
         if flags >= HAS_ENTRIES * 2 {
             return None;
         }
-        let mut batch = LogBatch::default();
-        if flags & HAS_RESET != 0 {
-            batch.reset = Some(self.position()?);
-        }
-        if flags & HAS_HARD_STATE != 0 {
-            batch.hard_state = Some(self.hard_state()?);
-        }
-        if flags & HAS_SNAPSHOT != 0 {
-            batch.snapshot = Some(self.snapshot()?);
-        }
-        if flags & HAS_MEMBERSHIP != 0 {
-            batch.membership = Some(self.blob()?);
-        }
-        if flags & HAS_ENTRIES != 0 {
-            batch.entries = self.entries()?;
-        }
-        Some(batch)
+        // The fields are in the order of the format.
+        Some(LogBatch {
+            reset: self.optional(flags & HAS_RESET, Self::position)?,
+            hard_state: self.optional(flags & HAS_HARD_STATE, Self::hard_state)?,
+            snapshot: self.optional(flags & HAS_SNAPSHOT, Self::snapshot)?,
+            membership: self.optional(flags & HAS_MEMBERSHIP, Self::blob)?,
+            entries: self.optional(flags & HAS_ENTRIES, Self::entries)?.unwrap_or_default(),
+        })
     }
 
     fn state(&mut self) -> Option<State> {
@@ -335,19 +309,13 @@ impl Reader {
         if flags & !(HAS_SNAPSHOT | HAS_MEMBERSHIP) != 0 {
             return None;
         }
-        let mut state = State {
+        Some(State {
             hard_state: self.hard_state()?,
             compacted: self.position()?,
             last: self.u64()?,
-            ..State::default()
-        };
-        if flags & HAS_SNAPSHOT != 0 {
-            state.snapshot = Some(self.snapshot()?);
-        }
-        if flags & HAS_MEMBERSHIP != 0 {
-            state.membership = Some(self.blob()?);
-        }
-        Some(state)
+            snapshot: self.optional(flags & HAS_SNAPSHOT, Self::snapshot)?,
+            membership: self.optional(flags & HAS_MEMBERSHIP, Self::blob)?,
+        })
     }
 
     fn record(&mut self, kind: Kind) -> Option<Record> {

@@ -87,12 +87,7 @@ pub(super) struct Found {
 type Newest = (Scan, Bytes);
 
 pub(super) fn corrupt(path: &Path, offset: u64, reason: impl Into<String>) -> StorageError {
-    StorageError::Corrupt {
-        path: path.to_path_buf(),
-        offset,
-        reason: reason.into(),
-        remedy: REMEDY,
-    }
+    StorageError::Corrupt { path: path.to_owned(), offset, reason: reason.into(), remedy: REMEDY }
 }
 
 /// What recovery needs to know about a directory.
@@ -111,15 +106,12 @@ pub(super) struct Recovery<'a> {
 impl Recovery<'_> {
     /// Reads these files.
     pub(super) fn run(&self, paths: &[PathBuf]) -> Result<Found, StorageError> {
-        let mut listed = Vec::new();
-        for path in paths {
-            listed.push(self.inspect(path)?);
-        }
-        let protocol = listed.iter().filter_map(|file| file.header).map(|(h, _)| h.protocol).max();
+        let listed = paths.iter().map(|path| self.inspect(path)).collect::<Result<Vec<_>, _>>()?;
+        let protocol = listed.iter().filter_map(|file| file.header).map(|h| h.protocol).max();
         let mut generations: LiteMap<u64, Listed> = LiteMap::new();
         let mut off_chain = Vec::new();
         for file in listed {
-            let Some((header, _)) = file.header else {
+            let Some(header) = file.header else {
                 off_chain.push(file);
                 continue;
             };
@@ -165,7 +157,7 @@ impl Recovery<'_> {
                 if header.previous.generation >= header.generation {
                     return Err(corrupt(path, 56, reason));
                 }
-                Some((header, header.encode().1))
+                Some(header)
             }
             Start::Newer(version, release) => {
                 return Err(foreign(protocol::too_new(version, self.speaks, release)));
@@ -185,9 +177,9 @@ impl Recovery<'_> {
         while let Some((&newest, _)) = generations.last()
             && let Some(file) = generations.remove(&newest)
         {
-            let Some((header, checksum)) = file.header else { continue };
+            let Some(header) = file.header else { continue };
             let bytes = read_segment(self.vfs, &file.path)?;
-            let scan = Scan::read(file.path.clone(), &bytes, header, checksum, self.salt)?;
+            let scan = Scan::read(file.path.clone(), &bytes, header, self.salt)?;
             if scan.has_begun() {
                 return Ok((Some((scan, bytes)), torn));
             }
@@ -248,14 +240,14 @@ impl Recovery<'_> {
                 return Err(corrupt(&above, 56, reason));
             };
             above.clone_from(&file.path);
-            let next = file.header.map(|(header, _)| header.previous).unwrap_or_default();
+            let next = file.header.map(|header| header.previous).unwrap_or_default();
             chain.push((file, link));
             link = next;
         }
         while link.generation != 0 && link.generation >= proven {
             let Some(file) = generations.get_mut(&link.generation) else { break };
             file.held = true;
-            link = file.header.map(|(header, _)| header.previous).unwrap_or_default();
+            link = file.header.map(|header| header.previous).unwrap_or_default();
         }
         if newest.header.write >= last {
             // Not even the first write of this segment is proven to be synced.
@@ -272,24 +264,18 @@ impl Recovery<'_> {
         file: &Listed,
         link: Link,
     ) -> Result<(), StorageError> {
-        let Some((header, checksum)) = file.header else { return Ok(()) };
+        let Some(header) = file.header else { return Ok(()) };
         let mut bytes = read_segment(self.vfs, &file.path)?;
         bytes.truncate(usize::try_from(link.end).unwrap_or(usize::MAX));
-        let scan = Scan::read(file.path.clone(), &bytes, header, checksum, self.salt)?;
+        let scan = Scan::read(file.path.clone(), &bytes, header, self.salt)?;
         if (scan.end as u64, scan.chain) != (link.end, link.chain) {
             let reason = "an acknowledged record is damaged: later segments follow";
             return Err(corrupt(&file.path, scan.end as u64, reason));
         }
-        replay.closed.push(Closed {
-            generation: header.generation,
-            path: file.path.clone(),
-            length: file.length,
-            max: 0,
-        });
+        replay.begin_segment(&scan, file.length);
         for frame in scan.frames {
-            replay
-                .record(frame.record)
-                .map_err(|reason| corrupt(&file.path, frame.offset as u64, reason))?;
+            let at = frame.offset as u64;
+            replay.record(frame.record).map_err(|reason| corrupt(&file.path, at, reason))?;
         }
         Ok(())
     }
@@ -332,7 +318,7 @@ impl Recovery<'_> {
         }
         for file in torn {
             found.drop_tail(&file.path, 0);
-            if let Some((header, _)) = file.header.filter(|(h, _)| h.write > damaged) {
+            if let Some(header) = file.header.filter(|h| h.write > damaged) {
                 let reason = format!(
                     "the segment begins with write {}, but write {} is missing",
                     header.write, damaged
@@ -373,7 +359,7 @@ impl Recovery<'_> {
         if rest.generation != 0 {
             found.drop_tail(&file.path, 0);
         }
-        let claimed = file.header.map_or(0, |(header, _)| header.generation);
+        let claimed = file.header.map_or(0, |header| header.generation);
         found.next_generation = found.next_generation.max(rest.generation).max(claimed);
         Ok(())
     }
@@ -413,12 +399,7 @@ fn replay_newest(
     found: &mut Found,
 ) -> Result<(), StorageError> {
     let Some(last) = scan.frames.last().map(|f| f.frame.write) else { return Ok(()) };
-    replay.closed.push(Closed {
-        generation: scan.header.generation,
-        path: scan.path.clone(),
-        length,
-        max: 0,
-    });
+    replay.begin_segment(&scan, length);
     let mut proven_end = Link::default();
     let mut has_entries = false;
     for frame in scan.frames {
@@ -465,11 +446,8 @@ pub(super) fn complete(
         replay.batch(batch.clone()).map_err(|reason| corrupt(dir, 0, reason))?;
     }
     if replay.floor > replay.state.compacted.index {
-        let reason = format!(
-            "entries {} to {} are missing",
-            replay.state.compacted.index.saturating_add(1),
-            replay.floor
-        );
+        let first = replay.state.compacted.index.saturating_add(1);
+        let reason = format!("entries {first} to {} are missing", replay.floor);
         return Err(corrupt(dir, 0, reason));
     }
     Ok((replay.state, replay.entries))

@@ -5,6 +5,7 @@
 
 use super::record::{Compaction, Record, State};
 use super::recovery::Closed;
+use super::scan::Scan;
 use crate::log::LogBatch;
 use crate::types::{Entry, Index, Position};
 use crate::zoo::{self, Bug};
@@ -22,6 +23,12 @@ pub(super) struct Replay {
 }
 
 impl Replay {
+    /// The records that follow are those of this segment, whose file has `length` bytes.
+    pub(super) fn begin_segment(&mut self, scan: &Scan, length: u64) {
+        let (generation, path) = (scan.header.generation, scan.path.clone());
+        self.closed.push(Closed { generation, path, length, max: 0 });
+    }
+
     pub(super) fn record(&mut self, record: Record) -> Result<(), &'static str> {
         match record {
             Record::State(state) => self.start(state),

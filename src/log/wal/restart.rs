@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::examine::Read;
-use super::pool::Pool;
+
 use super::record::{Compaction, Frame};
 use super::recovery::{Found, Slack};
 use super::segment::SEGMENT_HEADER;
@@ -35,8 +35,7 @@ impl Writer {
     ) -> Result<Self, StorageError> {
         let Read { mut found, next_slot, has_files, .. } = read;
         let mut writer = Self::new(vfs, dir, options, incarnation);
-        let (size, ahead) = (options.segment_size, options.prepare_ahead);
-        writer.pool = Pool::new(writer.vfs.clone(), dir, size, ahead, next_slot);
+        writer.pool.next_slot = next_slot;
         writer.state = mem::take(&mut found.state);
         writer.closed = mem::take(&mut found.closed).into();
         writer.link = found.link;
@@ -96,12 +95,9 @@ impl Writer {
         if !taken.is_new {
             // If the first write is torn, the old header must not be taken for the header of this
             // segment.
-            let path = &taken.path;
-            taken
-                .file
-                .write_all_at(&[0; SEGMENT_HEADER], 0)
-                .map_err(io_error("write segment", path))?;
-            taken.file.sync_data().map_err(io_error("sync segment", path))?;
+            let (file, path) = (&mut taken.file, &taken.path);
+            file.write_all_at(&[0; SEGMENT_HEADER], 0).map_err(io_error("write segment", path))?;
+            file.sync_data().map_err(io_error("sync segment", path))?;
         }
         self.first = Some(taken);
         Ok(())

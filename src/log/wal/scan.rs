@@ -7,10 +7,11 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 
+use super::StorageError;
 use super::frame::{FRAME_HEADER, FrameHeader, Salt};
 use super::record::{Record, decode};
+use super::recovery::corrupt;
 use super::segment::{SEGMENT_HEADER, SegmentHeader};
-use super::{REMEDY, StorageError};
 use crate::zoo::{self, Bug};
 
 const UNKNOWN: &str = "holds a record of a kind that this release does not know: start this node \
@@ -22,7 +23,7 @@ pub(super) struct Listed {
     pub(super) path: PathBuf,
     pub(super) length: u64,
     /// Its header with the checksum of the header. None if the header is invalid.
-    pub(super) header: Option<(SegmentHeader, u32)>,
+    pub(super) header: Option<SegmentHeader>,
     /// Whether the file is still needed if the last write was never synced.
     pub(super) held: bool,
 }
@@ -54,22 +55,17 @@ impl Scan {
         path: PathBuf,
         bytes: &Bytes,
         header: SegmentHeader,
-        checksum: u32,
         salt: Salt,
     ) -> Result<Self, StorageError> {
-        let mut scan =
-            Self { path, header, frames: Vec::new(), end: SEGMENT_HEADER, chain: checksum };
+        let chain = header.encode().1;
+        let mut scan = Self { path, header, frames: Vec::new(), end: SEGMENT_HEADER, chain };
         while let Some((frame, payload)) = scan.next(bytes, salt) {
             let Some(kind) = frame.kind else {
                 return Err(StorageError::Foreign { path: scan.path, reason: UNKNOWN.to_owned() });
             };
             let Some(record) = decode(kind, payload.clone()) else {
-                return Err(StorageError::Corrupt {
-                    path: scan.path,
-                    offset: scan.end as u64,
-                    reason: "a record with a correct checksum cannot be decoded".to_owned(),
-                    remedy: REMEDY,
-                });
+                let reason = "a record with a correct checksum cannot be decoded";
+                return Err(corrupt(&scan.path, scan.end as u64, reason));
             };
             let offset = scan.end;
             scan.end += FRAME_HEADER + payload.len().next_multiple_of(8);

@@ -5,7 +5,7 @@
 //! switching to a prepared file costs no extra write. A file that is no longer needed can be reused
 //! without clearing it, because its old frames have an older generation.
 
-use super::frame::MAX_NUMBER;
+use super::frame::{self, MAX_NUMBER};
 use crate::protocol::{NEWEST, OLDEST, Release};
 use crate::types::Incarnation;
 
@@ -76,8 +76,7 @@ impl SegmentHeader {
 
     fn parse_whole(bytes: &[u8]) -> Option<Start> {
         let bytes = bytes.get(..SEGMENT_HEADER)?;
-        let u32_at = |at: usize| bytes.get(at..at + 4)?.try_into().ok().map(u32::from_le_bytes);
-        let u64_at = |at: usize| bytes.get(at..at + 8)?.try_into().ok().map(u64::from_le_bytes);
+        let (u32_at, u64_at) = (|at| frame::u32_at(bytes, at), |at| frame::u64_at(bytes, at));
         if bytes.get(..8)? != MAGIC || crc32fast::hash(bytes.get(..76)?) != u32_at(76)? {
             return None;
         }

@@ -21,7 +21,7 @@ use super::recovery::Closed;
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader};
 use super::{WalOptions, contract, io_error, read_back};
 use crate::error::StorageError;
-use crate::log::{LogBatch, ReadBack};
+use crate::log::{LogBatch, ReadBack, check_compaction};
 use crate::protocol::OLDEST;
 use crate::types::{Incarnation, Index, Position};
 use crate::vfs::{Vfs, VfsFile};
@@ -89,7 +89,7 @@ impl Writer {
         options: WalOptions,
         incarnation: Incarnation,
     ) -> Self {
-        let pool = Pool::new(vfs.clone(), dir, options.segment_size, options.prepare_ahead, 1);
+        let pool = Pool::new(vfs.clone(), dir, options);
         Self {
             vfs,
             incarnation,
@@ -220,12 +220,7 @@ impl Writer {
         if through.index <= self.state.compacted.index {
             return Ok(());
         }
-        if self.state.snapshot.is_none_or(|s| through.index > s.position.index) {
-            return Err(contract("the compaction point is above the newest snapshot"));
-        }
-        if through.index > self.state.last {
-            return Err(contract("the compaction point is above the last entry"));
-        }
+        check_compaction(through.index, self.state.snapshot, self.state.last)?;
         let before = std::mem::replace(&mut self.state.compacted, through);
         self.release(true).inspect_err(|_| self.state.compacted = before)
     }
@@ -308,10 +303,7 @@ impl Writer {
             write: self.next_write,
             chain: current.chain,
         };
-        for (i, frame) in frames.iter().enumerate() {
-            encoder.put(*frame, frames.len() - 1 - i);
-        }
-        current.chain = encoder.chain;
+        current.chain = encoder.put_all(frames);
         current.write(&self.buf)
     }
 
@@ -352,10 +344,7 @@ impl Writer {
         let mut encoder =
             Encoder { buf: &mut self.buf, salt, generation, begins: true, write, chain };
         encoder.put(state, frames.len());
-        for (i, frame) in frames.iter().enumerate() {
-            encoder.put(*frame, frames.len() - 1 - i);
-        }
-        let chain = encoder.chain;
+        let chain = encoder.put_all(frames);
         let Fresh { path, file, capacity: length, is_new } = fresh;
         let protocol = self.protocol;
         let mut next = Current {
