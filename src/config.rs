@@ -85,7 +85,7 @@ pub struct Config {
     pub own_thread: bool,
     /// The length of a tick, between a millisecond and an hour. Default 100 ms. A shorter tick
     /// detects failures sooner, and uses more CPU when idle.
-    #[serde(with = "duration")]
+    #[serde(deserialize_with = "duration")]
     pub heartbeat: Duration,
     /// Ticks without a leader before a follower campaigns (raft-rs `election_tick`); the actual
     /// timeout is drawn from one to two times as many. Default 10: one to two seconds.
@@ -95,14 +95,14 @@ pub struct Config {
     /// Bytes of entries in one append message (raft-rs `max_size_per_msg`). 0 means one entry per
     /// message. A value above 256 MiB, such as `u64::MAX`, sets no limit of its own: messages then
     /// hold up to 64 MiB, or what `grpc_message_size` allows. Default 1 MiB.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub max_size_per_msg: u64,
     /// Append messages in flight to one peer (raft-rs `max_inflight_msgs`). Values above 65,536
     /// count as 65,536. Default 256.
     pub max_inflight_msgs: usize,
     /// Bytes of proposals that may be pending on one node; above it proposals are refused as
     /// `Overloaded`. 0 admits one proposal at a time, and `u64::MAX` is no limit. Default 64 MiB.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub max_uncommitted_size: u64,
     /// Requests that may be pending on one node. Above it, proposals and reads fail with
     /// `Overloaded`; `members` counts as a read. Status requests, membership changes and leadership
@@ -111,16 +111,16 @@ pub struct Config {
     /// The largest command in bytes that this node accepts as a proposal; 1 GiB at most. Up to 256
     /// MiB the nodes may have different limits: each stores what the leader has accepted. Above 256
     /// MiB, set the same limit on every node. Default 8 MiB.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub max_entry_size: u64,
     /// Bytes of committed entries given to the Store at a time (raft-rs
     /// `max_committed_size_per_ready`). 0 means one entry, and `u64::MAX` no limit. Default 4 MiB.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub max_committed_size_per_ready: u64,
     /// Backpressure: how many bytes of log the Store may lag behind. At this limit a leader answers
     /// `Overloaded`, and a follower ignores appends. A follower also ignores them while this many
     /// bytes wait for its disk. Default 256 MiB.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub max_apply_lag: u64,
     /// Entries of the log after which a snapshot is taken. Each member lowers this limit and the
     /// next by a different amount, less than a fifth, so that members take their snapshots at
@@ -129,29 +129,29 @@ pub struct Config {
     /// Bytes of log after which a snapshot is taken; if the state is larger, the log must grow by
     /// the size of the state. A Store that syncs is synced instead, after a quarter of it. Default
     /// 64 MiB.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub snapshot_bytes: u64,
     /// Entries that compaction keeps below a snapshot, for followers that lag a little. An older
     /// snapshot is deleted with the entries below it, so if this exceeds `snapshot_entries`,
     /// several snapshots are kept. Default 10,000.
     pub snapshot_trailing_entries: u64,
     /// The maximum total size of those entries, in bytes. Default 16 MiB.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub snapshot_trailing_bytes: u64,
     /// Bytes of snapshots that this node sends per second, to all receivers together; at least 1
     /// KiB. Keep it well above the rate at which the log grows, or a receiver never catches up.
     /// Default 0: no limit.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub snapshot_rate: u64,
     /// Bytes of the Store's view that this node writes to a snapshot per second; at least 1 MiB.
     /// Keep it well above the rate at which the log grows. Default 0: no limit.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub capture_rate: u64,
     /// How long a call of the `Mailbox` waits, 30 days at most. Default 5 s.
-    #[serde(with = "duration")]
+    #[serde(deserialize_with = "duration")]
     pub request_timeout: Duration,
     /// An apply that takes longer than this is logged as a warning. Default 1 s.
-    #[serde(with = "duration")]
+    #[serde(deserialize_with = "duration")]
     pub slow_apply: Duration,
     /// Whether this node is promoted to a voter automatically once it has joined and caught up.
     /// Default true. If false, it stays a learner, such as a read replica, until
@@ -161,7 +161,7 @@ pub struct Config {
     /// The leader removes a voter from which it has not heard for this long, if a quorum of the
     /// others is reachable. If that node comes back, it has to join with an empty directory. Use
     /// the same value on every node. Default: never.
-    #[serde(with = "maybe_duration")]
+    #[serde(deserialize_with = "maybe_duration")]
     #[doc(alias = "eviction")]
     pub remove_dead_after: Option<Duration>,
     /// Whether a node that was removed from its cluster joins it again at its next start, as a new
@@ -184,19 +184,19 @@ pub struct Config {
     /// This node fills gRPC messages up to this many bytes. It accepts larger ones, and sends a
     /// larger one if a single entry needs it. Default 0: as large as `max_entry_size` and
     /// `max_size_per_msg` need.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub grpc_message_size: u64,
     /// Connections that the listener serves at a time; more wait to be accepted. Default 512.
     pub max_connections: usize,
     /// Bytes of one segment of the durable log. Default 16 MiB.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     pub log_segment_size: u64,
     /// Bytes that the log keeps free on its disk for votes, membership changes and a restart. When
     /// less is left, a leader refuses proposals with [`Error::DiskFull`](crate::Error::DiskFull)
     /// until space is freed. When less than half of it is left, a follower stores no more commands.
     /// So a disk must be larger than this. Default 8 MiB; 0: the log keeps nothing free. For a
     /// Store that is durable by itself, it also applies to the free space on the Store's disk.
-    #[serde(with = "size")]
+    #[serde(deserialize_with = "size")]
     #[doc(alias = "free_space")]
     pub disk_reserve: u64,
     /// Log indices whose entry is applied as a rejection, without asking the Store: the way to

@@ -139,17 +139,13 @@ impl From<&eraftpb::Entry> for Entry {
 
 impl From<Entry> for eraftpb::Entry {
     fn from(e: Entry) -> Self {
-        let mut out = Self::default();
-        out.set_entry_type(match e.kind {
+        let Entry { term, index, data, context, .. } = e;
+        let entry_type = match e.kind {
             EntryKind::Normal => eraftpb::EntryType::EntryNormal,
             EntryKind::ConfChange => eraftpb::EntryType::EntryConfChange,
             EntryKind::ConfChangeV2 => eraftpb::EntryType::EntryConfChangeV2,
-        });
-        out.term = e.term;
-        out.index = e.index;
-        out.data = e.data;
-        out.context = e.context;
-        out
+        };
+        Self { entry_type, term, index, data, context, ..Self::default() }
     }
 }
 

@@ -1,9 +1,10 @@
 //! Durations and sizes as people write them in configuration files.
 
 use std::fmt;
+use std::time::Duration;
 
-use serde::Deserializer;
 use serde::de::{Error, Unexpected, Visitor};
+use serde::{Deserialize, Deserializer};
 
 /// Splits `"12.5 MiB"` into its number and its unit.
 fn split_unit(text: &str) -> Option<(f64, &str)> {
@@ -56,84 +57,61 @@ impl Visitor<'_> for Expected<'_> {
     }
 }
 
-pub(super) mod duration {
-    //! `"50ms"`, `"5s"`, `"2m"`, or a number of milliseconds, also as text: environment variables
-    //! and flags have nothing else.
-    use std::time::Duration;
-
-    use serde::{Deserializer, de::Error};
-
-    use super::{NumberOrText, split_unit};
-
-    pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(
-        d: D,
-    ) -> Result<Duration, D::Error> {
-        let expected = "a duration such as \"50ms\" or \"0.5s\", or a whole number of milliseconds";
-        let text = match NumberOrText::read(d, expected)? {
-            NumberOrText::Number(ms) => return Ok(Duration::from_millis(ms)),
-            NumberOrText::Text(text) => text,
-        };
-        let factor = |unit: &str| match unit {
-            "us" => Some(1e-6),
-            "ms" | "" => Some(1e-3),
-            "s" => Some(1.0),
-            "m" => Some(60.0),
-            "h" => Some(3600.0),
-            "d" => Some(24.0 * 3600.0),
-            _ => None,
-        };
-        split_unit(&text)
-            .and_then(|(n, unit)| Duration::try_from_secs_f64(n * factor(unit)?).ok())
-            .ok_or_else(|| {
-                D::Error::custom(format!(
-                    "invalid duration {text:?}: expected a value such as \"50ms\", with one of \
-                     us, ms, s, m, h, d; the default unit is ms"
-                ))
-            })
-    }
-}
-
-pub(super) mod maybe_duration {
-    //! As `duration`, or nothing.
-    use std::time::Duration;
-
-    use serde::{Deserialize, Deserializer};
-
-    use super::duration;
-
-    #[derive(Deserialize)]
-    struct Given(#[serde(with = "duration")] Duration);
-
-    pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(
-        d: D,
-    ) -> Result<Option<Duration>, D::Error> {
-        Ok(Option::<Given>::deserialize(d)?.map(|given| given.0))
-    }
-}
-
-pub(super) mod size {
-    //! `"16MiB"`, `"64 KiB"`, or a number of bytes.
-    use super::{NumberOrText, split_unit};
-    use serde::{Deserializer, de::Error};
-
-    pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<u64, D::Error> {
-        let expected = "a size such as \"16MiB\", or a whole number of bytes";
-        let text = match NumberOrText::read(d, expected)? {
-            NumberOrText::Number(bytes) => return Ok(bytes),
-            NumberOrText::Text(text) => text,
-        };
-        let factor = |unit: &str| match unit {
-            "" | "B" => Some(1.0),
-            "KiB" => Some(1024.0),
-            "MiB" => Some(1024.0 * 1024.0),
-            "GiB" => Some(1024.0 * 1024.0 * 1024.0),
-            _ => None,
-        };
-        split_unit(&text).and_then(|(n, unit)| Some((n * factor(unit)?) as u64)).ok_or_else(|| {
+/// `"50ms"`, `"5s"`, `"2m"`, or a number of milliseconds, also as text: environment variables and
+/// flags have nothing else.
+pub(super) fn duration<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
+    let expected = "a duration such as \"50ms\" or \"0.5s\", or a whole number of milliseconds";
+    let text = match NumberOrText::read(d, expected)? {
+        NumberOrText::Number(ms) => return Ok(Duration::from_millis(ms)),
+        NumberOrText::Text(text) => text,
+    };
+    let factor = |unit: &str| match unit {
+        "us" => Some(1e-6),
+        "ms" | "" => Some(1e-3),
+        "s" => Some(1.0),
+        "m" => Some(60.0),
+        "h" => Some(3600.0),
+        "d" => Some(24.0 * 3600.0),
+        _ => None,
+    };
+    split_unit(&text)
+        .and_then(|(n, unit)| Duration::try_from_secs_f64(n * factor(unit)?).ok())
+        .ok_or_else(|| {
             D::Error::custom(format!(
-                "invalid size {text:?}: expected a value such as \"16MiB\", with one of B, KiB, \
-                 MiB, GiB; the default unit is B"
+                "invalid duration {text:?}: expected a value such as \"50ms\", with one of \
+                 us, ms, s, m, h, d; the default unit is ms"
             ))
         })
-    }
+}
+
+/// As [`duration`], or nothing.
+pub(super) fn maybe_duration<'de, D: Deserializer<'de>>(
+    d: D,
+) -> Result<Option<Duration>, D::Error> {
+    #[derive(Deserialize)]
+    struct Given(#[serde(deserialize_with = "duration")] Duration);
+
+    Ok(Option::<Given>::deserialize(d)?.map(|given| given.0))
+}
+
+/// `"16MiB"`, `"64 KiB"`, or a number of bytes.
+pub(super) fn size<'de, D: Deserializer<'de>>(d: D) -> Result<u64, D::Error> {
+    let expected = "a size such as \"16MiB\", or a whole number of bytes";
+    let text = match NumberOrText::read(d, expected)? {
+        NumberOrText::Number(bytes) => return Ok(bytes),
+        NumberOrText::Text(text) => text,
+    };
+    let factor = |unit: &str| match unit {
+        "" | "B" => Some(1.0),
+        "KiB" => Some(1024.0),
+        "MiB" => Some(1024.0 * 1024.0),
+        "GiB" => Some(1024.0 * 1024.0 * 1024.0),
+        _ => None,
+    };
+    split_unit(&text).and_then(|(n, unit)| Some((n * factor(unit)?) as u64)).ok_or_else(|| {
+        D::Error::custom(format!(
+            "invalid size {text:?}: expected a value such as \"16MiB\", with one of B, KiB, \
+             MiB, GiB; the default unit is B"
+        ))
+    })
 }
