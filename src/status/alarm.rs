@@ -151,10 +151,7 @@ pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut Health) {
         escape(&mut detail);
         let what = format!("[{code} {node}] {detail}");
         health.problems.push(Problem { node: *node, what, remedy: remedy.to_owned() });
-        if health.level < level {
-            health.level = level;
-            summary.clone_into(&mut health.summary);
-        }
+        health.worsen(level, summary);
     }
 }
 

@@ -58,6 +58,12 @@ pub struct Problem {
     pub remedy: String,
 }
 
+impl Problem {
+    pub(super) fn new(node: NodeId, what: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { node, what: what.into(), remedy: remedy.into() }
+    }
+}
+
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.what)?;
@@ -82,6 +88,21 @@ pub struct Health {
     /// The problems of the cluster, then those of its members. At [`Level::Healthy`] these are only
     /// suggestions.
     pub problems: Vec<Problem>,
+}
+
+impl Health {
+    /// Takes this level and summary, if the level is worse than the current one.
+    pub(super) fn worsen(&mut self, level: Level, summary: &str) {
+        if self.level < level {
+            self.level = level;
+            summary.clone_into(&mut self.summary);
+        }
+    }
+
+    fn with(mut self, problems: impl IntoIterator<Item = Problem>) -> Self {
+        self.problems.extend(problems);
+        self
+    }
 }
 
 impl fmt::Display for Health {
@@ -129,12 +150,10 @@ fn starting(s: &Status) -> Health {
 }
 
 fn removed(s: &Status) -> Health {
-    let mut health = summary_only(Level::Unavailable, "this node was removed from its cluster");
-    let what = "it stops once a quorum of the remaining voters knows of the removal".to_owned();
-    let remedy =
-        "to rejoin, start it with an empty data directory, or with Config::rejoin".to_owned();
-    health.problems.push(Problem { node: s.id, what, remedy });
-    health
+    let what = "it stops once a quorum of the remaining voters knows of the removal";
+    let remedy = "to rejoin, start it with an empty data directory, or with Config::rejoin";
+    summary_only(Level::Unavailable, "this node was removed from its cluster")
+        .with([Problem::new(s.id, what, remedy)])
 }
 
 /// The sets of voters that each need a quorum: one, or two while the configuration is joint.
@@ -391,20 +410,14 @@ fn refusals(s: &Status) -> impl Iterator<Item = Problem> + '_ {
 fn following(s: &Status) -> Health {
     let leader = s.members.iter().rfind(|m| m.id == s.leader_id);
     if let Some(leader) = leader.filter(|m| m.reachable == Some(false)) {
-        let mut health = summary_only(Level::Degraded, "the leader is silent");
-        let what = silence(s, leader);
-        let remedy = "check that it is running, and the network to it".to_owned();
-        health.problems.push(Problem { node: leader.id, what, remedy });
-        return health;
+        let remedy = "check that it is running, and the network to it";
+        let problem = Problem::new(leader.id, silence(s, leader), remedy);
+        return summary_only(Level::Degraded, "the leader is silent").with([problem]);
     }
     let (id, addr) = (s.leader_id, &s.leader_addr);
     if leader.is_some_and(|m| refuses(s, m)) {
-        let mut health = summary_only(
-            Level::Unavailable,
-            format!("the leader, node {id}, rejects connections from this node"),
-        );
-        health.problems.extend(refusals(s));
-        return health;
+        let summary = format!("the leader, node {id}, rejects connections from this node");
+        return summary_only(Level::Unavailable, summary).with(refusals(s));
     }
     let (level, knows) = match s.leader_says {
         None | Some(Level::Healthy) => {
@@ -434,30 +447,22 @@ fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
         );
         let remedy =
             "lower it, or bootstrap again with more nodes, all with empty data directories";
-        health.problems.push(Problem { node: 0, what, remedy: remedy.to_owned() });
-        return health;
+        return health.with([Problem::new(0, what, remedy)]);
     }
     let lacking = -spare(s, |m| m.reachable != Some(false));
     health.problems.push(if lacking > 0 {
         unanswered(lacking, to, volatile)
     } else if s.role == Role::Learner {
-        let what =
-            "a learner takes no part in elections, so it does not know the reason".to_owned();
-        Problem { node: 0, what, remedy: "ask a voter for its status".to_owned() }
+        let what = "a learner takes no part in elections, so it does not know the reason";
+        Problem::new(0, what, "ask a voter for its status")
     } else {
-        let what = "an election is under way".to_owned();
-        let remedy = "if this persists, check that the voters can reach each other".to_owned();
-        Problem { node: 0, what, remedy }
+        let remedy = "if this persists, check that the voters can reach each other";
+        Problem::new(0, "an election is under way", remedy)
     });
     let silent = s.members.iter().filter(|m| {
         m.voter && (m.reachable == Some(false) || !m.unreachable.is_empty()) || refuses(s, m)
     });
-    health.problems.extend(silent.map(|m| Problem {
-        node: m.id,
-        what: silence(s, m),
-        remedy: String::new(),
-    }));
-    health
+    health.with(silent.map(|m| Problem::new(m.id, silence(s, m), "")))
 }
 
 /// Formats a duration for people.

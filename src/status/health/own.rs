@@ -18,18 +18,6 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
     certificate(s, health);
 }
 
-/// Lowers the health to at most this level. The worst problem becomes the summary.
-fn worsen(health: &mut Health, level: Level, summary: &str) {
-    if health.level < level {
-        health.level = level;
-        summary.clone_into(&mut health.summary);
-    }
-}
-
-fn problem(s: &Status, what: String, remedy: &str) -> Problem {
-    Problem { node: s.id, what, remedy: remedy.to_owned() }
-}
-
 fn store(s: &Status, health: &mut Health) {
     let (since, applied, commit) = (time(s.store_ms), s.applied, s.commit);
     let (level, summary, what, remedy) = match s.store {
@@ -67,18 +55,17 @@ fn store(s: &Status, health: &mut Health) {
              if it stays blocked, restart the process",
         ),
     };
-    health.problems.insert(0, problem(s, what, remedy));
-    worsen(health, level, summary);
+    health.problems.insert(0, Problem::new(s.id, what, remedy));
+    health.worsen(level, summary);
 }
 
 fn incoming(s: &Status, health: &mut Health) {
     let Some(percent) = s.receives_percent else { return };
     let what = format!("a snapshot is on its way to this node, {percent} % received");
-    health
-        .problems
-        .insert(0, problem(s, what, "wait until the snapshot has been received and restored"));
+    let remedy = "wait until the snapshot has been received and restored";
+    health.problems.insert(0, Problem::new(s.id, what, remedy));
     let summary = "this node cannot answer yet: it is behind the log and receives a snapshot";
-    worsen(health, Level::Unavailable, summary);
+    health.worsen(Level::Unavailable, summary);
 }
 
 fn elsewhere(s: &Status, health: &mut Health) {
@@ -87,8 +74,8 @@ fn elsewhere(s: &Status, health: &mut Health) {
     }
     let remedy = "if this node is in the wrong cluster, back it up and start it on the right \
         directory, or on an empty one; otherwise correct the addresses";
-    health.problems.insert(0, problem(s, s.elsewhere.clone(), remedy));
-    worsen(health, Level::Degraded, "this node has found a second cluster");
+    health.problems.insert(0, Problem::new(s.id, s.elsewhere.clone(), remedy));
+    health.worsen(Level::Degraded, "this node has found a second cluster");
 }
 
 fn disk(s: &Status, to: Audience, health: &mut Health) {
@@ -108,7 +95,7 @@ fn disk(s: &Status, to: Audience, health: &mut Health) {
              leader, move leadership to a node with free space: {}",
             to.name(Action::Transfer)
         );
-        health.problems.insert(0, problem(s, what, &remedy));
+        health.problems.insert(0, Problem::new(s.id, what, remedy));
         let leads = s.role == Role::Leader;
         let none = leads && s.disk_short;
         health.level = health.level.max(if none { Level::Unavailable } else { Level::AtRisk });
@@ -127,7 +114,7 @@ fn disk(s: &Status, to: Audience, health: &mut Health) {
         let what = "the disk has not finished a write for longer than a heartbeat".to_owned();
         let remedy = "check the disk of this machine; if this node is the leader, another one \
             takes over meanwhile";
-        health.problems.insert(0, problem(s, what, remedy));
+        health.problems.insert(0, Problem::new(s.id, what, remedy));
         health.level = health.level.max(Level::AtRisk);
         if health.problems.len() == 1 {
             health.summary = "this node is blocked by its disk".to_owned();
@@ -141,8 +128,8 @@ fn certificate(s: &Status, health: &mut Health) {
     }
     let remedy =
         "replace the files that Config::tls names: they are read again while the node runs";
-    health.problems.push(problem(s, s.certificate.clone(), remedy));
-    worsen(health, Level::Degraded, "the certificate of this node has to be renewed");
+    health.problems.push(Problem::new(s.id, s.certificate.clone(), remedy));
+    health.worsen(Level::Degraded, "the certificate of this node has to be renewed");
 }
 
 /// Only a hint: a migration to TLS has reached its last step.
@@ -151,7 +138,7 @@ fn plain(s: &Status, health: &mut Health) {
         let what = "every member speaks TLS, and this node still accepts connections without it";
         let remedy =
             "to finish the change to TLS, restart it with allow_plain: false in Config::tls";
-        health.problems.push(problem(s, what.to_owned(), remedy));
+        health.problems.push(Problem::new(s.id, what, remedy));
     }
 }
 
@@ -162,6 +149,6 @@ fn snapshots(s: &Status, health: &mut Health) {
     let what = format!("no snapshot could be taken: {}", s.snapshot_failure);
     let remedy =
         "the log grows until a snapshot succeeds: fix the cause; the node retries automatically";
-    health.problems.push(problem(s, what, remedy));
-    worsen(health, Level::Degraded, "this node cannot take a snapshot");
+    health.problems.push(Problem::new(s.id, what, remedy));
+    health.worsen(Level::Degraded, "this node cannot take a snapshot");
 }
