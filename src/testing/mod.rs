@@ -67,6 +67,8 @@ pub mod fuzz;
 pub mod linearizability;
 pub mod log_suite;
 pub mod sim;
+#[cfg(any(test, feature = "internal"))]
+pub(crate) mod stepped;
 pub mod store_suite;
 mod text;
 pub mod transport_suite;

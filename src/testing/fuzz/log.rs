@@ -23,6 +23,8 @@ use image::Image;
 const DIR: &str = "/log";
 /// So small that a few writes need several segments.
 const SEGMENT: u64 = 1024;
+/// A log is refused if its next segment or write number is above this.
+const NUMBER_LIMIT: u64 = 1 << 61;
 
 fn dir() -> &'static Path {
     Path::new(DIR)
@@ -117,12 +119,20 @@ fn consistent(r: &Recovered) {
 fn reopen(vfs: &MemVfs, expected: &Recovered, what: &str) {
     let found = match load(vfs) {
         Ok((_, found)) => found,
-        // The numbers were just below the limit. So this refusal is correct, and nothing is lost.
-        Err(e) if e.to_string().contains("implausibly high") => return,
+        // Recovery and appends advance the numbers, so they may have just passed the limit.
+        Err(StorageError::Corrupt { path, .. }) if path == dir() && has_number_at_limit(vfs) => {
+            return;
+        }
         Err(e) => panic!("{what}: refused: {e}"),
     };
     let found = Recovered { dropped_tail: None, ..found };
     assert_eq!(&found, expected, "{what}");
+}
+
+/// Whether a file holds a number within a few writes of [`NUMBER_LIMIT`].
+fn has_number_at_limit(vfs: &MemVfs) -> bool {
+    let is_near = |bytes: [u8; 8]| u64::from_le_bytes(bytes).abs_diff(NUMBER_LIMIT) <= 8;
+    files(vfs).values().any(|file| file.windows(8).flat_map(<[u8; 8]>::try_from).any(is_near))
 }
 
 /// Checks that the log can be continued after recovery.
@@ -160,7 +170,7 @@ pub fn identity(data: &[u8]) {
         (Err(e), Ok(_)) => panic!("opened in spite of {e}"),
     }
     let (Ok(Some(found)), Ok(mut wal)) = (peeked, opened) else { return };
-    // An identity that says that there was a log is refused, because there is none.
+    // An identity that records an existing log is refused, because there is none.
     if wal.load().is_err() {
         return;
     }
@@ -168,5 +178,5 @@ pub fn identity(data: &[u8]) {
     wal.identify(&next).unwrap_or_else(|e| panic!("not written again: {e}"));
     drop(wal);
     let again = Wal::peek(&vfs, dir()).unwrap_or_else(|e| panic!("not read again: {e}"));
-    assert_eq!(again, Some(next), "changed on its way");
+    assert_eq!(again, Some(next), "changed by writing and reading");
 }

@@ -4,30 +4,16 @@
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::start::{OURS, membership, voters};
+use super::start::{OURS, membership};
 use super::world::World;
 use crate::node::context::ReadContext;
 use crate::node::event::Event;
 use crate::pb;
 use crate::status::Role;
 use crate::testing::fuzz::input::Input;
+use crate::testing::stepped::disk::voters;
+use crate::testing::stepped::kind;
 use crate::types::{ConfState, Index, Position, RaftId, SnapshotMeta, Term};
-
-/// The message types by their number on the wire.
-pub(super) mod kind {
-    pub(crate) const APPEND: u32 = 3;
-    pub(crate) const APPEND_ANSWER: u32 = 4;
-    pub(crate) const VOTE: u32 = 5;
-    pub(crate) const VOTE_ANSWER: u32 = 6;
-    pub(crate) const SNAPSHOT: u32 = 7;
-    pub(crate) const HEARTBEAT: u32 = 8;
-    pub(crate) const HEARTBEAT_ANSWER: u32 = 9;
-    pub(crate) const TIMEOUT_NOW: u32 = 14;
-    pub(crate) const READ: u32 = 15;
-    pub(crate) const READ_ANSWER: u32 = 16;
-    pub(crate) const PRE_VOTE: u32 = 17;
-    pub(crate) const PRE_VOTE_ANSWER: u32 = 18;
-}
 
 fn message(msg_type: u32, from: RaftId, term: Term) -> pb::Message {
     pb::Message { msg_type, to: OURS, from, term, ..pb::Message::default() }
@@ -178,7 +164,7 @@ impl World {
             let position =
                 cut.map_or(Position::default(), |s| Position { index: s.index, term: s.term });
             let how = super::ended(choice & 32 == 0, choice & 128 != 0, position);
-            self.tell(Event::SnapshotSent { to: sent.to, how });
+            self.machine.push(Event::SnapshotSent { to: sent.to, how });
         }
         let Some(mut answer) = honest_answer(&sent) else { return };
         if choice & 64 != 0 && answer.msg_type != kind::READ_ANSWER {
@@ -197,8 +183,8 @@ impl World {
     }
 
     /// A message that a leader, candidate or follower might send now.
-    fn plausible(&mut self, input: &mut Input<'_>, msg_type: u32) -> pb::Message {
-        let status = self.status();
+    fn plausible(&self, input: &mut Input<'_>, msg_type: u32) -> pb::Message {
+        let status = &self.status;
         let leader = match status.leader_id {
             0 | OURS => 2 + input.below(2) as u64,
             known => known,
@@ -207,7 +193,7 @@ impl World {
         let term = (status.term + ahead).max(1);
         let mut m = message(msg_type, leader, term);
         let near = if input.flag() { status.commit } else { status.last_index };
-        let held = self.written.term_at(near).unwrap_or(0);
+        let held = self.machine.disk.written.term_at(near).unwrap_or(0);
         match msg_type {
             kind::APPEND => {
                 (m.index, m.log_term) = (near, held);
@@ -219,7 +205,7 @@ impl World {
                 (m.index, m.commit, m.term) = (near, status.commit, status.term);
             }
             kind::VOTE | kind::PRE_VOTE => {
-                let last = self.written.last();
+                let last = self.machine.disk.written.last();
                 m.term = status.term + 1;
                 m.index = last.index + input.below(3) as u64;
                 m.log_term = last.term.max(u64::from(m.index > 0));
@@ -237,7 +223,7 @@ impl World {
                 let meta = snapshot(input, index, held.max(1).min(term));
                 m.snapshot = Some(meta.to_pb());
             }
-            kind::HEARTBEAT => m.commit = near.min(self.written.last_index()),
+            kind::HEARTBEAT => m.commit = near.min(self.machine.disk.written.last_index()),
             kind::READ => {
                 let context = ReadContext { raft_id: leader, nonce: 9, counter: near }.encode();
                 let data = Bytes::copy_from_slice(&context);
@@ -262,7 +248,7 @@ impl World {
                 let index = above + 1 + i;
                 let choice = input.byte();
                 // Either an entry that the node already holds, or a newer one.
-                let ours = self.written.entry(index).filter(|_| choice & 3 != 3);
+                let ours = self.machine.disk.written.entry(index).filter(|_| choice & 3 != 3);
                 if let Some(ours) = ours {
                     low = ours.term.max(low);
                     let (data, context) = (ours.data.clone(), ours.context.clone());
@@ -332,7 +318,7 @@ impl World {
     /// A snapshot ahead of the log, as an honest leader sends it.
     pub(super) fn peer_snapshot(&mut self, input: &mut Input<'_>) {
         let mut m = self.plausible(input, kind::HEARTBEAT);
-        let index = self.written.last_index() + 1 + input.below(20) as u64;
+        let index = self.machine.disk.written.last_index() + 1 + input.below(20) as u64;
         let meta = snapshot(input, index, m.term);
         (m.msg_type, m.commit, m.snapshot) = (kind::SNAPSHOT, 0, Some(meta.to_pb()));
         self.message(m.from, m);

@@ -1,20 +1,18 @@
-//! One node among peers that send whatever the input says: honest answers, damaged ones and invented ones.
-//! In between come ticks, late completions of the disk and the Store, requests, and crashes.
+//! Fuzzes one node with peers that send whatever the input dictates: honest answers, damaged ones
+//! and invented ones. In between come ticks, late completions of the disk and the Store, requests,
+//! and crashes.
 //!
-//! After every step, these rules are checked: no panic; I2 (one vote per term, durable); I7 (nothing
-//! decreases); I8 (snapshot, commit index and end of the log are in order); R2 and H6 (no message leaves
-//! before what it says is durable); R3; R8 (the Store gets only durable entries, once and in order); R10.
-//! An entry at or below the commit index must not be written again, and the Store must not get two versions
-//! of it.
+//! Besides the rules that `testing::stepped` checks, the node must not panic, its status must obey
+//! I7 (no term or index decreases) and I8 (snapshot, commit index and end of the log are in order),
+//! and the Store must not get two versions of a committed entry (I6).
 
-mod disk;
 mod forge;
 mod start;
 mod world;
 
 use super::input::Input;
 use crate::node::event::{Again, Change, Event, Freshness, Proposal, Read, Transferred};
-use crate::reply::reply;
+use crate::testing::stepped::disk::addr;
 use crate::types::{Incarnation, Position};
 use world::World;
 
@@ -70,27 +68,28 @@ fn step(w: &mut World, input: &mut Input<'_>) {
         8..=10 => w.lead(input),
         11..=15 => w.damaged(input),
         16 => w.invented(input),
-        17 | 18 => w.sync(1 + input.below(4)),
+        17 | 18 => w.machine.sync(1 + input.below(4)),
         19 | 20 => w.run_store(1 + input.below(4)),
         21 | 22 => propose(w, input),
         23 => read(w, input),
         24 => change(w, input),
         25 => transfer(w, input),
-        26 => w.tell(Event::Unreachable { peer: input.below(9) as u64 }),
+        26 => w.machine.push(Event::Unreachable { peer: input.below(9) as u64 }),
         27 => {
             let (to, choice) = (input.below(9) as u64, input.byte());
             let at = Position { index: u64::from(choice >> 3), term: 1 };
-            w.tell(Event::SnapshotSent { to, how: ended(choice & 1 != 0, choice & 6 == 6, at) });
+            w.machine
+                .push(Event::SnapshotSent { to, how: ended(choice & 1 != 0, choice & 6 == 6, at) });
         }
         28 => w.crash_and_start(input.below(6)),
         29 => w.drive(),
         30 => w.peer_snapshot(input),
-        _ if input.below(16) == 0 => w.tell(Event::Stop),
+        _ if input.below(16) == 0 => w.machine.push(Event::Stop),
         _ => w.drive(),
     }
-    // Sometimes several events arrive before the node is polled.
+    // Sometimes several events arrive in one step.
     if op & 32 == 0 {
-        w.poll();
+        w.step();
     }
 }
 
@@ -104,18 +103,15 @@ fn ended(arrived: bool, unreadable: bool, position: Position) -> Transferred {
 }
 
 fn ticks(w: &mut World, n: usize) {
-    for _ in 0..=n {
-        w.tell(Event::Tick);
-        w.poll();
-    }
+    (0..=n).for_each(|_| w.tick());
 }
 
 fn propose(w: &mut World, input: &mut Input<'_>) {
     for _ in 0..=input.below(3) {
         let data = input.blob().to_vec().into();
-        let (reply, waiter) = reply(None);
-        w.waiters.push(waiter);
-        w.tell(Event::Propose(Proposal { data, keyed: false, reply, again: Again::Allowed }));
+        w.request(|reply| {
+            Event::Propose(Proposal { data, keyed: false, reply, again: Again::Allowed })
+        });
     }
 }
 
@@ -125,15 +121,13 @@ fn read(w: &mut World, input: &mut Input<'_>) {
         1 => Freshness::AtLeast(input.number(5)),
         _ => Freshness::Linearizable,
     };
-    let (reply, waiter) = reply(None);
-    w.waiters.push(waiter);
-    w.tell(Event::Read(Read { query: None, freshness, reply }));
+    w.request(|reply| Event::Read(Read { query: None, freshness, reply }));
 }
 
 fn change(w: &mut World, input: &mut Input<'_>) {
     let node_id = input.below(8) as u64;
     let incarnation = Incarnation::from_u128(input.below(8) as u128);
-    let addr = format!("n{}:1", input.below(4));
+    let addr = addr(input.below(4) as u64);
     let other = (node_id + 1) % 8;
     let change = match input.below(12) {
         0 | 4 => Change::Join { node_id, incarnation, addr, voter: true },
@@ -148,15 +142,11 @@ fn change(w: &mut World, input: &mut Input<'_>) {
         10 => Change::SetMembers { voters: vec![node_id], learners: vec![other] },
         _ => Change::UpdateMember { node_id, addr: Some(addr), metadata: None },
     };
-    let (reply, waiter) = reply(None);
-    w.changes.push(waiter);
     w.seen.changes += 1;
-    w.tell(Event::Change { change, reply });
+    w.request(|reply| Event::Change { change, reply });
 }
 
 fn transfer(w: &mut World, input: &mut Input<'_>) {
     let to = Some(input.below(6) as u64).filter(|to| *to != 0);
-    let (reply, waiter) = reply(None);
-    w.transfers.push(waiter);
-    w.tell(Event::Transfer { to, reply });
+    w.request(|reply| Event::Transfer { to, reply });
 }

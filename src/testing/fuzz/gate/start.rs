@@ -2,23 +2,20 @@
 
 use bytes::Bytes;
 
-use super::disk::Disk;
 use super::ticks;
 use super::world::World;
 use crate::config::Config;
 use crate::log::SnapshotRecord;
 use crate::testing::fuzz::input::Input;
-use crate::types::{
-    ClusterId, ConfState, Entry, HardState, Identity, Incarnation, Member, Membership, Position,
-    RaftId, SnapshotMeta, Term,
-};
+use crate::testing::stepped::Machine;
+use crate::testing::stepped::disk::{self, Disk, File, incarnation, voters};
+use crate::types::{ConfState, Entry, HardState, Membership, Position, RaftId, SnapshotMeta, Term};
 
 pub(super) const OURS: RaftId = 1;
-pub(super) const CLUSTER: ClusterId = ClusterId::from_u128(7);
 /// Raft ids from 5 up to this one belonged to members that were removed.
 const NEXT_RAFT_ID: RaftId = 8;
 
-fn config() -> Config {
+pub(super) fn config() -> Config {
     Config {
         election_tick: 10,
         heartbeat_tick: 2,
@@ -35,28 +32,7 @@ fn config() -> Config {
 }
 
 pub(super) fn membership(index: u64, conf_state: ConfState) -> Membership {
-    let ids = (1..NEXT_RAFT_ID).filter(|id| conf_state.contains(*id));
-    let members = ids.map(|id| Member {
-        node_id: id,
-        raft_id: id,
-        incarnation: Incarnation::from_u128(id.into()),
-        addr: format!("n{id}:1"),
-        metadata: Bytes::new(),
-        learner_only: false,
-    });
-    let members = members.collect();
-    Membership {
-        cluster_id: CLUSTER,
-        index,
-        conf_state,
-        members,
-        next_raft_id: NEXT_RAFT_ID,
-        protocol: crate::protocol::NEWEST,
-    }
-}
-
-pub(super) fn voters(ids: &[RaftId]) -> ConfState {
-    ConfState { voters: ids.to_vec(), ..ConfState::default() }
+    disk::membership(index, conf_state, NEXT_RAFT_ID)
 }
 
 fn entries(from: u64, to: u64, term: Term) -> impl Iterator<Item = Entry> {
@@ -87,35 +63,27 @@ pub(super) fn world(input: &mut Input<'_>) -> World {
     let kind = input.below(8);
     let past = input.byte();
     let seed = u64::from(input.byte());
-    let identity = Identity {
-        node_id: OURS,
-        incarnation: Incarnation::from_u128(OURS.into()),
-        cluster: Some((CLUSTER, OURS)),
-        boot: 1,
-    };
-    let mut disk = Disk::new(identity);
-    let mut file = None;
+    let mut disk = Disk::new(OURS, OURS, incarnation(OURS, 0));
     if let Some(conf_state) = conf(kind) {
-        let founding = membership(1, conf_state);
-        disk.hard_state = HardState { term: 1, vote: 0, commit: 1 };
-        disk.compacted = Position { index: 1, term: 1 };
-        disk.membership = Some(founding.encode());
+        let membership = membership(1, conf_state);
+        disk = Disk::bootstrapped(OURS, &membership);
+        let log = &mut disk.durable;
         if past & 1 == 1 {
-            disk.entries.extend(entries(2, 3, 1));
-            disk.entries.extend(entries(4, 6, 2));
-            disk.hard_state = HardState { term: 2, vote: 0, commit: 4 };
+            log.entries.extend(entries(2, 3, 1).chain(entries(4, 6, 2)));
+            log.hard_state = HardState { term: 2, vote: 0, commit: 4 };
         }
         if past & 2 == 2 {
             // A received snapshot that was not restored yet.
             let position = Position { index: 20, term: 2 };
-            file = Some(SnapshotMeta { position, membership: founding, size: 0, crc32: 0 });
-            disk.snapshot = Some(SnapshotRecord { position, installing: true });
-            (disk.compacted, disk.entries) = (position, Vec::new());
-            disk.hard_state = HardState { term: 2, vote: 0, commit: 20 };
+            log.snapshot = Some(SnapshotRecord { position, installing: true });
+            (log.compacted, log.entries) = (position, Vec::new());
+            log.hard_state = HardState { term: 2, vote: 0, commit: 20 };
+            let meta = SnapshotMeta { position, membership, size: 0, crc32: 0 };
+            disk.add_file(File { meta, body: Vec::new() });
         }
     }
-    let mut world = World::new(config(), disk, file, seed, past & 4 == 4);
-    world.start();
+    disk.identity.boot = 1;
+    let mut world = World::new(Machine::new(disk, past & 4 == 4), seed);
     match past >> 4 {
         1..=3 => ticks(&mut world, 21),
         4..=12 => world.campaign(),
