@@ -87,6 +87,11 @@ impl Replica {
         &self.node
     }
 
+    #[cfg(test)]
+    pub(crate) fn node_mut(&mut self) -> &mut Node {
+        &mut self.node
+    }
+
     /// Empties `input`, and appends the resulting effects to `out`, in the order in which the host
     /// must carry them out. Returns whether the node has ticked.
     pub(crate) fn step(&mut self, now: Now, input: &mut Input, out: &mut Vec<Effect>) -> bool {

@@ -1,16 +1,10 @@
-//! The callers of the cluster: their calls, and the answers.
-
-use std::future::Future;
-use std::pin::Pin;
-use std::task::{Context, Waker};
-use std::time::Duration;
-
-use bytes::Bytes;
+//! The callers of the cluster. A call is queued for the next step of its node.
 
 use super::cluster::Cluster;
 use crate::error::Result;
-use crate::node::event::{Again, Applied, Change, Event, Freshness, Proposal, Read};
-use crate::reply::{Waiter, reply};
+use crate::node::event::{Again, Applied, Change, Changed, Event, Freshness, Proposal, Read};
+use crate::reply::{Reply, reply};
+use crate::testing::stepped::disk::{addr, incarnation};
 use crate::types::{Incarnation, Membership, NodeId, Progress};
 
 /// The result of a call.
@@ -27,83 +21,81 @@ pub(super) struct Call {
     pub(super) joins: Option<(NodeId, Incarnation)>,
     /// How many writes had been acknowledged when the call began. A linearizable read sees them.
     pub(super) sees: usize,
-    future: Pin<Box<dyn Future<Output = Result<Answer>>>>,
+    answer: Box<dyn FnMut() -> Option<Result<Answer>>>,
+}
+
+/// The request of a node's first data directory to join.
+pub(super) fn join(node_id: NodeId, voter: bool) -> Change {
+    Change::Join { node_id, incarnation: incarnation(node_id, 0), addr: addr(node_id), voter }
 }
 
 impl Cluster {
-    /// Gives a proposal to a node without polling the node.
+    /// Proposes a command that is sent once.
     pub(super) fn propose(&mut self, id: NodeId, command: &str) {
         self.propose_as(id, command, Again::Never);
     }
 
-    /// The same for a proposal that the node sends again until its outcome is known.
+    /// Proposes a command that the node retries until its outcome is known.
     pub(super) fn persist(&mut self, id: NodeId, command: &str) {
         self.propose_as(id, command, Again::Allowed);
     }
 
     fn propose_as(&mut self, id: NodeId, command: &str, again: Again) {
-        let (reply, waiter) = reply(None);
-        let data = Bytes::copy_from_slice(command.as_bytes());
-        self.call(format!("propose {command}"), waiter, Answer::Applied);
-        self.tell(id, Event::Propose(Proposal { data, keyed: false, reply, again }));
+        let reply = self.call(&format!("propose {command}"), Answer::Applied);
+        let data = command.to_owned().into();
+        self.push(id, Event::Propose(Proposal { data, keyed: false, reply, again }));
     }
 
-    pub(super) fn read(&mut self, id: NodeId, freshness: Freshness, name: String) {
-        let (reply, waiter) = reply(None);
-        self.call(name, waiter, Answer::Applied);
-        self.tell(id, Event::Read(Read { query: Some(Vec::new()), freshness, reply }));
+    /// Replicates `count` commands through node 1, one after the other.
+    pub(super) fn write(&mut self, count: usize) {
+        for _ in 0..count {
+            self.propose(1, "a");
+            self.drive(1);
+            self.stabilize();
+        }
     }
 
-    pub(super) fn change(&mut self, id: NodeId, change: Change, name: String) {
-        let (reply, waiter) = reply(None);
-        let joins = if let Change::Join { node_id, incarnation, .. } = &change {
-            Some((*node_id, *incarnation))
-        } else {
-            None
-        };
-        self.call(name, waiter, |c: crate::node::event::Changed| {
-            Answer::Members(c.membership, c.progress)
-        });
-        self.calls.last_mut().expect("just made").joins = joins;
-        self.tell(id, Event::Change { change, reply });
+    pub(super) fn read(&mut self, id: NodeId, freshness: Freshness, name: &str) {
+        let reply = self.call(name, Answer::Applied);
+        self.push(id, Event::Read(Read { query: Some(Vec::new()), freshness, reply }));
     }
 
-    pub(super) fn transfer(&mut self, id: NodeId, to: Option<NodeId>, name: String) {
-        let (reply, waiter) = reply(None);
-        self.call(name, waiter, |()| Answer::Done);
-        self.tell(id, Event::Transfer { to, reply });
+    pub(super) fn change(&mut self, id: NodeId, change: Change, name: &str) {
+        let reply = self.call(name, |c: Changed| Answer::Members(c.membership, c.progress));
+        if let Change::Join { node_id, incarnation, .. } = change {
+            self.calls.last_mut().expect("this call").joins = Some((node_id, incarnation));
+        }
+        self.push(id, Event::Change { change, reply });
     }
 
-    pub(super) fn resign(&mut self, id: NodeId, name: String) {
-        let (reply, waiter) = reply(None);
-        self.call(name, waiter, |()| Answer::Done);
-        self.tell(id, Event::Resign { reply });
+    pub(super) fn transfer(&mut self, id: NodeId, to: Option<NodeId>, name: &str) {
+        let reply = self.call(name, |()| Answer::Done);
+        self.push(id, Event::Transfer { to, reply });
     }
 
-    fn call<T: 'static>(
-        &mut self,
-        name: String,
-        waiter: Waiter<T>,
-        f: impl Fn(T) -> Answer + 'static,
-    ) {
-        let future = async move { waiter.wait(Duration::from_secs(86_400)).await.map(f) };
-        let sees = self.acknowledged.len();
-        self.calls.push(Call { name, joins: None, sees, future: Box::pin(future) });
+    pub(super) fn resign(&mut self, id: NodeId, name: &str) {
+        let reply = self.call(name, |()| Answer::Done);
+        self.push(id, Event::Resign { reply });
     }
 
-    /// The calls that were answered since the last time this was called.
+    fn call<T: 'static>(&mut self, name: &str, convert: fn(T) -> Answer) -> Reply<T> {
+        let (reply, mut waiter) = reply(None);
+        let answer = Box::new(move || Some(waiter.answer()?.map(convert)));
+        let (name, sees) = (name.to_owned(), self.acknowledged.len());
+        self.calls.push(Call { name, joins: None, sees, answer });
+        reply
+    }
+
+    /// Takes the calls that have been answered.
     pub(super) fn answers(&mut self) -> Vec<(Call, Result<Answer>)> {
-        let _guard = self.runtime.enter();
-        let mut cx = Context::from_waker(Waker::noop());
-        let mut out = Vec::new();
-        let mut rest = Vec::new();
+        self.return_responses();
+        let mut answered = Vec::new();
         for mut call in std::mem::take(&mut self.calls) {
-            match call.future.as_mut().poll(&mut cx) {
-                std::task::Poll::Ready(answer) => out.push((call, answer)),
-                std::task::Poll::Pending => rest.push(call),
+            match (call.answer)() {
+                Some(answer) => answered.push((call, answer)),
+                None => self.calls.push(call),
             }
         }
-        self.calls = rest;
-        out
+        answered
     }
 }

@@ -11,17 +11,14 @@ const YEAR: u64 = 365 * 86_400_000;
 
 /// A cluster with these clocks, in which node 1 has just been elected.
 fn elected(clocks: &[u64]) -> Cluster {
-    let mut c = Cluster::new(1);
-    c.found(clocks.len() as u64, false);
+    let mut c = Cluster::new(1).bootstrap(clocks.len() as u64, false);
     set_clocks(&mut c, clocks);
-    let _ = c.node(1).core.raw.campaign();
-    c.drive(1);
-    c.stabilize();
+    c.elect(1);
     c
 }
 
 fn set_clocks(c: &mut Cluster, clocks: &[u64]) {
-    (1..).zip(clocks).for_each(|(id, clock)| c.node(id).set_clock(*clock));
+    (1..).zip(clocks).for_each(|(id, clock)| c.at(id).now.wall_millis = *clock);
 }
 
 /// The agreed time after one more command.
@@ -54,7 +51,7 @@ fn r29_one_wrong_clock_neither_moves_nor_stops_the_agreed_time() {
 #[test]
 fn r29_a_jump_of_the_leaders_clock_between_two_reports_does_not_carry_over() {
     let mut c = elected(&[NOW; 3]);
-    c.node(1).set_clock(NOW + YEAR);
+    c.at(1).now.wall_millis = NOW + YEAR;
     assert_eq!(time_after_a_command(&mut c), NOW + 100 + 250, "one tick, and the slack");
 }
 
@@ -85,7 +82,6 @@ fn r29_a_time_that_has_jumped_is_reported_and_can_be_set_back() {
     assert!(matches!(waiter.answer(), Some(Ok(_))));
     c.crash(3);
     c.start(3).expect("it starts");
-    c.node(3).set_clock(NOW);
     c.tick_all(5);
     assert_eq!([1, 2, 3].map(|id| c.node(id).core.sessions.current().time()), [NOW; 3]);
     assert_eq!(health(&mut c, 2).0, Level::Healthy);

@@ -1,180 +1,127 @@
-//! A cluster of Nodes in one value, without threads, clocks or sockets. Everything that happens to
-//! a Node happens because a test orders it.
+//! A cluster of [`Machine`]s in one value, without threads, clocks or sockets. Nothing happens to a
+//! node unless a test orders it.
 //!
-//! Every step in scripts and in the random walk checks I1 (one leader per term), I2, I5 and I7 (on
-//! disk), R2 and H6 (no message leaves before what it says is durable), R3, R7 and R10.
-
-mod store;
+//! Each machine checks its own rules. The cluster adds those that need correct peers or several
+//! nodes: I1 (one leader per term), I5, I8, H1, R2 for acknowledgements of any term, and R7.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::Bytes;
-
 use super::calls::Call;
-use super::disk::{Disk, File, Store, Write};
+use super::forwards::Forwards;
 use crate::config::Config;
-use crate::error::{Error, Result};
-use crate::node::effect::{Effect, Forward, Job};
+use crate::error::Result;
+use crate::node::Node;
+use crate::node::effect::{Effect, Job};
+use crate::node::envelope;
 use crate::node::event::{Event, Transferred};
 use crate::node::inspect::NodeState;
-use crate::node::{Boot, Node};
-use crate::replica::outcomes;
+use crate::pb::request;
+use crate::replica::forward::Forwarding;
+use crate::testing::stepped::Machine;
+use crate::testing::stepped::disk::{Disk, File, membership, voters};
 use crate::types::eraftpb::MessageType;
-use crate::types::{
-    ClusterId, ConfState, HardState, Identity, Incarnation, Index, Member, Membership, Message,
-    NodeId, Position, RaftId, Term,
-};
+use crate::types::{ConfState, Incarnation, Index, Message, NodeId, RaftId, Term};
 
-/// One machine.
-#[derive(Debug)]
-pub(super) struct Machine {
-    pub(super) node: Option<Node>,
-    pub(super) disk: Disk,
-    pub(super) store: Store,
-    pub(super) fifo: VecDeque<Job>,
-    pub(super) disk_held: bool,
-    pub(super) store_held: bool,
-    pub(super) fatal: Option<String>,
-}
-
-/// Something that is being sent from one node to another.
-#[derive(Debug)]
+/// Something in transit between two nodes.
+#[derive(Clone, Debug)]
 pub(super) struct Packet {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) load: Load,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Load {
     Raft(Message),
     Snapshot(Message, Box<File>),
-    Forward(Forward),
+    /// A forwarded request, with its number in [`Forwards`].
+    Forward(u64, request::Kind),
 }
 
+#[derive(Default)]
 pub(super) struct Cluster {
     pub(super) config: Config,
     pub(super) machines: BTreeMap<NodeId, Machine>,
-    pub(super) raft_ids: BTreeMap<RaftId, NodeId>,
     pub(super) net: VecDeque<Packet>,
     pub(super) cut: BTreeSet<(NodeId, NodeId)>,
     pub(super) calls: Vec<Call>,
+    pub(super) forwards: Forwards,
     /// The commands at each index, recorded when the first Store applied them.
     pub(super) history: BTreeMap<Index, Vec<String>>,
     pub(super) acknowledged: Vec<String>,
+    /// See [`Node::with_window`].
+    pub(super) window: Option<u64>,
+    raft_ids: BTreeMap<RaftId, NodeId>,
     leaders: BTreeMap<Term, RaftId>,
     /// The indices whose entries changed the membership.
     changes: BTreeSet<Index>,
-    pub(super) seed: u64,
-    /// See [`Node::with_window`].
-    pub(super) window: Option<u64>,
-    /// So many reads of the log fail next.
-    pub(super) failing_reads: usize,
-    pub(super) runtime: tokio::runtime::Runtime,
-}
-
-const CLUSTER: ClusterId = ClusterId::from_u128(7);
-
-pub(super) fn incarnation(id: NodeId, generation: u64) -> Incarnation {
-    Incarnation::from_u128(u128::from(id) << 64 | u128::from(generation) << 32 | 0x77)
-}
-
-pub(super) fn addr(id: NodeId) -> String {
-    format!("node-{id}:1")
+    seed: u64,
 }
 
 impl Cluster {
     pub(super) fn new(seed: u64) -> Self {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()
-            .expect("runtime");
         let config = Config { election_tick: 10, heartbeat_tick: 2, ..Config::default() };
-        Self {
-            config,
-            machines: BTreeMap::new(),
-            raft_ids: BTreeMap::new(),
-            net: VecDeque::new(),
-            cut: BTreeSet::new(),
-            calls: Vec::new(),
-            history: BTreeMap::new(),
-            acknowledged: Vec::new(),
-            leaders: BTreeMap::new(),
-            changes: BTreeSet::from([1]),
-            seed,
-            window: None,
-            failing_reads: 0,
-            runtime,
-        }
+        Self { config, changes: BTreeSet::from([1]), seed, ..Self::default() }
     }
 
-    /// Founds a cluster of the nodes 1..=n, with the state that a founding writes to every disk.
-    pub(super) fn found(&mut self, n: u64, durable: bool) {
-        let members: Vec<Member> = (1..=n)
-            .map(|id| Member {
-                node_id: id,
-                raft_id: id,
-                incarnation: incarnation(id, 0),
-                addr: addr(id),
-                metadata: Bytes::new(),
-                learner_only: false,
-            })
-            .collect();
-        let membership = Membership {
-            cluster_id: CLUSTER,
-            index: 1,
-            conf_state: ConfState { voters: (1..=n).collect(), ..ConfState::default() },
-            members,
-            next_raft_id: n + 1,
-            protocol: crate::protocol::NEWEST,
-        };
-        for id in 1..=n {
-            let disk = self.machine(id, id, incarnation(id, 0), durable);
-            disk.hard_state = HardState { term: 1, vote: 0, commit: 1 };
-            disk.compacted = Position { index: 1, term: 1 };
-            disk.membership = Some(membership.encode());
-        }
-        (1..=n).for_each(|id| self.start(id).expect("a fresh founder starts"));
+    /// A cluster without nodes that takes a snapshot every `entries` entries, and keeps no entries
+    /// below it.
+    pub(super) fn compacting(entries: u64) -> Self {
+        let mut c = Self::new(1);
+        (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (entries, 0);
+        c
     }
 
-    fn machine(
-        &mut self,
-        id: NodeId,
-        raft_id: RaftId,
-        incarnation: Incarnation,
-        durable: bool,
-    ) -> &mut Disk {
-        let identity =
-            Identity { node_id: id, incarnation, cluster: Some((CLUSTER, raft_id)), boot: 0 };
-        self.raft_ids.insert(raft_id, id);
-        let machine = Machine {
-            node: None,
-            disk: Disk::new(identity),
-            store: Store { durable, ..Store::default() },
-            fifo: VecDeque::new(),
-            disk_held: false,
-            store_held: false,
-            fatal: None,
-        };
-        self.machines.insert(id, machine);
-        &mut self.at(id).disk
+    /// Bootstraps and starts the nodes 1..=n. `durable`: their Stores survive a crash.
+    pub(super) fn bootstrap(mut self, n: u64, durable: bool) -> Self {
+        let membership = membership(1, voters(&Vec::from_iter(1..=n)), n + 1);
+        (1..=n).for_each(|id| self.insert(id, Disk::bootstrapped(id, &membership), durable));
+        (1..=n).for_each(|id| self.start(id).expect("an initial member starts"));
+        self
     }
 
-    /// Adds an empty machine that already has a raft id.
-    pub(super) fn add(
-        &mut self,
-        id: NodeId,
-        raft_id: RaftId,
-        incarnation: Incarnation,
-        durable: bool,
-    ) {
-        self.machine(id, raft_id, incarnation, durable);
+    /// Bootstraps `n` nodes with volatile Stores, and elects node 1.
+    pub(super) fn led(self, n: u64) -> Self {
+        let mut c = self.bootstrap(n, false);
+        c.elect(1);
+        c
+    }
+
+    /// Bootstraps `n` nodes with durable Stores that sync, and elects node 1.
+    pub(super) fn led_with_syncs(self, n: u64) -> Self {
+        let mut c = self.bootstrap(n, true);
+        c.machines.values_mut().for_each(|m| m.store.syncs = true);
+        c.elect(1);
+        c
+    }
+
+    /// Campaigns as if the election timeout had passed, even if the node may not tick.
+    pub(super) fn campaign(&mut self, id: NodeId) {
+        let _ = self.node(id).core.raw.campaign();
+        self.node(id).observe_role();
+        self.drive(id);
+    }
+
+    pub(super) fn elect(&mut self, id: NodeId) {
+        self.campaign(id);
+        self.stabilize();
+        assert!(self.node(id).is_leader());
+    }
+
+    fn insert(&mut self, id: NodeId, disk: Disk, durable: bool) {
+        self.raft_ids.extend(disk.identity.cluster.map(|(_, raft_id)| (raft_id, id)));
+        self.machines.insert(id, Machine::new(disk, durable));
+    }
+
+    /// Starts an empty machine that already has a raft id.
+    pub(super) fn add(&mut self, id: NodeId, raft_id: RaftId, dir: Incarnation, durable: bool) {
+        self.insert(id, Disk::new(id, raft_id, dir), durable);
         self.start(id).expect("a joiner starts");
     }
 
     /// A machine loses its disk, and its process ends.
     pub(super) fn wipe(&mut self, id: NodeId) {
+        self.crash(id);
         self.machines.remove(&id);
         self.raft_ids.retain(|_, home| *home != id);
     }
@@ -184,11 +131,11 @@ impl Cluster {
     }
 
     pub(super) fn node(&mut self, id: NodeId) -> &mut Node {
-        self.at(id).node.as_mut().unwrap_or_else(|| panic!("node {id} is down"))
+        self.at(id).replica.as_mut().unwrap_or_else(|| panic!("node {id} is down")).node_mut()
     }
 
     pub(super) fn is_up(&self, id: NodeId) -> bool {
-        self.machines.get(&id).is_some_and(|m| m.node.is_some())
+        self.machines.get(&id).is_some_and(|m| m.replica.is_some())
     }
 
     pub(super) fn up(&self) -> Vec<NodeId> {
@@ -196,186 +143,115 @@ impl Cluster {
     }
 
     pub(super) fn leader(&self) -> Option<NodeId> {
-        let leads =
-            |m: &Machine| m.node.as_ref().filter(|n| n.is_leader()).map(|n| n.inspect().term);
+        let leads = |m: &Machine| m.node().filter(|n| n.is_leader()).map(|n| n.inspect().term);
         let all = self.machines.iter().filter_map(|(id, m)| Some((leads(m)?, *id)));
         all.max().map(|(_, id)| id)
     }
 
     pub(super) fn start(&mut self, id: NodeId) -> Result<()> {
-        let (config, seed) = (self.config.clone(), self.seed);
-        let m = self.at(id);
-        m.disk.identity.boot += 1;
-        let d = &m.disk;
-        let seed = seed.wrapping_mul(31) + id * 1000 + d.identity.boot;
-        let boot = Boot {
-            identity: d.identity,
-            hard_state: d.hard_state,
-            compacted: d.compacted,
-            entries: d.entries.clone(),
-            membership: d.members(),
-            snapshot: d.snapshot.map(|r| (r, d.files[&r.position.index].meta.clone())),
-            snapshot_lost: false,
-            store_applied: m.store.durable.then_some(m.store.applied),
-            dropped_tail: None,
-            sessions: d.sessions(),
-            speaks: crate::protocol::NEWEST,
-            token: seed,
-        };
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        self.at(id).node = Some(Node::new(&config, boot, seed, &logger)?.with_window(self.window));
+        let (config, window) = (self.config.clone(), self.window);
+        let seed = self.seed.wrapping_mul(31) + id * 1000;
+        self.at(id).start(&config, seed, window)?;
         self.drive(id);
         Ok(())
     }
 
-    /// Ends a process. Everything that was not synced is lost, and so is a Store without a disk of its own.
     pub(super) fn crash(&mut self, id: NodeId) {
-        let m = self.at(id);
-        m.node = None;
-        m.disk.queue.clear();
-        m.fifo.clear();
-        m.store.crash();
-        (m.disk_held, m.store_held) = (false, false);
+        self.at(id).crash();
+        self.forwards.drop_calls_of(id);
     }
 
-    /// Gives an event to a node without polling it.
-    pub(super) fn tell(&mut self, id: NodeId, event: Event) {
-        if let Some(node) = self.machines.get_mut(&id).and_then(|m| m.node.as_mut()) {
-            node.handle(event);
+    /// Queues an event for the next step of a node.
+    pub(super) fn push(&mut self, id: NodeId, event: Event) {
+        if let Some(machine) = self.machines.get_mut(&id) {
+            machine.push(event);
         }
     }
 
     pub(super) fn event(&mut self, id: NodeId, event: Event) {
-        self.tell(id, event);
+        self.push(id, event);
         self.drive(id);
     }
 
-    /// Polls a node and carries out its effects until there are none.
+    pub(super) fn tick(&mut self, id: NodeId) {
+        self.step(id, Machine::tick);
+        self.drive(id);
+    }
+
+    /// Steps a node, with its disk and its Store unless they are held, until it is idle.
     pub(super) fn drive(&mut self, id: NodeId) {
         for _ in 0..10_000 {
-            let node = self.machines.get_mut(&id).and_then(|m| m.node.as_mut());
-            let Some(node) = node else { return };
-            let mut out = Vec::new();
-            node.poll(&mut out);
-            let quiet = out.is_empty();
-            out.into_iter().for_each(|effect| self.dispatch(id, effect));
-            self.check(id);
-            let m = self.at(id);
-            let synced = !m.disk_held && self.sync(id, usize::MAX);
-            let applied = !self.at(id).store_held && self.run_store(id, usize::MAX);
-            if quiet && !synced && !applied {
-                return;
+            self.step(id, Machine::step);
+            let Some(m) = self.machines.get_mut(&id).filter(|m| !m.is_idle()) else {
+                return self.return_responses();
+            };
+            if !m.disk_held {
+                m.sync(usize::MAX);
+            }
+            if !m.store_held {
+                self.run_store(id, usize::MAX);
             }
         }
-        panic!("node {id} never comes to rest");
+        panic!("node {id} never becomes idle");
     }
 
-    /// Makes up to `count` writes durable and reports that to the node.
-    pub(super) fn sync(&mut self, id: NodeId, count: usize) -> bool {
-        let m = self.at(id);
-        let any = !m.disk.queue.is_empty();
-        if let Some(number) = m.disk.sync(count) {
-            self.tell(id, Event::Persisted { number });
+    /// Runs one step of a node, and sends what it has for other nodes.
+    pub(super) fn step(&mut self, id: NodeId, step: fn(&mut Machine) -> Vec<Effect>) {
+        if !self.is_up(id) {
+            return;
         }
-        any
-    }
-
-    fn dispatch(&mut self, id: NodeId, effect: Effect) {
-        match effect {
-            Effect::Send(messages) => messages.into_iter().for_each(|m| self.send(id, m)),
-            Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, message),
-            Effect::Persist { number, batch } => {
-                self.at(id).disk.queue.push_back(Write::Batch { number, batch });
+        for effect in step(self.at(id)) {
+            match effect {
+                Effect::Send(messages) => messages.into_iter().for_each(|m| self.send(id, m)),
+                Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, message),
+                Effect::Forward { leader, work } => {
+                    let all = Forwarding::plan(&leader, work, u64::MAX);
+                    all.into_iter().for_each(|forwarding| self.forward(id, forwarding));
+                }
+                Effect::SetPeers(membership) => drop(self.changes.insert(membership.index)),
+                other => unreachable!("the machine carries out {other:?}"),
             }
-            Effect::DropSnapshots(obsolete) => self.at(id).disk.drop_files(&obsolete),
-            Effect::Compact { through, keep_snapshot } => {
-                self.at(id).disk.queue.push_back(Write::Compact { through, keep_snapshot });
-            }
-            Effect::Forward { leader, work } => {
-                self.net.push_back(Packet { from: id, to: leader.id, load: Load::Forward(work) });
-            }
-            Effect::SetPeers(m) => {
-                self.changes.insert(m.index);
-            }
-            Effect::Store(Job::Sync { .. }) if !self.at(id).store.syncs => {
-                self.tell(id, Event::SyncDeclined);
-            }
-            Effect::Store(Job::DropBackups { .. }) => {}
-            Effect::Store(job) => self.at(id).fifo.push_back(job),
-            Effect::ReadLog { from } if self.failing_reads > 0 => {
-                self.failing_reads -= 1;
-                self.tell(id, Event::LogRead(from, Err("as asked".to_owned())));
-            }
-            Effect::ReadLog { from } => {
-                let read = self
-                    .at(id)
-                    .disk
-                    .entries
-                    .iter()
-                    .filter(|e| e.index >= from)
-                    .take(5)
-                    .cloned()
-                    .collect();
-                self.tell(id, Event::LogRead(from, Ok(read)));
-            }
-            Effect::Publish(_) | Effect::UseProtocol(_) => {}
-            Effect::Fatal(error) => {
-                self.crash(id);
-                self.at(id).fatal = Some(error.to_string());
-            }
+        }
+        match self.at(id).fatal {
+            Some(_) => self.crash(id),
+            None => self.check(id),
         }
     }
 
-    fn send(&mut self, id: NodeId, message: Message) {
-        self.check_durable(id, &message);
-        let Some(to) = self.raft_ids.get(&message.to()).copied() else { return };
-        self.net.push_back(Packet { from: id, to, load: Load::Raft(message) });
+    /// Lets the Store run up to `count` jobs.
+    pub(super) fn run_store(&mut self, id: NodeId, count: usize) {
+        for _ in 0..count {
+            let Some(job) = self.at(id).jobs.pop() else { break };
+            self.check_job(id, &job);
+            self.at(id).run_job(job);
+        }
     }
 
-    fn send_snapshot(&mut self, id: NodeId, to: RaftId, message: Message) {
-        self.check_durable(id, &message);
-        let meta = message.snapshot.as_deref().expect("a snapshot has its meta");
-        let file = self.at(id).disk.files.get(&meta.position.index).cloned();
-        let file = file.expect("R10: the snapshot that is sent exists");
-        let how = match self.raft_ids.get(&to).copied() {
-            _ if file.damaged => Transferred::Unreadable(meta.position),
-            Some(to) => {
-                let load = Load::Snapshot(message, Box::new(file));
-                return self.net.push_back(Packet { from: id, to, load });
+    /// Checks I5 and R7.
+    fn check_job(&mut self, id: NodeId, job: &Job) {
+        let last_change = |index| self.changes.range(..=index).next_back().copied().unwrap_or(0);
+        match job {
+            Job::Apply(entries) => {
+                let recorded = self.machines[&id].disk.durable.members().map_or(0, |m| m.index);
+                for entry in entries {
+                    let changed = last_change(entry.index);
+                    assert!(recorded >= changed, "R7: record {recorded}, the Store gets {changed}");
+                    let text = |command: &[u8]| String::from_utf8(command.to_vec()).expect("text");
+                    let commands = Vec::from_iter(envelope::commands(&entry.data).map(text));
+                    let known = self.history.entry(entry.index).or_insert(commands.clone());
+                    assert_eq!(*known, commands, "I5: node {id} differs at {}", entry.index);
+                }
             }
-            None => Transferred::Broken,
-        };
-        self.tell(id, Event::SnapshotSent { to, how });
-    }
-
-    /// R2, H6: checks that everything that a message says is durable.
-    fn check_durable(&mut self, id: NodeId, message: &Message) {
-        use MessageType as T;
-        let disk = &self.at(id).disk;
-        let m = &message.inner;
-        let hs = disk.hard_state;
-        let kind = m.get_msg_type();
-        if !matches!(kind, T::MsgRequestPreVote | T::MsgRequestPreVoteResponse) {
-            assert!(m.term <= hs.term, "R2: {kind:?} of term {} leaves, durable: {hs:?}", m.term);
-        }
-        // A vote of an older term was durable before the newer vote.
-        let vote = match kind {
-            T::MsgRequestVoteResponse if !m.reject => Some(m.to),
-            T::MsgRequestVote => Some(m.from),
-            _ => None,
-        };
-        if let Some(vote) = vote.filter(|_| m.term == hs.term) {
-            assert_eq!(hs.vote, vote, "R2: the vote is not durable");
-        }
-        if kind == T::MsgAppendResponse && !m.reject {
-            let last = disk.last_index();
-            assert!(m.index <= last, "R2: acknowledges {} but {last} is durable", m.index);
+            Job::Capture { position, membership } => {
+                assert_eq!(membership.index, last_change(position.index), "another membership");
+            }
+            _ => {}
         }
     }
 
-    /// Checks I1, and the node's own state.
+    /// Checks I1, I8 and H1.
     fn check(&mut self, id: NodeId) {
-        let Some(node) = &self.at(id).node else { return };
+        let node = self.node(id);
         let NodeState { term, raft_id, leads, commit, emitted, compacted, .. } = node.inspect();
         assert!(emitted <= commit, "I8: emitted above commit");
         assert!(compacted <= emitted, "I8: compacted above emitted");
@@ -388,81 +264,122 @@ impl Cluster {
         }
     }
 
-    pub(super) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.cut.contains(&(from, to)) || !self.is_up(to)
+    fn send(&mut self, id: NodeId, message: Message) {
+        let (m, last) = (&message.inner, self.at(id).disk.durable.last_index());
+        if m.get_msg_type() == MessageType::MsgAppendResponse && !m.reject {
+            assert!(m.index <= last, "R2: acknowledges {} but {last} is durable", m.index);
+        }
+        let Some(to) = self.raft_ids.get(&message.to()).copied() else { return };
+        self.net.push_back(Packet { from: id, to, load: Load::Raft(message) });
     }
 
-    /// Delivers a packet, or loses it if the two nodes are cut off from each other. Does not poll
-    /// the receiver.
+    fn send_snapshot(&mut self, id: NodeId, to: RaftId, message: Message) {
+        let position = message.snapshot.as_ref().expect("a snapshot has its meta").position;
+        let file = self.at(id).disk.file(position).expect("the machine has checked it").clone();
+        let how = match self.raft_ids.get(&to).copied() {
+            _ if file.meta.size != file.body.concat().len() as u64 => {
+                Transferred::Unreadable(position)
+            }
+            Some(to) => {
+                let load = Load::Snapshot(message, Box::new(file));
+                return self.net.push_back(Packet { from: id, to, load });
+            }
+            None => Transferred::Broken,
+        };
+        self.push(id, Event::SnapshotSent { to, how });
+    }
+
+    /// Damages the newest snapshot file of a node, so that it cannot be sent.
+    pub(super) fn rot(&mut self, id: NodeId) {
+        let newest = self.at(id).disk.files.values_mut().next_back();
+        newest.expect("a snapshot to damage").body.push("garbage".to_owned());
+    }
+
+    /// Cuts every link of a node, in both directions.
+    pub(super) fn isolate(&mut self, id: NodeId) {
+        let others = self.machines.keys().filter(|other| **other != id);
+        self.cut.extend(others.flat_map(|other| [(*other, id), (id, *other)]));
+    }
+
+    /// Delivers a packet, or loses it if its link is cut. Does not step the receiver.
     pub(super) fn deliver(&mut self, packet: Packet) {
-        if self.is_cut(packet.from, packet.to) {
+        if self.cut.contains(&(packet.from, packet.to)) || !self.is_up(packet.to) {
             return self.lose(packet);
         }
         let Packet { from, to, load } = packet;
         match load {
             // The handshake names the raft ids of both ends.
             Load::Raft(message) if self.raft_ids.get(&message.to()) != Some(&to) => {}
-            Load::Raft(message) => self.tell(to, Event::Message { from: message.from(), message }),
+            Load::Raft(message) => self.push(to, Event::Message { from: message.from(), message }),
             Load::Snapshot(message, file) => {
                 let raft_id = message.to();
                 // R11: the file is complete and durable before the message is stepped.
-                let files = &mut self.at(to).disk.files;
-                files.entry(file.meta.position.index).or_insert(*file);
-                self.tell(to, Event::Message { from: message.from(), message });
-                self.tell(from, Event::SnapshotSent { to: raft_id, how: Transferred::Arrived });
+                self.at(to).disk.add_file(*file);
+                self.push(to, Event::Message { from: message.from(), message });
+                self.push(from, Event::SnapshotSent { to: raft_id, how: Transferred::Arrived });
             }
-            Load::Forward(Forward::Propose(proposals)) => {
-                proposals.into_iter().for_each(|p| self.tell(to, Event::Propose(p)));
-            }
-            Load::Forward(Forward::Change { change, reply }) => {
-                self.tell(to, Event::Change { change, reply });
-            }
-            Load::Forward(Forward::Transfer { to: target, reply }) => {
-                self.tell(to, Event::Transfer { to: target, reply });
-            }
+            Load::Forward(number, request) => self.serve(to, number, request),
         }
     }
 
-    /// Loses a packet, and reports the loss if the transport would.
-    pub(super) fn lose(&mut self, packet: Packet) {
-        let unsure = || Error::unknown("the connection broke");
-        match packet.load {
-            Load::Raft(message) => {
-                self.tell(packet.from, Event::Unreachable { peer: message.to() });
-            }
+    /// Loses a packet, and reports the loss as the transport would.
+    pub(super) fn lose(&mut self, Packet { from, load, .. }: Packet) {
+        match load {
+            Load::Raft(message) => self.push(from, Event::Unreachable { peer: message.to() }),
             Load::Snapshot(message, _) => {
-                let how = Transferred::Broken;
-                self.tell(packet.from, Event::SnapshotSent { to: message.to(), how });
+                self.push(from, Event::SnapshotSent { to: message.to(), how: Transferred::Broken });
             }
-            Load::Forward(Forward::Propose(all)) => {
-                let again = all.into_iter().filter_map(|p| outcomes::resolve(p, Err(unsure())));
-                again.for_each(|p| self.tell(packet.from, Event::Propose(p)));
-            }
-            Load::Forward(Forward::Change { reply, .. }) => reply.send(Err(unsure())),
-            Load::Forward(Forward::Transfer { reply, .. }) => reply.send(Err(unsure())),
+            Load::Forward(number, _) => self.break_call(number),
         }
+    }
+
+    /// Delivers or loses a packet, and drives both ends.
+    pub(super) fn transmit(&mut self, packet: Packet, fate: fn(&mut Self, Packet)) {
+        let (from, to) = (packet.from, packet.to);
+        fate(self, packet);
+        self.drive(to);
+        self.drive(from);
     }
 
     /// Delivers all packets, including those that result from them, until the network is empty.
     pub(super) fn stabilize(&mut self) {
+        self.stabilize_except(|_| false);
+    }
+
+    /// Like [`Cluster::stabilize`], but returns the matching packets instead of delivering them.
+    pub(super) fn stabilize_except(&mut self, hold: impl Fn(&Packet) -> bool) -> Vec<Packet> {
+        let mut held = Vec::new();
         for _ in 0..20_000 {
-            let Some(packet) = self.net.pop_front() else { return };
-            let (from, to) = (packet.from, packet.to);
-            self.deliver(packet);
-            self.drive(to);
-            if from != to {
-                self.drive(from);
+            match self.net.pop_front() {
+                Some(packet) if hold(&packet) => held.push(packet),
+                Some(packet) => self.transmit(packet, Self::deliver),
+                None => return held,
             }
         }
-        panic!("the network never comes to rest");
+        panic!("the network never becomes idle");
     }
 
     pub(super) fn tick_all(&mut self, count: usize) {
         for _ in 0..count {
-            for id in self.up() {
-                self.event(id, Event::Tick);
-            }
+            self.up().into_iter().for_each(|id| self.tick(id));
             self.stabilize();
         }
+    }
+
+    /// Heals all links, and runs until node 1 sends a snapshot. Returns its index and its packet,
+    /// which is not delivered.
+    pub(super) fn next_snapshot(&mut self) -> (Index, Packet) {
+        self.cut.clear();
+        for _ in 0..1000 {
+            let Some(packet) = self.net.pop_front() else {
+                self.tick(1);
+                continue;
+            };
+            if let Load::Snapshot(_, file) = &packet.load {
+                return (file.meta.position.index, packet);
+            }
+            self.transmit(packet, Self::deliver);
+        }
+        panic!("no snapshot is sent");
     }
 }

@@ -3,18 +3,13 @@
 use super::cluster::Cluster;
 use crate::types::Index;
 
-/// Node 1 runs on a copy that ends with an entry which was replaced since, and has heard the
-/// leader. Returns the index of that entry, too.
+/// Node 1 runs on a copy that ends with an entry that has since been replaced, and has heard from
+/// the leader. Also returns the index of that entry.
 fn on_a_copy(store_is_durable: bool) -> (Cluster, Index) {
-    let mut c = Cluster::new(1);
-    c.found(3, store_is_durable);
-    let _ = c.node(1).core.raw.campaign();
-    c.drive(1);
-    c.stabilize();
-    c.cut.extend([(1, 2), (2, 1), (1, 3), (3, 1)]);
-    c.propose(1, "replaced");
-    c.drive(1);
-    c.stabilize();
+    let mut c = Cluster::new(1).bootstrap(3, store_is_durable);
+    c.elect(1);
+    c.isolate(1);
+    c.write(1);
     let (copy, replaced) = (c.at(1).disk.clone(), c.node(1).core.last_index());
     c.tick_all(60);
     c.cut.clear();
@@ -34,7 +29,7 @@ fn end_after_a_write(mut c: Cluster) -> String {
     c.propose(leader, "next");
     c.drive(leader);
     c.tick_all(5);
-    c.at(1).fatal.take().expect("it stops")
+    c.at(1).fatal.take().expect("it stops").to_string()
 }
 
 #[test]

@@ -11,9 +11,7 @@ type Corruption = fn(&mut Core);
 
 /// Three nodes, of which node 1 leads and has committed the log up to index 2.
 fn cluster() -> Cluster {
-    let mut c = Cluster::new(1);
-    c.found(3, false);
-    let _ = c.node(1).core.raw.campaign();
+    let mut c = Cluster::new(1).led(3);
     c.tick_all(4);
     assert_eq!((c.node(1).core.store.applied, c.node(1).core.last_index()), (2, 2));
     c

@@ -1,10 +1,11 @@
 //! A leader keeps the log for a restoring learner on its disk, and neither of them keeps it in
 //! memory.
 
-use super::cluster::{Cluster, addr, incarnation};
-use super::snapshots::next_sent;
-use crate::node::event::{Change, Event};
+use super::calls::join;
+use super::cluster::Cluster;
+use crate::node::event::Event;
 use crate::node::snapshots::pins;
+use crate::testing::stepped::disk::incarnation;
 use crate::types::{Index, NodeId};
 
 const WINDOW: u64 = 300;
@@ -28,24 +29,16 @@ fn in_memory(c: &mut Cluster, id: NodeId) -> u64 {
 /// The Store of node 4 restores the snapshot at the returned index, and the log has grown
 /// meanwhile.
 fn restoring() -> (Cluster, Index) {
-    let mut c = Cluster::new(1);
-    (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
+    let mut c = Cluster::compacting(4);
     (c.config.max_size_per_msg, c.window) = (100, Some(WINDOW));
-    c.found(3, true);
-    (1..=3).for_each(|id| c.at(id).store.syncs = true);
-    let _ = c.node(1).core.raw.campaign();
+    let mut c = c.led_with_syncs(3);
     c.tick_all(3);
     write(&mut c, &"a".repeat(1000), WRITES.0);
-    let incarnation = incarnation(4, 0);
-    c.change(
-        1,
-        Change::Join { node_id: 4, incarnation, addr: addr(4), voter: true },
-        "join".to_owned(),
-    );
+    c.change(1, join(4, true), "join");
     c.tick_all(2);
-    c.add(4, 4, incarnation, true);
+    c.add(4, 4, incarnation(4, 0), true);
     c.at(4).store_held = true;
-    let (index, packet) = next_sent(&mut c);
+    let (index, packet) = c.next_snapshot();
     c.event(1, Event::SnapshotProgress { to: 4, percent: 50 });
     c.net.push_back(packet);
     write(&mut c, "b", WRITES.1);
@@ -79,7 +72,7 @@ fn r28_a_learner_catches_up_from_the_leaders_disk() {
 #[test]
 fn r28_entries_that_come_back_wrong_are_replaced_by_a_snapshot() {
     let (mut c, index) = restoring();
-    c.at(1).disk.entries.iter_mut().for_each(|entry| entry.data.truncate(9));
+    c.at(1).disk.durable.entries.iter_mut().for_each(|entry| entry.data.truncate(9));
     assert!(catch_up(&mut c) > index);
 }
 
@@ -87,7 +80,7 @@ fn r28_entries_that_come_back_wrong_are_replaced_by_a_snapshot() {
 fn r28_a_read_that_fails_is_repeated_for_a_while() {
     for (failures, needs_another) in [(20, false), (usize::MAX, true)] {
         let (mut c, index) = restoring();
-        c.failing_reads = failures;
+        c.at(1).failing_reads = failures;
         assert_eq!(catch_up(&mut c) > index, needs_another);
     }
 }

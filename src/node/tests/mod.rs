@@ -4,12 +4,12 @@
 //! need no script, or are checked elsewhere:
 //!
 //! - R1 (snapshot file, then record, then sync) and R5 (nothing is written after an error): the
-//!   tests of the log and of the driver. The disk of this harness refuses a record whose file is
-//!   missing.
+//!   tests of the log and of the driver. The disk of `testing::stepped` panics on a record whose
+//!   file is missing.
 //! - R6, I1, I2, I5, I7, I8: the harness checks them at every step of every script.
 //! - R9, H14: kept by construction. Only `ready::take_ready` calls `ready()`, and nothing between
 //!   it and `advance_append_async()` calls the engine.
-//! - R13, H15: the driver's inbox keeps the order. `h15_at_most_one_tick` shows why it matters.
+//! - R13, H15: `Replica::step` keeps the order. `h15_at_most_one_tick` shows why it matters.
 //! - R16: the transport. R18: the log, and the builder that wires the parts.
 //! - H11: in `h9_hostile_messages`. Every rule of the gate: in `validate/tests.rs`.
 //! - H12: `LogCache` never fails, as its own tests check.
@@ -21,7 +21,7 @@ mod calls;
 mod clocks;
 mod cluster;
 mod copies;
-mod disk;
+mod forwards;
 mod invariants;
 mod log_eviction;
 mod probe_throttle;
@@ -35,8 +35,10 @@ mod text;
 mod walk;
 mod weights;
 
-use crate::node::event::Event;
+use crate::node::event::{Event, Transferred};
+use crate::testing::stepped::disk::{Write, incarnation};
 use crate::types::{Message, eraftpb};
+use cluster::{Cluster, Load};
 
 macro_rules! scripts {
     ($($name:ident)*) => {
@@ -160,15 +162,12 @@ fn check(name: &str) {
 /// writes the new term. The messages of that term must still wait for it. The harness checks that.
 #[test]
 fn h6_a_batch_of_our_own_may_carry_the_new_term() {
-    use crate::node::event::Change;
-    let mut c = cluster::Cluster::new(1);
+    let mut c = Cluster::new(1);
     c.config.snapshot_entries = 3;
-    c.found(1, false);
-    let (incarnation, addr) = (cluster::incarnation(2, 0), cluster::addr(2));
-    let join = Change::Join { node_id: 2, incarnation, addr, voter: true };
-    c.change(1, join, "join".to_owned());
+    let mut c = c.bootstrap(1, false);
+    c.change(1, calls::join(2, true), "join");
     c.drive(1);
-    c.add(2, 2, incarnation, false);
+    c.add(2, 2, incarnation(2, 0), false);
     c.tick_all(4);
     // Node 1 begins to take a snapshot and steps down, because it has heard of a later term.
     c.at(1).store_held = true;
@@ -180,47 +179,39 @@ fn h6_a_batch_of_our_own_may_carry_the_new_term() {
     c.node(1).core.raw.raft.become_follower(term, 0);
     c.drive(1);
     c.net.clear();
-    // Node 1 is elected as the only voter, and the snapshot is ready before the node is polled.
+    // Node 1 is elected as the only voter, and the snapshot is ready before its next step.
+    assert!(!c.at(1).jobs.is_empty(), "the snapshot is not taken yet");
     c.at(1).disk_held = true;
     let _ = c.node(1).core.raw.campaign();
     assert!(c.node(1).is_leader());
-    let waiting = c.at(1).fifo.len();
-    assert!(c.run_store(1, waiting), "the snapshot is taken");
-    c.event(1, Event::Tick);
-    c.event(1, Event::Tick);
+    c.run_store(1, usize::MAX);
+    c.tick(1);
+    c.tick(1);
     assert!(c.at(1).disk.queue.len() > 1, "a record of our own and the Ready");
     assert!(c.net.is_empty(), "H6: a message of the new term left");
 }
 
 /// H8: a hard state that the node writes on its own never names an entry that is not in the log
 /// before it. Otherwise, after a crash between the two writes, the node would not start, or would
-/// take an entry for committed that was to be replaced.
+/// treat an entry as committed that was about to be replaced.
 #[test]
 fn h8_a_hard_state_of_our_own_does_not_overtake_the_log() {
-    let mut c = cluster::Cluster::new(1);
-    c.found(3, false);
-    let _ = c.node(1).core.raw.campaign();
-    c.drive(1);
-    c.stabilize();
-    // Node 2 is sent an entry, and then the news that it is committed, because node 3 has it.
+    let mut c = Cluster::new(1).led(3);
+    // Node 2 is sent an entry, and then a commit index that includes it, because node 3 has it.
     let mut late = Vec::new();
     for command in ["a", "b"] {
         c.propose(1, command);
         c.drive(1);
-        let (two, rest) = std::mem::take(&mut c.net).into_iter().partition(|p| p.to == 2);
-        late.push(two);
-        c.net = rest;
-        c.stabilize();
+        late.extend(c.stabilize_except(|p| p.to == 2));
     }
     c.at(2).disk_held = true;
-    let late: Vec<_> = late.into_iter().flat_map(Vec::from).collect();
     assert_eq!(late.len(), 2, "two appends");
-    // Both messages and the order to stop arrive before node 2 is polled.
+    // Both messages and the order to stop arrive in one step of node 2.
     late.into_iter().for_each(|p| c.deliver(p));
     c.event(2, Event::Stop);
     assert_eq!(c.node(2).core.raw.raft.raft_log.committed, 3);
     // Only the first write reaches the disk.
-    c.sync(2, 1);
+    c.at(2).sync(1);
     c.crash(2);
     c.start(2).expect("it starts from what is on its disk");
 }
@@ -229,39 +220,17 @@ fn h8_a_hard_state_of_our_own_does_not_overtake_the_log() {
 /// the same position. The new one is intact, so the report must not affect it.
 #[test]
 fn h7_a_late_report_condemns_no_later_snapshot() {
-    use crate::node::event::Transferred;
-    let mut c = cluster::Cluster::new(1);
-    (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
-    c.found(5, false);
-    let _ = c.node(1).core.raw.campaign();
-    c.drive(1);
-    c.stabilize();
-    let away = |n| (1..=5).flat_map(move |other| [(n, other), (other, n)]);
-    c.cut.extend([4, 5].into_iter().flat_map(away));
-    for command in ["a", "b", "c"] {
-        c.propose(1, command);
-        c.drive(1);
-        c.stabilize();
-    }
-    c.cut.clear();
+    let mut c = Cluster::compacting(4).led(5);
+    c.isolate(4);
+    c.isolate(5);
+    c.write(3);
     // Both nodes are back, and each is being sent a snapshot.
-    let mut sent = Vec::new();
-    while sent.len() < 2 {
-        if c.net.is_empty() {
-            c.event(1, Event::Tick);
-        }
-        let Some(packet) = c.net.pop_front() else { continue };
-        let (from, to) = (packet.from, packet.to);
-        match &packet.load {
-            cluster::Load::Snapshot(message, file) => sent.push((message.to(), file.meta.position)),
-            _ => c.deliver(packet),
-        }
-        c.drive(from);
-        c.drive(to);
-    }
-    let captures = |c: &mut cluster::Cluster| c.node(1).snapshots.generation();
+    let sent = [c.next_snapshot().1, c.next_snapshot().1];
+    let captures = |c: &mut Cluster| c.node(1).snapshots.generation();
     let before = captures(&mut c);
-    for (to, position) in sent {
+    for packet in sent {
+        let Load::Snapshot(message, file) = packet.load else { unreachable!() };
+        let (to, position) = (message.to(), file.meta.position);
         c.event(1, Event::SnapshotSent { to, how: Transferred::Unreadable(position) });
         assert_eq!(captures(&mut c), before + 1, "one takes its place, and stays");
     }
@@ -273,7 +242,7 @@ fn h7_a_late_report_condemns_no_later_snapshot() {
 
 /// R12: a leader is replaced if its disk takes longer than a heartbeat interval for each write and
 /// the oldest write has waited for more than four election timeouts. A disk that is as far behind
-/// only because it has much to write does not cost leadership. A crawling disk does not become
+/// only because it has much to write does not cost leadership. A slow disk does not become
 /// acceptable by keeping pace with a steady load.
 #[test]
 fn r12_a_disk_that_crawls_is_no_leaders() {
@@ -286,7 +255,7 @@ fn r12_a_disk_that_crawls_is_no_leaders() {
             }
             c.tick_all(1);
             if tick % every == 0 {
-                c.sync(1, if steady_load { every } else { 1 });
+                c.at(1).sync(if steady_load { every } else { 1 });
                 c.drive(1);
             }
             c.leader() != Some(1)
@@ -305,12 +274,8 @@ fn r12_a_disk_that_crawls_is_no_leaders() {
 }
 
 /// Three nodes, whose leader has this many batches to write.
-fn backlog(batches: usize) -> cluster::Cluster {
-    let mut c = cluster::Cluster::new(1);
-    c.found(3, false);
-    let _ = c.node(1).core.raw.campaign();
-    c.drive(1);
-    c.stabilize();
+fn backlog(batches: usize) -> Cluster {
+    let mut c = Cluster::new(1).led(3);
     c.at(1).disk_held = true;
     for _ in 0..batches {
         c.propose(1, "a");
@@ -319,24 +284,21 @@ fn backlog(batches: usize) -> cluster::Cluster {
     c
 }
 
-/// R12: entries that arrive in one turn, from callers or from a leader, are written and sent in
+/// R12: entries that arrive in one step, from callers or from a leader, are written and sent in
 /// pieces.
 #[test]
 fn r12_a_backlog_is_written_in_pieces() {
-    let mut c = cluster::Cluster::new(1);
+    let mut c = Cluster::new(1);
     c.config.max_size_per_msg = 100_000;
-    c.found(3, false);
-    let _ = c.node(1).core.raw.campaign();
-    c.drive(1);
-    c.stabilize();
+    let mut c = c.led(3);
     let big = "x".repeat(90_000);
     (1..=2).for_each(|id| c.at(id).disk_held = true);
     (0..20).for_each(|_| c.propose(1, &big));
     c.drive(1);
-    let bytes = |c: &mut cluster::Cluster, id| -> Vec<usize> {
+    let bytes = |c: &mut Cluster, id| -> Vec<usize> {
         let batches = c.at(id).disk.queue.iter().filter_map(|write| match write {
-            disk::Write::Batch { batch, .. } => Some(&batch.entries),
-            disk::Write::Compact { .. } => None,
+            Write::Batch { batch, .. } => Some(&batch.entries),
+            Write::Compact { .. } => None,
         });
         batches.map(|entries| entries.iter().map(|e| e.data.len()).sum()).collect()
     };
@@ -376,8 +338,7 @@ fn append(from: u64, term: u64, (index, log_term): (u64, u64), entries: &[(u64, 
 /// ahead of the log.
 #[test]
 fn h16_what_is_about_to_be_replaced_is_not_durable() {
-    let mut c = cluster::Cluster::new(1);
-    c.found(5, true);
+    let mut c = Cluster::new(1).bootstrap(5, true);
     c.at(2).disk_held = true;
     c.event(2, append(1, 2, (1, 1), &[(2, 2), (3, 2)]));
     c.event(2, append(3, 3, (1, 1), &[(2, 3)]));
@@ -387,14 +348,14 @@ fn h16_what_is_about_to_be_replaced_is_not_durable() {
     let Event::Message { from, mut message } = append(1, 4, (4, 4), &[]) else { return };
     message.inner.commit = 4;
     c.event(2, Event::Message { from, message });
-    for synced in [1, 1] {
-        assert!(c.sync(2, synced));
+    for _ in 0..2 {
+        c.at(2).sync(1);
         c.drive(2);
         assert_eq!(c.node(2).core.store.emitted, 1, "R3: given to the Store before it is durable");
     }
     // The disk has dropped these entries and holds the entry of node 3.
-    assert_eq!(c.at(2).disk.last_index(), 2);
-    c.sync(2, 1);
+    assert_eq!(c.at(2).disk.durable.last_index(), 2);
+    c.at(2).sync(1);
     c.drive(2);
     assert_eq!((c.node(2).core.store.emitted, c.at(2).store.applied), (4, 4));
 }

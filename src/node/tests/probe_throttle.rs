@@ -1,4 +1,4 @@
-//! H17: a leader sends the entries of a large probe once, and again only if the peer answers
+//! H17: a leader sends the entries of a large probe once, and again only if the peer responds
 //! without having them.
 
 use super::cluster::{Cluster, Load, Packet};
@@ -11,9 +11,7 @@ const LARGE: usize = 5000;
 
 /// Node 1 leads. It probes [`PEER`], which has missed a command of this size.
 fn probing(bytes: usize) -> Cluster {
-    let mut c = Cluster::new(1);
-    c.found(3, false);
-    let _ = c.node(1).core.raw.campaign();
+    let mut c = Cluster::new(1).led(3);
     c.tick_all(3);
     c.cut.insert((1, PEER));
     c.propose(1, &"a".repeat(bytes));
@@ -24,21 +22,12 @@ fn probing(bytes: usize) -> Cluster {
     c
 }
 
-/// Lets this many heartbeat intervals pass in which only the appends to [`PEER`] do not arrive.
-/// Returns those.
+/// Runs for this many heartbeat intervals, and returns the appends to [`PEER`] undelivered.
 fn hold_appends(c: &mut Cluster, heartbeats: usize) -> Vec<Packet> {
     let mut held = Vec::new();
     for _ in 0..heartbeats * c.config.heartbeat_tick {
-        c.event(1, Event::Tick);
-        while let Some(packet) = c.net.pop_front() {
-            let to = packet.to;
-            if to == PEER && entries(&packet).is_some() {
-                held.push(packet);
-            } else {
-                c.deliver(packet);
-                c.drive(to);
-            }
-        }
+        c.tick(1);
+        held.extend(c.stabilize_except(|packet| packet.to == PEER && entries(packet).is_some()));
     }
     held
 }
@@ -108,7 +97,7 @@ fn late_rejections_of_an_earlier_probe_do_not_repeat_the_present_one() {
     c.propose(1, &"b".repeat(LARGE));
     c.drive(1);
     c.net.retain(|packet| packet.to != PEER);
-    // As a new leader does, it takes the peer for further than it is.
+    // Like a new leader, it overestimates the peer's log.
     let last = c.node(1).core.last_index();
     c.node(1).core.raw.raft.mut_prs().get_mut(PEER).expect("a member").next_idx = last;
     let too_far = hold_appends(&mut c, 3);

@@ -5,9 +5,7 @@ use crate::types::{NodeId, sessions};
 
 /// Restarts a node of a cluster that has one command, with a Store that does not apply yet.
 fn restarted(nodes: u64, id: NodeId) -> Cluster {
-    let mut c = Cluster::new(1);
-    c.found(nodes, false);
-    let _ = c.node(1).core.raw.campaign();
+    let mut c = Cluster::new(1).led(nodes);
     c.persist(1, "old");
     c.tick_all(5);
     c.crash(id);
@@ -35,10 +33,7 @@ fn r31_no_command_enters_the_log_before_the_store_has_replayed_it() {
 
 #[test]
 fn r23_a_snapshot_without_the_numbers_of_its_commands_is_refused() {
-    let mut c = Cluster::new(1);
-    (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
-    c.found(3, false);
-    let _ = c.node(1).core.raw.campaign();
+    let mut c = Cluster::compacting(4).led(3);
     c.persist(1, "a");
     c.tick_all(5);
     c.cut.insert((1, 3));
@@ -49,7 +44,7 @@ fn r23_a_snapshot_without_the_numbers_of_its_commands_is_refused() {
     }
     c.cut.clear();
     for _ in 0..4 {
-        c.event(1, crate::node::event::Event::Tick);
+        c.tick(1);
         while let Some(mut packet) = c.net.pop_front() {
             if let Load::Snapshot(message, _) = &mut packet.load {
                 message.sessions = None;

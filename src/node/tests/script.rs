@@ -5,12 +5,14 @@
 //! into the file. The commands are those of [`Script::run`], which names nodes by node id.
 
 use std::fmt::Write as _;
+use std::mem::take;
 
 use super::calls::Answer;
-use super::cluster::{Cluster, Packet, addr, incarnation};
+use super::cluster::{Cluster, Load, Packet};
 use super::text;
 use crate::log::FreeSpace;
 use crate::node::event::{Change, Event, Freshness};
+use crate::testing::stepped::disk::{addr, incarnation};
 use crate::types::{NodeId, Progress};
 
 pub(super) struct Script {
@@ -37,7 +39,7 @@ pub(super) fn play(script: &str) -> String {
             s.report_answers();
         }
         let _ = write!(whole, "\n{}\n---\n", commands.join("\n"));
-        let out = std::mem::take(&mut s.out);
+        let out = take(&mut s.out);
         whole.push_str(if out.is_empty() { "ok\n" } else { &out });
     }
     whole
@@ -67,7 +69,7 @@ impl Which {
         out
     }
 
-    fn fits(&self, p: &Packet) -> bool {
+    fn matches(&self, p: &Packet) -> bool {
         self.from.is_none_or(|f| f == p.from)
             && self.to.is_none_or(|t| t == p.to)
             && self.kind.as_ref().is_none_or(|k| *k == text::kind(&p.load))
@@ -98,7 +100,7 @@ impl Script {
             "config" => self.config(&words[1..]),
             "nodes" => {
                 self.durable = words.contains(&"durable");
-                self.cluster.found(number(&words, 1), self.durable);
+                self.cluster = take(&mut self.cluster).bootstrap(number(&words, 1), self.durable);
             }
             "campaign" | "age" | "tick" | "run" | "crash" | "restart" | "restart-held"
             | "restart-store-held" | "lose-log" | "stop" => {
@@ -125,8 +127,8 @@ impl Script {
                 self.cluster.event(number(&words, 1), Event::SnapshotFailed { reason });
             }
             "room" => {
-                let room = FreeSpace { free: number(&words, 2), reserve: number(&words, 3) };
-                self.cluster.event(number(&words, 1), Event::FreeSpace(room));
+                let space = FreeSpace { free: number(&words, 2), reserve: number(&words, 3) };
+                self.cluster.event(number(&words, 1), Event::FreeSpace(space));
             }
             _ => panic!("no command {command:?}"),
         }
@@ -152,13 +154,7 @@ impl Script {
     fn clock(&mut self, words: &[&str]) {
         let ids: Vec<NodeId> = words[1..].iter().filter_map(|w| w.parse().ok()).collect();
         match words[0] {
-            "campaign" => {
-                // Campaigns as if the election timeout had passed, even if the node may not tick.
-                let id = ids[0];
-                let _ = self.cluster.node(id).core.raw.campaign();
-                self.cluster.node(id).observe_role();
-                self.cluster.drive(id);
-            }
+            "campaign" => self.cluster.campaign(ids[0]),
             "age" => {
                 // The nodes have not heard from a leader for so long that they campaign at the next
                 // tick.
@@ -170,14 +166,14 @@ impl Script {
                 let count = words.get(2).map_or(1, |_| number(words, 2));
                 let ids = if words[1] == "all" { self.cluster.up() } else { vec![ids[0]] };
                 for _ in 0..count {
-                    ids.iter().for_each(|id| self.cluster.event(*id, Event::Tick));
+                    ids.iter().for_each(|id| self.cluster.tick(*id));
                 }
             }
             "crash" => ids.into_iter().for_each(|id| self.cluster.crash(id)),
             "run" => self.cluster.tick_all(ids[0] as usize),
             "lose-log" => {
                 let keep = |e: &crate::types::Entry| e.index < ids[1];
-                self.cluster.at(ids[0]).disk.entries.retain(keep);
+                self.cluster.at(ids[0]).disk.durable.entries.retain(keep);
             }
             "restart" | "restart-held" | "restart-store-held" => {
                 for id in ids {
@@ -206,7 +202,7 @@ impl Script {
                     (false, None) => Freshness::Linearizable,
                 };
                 let name = format!("read {}", self.reads);
-                self.cluster.read(number(words, 1), freshness, name);
+                self.cluster.read(number(words, 1), freshness, &name);
             }
             "queue" => {
                 // The proposal is handled together with the next event.
@@ -216,10 +212,10 @@ impl Script {
                 words[2..].iter().for_each(|c| self.cluster.propose(number(words, 1), c));
             }
             "persist" => self.cluster.persist(number(words, 1), words[2]),
-            "resign" => self.cluster.resign(number(words, 1), command.to_owned()),
+            "resign" => self.cluster.resign(number(words, 1), command),
             "transfer" => {
                 let to = words[2].parse().ok();
-                self.cluster.transfer(number(words, 1), to, command.to_owned());
+                self.cluster.transfer(number(words, 1), to, command);
             }
             _ => {
                 let id = if words[0] == "set" { 0 } else { number(words, 2) };
@@ -256,7 +252,7 @@ impl Script {
                     "remove" => Change::Remove { node_id: id },
                     _ => Change::Announce { node_id: id, incarnation, addr },
                 };
-                self.cluster.change(number(words, 1), change, command.to_owned());
+                self.cluster.change(number(words, 1), change, command);
             }
         }
         self.cluster.drive(number(words, 1));
@@ -264,20 +260,15 @@ impl Script {
 
     fn storage(&mut self, words: &[&str]) {
         let id = number(words, 1);
+        let count = words.get(2).map_or(usize::MAX, |_| number(words, 2) as usize);
         match words[0] {
             "hold-disk" => self.cluster.at(id).disk_held = true,
             "release-disk" => self.cluster.at(id).disk_held = false,
             "hold-store" => self.cluster.at(id).store_held = true,
             "release-store" => self.cluster.at(id).store_held = false,
-            "rot" => self.cluster.at(id).disk.rot(),
-            "sync" => {
-                let count = words.get(2).map_or(usize::MAX, |_| number(words, 2) as usize);
-                self.cluster.sync(id, count);
-            }
-            _ => {
-                let count = words.get(2).map_or(usize::MAX, |_| number(words, 2) as usize);
-                self.cluster.run_store(id, count);
-            }
+            "rot" => self.cluster.rot(id),
+            "sync" => self.cluster.at(id).sync(count),
+            _ => self.cluster.run_store(id, count),
         }
         self.cluster.drive(id);
     }
@@ -286,8 +277,8 @@ impl Script {
     fn pick(&mut self, which: &Which) -> Vec<Packet> {
         let mut left = which.n.unwrap_or(usize::MAX);
         let (mut out, mut rest) = (Vec::new(), std::collections::VecDeque::new());
-        for p in std::mem::take(&mut self.cluster.net) {
-            if left > 0 && which.fits(&p) {
+        for p in take(&mut self.cluster.net) {
+            if left > 0 && which.matches(&p) {
                 left -= 1;
                 out.push(p);
             } else {
@@ -303,17 +294,13 @@ impl Script {
         match words[0] {
             "stabilize" => c.stabilize(),
             "beat" => {
-                c.event(number(words, 1), Event::Tick);
-                c.event(number(words, 1), Event::Tick);
+                c.tick(number(words, 1));
+                c.tick(number(words, 1));
                 c.stabilize();
             }
             "reverse" => c.net.make_contiguous().reverse(),
             "heal" => c.cut.clear(),
-            "isolate" => {
-                let id = number(words, 1);
-                let ids: Vec<NodeId> = c.machines.keys().copied().filter(|n| *n != id).collect();
-                c.cut.extend(ids.into_iter().flat_map(|n| [(n, id), (id, n)]));
-            }
+            "isolate" => c.isolate(number(words, 1)),
             "cut" => match words[1].split_once('>') {
                 Some((a, b)) => {
                     c.cut.insert((a.parse().expect("id"), b.parse().expect("id")));
@@ -325,38 +312,27 @@ impl Script {
             },
             "dup" => {
                 let which = Which::parse(&words[1..]);
-                let copies: Vec<Packet> =
-                    c.net.iter().filter(|p| which.fits(p)).filter_map(text::copy).collect();
+                // A forwarded request is never duplicated.
+                let copies = c.net.iter().filter(|p| !matches!(p.load, Load::Forward(..)));
+                let copies = Vec::from_iter(copies.filter(|p| which.matches(p)).cloned());
                 c.net.extend(copies);
             }
             _ => self.hand_over(words),
         }
     }
 
-    /// `deliver` polls each receiver after each packet, `batch` polls all of them once at the end.
+    /// `deliver` and `drop` step both ends after each packet, `batch` steps all nodes at the end.
     fn hand_over(&mut self, words: &[&str]) {
         let picked = self.pick(&Which::parse(&words[1..]));
         let touched: Vec<NodeId> = picked.iter().flat_map(|p| [p.to, p.from]).collect();
         for p in picked {
-            let (from, to) = (p.from, p.to);
-            if words[0] == "drop" {
-                self.cluster.lose(p);
-            } else {
-                self.cluster.deliver(p);
-            }
-            if words[0] != "batch" {
-                for id in [to, from] {
-                    if self.cluster.is_up(id) {
-                        self.cluster.drive(id);
-                    }
-                }
+            match words[0] {
+                "drop" => self.cluster.transmit(p, Cluster::lose),
+                "deliver" => self.cluster.transmit(p, Cluster::deliver),
+                _ => self.cluster.deliver(p),
             }
         }
-        for id in touched {
-            if self.cluster.is_up(id) {
-                self.cluster.drive(id);
-            }
-        }
+        touched.into_iter().for_each(|id| self.cluster.drive(id));
     }
 
     fn show(&mut self, words: &[&str]) {
@@ -381,10 +357,9 @@ impl Script {
                 "store" => {
                     format!("store {id}: applied {}: {}", m.store.applied, m.store.state.join(" "))
                 }
-                "health" => format!(
-                    "node {id}: {}",
-                    m.node.as_ref().map_or("down".into(), |n| n.status().health)
-                ),
+                "health" => {
+                    format!("node {id}: {}", m.node().map_or("down".into(), |n| n.status().health))
+                }
                 "peers" => text::peers(id, m),
                 _ => text::members(id, m),
             };
@@ -399,7 +374,7 @@ impl Script {
         let before = self.cluster.node(id).inbound.refused;
         let from = message.from();
         self.cluster.event(id, Event::Message { from, message });
-        let after = self.cluster.machines[&id].node.as_ref().map(|n| n.inbound.refused);
+        let after = self.cluster.machines[&id].node().map(|n| n.inbound.refused);
         let outcome = match after {
             Some(n) if n > before => format!("refused, {n} so far"),
             Some(_) => "not refused".to_owned(),
@@ -445,7 +420,7 @@ impl Script {
             .cluster
             .machines
             .iter_mut()
-            .filter_map(|(id, m)| Some((*id, m.fatal.take()?)))
+            .filter_map(|(id, m)| Some((*id, m.fatal.take()?.to_string())))
             .collect();
         for (id, why) in stopped {
             self.line(format_args!("node {id} stops: {why}"));

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::cluster::{Cluster, Load, Packet, addr, incarnation};
+use super::calls::join;
+use super::cluster::Cluster;
 use crate::config::Config;
 use crate::log::FreeSpace;
 use crate::node::disk_space::Resources;
@@ -10,26 +11,15 @@ use crate::node::effect::Job;
 use crate::node::event::{Change, Event};
 use crate::node::snapshots::{RESUME_WITHIN, pins};
 use crate::reply::reply;
+use crate::testing::stepped::disk::{addr, incarnation};
 use crate::types::{Index, NodeId, SnapshotMeta};
 
-/// A cluster of this size, led by node 1. They keep no entries below a snapshot.
+/// A cluster of this size, led by node 1. The nodes keep no entries below a snapshot.
 fn led(nodes: u64, adjust: impl FnOnce(&mut Config)) -> Cluster {
     let mut c = Cluster::new(1);
     c.config.snapshot_trailing_entries = 0;
     adjust(&mut c.config);
-    c.found(nodes, false);
-    let _ = c.node(1).core.raw.campaign();
-    c.drive(1);
-    c.stabilize();
-    c
-}
-
-fn write(c: &mut Cluster, count: usize) {
-    for _ in 0..count {
-        c.propose(1, "a");
-        c.drive(1);
-        c.stabilize();
-    }
+    c.led(nodes)
 }
 
 fn newest(c: &mut Cluster, id: NodeId) -> Index {
@@ -41,7 +31,7 @@ fn periodic(adjust: impl FnOnce(&mut Config)) -> [Vec<Index>; 3] {
     let mut c = led(3, adjust);
     let mut taken = [const { BTreeSet::new() }; 3];
     for _ in 0..100 {
-        write(&mut c, 1);
+        c.write(1);
         for (id, taken) in (1..).zip(&mut taken) {
             taken.insert(newest(&mut c, id));
         }
@@ -64,45 +54,21 @@ fn members_take_snapshots_after_different_numbers_of_bytes() {
 
 fn snapshot_now(c: &mut Cluster) -> Index {
     let (reply, _waiter) = reply(None);
-    c.node(1).handle(Event::Snapshot { reply });
-    c.drive(1);
+    c.event(1, Event::Snapshot { reply });
     newest(c, 1)
 }
 
-/// Runs the cluster until node 1 sends a snapshot. Returns its index, and does not deliver it.
-pub(super) fn next_sent(c: &mut Cluster) -> (Index, Packet) {
-    c.cut.clear();
-    for _ in 0..1000 {
-        let Some(packet) = c.net.pop_front() else {
-            c.event(1, Event::Tick);
-            continue;
-        };
-        if let Load::Snapshot(_, file) = &packet.load {
-            return (file.meta.position.index, packet);
-        }
-        let (from, to) = (packet.from, packet.to);
-        c.deliver(packet);
-        c.drive(from);
-        c.drive(to);
-    }
-    panic!("no snapshot is sent");
-}
-
-fn cut_off_third(c: &mut Cluster) {
-    c.cut.extend([(1, 3), (3, 1), (2, 3), (3, 2)]);
-}
-
-/// Node 3 is cut off after it has received half of a snapshot of 2000 bytes. Returns the index of
-/// that.
+/// Node 3 is cut off after it has received half of a snapshot of 2000 bytes. Returns the
+/// index of the snapshot.
 fn broken_off() -> (Cluster, Index) {
     let mut c = led(3, |c| (c.snapshot_entries, c.snapshot_trailing_entries) = (6, 1));
-    cut_off_third(&mut c);
-    write(&mut c, 6);
+    c.isolate(3);
+    c.write(6);
     let meta = c.node(1).core.cache().snapshot_meta().cloned().expect("a snapshot");
     c.node(1).core.raw.mut_store().set_snapshot(SnapshotMeta { size: 2000, ..meta });
-    let (index, packet) = next_sent(&mut c);
+    let (index, packet) = c.next_snapshot();
     c.event(1, Event::SnapshotProgress { to: 3, percent: 50 });
-    cut_off_third(&mut c);
+    c.isolate(3);
     c.lose(packet);
     (c, index)
 }
@@ -110,14 +76,14 @@ fn broken_off() -> (Cluster, Index) {
 #[test]
 fn r24_a_peer_is_sent_the_snapshot_that_it_has_begun_although_there_is_a_newer_one() {
     let (mut c, begun) = broken_off();
-    write(&mut c, 3);
+    c.write(3);
     assert!(snapshot_now(&mut c) > begun);
-    let (index, packet) = next_sent(&mut c);
+    let (index, packet) = c.next_snapshot();
     assert_eq!(index, begun);
     c.deliver(packet);
     c.tick_all(4);
     assert_eq!((c.at(3).store.state.len(), newest(&mut c, 3)), (9, begun), "the log did the rest");
-    assert!(!c.at(1).disk.files.contains_key(&begun), "the leader keeps it no longer");
+    assert!(!files(&mut c).contains(&begun), "the leader keeps it no longer");
 }
 
 #[test]
@@ -131,18 +97,18 @@ fn a_leader_stays_for_a_transfer_unless_that_ends_at_its_first_chunk() {
 #[test]
 fn r24_a_periodic_snapshot_waits_until_the_peer_has_caught_up() {
     let (mut c, begun) = broken_off();
-    write(&mut c, 10);
-    let (_, packet) = next_sent(&mut c);
+    c.write(10);
+    let (_, packet) = c.next_snapshot();
     c.deliver(packet);
     c.drive(3);
-    // The leader hears that the snapshot has arrived, and its entries do not get through.
+    // The leader learns that the snapshot has arrived, but its appends are lost.
     c.cut.insert((1, 3));
     c.tick_all(2);
     assert_eq!(newest(&mut c, 1), begun);
     c.cut.clear();
     c.tick_all(6);
     assert!(c.node(1).core.cache().compacted().index > begun);
-    assert!(!c.at(1).disk.files.contains_key(&begun));
+    assert!(!files(&mut c).contains(&begun));
 }
 
 #[test]
@@ -150,13 +116,13 @@ fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
     let ends: [fn(&mut Cluster); 6] = [
         |c| {
             c.node(1).core.limits.max_apply_lag = 500;
-            write(c, 16);
+            c.write(16);
         },
-        |c| write(c, 70),
+        |c| c.write(70),
         |c| c.tick_all(c.config.ticks(RESUME_WITHIN) as usize),
         |c| c.event(1, Event::FreeSpace(FreeSpace { free: 2900, reserve: 1000 })),
-        |c| c.change(1, Change::Remove { node_id: 3 }, "remove".to_owned()),
-        |c| c.transfer(1, Some(2), "transfer".to_owned()),
+        |c| c.change(1, Change::Remove { node_id: 3 }, "remove"),
+        |c| c.transfer(1, Some(2), "transfer"),
     ];
     for (n, end) in ends.into_iter().enumerate() {
         let (mut c, begun) = broken_off();
@@ -171,11 +137,11 @@ fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
 #[test]
 fn r24_an_older_snapshot_that_is_unreadable_gives_way_to_the_newest() {
     let (mut c, _) = broken_off();
-    c.at(1).disk.rot();
-    write(&mut c, 3);
+    c.rot(1);
+    c.write(3);
     let newer = snapshot_now(&mut c);
     let taken = c.node(1).snapshots.generation();
-    assert_eq!(next_sent(&mut c).0, newer);
+    assert_eq!(c.next_snapshot().0, newer);
     assert_eq!(c.node(1).snapshots.generation(), taken);
 }
 
@@ -183,17 +149,16 @@ fn r24_an_older_snapshot_that_is_unreadable_gives_way_to_the_newest() {
 fn several_receivers_cost_one_capture() {
     let mut c = led(3, |_| {});
     for node_id in 4..=6 {
-        c.change(1, Change::AddLearner { node_id, addr: addr(node_id) }, "add".to_owned());
-        write(&mut c, 1);
+        c.change(1, Change::AddLearner { node_id, addr: addr(node_id) }, "add");
+        c.write(1);
     }
     // The log grows between the starts of the three.
     for node_id in 4..=6 {
-        let (incarnation, addr) = (incarnation(node_id, 0), addr(node_id));
-        c.change(1, Change::Join { node_id, incarnation, addr, voter: false }, "join".to_owned());
-        write(&mut c, 1);
-        c.add(node_id, node_id, incarnation, false);
+        c.change(1, join(node_id, false), "join");
+        c.write(1);
+        c.add(node_id, node_id, incarnation(node_id, 0), false);
         c.tick_all(12);
-        write(&mut c, 2);
+        c.write(2);
     }
     c.tick_all(4);
     assert_eq!(c.node(1).snapshots.generation(), 1);
@@ -203,31 +168,27 @@ fn several_receivers_cost_one_capture() {
 
 /// Three nodes whose Stores sync. Node 3 needs a snapshot.
 fn synced_with_one_behind() -> Cluster {
-    let mut c = Cluster::new(1);
-    (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
-    c.found(3, true);
-    (1..=3).for_each(|id| c.at(id).store.syncs = true);
-    let _ = c.node(1).core.raw.campaign();
+    let mut c = Cluster::compacting(4).led_with_syncs(3);
     pass(&mut c, 3);
-    cut_off_third(&mut c);
-    write(&mut c, 10);
+    c.isolate(3);
+    c.write(10);
     assert!(c.node(1).core.cache().compacted().index > 8 && c.at(1).disk.files.is_empty());
     c.cut.clear();
     c
 }
 
-/// The engine asks for a snapshot with each append, also while the record of the one that it has
-/// asked for is written.
+/// The engine asks for a snapshot with each append, even while the record of the last one is being
+/// written.
 #[test]
 fn a_leader_under_load_takes_one_snapshot_for_a_peer() {
     let mut c = synced_with_one_behind();
     c.at(1).store_held = true;
     pass(&mut c, 2);
-    write(&mut c, 10);
+    c.write(10);
     c.at(1).disk_held = true;
     c.run_store(1, usize::MAX);
-    write(&mut c, 1);
-    c.sync(1, usize::MAX);
+    c.write(1);
+    c.at(1).sync(usize::MAX);
     c.drive(1);
     assert!(c.node(1).core.cache().snapshot_meta().is_some());
     assert_eq!(captures(&mut c), 0);
@@ -236,33 +197,33 @@ fn a_leader_under_load_takes_one_snapshot_for_a_peer() {
 #[test]
 fn no_periodic_snapshot_begins_just_before_the_transfer_of_the_last_one() {
     let mut c = led(3, |c| c.snapshot_entries = 8);
-    c.change(1, Change::AddLearner { node_id: 4, addr: addr(4) }, "add".to_owned());
-    write(&mut c, 1);
-    let (incarnation, addr) = (incarnation(4, 0), addr(4));
-    c.change(1, Change::Join { node_id: 4, incarnation, addr, voter: false }, "join".to_owned());
-    write(&mut c, 1);
-    c.add(4, 4, incarnation, false);
+    c.change(1, Change::AddLearner { node_id: 4, addr: addr(4) }, "add");
+    c.write(1);
+    c.change(1, join(4, false), "join");
+    c.write(1);
+    c.add(4, 4, incarnation(4, 0), false);
     c.at(1).store_held = true;
     pass(&mut c, 2);
-    write(&mut c, 10);
+    c.write(10);
     assert_eq!(captures(&mut c), 1);
     c.run_store(1, usize::MAX);
     c.drive(1);
     assert_eq!(captures(&mut c), 0);
-    // The transfer does not come about.
+    // The transfer never starts.
     c.cut.extend([(1, 4), (4, 1)]);
     pass(&mut c, 10);
     assert_eq!(captures(&mut c), 1);
 }
 
-/// How many snapshots the Store of node 1 is still to take.
+/// How many snapshots the Store of node 1 has yet to take.
 fn captures(c: &mut Cluster) -> usize {
-    c.at(1).fifo.iter().filter(|effect| matches!(effect, Job::Capture { .. })).count()
+    c.at(1).jobs.iter().filter(|effect| matches!(effect, Job::Capture { .. })).count()
 }
 
+/// Ticks only the leader, node 1.
 fn pass(c: &mut Cluster, ticks: usize) {
     for _ in 0..ticks {
-        c.event(1, Event::Tick);
+        c.tick(1);
         c.stabilize();
     }
 }
@@ -270,10 +231,10 @@ fn pass(c: &mut Cluster, ticks: usize) {
 #[test]
 fn r26_a_copy_stays_while_it_is_sent_and_then_both_ends_remove_it() {
     let mut c = synced_with_one_behind();
-    let (index, packet) = next_sent(&mut c);
+    let (index, packet) = c.next_snapshot();
     pass(&mut c, 100);
-    write(&mut c, 10);
-    assert!(c.at(1).disk.files.contains_key(&index));
+    c.write(10);
+    assert!(files(&mut c).contains(&index));
     c.net.push_back(packet);
     pass(&mut c, 100);
     assert_eq!(c.at(3).store.state.len(), 20);
@@ -281,24 +242,24 @@ fn r26_a_copy_stays_while_it_is_sent_and_then_both_ends_remove_it() {
 }
 
 #[test]
-fn the_log_of_a_store_that_syncs_is_compacted_although_its_views_fail() {
+fn the_log_of_a_store_that_syncs_is_compacted_although_its_captures_fail() {
     let mut c = synced_with_one_behind();
-    c.at(1).store.views_fail = true;
+    c.at(1).store.captures_fail = true;
     pass(&mut c, 5);
-    write(&mut c, 10);
+    c.write(10);
     pass(&mut c, 60);
     let status = c.node(1).status();
-    assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, "as told"));
+    assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, "injected failure"));
 }
 
 fn files(c: &mut Cluster) -> Vec<Index> {
-    c.at(1).disk.files.keys().copied().collect()
+    c.at(1).disk.files.keys().map(|(index, _)| *index).collect()
 }
 
 /// Takes snapshots with one write before each, and returns their indices.
 fn back_up(c: &mut Cluster, count: usize) -> Vec<Index> {
     let one = |_| {
-        write(c, 1);
+        c.write(1);
         snapshot_now(c)
     };
     let taken = (0..count).map(one).collect();
@@ -316,7 +277,7 @@ fn at_most_two_snapshots_exist_although_the_log_is_not_compacted() {
     let mut c = uncompacted();
     let taken = back_up(&mut c, 6);
     assert_eq!(files(&mut c), taken[4..]);
-    write(&mut c, 1);
+    c.write(1);
     c.at(1).store_held = true;
     snapshot_now(&mut c);
     assert_eq!(files(&mut c), taken[5..], "the next one takes the place of the older");
@@ -334,11 +295,12 @@ fn the_older_snapshot_is_removed_when_free_space_is_short() {
 #[test]
 fn a_start_removes_the_snapshots_that_have_piled_up() {
     let mut c = uncompacted();
-    write(&mut c, 9);
+    c.write(9);
     let newest = snapshot_now(&mut c);
     c.crash(1);
-    let file = c.at(1).disk.files[&newest].clone();
-    c.at(1).disk.files.extend((2..newest).map(|index| (index, file.clone())));
+    let (&(_, term), file) = c.at(1).disk.files.last_key_value().expect("a snapshot");
+    let file = file.clone();
+    c.at(1).disk.files.extend((2..newest).map(|index| ((index, term), file.clone())));
     c.start(1).expect("a start");
     pass(&mut c, 1);
     assert_eq!(files(&mut c), [newest - 1, newest]);
@@ -356,13 +318,16 @@ fn the_log_is_compacted_through_a_skipped_entry_at_once() {
     for syncs in [false, true] {
         let mut c = Cluster::new(1);
         c.config.skip_apply = vec![4];
-        c.found(1, syncs);
+        let mut c = c.bootstrap(1, syncs);
         c.at(1).store.syncs = syncs;
         pass(&mut c, 1);
-        write(&mut c, 1);
-        assert_eq!((c.at(1).disk.last_index(), c.at(1).disk.compacted.index), (3, 1));
-        write(&mut c, 3);
-        assert_eq!(c.at(1).disk.compacted.index, 4, "syncs: {syncs}");
+        c.write(1);
+        assert_eq!(
+            (c.at(1).disk.durable.last_index(), c.at(1).disk.durable.compacted.index),
+            (3, 1)
+        );
+        c.write(3);
+        assert_eq!(c.at(1).disk.durable.compacted.index, 4, "syncs: {syncs}");
     }
 }
 
@@ -377,12 +342,12 @@ fn leave_to_store(c: &mut Cluster, id: NodeId, free: u64) {
 fn r19_a_leader_counts_what_its_store_has_yet_to_write() {
     let mut c = led(1, |_| {});
     leave_to_store(&mut c, 1, 5000);
-    let before = c.at(1).disk.last_index();
+    let before = c.at(1).disk.durable.last_index();
     for _ in 0..5 {
         c.propose(1, &"a".repeat(500));
         c.drive(1);
     }
-    assert_eq!(c.at(1).disk.last_index(), before + 2);
+    assert_eq!(c.at(1).disk.durable.last_index(), before + 2);
     assert_eq!(c.node(1).status().disk_lacks, 500);
     leave_to_store(&mut c, 1, 2000);
     assert_eq!(c.node(1).status().disk_lacks, 500, "it would fit into a log, but not a database");
@@ -407,7 +372,7 @@ fn r19_a_follower_takes_no_entries_that_its_store_has_no_space_for() {
 #[test]
 fn a_store_on_a_full_disk_is_not_asked_to_write() {
     let mut c = led(1, |_| {});
-    write(&mut c, 3);
+    c.write(3);
     let store = Some(FreeSpace { free: 0, reserve: 1000 });
     c.event(1, Event::Resources(Resources { store, ..Resources::default() }));
     assert_eq!(snapshot_now(&mut c), 0);
@@ -418,7 +383,7 @@ fn a_leader_without_file_descriptors_refuses_proposals_until_it_has_some() {
     let mut c = led(1, |_| {});
     for (out_of_files, applied) in [(true, 0), (false, 1)] {
         c.event(1, Event::Resources(Resources { out_of_files, ..Resources::default() }));
-        write(&mut c, 1);
+        c.write(1);
         assert_eq!(c.at(1).store.state.len(), applied);
     }
 }
@@ -426,12 +391,12 @@ fn a_leader_without_file_descriptors_refuses_proposals_until_it_has_some() {
 #[test]
 fn a_failed_snapshot_is_retried_although_none_is_due() {
     let mut c = uncompacted();
-    write(&mut c, 1);
-    c.at(1).store.views_fail = true;
+    c.write(1);
+    c.at(1).store.captures_fail = true;
     snapshot_now(&mut c);
     pass(&mut c, 100);
-    assert_eq!(c.node(1).status().snapshot_failure, "as told");
-    c.at(1).store.views_fail = false;
+    assert_eq!(c.node(1).status().snapshot_failure, "injected failure");
+    c.at(1).store.captures_fail = false;
     pass(&mut c, 600);
     let status = c.node(1).status();
     assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, ""));

@@ -1,35 +1,22 @@
 //! What a node reports in cases that a script cannot produce or show.
 
-use super::cluster::{Cluster, Load};
+use super::cluster::Cluster;
 use crate::node::event::Event;
 use crate::status::{Level, MemberStatus, Replication};
 
 /// Three nodes, led by node 1.
 fn led() -> Cluster {
-    let mut c = Cluster::new(1);
-    (c.config.snapshot_entries, c.config.snapshot_trailing_entries) = (4, 0);
-    c.found(3, false);
-    elect(&mut c, 1);
+    let mut c = Cluster::compacting(4).led(3);
     c.tick_all(2);
     c
 }
 
-fn elect(c: &mut Cluster, id: u64) {
-    // No node has heard from a leader for a long time.
-    (1..=3).for_each(|other| c.node(other).core.raw.raft.election_elapsed = 19);
-    let _ = c.node(id).core.raw.campaign();
-    c.node(id).observe_role();
-    c.drive(id);
-    c.stabilize();
-    assert!(c.node(id).is_leader());
-}
-
 /// The engine drops a transfer when the leader steps down. If the same node is elected again,
-/// callers that wait for the transfer are answered, and the next transfer begins anew.
+/// callers that wait for the transfer are answered, and the next transfer starts from the beginning.
 #[test]
 fn a_leader_that_is_elected_again_has_not_resigned() {
     let mut c = led();
-    c.resign(1, "resign".to_owned());
+    c.resign(1, "resign");
     c.drive(1);
     c.net.clear();
     let term = c.node(1).core.raw.raft.term;
@@ -37,12 +24,14 @@ fn a_leader_that_is_elected_again_has_not_resigned() {
     c.node(1).observe_role();
     c.drive(1);
     assert!(c.answers().is_empty(), "nobody leads yet");
-    elect(&mut c, 1);
+    // No node has heard from a leader for a long time.
+    (1..=3).for_each(|id| c.node(id).core.raw.raft.election_elapsed = 19);
+    c.elect(1);
     let answers = c.answers();
     let [(_, Err(error))] = &answers[..] else { panic!("one call that failed") };
     assert!(error.to_string().contains("this node was elected again"), "{error}");
     c.tick_all(1);
-    c.resign(1, "resign".to_owned());
+    c.resign(1, "resign");
     c.drive(1);
     c.stabilize();
     c.tick_all(2);
@@ -52,29 +41,12 @@ fn a_leader_that_is_elected_again_has_not_resigned() {
 
 /// The status shows the percentage of a snapshot that has been sent only while it is being sent.
 #[test]
-fn a_leader_tells_how_much_of_a_snapshot_has_left() {
+fn a_leader_reports_how_much_of_a_snapshot_was_sent() {
     let mut c = led();
-    c.cut.extend([(1, 3), (3, 1), (2, 3), (3, 2)]);
-    for command in ["a", "b", "c", "d", "e"] {
-        c.propose(1, command);
-        c.drive(1);
-        c.stabilize();
-    }
-    c.cut.clear();
+    c.isolate(3);
+    c.write(5);
     let third = |c: &mut Cluster| -> MemberStatus { c.node(1).status().members.remove(2) };
-    let packet = loop {
-        if c.net.is_empty() {
-            c.event(1, Event::Tick);
-        }
-        let Some(packet) = c.net.pop_front() else { continue };
-        if matches!(packet.load, Load::Snapshot(..)) {
-            break packet;
-        }
-        let (from, to) = (packet.from, packet.to);
-        c.deliver(packet);
-        c.drive(from);
-        c.drive(to);
-    };
+    let (_, packet) = c.next_snapshot();
     let before = third(&mut c);
     assert_eq!((before.replication, before.snapshot_percent), (Some(Replication::Snapshot), None));
     assert!(before.lag > Some(4), "{before:?}");
@@ -94,8 +66,7 @@ fn a_leader_tells_how_much_of_a_snapshot_has_left() {
 
 #[test]
 fn the_time_in_which_both_followed_does_not_count_as_silence() {
-    let mut c = Cluster::new(1);
-    c.found(3, false);
+    let mut c = Cluster::new(1).bootstrap(3, false);
     for id in [2, 1] {
         let _ = c.node(id).core.raw.campaign();
         c.tick_all(3);

@@ -7,9 +7,7 @@ use crate::reply::reply;
 use crate::types::{NodeId, RaftId};
 
 fn led_by_one(nodes: u64) -> Cluster {
-    let mut c = Cluster::new(1);
-    c.found(nodes, false);
-    let _ = c.node(1).core.raw.campaign();
+    let mut c = Cluster::new(1).led(nodes);
     c.tick_all(5);
     c
 }
@@ -37,10 +35,10 @@ fn r30_no_call_hands_leadership_to_a_voter_with_a_full_disk() {
     fill_disk(&mut c, 2);
     fill_disk(&mut c, 3);
     for to in [Some(2), None] {
-        c.transfer(1, to, String::new());
+        c.transfer(1, to, "");
         assert!(refusal(&mut c).contains("is nearly full"), "{to:?}");
     }
-    c.resign(1, String::new());
+    c.resign(1, "");
     assert!(refusal(&mut c).contains("is nearly full"));
     assert_eq!(c.leader(), Some(1));
 }
@@ -61,7 +59,7 @@ fn r30_a_leader_that_ends_prefers_a_fit_voter_and_takes_any() {
 fn r30_a_voter_that_reaches_no_quorum_does_not_take_over() {
     let mut c = led_by_one(5);
     report(&mut c, 2, false, &[3, 4, 5]);
-    c.transfer(1, Some(2), String::new());
+    c.transfer(1, Some(2), "");
     assert!(refusal(&mut c).contains("cannot reach a quorum"));
 }
 
@@ -70,7 +68,7 @@ fn r30_a_weight_does_not_cost_a_member_its_leader() {
     let mut c = led_by_one(3);
     report(&mut c, 3, false, &[2]);
     let metadata = Some("leader-weight=2".into());
-    c.change(1, Change::UpdateMember { node_id: 2, addr: None, metadata }, String::new());
+    c.change(1, Change::UpdateMember { node_id: 2, addr: None, metadata }, "");
     c.tick_all(100);
     assert_eq!(c.leader(), Some(1));
     report(&mut c, 3, false, &[]);
@@ -83,7 +81,7 @@ fn r30_a_leader_steps_down_if_the_calls_of_a_majority_fail() {
     let mut c = led_by_one(3);
     report(&mut c, 2, true, &[]);
     c.tick_all(100);
-    assert_eq!(c.leader(), Some(1), "one follower deposes nobody");
+    assert_eq!(c.leader(), Some(1), "one follower is not enough");
     let health = c.node(1).status().health;
     assert!(health.contains("node 2 at node-2:1 cannot forward calls"), "{health}");
     report(&mut c, 3, true, &[]);
@@ -98,7 +96,7 @@ fn a_dead_member_does_not_lag_by_the_whole_log_under_a_new_leader() {
         c.tick_all(1);
     }
     c.crash(3);
-    c.transfer(1, Some(2), String::new());
+    c.transfer(1, Some(2), "");
     c.tick_all(15);
     c.persist(2, "b");
     c.tick_all(1);
@@ -110,7 +108,7 @@ fn a_dead_member_does_not_lag_by_the_whole_log_under_a_new_leader() {
 fn r30_leadership_does_not_go_round_if_no_node_can_be_called() {
     let mut c = led_by_one(3);
     let metadata = Some("leader-weight=2".into());
-    c.change(1, Change::UpdateMember { node_id: 1, addr: None, metadata }, String::new());
+    c.change(1, Change::UpdateMember { node_id: 1, addr: None, metadata }, "");
     let first = c.node(1).core.raw.raft.term;
     (1..=3).for_each(|id| report(&mut c, id, true, &[]));
     c.tick_all(500);

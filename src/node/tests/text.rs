@@ -3,10 +3,12 @@
 
 use bytes::Bytes;
 
-use super::cluster::{Load, Machine, Packet};
+use super::cluster::{Load, Packet};
 use crate::node::context::ReadContext;
-use crate::node::effect::Forward;
 use crate::node::envelope::{self, Envelope};
+use crate::pb::request::Kind;
+use crate::testing::stepped::Machine;
+use crate::testing::stepped::disk::addr;
 use crate::types::{Entry, EntryKind, MemberRole, Membership, Message, NodeId, eraftpb};
 use eraftpb::MessageType as T;
 
@@ -37,23 +39,13 @@ pub(super) fn kind(load: &Load) -> String {
     match load {
         Load::Raft(m) => name(m).to_owned(),
         Load::Snapshot(..) => "Snapshot".to_owned(),
-        Load::Forward(_) => "Forward".to_owned(),
+        Load::Forward(..) => "Forward".to_owned(),
     }
 }
 
 fn name(m: &Message) -> &'static str {
     let t = m.inner.get_msg_type();
     TYPES.iter().find(|(_, k)| *k == t).map_or("unknown", |(name, _)| name)
-}
-
-/// A duplicate of a packet. None for forwarded requests, which are never duplicated.
-pub(super) fn copy(p: &Packet) -> Option<Packet> {
-    let load = match &p.load {
-        Load::Raft(m) => Load::Raft(m.clone()),
-        Load::Snapshot(m, f) => Load::Snapshot(m.clone(), f.clone()),
-        Load::Forward(_) => return None,
-    };
-    Some(Packet { from: p.from, to: p.to, load })
 }
 
 pub(super) fn packet(p: &Packet) -> String {
@@ -63,12 +55,11 @@ pub(super) fn packet(p: &Packet) -> String {
         Load::Snapshot(m, f) => {
             format!("{head} term {} index {}", m.term(), f.meta.position.index)
         }
-        Load::Forward(Forward::Propose(all)) => {
-            let all: Vec<_> = all.iter().map(|p| String::from_utf8_lossy(&p.data)).collect();
+        Load::Forward(_, Kind::Propose(request)) => {
+            let all: Vec<_> = request.commands.iter().map(|c| String::from_utf8_lossy(c)).collect();
             format!("{head} propose {}", all.join(" "))
         }
-        Load::Forward(Forward::Change { change, .. }) => format!("{head} {change:?}"),
-        Load::Forward(Forward::Transfer { to, .. }) => format!("{head} transfer {to:?}"),
+        Load::Forward(_, request) => format!("{head} {request:?}"),
     }
 }
 
@@ -125,7 +116,7 @@ fn change(kind: eraftpb::ConfChangeType, id: u64) -> String {
 }
 
 pub(super) fn status(id: NodeId, m: &Machine) -> String {
-    let Some(node) = &m.node else { return format!("node {id}: down") };
+    let Some(node) = m.node() else { return format!("node {id}: down") };
     let s = node.status();
     let parts = [
         format!("node {id}: {} of term {}, leader {}", s.role, s.term, s.leader_id),
@@ -136,7 +127,7 @@ pub(super) fn status(id: NodeId, m: &Machine) -> String {
 }
 
 pub(super) fn log(id: NodeId, m: &Machine) -> String {
-    let Some(node) = &m.node else { return format!("log {id}: down") };
+    let Some(node) = m.node() else { return format!("log {id}: down") };
     let (at, last) = (node.core.cache().compacted(), node.core.last_index());
     let all = node.core.raw.raft.raft_log.all_entries();
     let all: Vec<String> = all.iter().map(|e| entry(&e.into())).collect();
@@ -145,14 +136,14 @@ pub(super) fn log(id: NodeId, m: &Machine) -> String {
 }
 
 pub(super) fn disk(id: NodeId, m: &Machine) -> String {
-    let d = &m.disk;
+    let d = &m.disk.durable;
     let hs = d.hard_state;
     let all: Vec<String> = d.entries.iter().map(entry).collect();
     let snapshot = d.snapshot.map_or("no snapshot".to_owned(), |s| {
         let state = if s.installing { "installing" } else { "snapshot" };
         format!("{state} {}", s.position.index)
     });
-    let waiting = if d.queue.is_empty() { "" } else { ", writes are waiting" };
+    let waiting = if m.disk.queue.is_empty() { "" } else { ", writes are waiting" };
     format!(
         "disk {id}: term {} vote {} commit {}, {snapshot}, membership of {}, after {}: {}{waiting}",
         hs.term,
@@ -165,14 +156,14 @@ pub(super) fn disk(id: NodeId, m: &Machine) -> String {
 }
 
 pub(super) fn members(id: NodeId, m: &Machine) -> String {
-    let Some(node) = &m.node else { return format!("node {id}: down") };
+    let Some(node) = m.node() else { return format!("node {id}: down") };
     let all = node.core.membership.as_ref().map_or("none yet".to_owned(), membership);
     format!("node {id}: {all}")
 }
 
 /// The state of replication to each member, on the leader.
 pub(super) fn peers(id: NodeId, m: &Machine) -> String {
-    let members = m.node.as_ref().map(|n| n.status().members).unwrap_or_default();
+    let members = m.node().map(|n| n.status().members).unwrap_or_default();
     let all: Vec<String> = members
         .iter()
         .filter_map(|x| Some(format!("{} {:?} to {}", x.id, x.replication?, x.matched?)))
@@ -192,7 +183,7 @@ pub(super) fn membership(m: &Membership) -> String {
                 (false, _) if x.learner_only => "learner-only",
                 (false, _) => "learner",
             };
-            let usual = x.addr == super::cluster::addr(x.node_id);
+            let usual = x.addr == addr(x.node_id);
             let at = if usual { String::new() } else { format!(" at {}", x.addr) };
             let raft =
                 if x.raft_id == x.node_id { String::new() } else { format!("/{}", x.raft_id) };

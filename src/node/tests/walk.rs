@@ -6,12 +6,14 @@
 
 use std::collections::BTreeSet;
 
-use super::calls::Answer;
-use super::cluster::{Cluster, Load, Machine, addr, incarnation};
+use super::calls::{Answer, join};
+use super::cluster::{Cluster, Load};
 use super::text;
 use crate::error::Outcome;
-use crate::node::event::{Change, Event, Freshness};
+use crate::node::event::{Change, Freshness};
 use crate::rng::Rng;
+use crate::testing::stepped::Machine;
+use crate::testing::stepped::disk::{addr, incarnation};
 use crate::types::{Member, NodeId};
 
 const SEEDS: u64 = 300;
@@ -38,7 +40,7 @@ impl Walk {
         c.config.max_size_per_msg = 1 + rng.next_u64() % 200;
         c.config.max_apply_lag = 300 + rng.next_u64() % 3000;
         let durable = rng.next_u64().is_multiple_of(2);
-        c.found(1 + rng.next_u64() % 5, durable);
+        let c = c.bootstrap(1 + rng.next_u64() % 5, durable);
         Self { c, rng, proposed: 0, reads: 0, definite: BTreeSet::new(), durable }
     }
 
@@ -63,9 +65,9 @@ impl Walk {
             62..78 => self.request(),
             78..84 => self.membership(),
             84..92 => self.storage(),
-            _ => self.disaster(),
+            _ => self.fault(),
         }
-        self.settle_calls();
+        self.check_calls();
     }
 
     fn network(&mut self) {
@@ -78,11 +80,9 @@ impl Walk {
             let lost = self.below(20) == 0;
             let twice = self.below(20) == 0;
             let late = self.below(4) == 0;
-            if twice {
-                let copy = text::copy(&self.c.net[i]);
-                // The transfer of a snapshot ends only once, so it is not duplicated.
-                let copy = copy.filter(|p| !matches!(p.load, Load::Snapshot(..)));
-                self.c.net.extend(copy);
+            // Snapshots and forwarded requests are not duplicated: each of them ends only once.
+            if twice && matches!(self.c.net[i].load, Load::Raft(_)) {
+                self.c.net.push_back(self.c.net[i].clone());
             }
             let Some(packet) = self.c.net.remove(i) else { return };
             let (from, to) = (packet.from, packet.to);
@@ -91,7 +91,7 @@ impl Walk {
             } else {
                 self.c.deliver(packet)
             }
-            // Sometimes several events arrive before the node is polled.
+            // Sometimes several events arrive in one step.
             if !late {
                 self.c.drive(to);
                 self.c.drive(from);
@@ -102,7 +102,7 @@ impl Walk {
     fn clock(&mut self) {
         let Some(id) = self.any_up() else { return };
         for _ in 0..1 + self.below(4) {
-            self.c.tell(id, Event::Tick);
+            self.c.step(id, Machine::tick);
             if self.below(4) > 0 {
                 self.c.drive(id);
             }
@@ -128,7 +128,7 @@ impl Walk {
                 _ => Freshness::Linearizable,
             };
             let name = format!("{freshness:?}");
-            self.c.read(id, freshness, name);
+            self.c.read(id, freshness, &name);
         }
         if self.below(3) > 0 {
             self.c.drive(id);
@@ -141,30 +141,28 @@ impl Walk {
             0 | 1 => {
                 let id = 1 + self.below(MAX_MACHINES);
                 if !self.c.machines.contains_key(&id) {
-                    let (incarnation, addr) = (incarnation(id, 0), addr(id));
-                    let voter = self.below(4) > 0;
-                    let change = Change::Join { node_id: id, incarnation, addr, voter };
-                    self.c.change(at, change, format!("join {id}"));
+                    let change = join(id, self.below(4) > 0);
+                    self.c.change(at, change, &format!("join {id}"));
                 }
             }
             6..9 => {
                 let change = self.any_change();
-                self.c.change(at, change.clone(), format!("{change:?}"));
+                self.c.change(at, change.clone(), &format!("{change:?}"));
             }
             2 => {
                 let id = self.any();
-                self.c.change(at, Change::Remove { node_id: id }, format!("remove {id}"));
+                self.c.change(at, Change::Remove { node_id: id }, &format!("remove {id}"));
             }
             3 => {
                 let id = self.any();
                 let addr = format!("moved-{}:1", self.below(5));
                 let incarnation = incarnation(id, 0);
                 let change = Change::Announce { node_id: id, incarnation, addr };
-                self.c.change(at, change, format!("update {id}"));
+                self.c.change(at, change, &format!("update {id}"));
             }
             _ => {
                 let to = Some(self.any()).filter(|_| self.below(3) > 0);
-                self.c.transfer(at, to, "transfer".to_owned());
+                self.c.transfer(at, to, "transfer");
             }
         }
         self.c.drive(at);
@@ -198,14 +196,14 @@ impl Walk {
             1 => self.c.at(id).store_held = true,
             2 => self.c.at(id).disk_held = false,
             3 => self.c.at(id).store_held = false,
-            4 if self.c.is_up(id) => drop(self.c.sync(id, count)),
-            5 if self.c.is_up(id) => drop(self.c.run_store(id, count)),
+            4 if self.c.is_up(id) => self.c.at(id).sync(count),
+            5 if self.c.is_up(id) => self.c.run_store(id, count),
             _ => {}
         }
         self.c.drive(id);
     }
 
-    fn disaster(&mut self) {
+    fn fault(&mut self) {
         let (a, b) = (self.any(), self.any());
         match self.below(8) {
             0 | 1 => {
@@ -229,9 +227,9 @@ impl Walk {
     }
 
     /// Checks the results of calls, and starts machines that were admitted.
-    fn settle_calls(&mut self) {
+    fn check_calls(&mut self) {
         for (id, m) in &self.c.machines {
-            assert_eq!(m.fatal, None, "node {id} stopped");
+            assert!(m.fatal.is_none(), "node {id} stopped: {:?}", m.fatal);
         }
         for (call, answer) in self.c.answers() {
             if let Some(command) = call.name.strip_prefix("propose ") {
@@ -280,14 +278,14 @@ impl Walk {
             self.c.drive(id);
         }
         self.c.stabilize();
-        self.settle_calls();
+        self.check_calls();
         // I15: ten election timeouts for a leader, and as many again for the write.
         let mut ticks = 0;
         while self.ready_leader().is_none() {
             ticks += 1;
-            assert!(ticks <= 200, "I15: no leader after healing: {}", self.picture());
+            assert!(ticks <= 200, "I15: no leader after healing: {}", self.describe());
             self.c.tick_all(1);
-            self.settle_calls();
+            self.check_calls();
         }
         for tick in 0..200 {
             // A running transfer of leadership may refuse the write. Then it is tried again.
@@ -296,12 +294,12 @@ impl Walk {
                 self.c.drive(leader);
             }
             self.c.tick_all(1);
-            self.settle_calls();
-            if self.at_rest() {
+            self.check_calls();
+            if self.has_converged() {
                 break;
             }
         }
-        assert!(self.has_fresh_write(), "I15: no write after healing: {}", self.picture());
+        assert!(self.has_fresh_write(), "I15: no write after healing: {}", self.describe());
         self.agree();
     }
 
@@ -311,13 +309,13 @@ impl Walk {
 
     fn ready_leader(&self) -> Option<NodeId> {
         let id = self.c.leader()?;
-        let node = self.c.machines[&id].node.as_ref()?;
+        let node = self.c.machines[&id].node()?;
         node.core.raw.raft.commit_to_current_term().then_some(id)
     }
 
     /// Whether every member has applied the leader's whole log, including the new write.
-    fn at_rest(&self) -> bool {
-        let leader = self.c.leader().and_then(|id| self.c.machines[&id].node.as_ref());
+    fn has_converged(&self) -> bool {
+        let leader = self.c.leader().and_then(|id| self.c.machines[&id].node());
         let Some(leader) = leader else { return false };
         let joint = leader.core.membership.as_ref().is_some_and(crate::types::Membership::is_joint);
         let members = leader.core.membership.iter().flat_map(|m| &m.members);
@@ -342,7 +340,7 @@ impl Walk {
         let state = self.c.at(leader).store.state.clone();
         for m in &members.members {
             let Some(machine) = self.member(m) else { continue };
-            assert_eq!(machine.store.state, state, "I5: node {}: {}", m.node_id, self.picture());
+            assert_eq!(machine.store.state, state, "I5: node {}: {}", m.node_id, self.describe());
         }
         let counted: BTreeSet<&String> = state.iter().collect();
         assert_eq!(counted.len(), state.len(), "I10: a command was applied twice");
@@ -354,7 +352,7 @@ impl Walk {
         }
     }
 
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         let lines = self.c.machines.iter().map(|(id, m)| {
             let all = [text::status(*id, m), text::members(*id, m), text::log(*id, m)];
             format!("\n{}\n{}\n{}\n{}", all[0], all[1], all[2], text::disk(*id, m))
