@@ -169,7 +169,7 @@ fn h6_a_batch_of_our_own_may_carry_the_new_term() {
     c.drive(1);
     c.add(2, 2, incarnation(2, 0), false);
     c.tick_all(4);
-    // Node 1 begins to take a snapshot and steps down, because it has heard of a later term.
+    // Node 1 begins to take a snapshot and steps down, as if it had seen a later term.
     c.at(1).store_held = true;
     for command in ["a", "b", "c", "d"] {
         c.propose(1, command);
@@ -188,7 +188,7 @@ fn h6_a_batch_of_our_own_may_carry_the_new_term() {
     c.tick(1);
     c.tick(1);
     assert!(c.at(1).disk.queue.len() > 1, "a record of our own and the Ready");
-    assert!(c.net.is_empty(), "H6: a message of the new term left");
+    assert!(c.net.is_empty(), "H6: a message of the new term was sent");
 }
 
 /// H8: a hard state that the node writes on its own never names an entry that is not in the log
@@ -206,7 +206,7 @@ fn h8_a_hard_state_of_our_own_does_not_overtake_the_log() {
     }
     c.at(2).disk_held = true;
     assert_eq!(late.len(), 2, "two appends");
-    // Both messages and the order to stop arrive in one step of node 2.
+    // Both messages and the request to stop arrive in one step of node 2.
     late.into_iter().for_each(|p| c.deliver(p));
     c.event(2, Event::Stop);
     assert_eq!(c.node(2).core.raw.raft.raft_log.committed, 3);

@@ -12,7 +12,7 @@ fn led() -> Cluster {
 }
 
 /// The engine drops a transfer when the leader steps down. If the same node is elected again,
-/// callers that wait for the transfer are answered, and the next transfer starts from the beginning.
+/// callers that wait for the transfer are answered, and the next transfer starts afresh.
 #[test]
 fn a_leader_that_is_elected_again_has_not_resigned() {
     let mut c = led();

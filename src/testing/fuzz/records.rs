@@ -14,7 +14,7 @@ use crate::pb;
 use crate::protocol;
 use crate::types::{Membership, SnapshotMeta};
 
-/// See the module documentation. The first byte selects the kind of record.
+/// Fuzzes the decoders of nested records. The first byte selects the kind of record.
 pub fn records(data: &[u8]) {
     let Some((kind, record)) = data.split_first() else { return };
     let record = Bytes::copy_from_slice(record);
@@ -35,7 +35,7 @@ fn payload(data: &Bytes) {
             let mut packer = Packer::new(protocol, body.len());
             envelope::marked_commands(&body).for_each(|(c, keyed)| packer.push(c, keyed));
             let packed = packer.finish(&notes);
-            // Notes may be written in a longer way than ours.
+            // The input may encode the notes in more bytes than the canonical form.
             assert!(packed == data || packed.len() <= data.len(), "packed in two ways");
         }
         Ok(Envelope::Membership(body)) => {

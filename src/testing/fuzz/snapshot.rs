@@ -1,9 +1,9 @@
 //! Snapshots that a node receives, and snapshot files.
 //!
-//! These rules are checked: no chunks and no file make a node panic, or allocate more than there
-//! is; a transfer is accepted exactly if its bytes match the announcement, and otherwise leaves no
-//! file; a file that can be read returns the bytes that belong to its checksum, whether it is read
-//! at once or in pieces.
+//! These rules are checked: no chunks and no file make a node panic, or allocate more than their
+//! size; a transfer is accepted if and only if its bytes match its header, and otherwise leaves no
+//! file; a file that can be read returns bytes that match its checksum, whether it is read at once
+//! or in pieces.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -27,7 +27,7 @@ use crate::types::{
     ClusterId, ConfState, Identity, Incarnation, Member, Membership, Message, RaftId,
 };
 
-/// See the module documentation. The first byte selects the kind of message.
+/// Fuzzes the decoders of peer messages. The first byte selects the kind of message.
 pub fn wire(data: &[u8]) {
     let Some((kind, frame)) = data.split_first() else { return };
     let frame = Bytes::copy_from_slice(frame);
@@ -169,13 +169,13 @@ fn membership(wire: Option<pb::Membership>) {
     assert_eq!(again.as_ref(), Ok(&members), "changed on its way");
 }
 
-/// The details of a status. They are bytes of the peer, too.
+/// The details of a gRPC status, which also come from the peer.
 fn refusal(details: Bytes) {
     let theirs = Status::with_details(tonic::Code::Internal, "", details);
     let Some(refused) = status::refusal(&theirs) else { return };
     let sent = status::refuse(refused);
     let back = status::refusal(&sent).unwrap_or_else(|| panic!("a refusal that cannot be read"));
-    // Long texts are cut once, and then stay the same.
+    // Long texts are truncated once, and then stay the same.
     assert_eq!(status::refusal(&status::refuse(back.clone())), Some(back));
 }
 

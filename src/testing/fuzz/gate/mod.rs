@@ -41,7 +41,7 @@ pub(super) struct Seen {
     pub(super) overwritten: u64,
 }
 
-/// See the module documentation.
+/// Fuzzes the validation of peer messages, and the node behind it.
 pub fn gate(data: &[u8]) {
     run(data);
 }

@@ -171,7 +171,7 @@ fn frames() -> Vec<Vec<u8>> {
     all.iter().map(|bytes| [&[5][..], bytes].concat()).collect()
 }
 
-/// Every kind of member with every kind of past, each with its own steps.
+/// Every kind of member with every kind of history, each with its own steps.
 fn gate() -> Vec<Vec<u8>> {
     let mut out = Vec::new();
     for kind in 0..8u8 {
