@@ -83,7 +83,7 @@ impl Group {
 
     /// A group on a host of its own, without a log output or checks of a Store.
     #[cfg(any(test, feature = "internal"))]
-    pub(crate) fn for_tests(config: crate::Config) -> Self {
+    pub(crate) fn for_tests(config: crate::config::Config) -> Self {
         Self::new(Host::new(config, slog::Logger::root(slog::Discard, slog::o!())), |_| Ok(()))
     }
 

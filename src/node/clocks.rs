@@ -9,14 +9,13 @@
 //! - Between two reports, a member's clock is assumed to advance no faster than this node's ticks,
 //!   so a jump of the local clock does not affect the estimate.
 
+use bytes::Bytes;
+
 use super::core::Core;
 use super::envelope;
-use super::event::Applied;
-use super::proposals::Proposals;
-use super::vitals::MAX_LISTED;
+use super::peers::MAX_LISTED;
 use crate::error::Error;
 use crate::protocol::VITALS;
-use crate::reply::Reply;
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::span;
 use crate::types::{NodeId, RaftId};
@@ -124,23 +123,22 @@ pub(super) fn compare(core: &Core) -> Findings {
             || Skew { node, reference: core.node_of(reference), millis, ahead: clock > time };
         (millis > MAX_SKEW).then(skew)
     });
-    let ahead = core.sessions.current().time().saturating_sub(time);
+    let ahead = core.sessions.current.time().saturating_sub(time);
     let time_ahead = if ahead > MAX_SKEW { ahead } else { 0 };
     Findings { skews: skews.take(MAX_LISTED).collect(), time_ahead }
 }
 
-/// Sets the agreed time back to the quorum time if it is ahead. Answers once that is committed.
-pub(super) fn reset_time(core: &mut Core, proposals: &mut Proposals, reply: Reply<Applied>) {
+/// Sets the agreed time back to the quorum time if it is ahead. Returns the entry that does it,
+/// or None if there is nothing to do.
+pub(super) fn reset_time(core: &Core) -> Result<Option<Bytes>, Error> {
     let ready = core.is_established_leader() && core.protocol() >= VITALS;
-    let Some(time) = timestamp(core).filter(|_| ready) else {
-        return reply.send(Err(Error::NotLeader { leader: None }));
-    };
-    if core.sessions.current().time() <= time.saturating_add(MAX_SKEW) {
-        return reply.send(Ok(Applied { index: core.store.emitted, data: Vec::new() }));
+    let time = timestamp(core).filter(|_| ready).ok_or(Error::NotLeader { leader: None })?;
+    if core.sessions.current.time() <= time.saturating_add(MAX_SKEW) {
+        return Ok(None);
     }
     if !core.is_quorum(|id| clock_of(core, id).is_some_and(|c| c.abs_diff(time) <= MAX_SKEW)) {
         let reason = "no quorum of the voters agrees on the time: correct the clocks first";
-        return reply.send(Err(Error::Membership(reason.to_owned())));
+        return Err(Error::Membership(reason.to_owned()));
     }
-    proposals.append_control(core, envelope::set_time(time), reply);
+    Ok(Some(envelope::set_time(time)))
 }

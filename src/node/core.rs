@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use litemap::LiteMap;
 use raft_rs::{Progress, RawNode, StateRole};
 
 use super::disk_space::DiskSpace;
@@ -12,7 +13,6 @@ use super::effect::{Effect, Job};
 use super::election::Election;
 use super::envelope::V2;
 use super::limits::Limits;
-use super::membership::replacement::Replacements;
 use super::peers::Peers;
 use super::pipeline::{Pending, Pipeline, Released};
 use super::sessions::SessionLog;
@@ -22,8 +22,8 @@ use crate::log::cache::{ENTRY_OVERHEAD, LogCache};
 use crate::protocol::OLDEST;
 use crate::status::Role;
 use crate::types::{
-    HardState, Identity, Index, Member, MemberRole, Membership, NodeId, RaftId, SnapshotMeta, Term,
-    eraftpb,
+    BackupId, HardState, Identity, Index, Member, MemberRole, Membership, NodeId, RaftId,
+    SnapshotMeta, Term, eraftpb,
 };
 use crate::zoo::{self, Bug};
 
@@ -85,6 +85,22 @@ pub(super) struct StoreQueue {
 impl StoreQueue {
     pub(super) fn new(emitted: Index, floor: Index, is_durable: bool) -> Self {
         Self { emitted, floor, applied: floor, syncs: is_durable, ..Self::default() }
+    }
+}
+
+/// The backups that the log refers to (R27).
+#[derive(Debug, Default)]
+pub(super) struct Replacements {
+    /// The committed entries in the log that name a file.
+    pub(super) entries: LiteMap<Index, BackupId>,
+    /// The files for memberships below this index have been queued for deletion.
+    pub(super) deleted_below: Index,
+}
+
+impl Replacements {
+    /// The index of the last such entry up to `limit`; 0 if there is none.
+    pub(super) fn last(&self, limit: Index) -> Index {
+        self.entries.keys().copied().rfind(|index| *index <= limit).unwrap_or(0)
     }
 }
 

@@ -1,14 +1,10 @@
-//! Tracks free disk space and file descriptors, for backpressure before either runs out (R19).
+//! The latest measurements of free disk space and file descriptors.
 //!
 //! The log can write into files that it has preallocated. A Store in a database cannot, so for such
 //! a Store the free space on its own disk counts too.
 
-use super::core::Core;
 use crate::log::FreeSpace;
 use crate::types::Index;
-
-/// For how many election timeouts a node remembers a command that did not fit on its disk.
-const REFUSAL_TIMEOUTS: u64 = 60;
 
 /// A database is assumed to grow by up to this multiple of the size of a command, because it copies
 /// pages, rounds sizes up, and may store the response.
@@ -30,16 +26,16 @@ pub(crate) struct Resources {
 pub(super) struct DiskSpace {
     /// The free space of the log or of the Store, whichever is less.
     pub(super) space: FreeSpace,
-    log: Option<FreeSpace>,
-    resources: Resources,
+    pub(super) log: Option<FreeSpace>,
+    pub(super) resources: Resources,
     /// The index that the Store had applied when its disk was measured.
-    applied: Index,
+    pub(super) applied: Index,
     /// The size of the entries above that index that have been compacted since, in bytes.
-    compacted: u64,
+    pub(super) compacted: u64,
     /// The size of the largest command that was recently refused for lack of space; 0 if none was.
     pub(super) refused_size: u64,
     /// The tick at which `refused_size` is reset.
-    refused_until: u64,
+    pub(super) refused_until: u64,
 }
 
 impl DiskSpace {
@@ -77,65 +73,5 @@ impl DiskSpace {
         if tick >= self.refused_until {
             self.refused_size = 0;
         }
-    }
-}
-
-pub(super) fn on_log_measured(core: &mut Core, space: FreeSpace) {
-    core.disk.log = Some(space);
-    update(core);
-}
-
-pub(super) fn on_resources_measured(core: &mut Core, resources: Resources) {
-    let disk = &mut core.disk;
-    (disk.resources, disk.applied, disk.compacted) = (resources, core.store.applied, 0);
-    update(core);
-}
-
-/// Call before a log compaction: the last measurement of the Store may not include these entries.
-pub(super) fn count_compaction(core: &mut Core, through: Index) {
-    core.disk.compacted += core.cache().bytes_between(core.disk.applied, through);
-}
-
-/// Records that commands of `size` bytes did not fit. Smaller ones may still fit.
-pub(super) fn record_refusal(core: &mut Core, size: u64) {
-    core.disk.refused_until = core.after_timeouts(REFUSAL_TIMEOUTS);
-    core.disk.refused_size = core.disk.refused_size.max(size);
-    core.status_changed = true;
-}
-
-/// The free space that remains once all entries accepted since the last measurement, and `more`
-/// bytes on top, have been written.
-pub(super) fn remaining_after(core: &Core, more: u64) -> FreeSpace {
-    let unstable = core.unstable_bytes() + more;
-    remaining(core, unstable + core.pipeline.taken(), unstable)
-}
-
-/// The free space that remains once the log has written `logged` bytes, and the Store has applied
-/// `more` bytes on top of the entries that its last measurement does not include.
-fn remaining(core: &Core, logged: u64, more: u64) -> FreeSpace {
-    let (disk, cache) = (&core.disk, core.cache());
-    let applied = cache.bytes_between(disk.applied, cache.last()) + disk.compacted + more;
-    let less =
-        |space: FreeSpace, bytes| FreeSpace { free: space.free.saturating_sub(bytes), ..space };
-    let log = disk.log.map(|space| less(space, logged));
-    let store = disk.resources.store.map(|space| less(space, applied.saturating_mul(GROWTH)));
-    log.into_iter().chain(store).min_by_key(|space| space.free).unwrap_or_default()
-}
-
-fn update(core: &mut Core) {
-    let known = core.disk.log.into_iter().chain(core.disk.resources.store);
-    let Some(space) = known.min_by_key(|space| space.free) else { return };
-    let was_low = core.disk.is_low();
-    let before = std::mem::replace(&mut core.disk.space, space);
-    if !remaining(core, core.disk.refused_size, core.disk.refused_size).is_low() {
-        core.disk.refused_size = 0;
-    }
-    core.status_changed |= was_low || core.disk.is_low();
-    let FreeSpace { free, reserve } = space;
-    if space.is_low() && !before.is_low() {
-        slog::warn!(core.logger, "the disk is nearly full: free some space. As the leader, this \
-            node refuses proposals until then"; "free" => free, "reserve" => reserve);
-    } else if was_low && !core.disk.is_low() {
-        slog::info!(core.logger, "the disk has enough free space again"; "free" => free);
     }
 }

@@ -3,9 +3,9 @@
 //! The engine holds the elections. It draws its election timeout from a global random generator, so
 //! the node replaces that timeout by one from its own seed, and a run can be repeated.
 
-use raft_rs::StateRole;
+use raft_rs::{Raft, StateRole};
 
-use super::core::Core;
+use crate::log::cache::LogCache;
 use crate::rng::Rng;
 use crate::types::{Index, RaftId, Term};
 
@@ -40,36 +40,34 @@ impl Election {
             followed: (0, 0),
         }
     }
-}
 
-/// Sets the election timeout after a call of the engine. Returns None if term, role and leader are
-/// unchanged, otherwise whether the leader is a different one.
-pub(super) fn observe(core: &mut Core) -> Option<bool> {
-    let (raft, election) = (&mut core.raw.raft, &mut core.election);
-    let now @ (term, role, leader) = (raft.term, raft.state, raft.leader_id);
-    let before @ (_, old_role, old_leader) = std::mem::replace(&mut election.seen, now);
-    if now != before || raft.election_elapsed == 0 || election.timeout == 0 {
-        let base = core.limits.election_tick;
-        election.timeout = (base + election.rng.below(base)) as usize;
-    }
-    raft.set_randomized_election_timeout(election.timeout);
-    if now == before {
-        return None;
-    }
-    if leader != old_leader {
-        if old_leader != 0 && old_leader != raft.id {
-            election.followed = (old_leader, core.tick);
+    /// Sets the election timeout to at least `base` ticks, after a call of the engine. If term,
+    /// role or leader have changed, returns the previous role and leader.
+    pub(super) fn observe(
+        &mut self,
+        raft: &mut Raft<LogCache>,
+        tick: u64,
+        base: u64,
+    ) -> Option<(StateRole, RaftId)> {
+        let now @ (_, role, leader) = (raft.term, raft.state, raft.leader_id);
+        let before @ (_, old_role, old_leader) = std::mem::replace(&mut self.seen, now);
+        if now != before || raft.election_elapsed == 0 || self.timeout == 0 {
+            self.timeout = (base + self.rng.below(base)) as usize;
         }
-        election.known_since = core.tick;
+        raft.set_randomized_election_timeout(self.timeout);
+        if now == before {
+            return None;
+        }
+        if leader != old_leader {
+            if old_leader != 0 && old_leader != raft.id {
+                self.followed = (old_leader, tick);
+            }
+            self.known_since = tick;
+        }
+        if role == StateRole::Leader {
+            self.led_since = tick;
+            self.inherited = raft.raft_log.last_index().saturating_sub(1);
+        }
+        Some((old_role, old_leader))
     }
-    if role == StateRole::Leader {
-        election.led_since = core.tick;
-        election.inherited = raft.raft_log.last_index().saturating_sub(1);
-    }
-    if (role, leader) != (old_role, old_leader) {
-        slog::info!(core.logger, "leadership"; "term" => term, "role" => %core.role(),
-            "leader" => core.node_of(leader));
-    }
-    core.status_changed = true;
-    Some(leader != old_leader)
 }

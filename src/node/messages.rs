@@ -5,7 +5,7 @@ use super::core::Core;
 use super::effect::Effect;
 use super::snapshots::pins;
 use super::validate::{self, GateView, Reject, Severity};
-use super::{Node, disk_space, probe_throttle, vitals};
+use super::{Node, backpressure, probe_throttle, vitals};
 use crate::error::{Error, StorageError};
 use crate::log::cache;
 use crate::protocol::{self, Release};
@@ -190,7 +190,7 @@ impl Node {
                 inbound.agree(core, m.term, Position { index: m.index, term: m.log_term });
                 if !core.disk.is_low() {
                     let size = m.entries.iter().map(|e| e.data.len() as u64).sum();
-                    disk_space::record_refusal(core, size);
+                    backpressure::record_refusal(core, size);
                 }
                 return reads.refuse_beyond_log(core);
             }
@@ -262,7 +262,7 @@ fn check_snapshot(core: &Core, meta: &SnapshotMeta, has_sessions: bool) -> Resul
         let reason = protocol::too_new(version, speaks, Release::of(version));
         return Err(Reject::Membership { reason: format!("a snapshot {reason}") });
     }
-    let needs_sessions = meta.position.index > core.commit() && !core.sessions.current().is_blank();
+    let needs_sessions = meta.position.index > core.commit() && !core.sessions.current.is_blank();
     if needs_sessions && !has_sessions && !zoo::has(Bug::SessionsLeftOut) {
         let reason = "a snapshot lacks the sessions that deduplicate commands".to_owned();
         return Err(Reject::Membership { reason });
@@ -287,7 +287,7 @@ fn exceeds_disk_space(core: &Core, append: &Message) -> bool {
     let commands =
         append.inner.entries.iter().filter(|e| e.get_entry_type() == EntryType::EntryNormal);
     let bytes: u64 = commands.map(|e| e.data.len() as u64).sum();
-    bytes > 0 && disk_space::remaining_after(core, bytes).is_critical()
+    bytes > 0 && backpressure::remaining_after(core, bytes).is_critical()
 }
 
 #[cfg(test)]

@@ -12,15 +12,18 @@
 //! `advance_append_async()` it does not call the engine, except for the engine's storage (H14, R9).
 
 mod apply_progress;
+mod backpressure;
 mod clocks;
 pub(crate) mod conf_change;
 pub(crate) mod context;
 mod core;
+mod deduplication;
 pub(crate) mod disk_space;
 pub(crate) mod effect;
 mod election;
 pub(crate) mod envelope;
 pub(crate) mod event;
+mod failure_detector;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod inspect;
 mod invariants;
@@ -50,9 +53,10 @@ mod vitals;
 use self::core::Core;
 use crate::error::Leader;
 use crate::log::LogBatch;
+use crate::reply::Reply;
 use crate::zoo::{self, Bug};
 use effect::{Effect, Forward, Job};
-use event::Event;
+use event::{Applied, Event};
 pub(crate) use membership::versions;
 pub(crate) use start::Boot;
 
@@ -121,12 +125,12 @@ impl Node {
             E::Persisted { number } => self.on_persisted(number),
             E::Applied { index } => core.store.applied = core.store.applied.max(index),
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
-            E::FreeSpace(space) => disk_space::on_log_measured(core, space),
+            E::FreeSpace(space) => backpressure::on_log_measured(core, space),
             E::Resources(resources) => {
                 if core.disk.out_of_files() && !resources.out_of_files {
                     snapshots.retry_deletion();
                 }
-                disk_space::on_resources_measured(core, resources);
+                backpressure::on_resources_measured(core, resources);
             }
             E::Installed { index } => snapshots::on_installed(core, index),
             E::SnapshotBuilt { meta } => snapshots.on_built(core, meta),
@@ -154,7 +158,7 @@ impl Node {
             E::Resign { reply } => leadership.resign(core, reply),
             E::HandOver { reply } => leadership.resign_now(core, reply),
             E::RaiseTerm { term } => core.raise_term(term),
-            E::ResetTime { reply } => clocks::reset_time(core, proposals, reply),
+            E::ResetTime { reply } => self.reset_time(reply),
             E::Status { reply } => reply.send(Ok(self.status())),
             E::Stop => self.on_stop(),
         }
@@ -187,6 +191,14 @@ impl Node {
         self.core.take_effects(out);
     }
 
+    fn reset_time(&mut self, reply: Reply<Applied>) {
+        let index = self.core.store.emitted;
+        match clocks::reset_time(&self.core) {
+            Ok(Some(entry)) => _ = self.proposals.append_control(&mut self.core, entry, reply),
+            done => reply.send(done.map(|_| Applied { index, data: Vec::new() })),
+        }
+    }
+
     fn on_tick(&mut self) {
         self.core.tick += 1;
         self.core.disk.expire_refusal(self.core.tick);
@@ -217,11 +229,11 @@ impl Node {
         self.snapshots.tick(core);
         self.eviction.tick(core);
         self.changes.tick(core, leadership, self.proposals.replay.is_done());
-        peers::track_acknowledgements(core);
+        failure_detector::track_acknowledgements(core);
         self.apply_progress.tick(core);
         leadership.step_down_if_unhealthy(core, &self.apply_progress, vitals);
         leadership.follow_weights(core);
-        peers::expire(core);
+        failure_detector::expire(core);
         vitals.tick(core);
         self.published.tick(core, self.inbound.refused);
     }
@@ -230,7 +242,14 @@ impl Node {
     /// components if the term, the role or the leader has changed.
     fn observe_role(&mut self) {
         let core = &mut self.core;
-        let Some(leader_changed) = election::observe(core) else { return };
+        let (raft, base) = (&mut core.raw.raft, core.limits.election_tick);
+        let Some(before) = core.election.observe(raft, core.tick, base) else { return };
+        let (leader, leader_changed) = (raft.leader_id, raft.leader_id != before.1);
+        if (raft.state, leader) != before {
+            slog::info!(core.logger, "leadership"; "term" => core.term(), "role" => %core.role(),
+                "leader" => core.node_of(leader));
+        }
+        core.status_changed = true;
         core.peers.on_role_change(leader_changed);
         // The engine never answers ReadIndex rounds of an earlier term or leader (H4).
         self.reads.retry_all();

@@ -5,7 +5,7 @@
 //! | field | reset when |
 //! | --- | --- |
 //! | `heard` | never |
-//! | `report` | it is older than [`REPORT_TIMEOUTS`] |
+//! | `report` | it is older than three election timeouts |
 //! | `applied`, `disk_low`, `acknowledged` | the leader changes |
 //! | `admitted` | the term, the role or the leader changes |
 //! | `versions` | the same, or the peer is silent for an election timeout |
@@ -19,19 +19,8 @@
 //! The record of a removed peer is dropped once it is silent and has no transfer and no pin.
 
 use litemap::LiteMap;
-use raft_rs::{ProgressState, StateRole};
 
-use super::core::Core;
-use super::membership::catch_up::Round;
-use super::probe_throttle::Probe;
-use super::snapshots::{Backoff, Pin, Transfer};
-use super::versions::Versions;
-use super::vitals::Received;
-use crate::types::{Index, MemberRole, RaftId};
-use crate::zoo::{self, Bug};
-
-/// For how many election timeouts the report of a peer stays valid.
-const REPORT_TIMEOUTS: u64 = 3;
+use crate::types::{Index, RaftId, Term};
 
 /// What this node knows about one peer.
 #[derive(Debug, Default)]
@@ -47,7 +36,7 @@ pub(super) struct Peer {
     /// The versions that it supports, from the same response.
     pub(super) versions: Option<Versions>,
     /// The last index that it has acknowledged, and the tick at which that index last grew.
-    acknowledged: Option<(Index, u64)>,
+    pub(super) acknowledged: Option<(Index, u64)>,
     /// The tick at which its data directory was admitted to the cluster.
     pub(super) admitted: Option<u64>,
     /// Its current catch-up round.
@@ -62,6 +51,120 @@ pub(super) struct Peer {
     pub(super) backoff: Backoff,
     /// The snapshot that is kept for it.
     pub(super) pin: Option<Pin>,
+}
+
+impl Peer {
+    /// Whether the peer reports that it cannot forward calls to its leader.
+    pub(super) fn calls_fail(&self) -> bool {
+        self.report.as_ref().is_some_and(|r| r.report.calls_fail)
+    }
+
+    /// Whether the peer reports that its followers could not call it while it led.
+    pub(super) fn was_uncallable(&self) -> bool {
+        self.report.as_ref().is_some_and(|r| r.report.was_uncallable)
+    }
+
+    /// Whether the peer reports that it cannot connect to another member.
+    pub(super) fn cannot_reach(&self, other: RaftId) -> bool {
+        self.report.as_ref().is_some_and(|r| r.report.unreached.contains(&other))
+    }
+}
+
+/// A round of replication to one member.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Round {
+    /// The last index of the log when the round began. The round ends when the member has it.
+    pub(super) target: Index,
+    pub(super) started: u64,
+    /// The tick at which the previous round ended. None if it took an election timeout or longer.
+    pub(super) caught_up: Option<u64>,
+}
+
+/// A probe that was sent with its entries.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Probe {
+    pub(super) term: Term,
+    /// The index before its entries.
+    pub(super) index: Index,
+    /// The tick at which it was sent.
+    pub(super) sent: u64,
+    /// Ticks to wait before resending the entries, because a response may be for an earlier copy.
+    pub(super) pause: u64,
+    pub(super) answered: bool,
+}
+
+/// A snapshot that is being sent to a peer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Transfer {
+    pub(super) index: Index,
+    /// `Snapshots::generation` when the transfer began.
+    pub(super) generation: u64,
+    /// The percentage that has been sent, once it is known.
+    pub(super) percent: Option<u8>,
+}
+
+/// Exponential backoff after transfers to a peer have broken off.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Backoff {
+    /// Consecutive failures.
+    pub(super) failures: u32,
+    /// No snapshot is sent to the peer before this tick.
+    pub(super) until: u64,
+}
+
+/// A snapshot that is pinned for a peer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pin {
+    pub(super) index: Index,
+    pub(super) size: u64,
+    /// The pin is no longer needed once the peer has the log up to this index.
+    pub(super) goal: Index,
+    /// The percentage that the last transfer has reached.
+    pub(super) percent: u8,
+    /// The tick of the last progress.
+    pub(super) progressed: u64,
+    /// The tick at which the pin was created.
+    pub(super) created: u64,
+    /// The peer has restored the snapshot. The pin now keeps only the log, and `index` follows the
+    /// peer's applied index (R28).
+    pub(super) restored: bool,
+}
+
+/// The versions that a member supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Versions {
+    /// The newest protocol version to which it allows the cluster to upgrade.
+    pub(super) protocol: u32,
+    /// The version of the user's program that it runs.
+    pub(super) program: u32,
+}
+
+/// The maximum number of members in a report. Further ones are omitted.
+pub(super) const MAX_LISTED: usize = 128;
+
+/// The report of a member, in its wire format.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Report {
+    /// Its clock, in milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub(super) clock: u64,
+    /// See `Links::calls_fail`.
+    #[prost(bool, tag = "2")]
+    pub(super) calls_fail: bool,
+    /// See `Links::unreached`.
+    #[prost(uint64, repeated, tag = "3")]
+    pub(super) unreached: Vec<RaftId>,
+    /// It has recently stepped down because its followers could not call it.
+    #[prost(bool, tag = "4")]
+    pub(super) was_uncallable: bool,
+}
+
+/// A report, with the tick and the wall clock of this node when it arrived.
+#[derive(Debug)]
+pub(super) struct Received {
+    pub(super) report: Report,
+    pub(super) tick: u64,
+    pub(super) clock: u64,
 }
 
 /// The records of all peers, by raft id. Indexing an unknown id yields an empty record.
@@ -93,6 +196,10 @@ impl Peers {
         self.records.iter_mut().map(|(id, peer)| (*id, peer))
     }
 
+    pub(super) fn retain(&mut self, keep: impl Fn(RaftId, &Peer) -> bool) {
+        self.records.retain(|id, peer| keep(*id, peer));
+    }
+
     /// The term, the role or the leader has changed.
     pub(super) fn on_role_change(&mut self, leader_changed: bool) {
         for (_, peer) in self.iter_mut() {
@@ -101,131 +208,5 @@ impl Peers {
                 (peer.applied, peer.disk_low, peer.acknowledged) = (None, false, None);
             }
         }
-    }
-}
-
-/// Drops old reports, and the records of removed peers. Called on each tick.
-pub(super) fn expire(core: &mut Core) {
-    let oldest = core.tick.saturating_sub(REPORT_TIMEOUTS * core.limits.election_tick);
-    for (_, peer) in core.peers.iter_mut() {
-        peer.report.take_if(|report| report.tick < oldest);
-    }
-    let Some(membership) = &core.membership else { return };
-    core.peers.records.retain(|id, peer| {
-        let in_use = peer.heard >= Some(oldest) || peer.transfer.is_some() || peer.pin.is_some();
-        in_use || !membership.was_removed(*id)
-    });
-}
-
-/// On a leader, records which members have acknowledged new entries. Called on each tick.
-pub(super) fn track_acknowledgements(core: &mut Core) {
-    if !core.is_leader() {
-        return;
-    }
-    for (id, progress) in core.raw.raft.prs().iter() {
-        let known = core.peers.entry(*id).acknowledged.get_or_insert((progress.matched, 0));
-        if progress.matched > known.0 {
-            *known = (progress.matched, core.tick);
-        }
-    }
-}
-
-/// Failure detection: which peers are alive and keep up.
-impl Core {
-    /// How many ticks ago the last message of a peer arrived.
-    pub(super) fn silent_ticks(&self, id: RaftId) -> Option<u64> {
-        self.peers[id].heard.map(|at| self.tick - at)
-    }
-
-    /// For how many ticks a peer has been silent since this node became leader. Silence before that
-    /// does not count, because members need not send anything to a follower.
-    pub(super) fn silent_ticks_as_leader(&self, id: RaftId) -> u64 {
-        self.tick - self.peers[id].heard.unwrap_or(0).max(self.election.led_since)
-    }
-
-    /// For how many ticks a peer has been silent since the leader last changed.
-    fn silent_ticks_under_leader(&self, id: RaftId) -> u64 {
-        self.tick - self.peers[id].heard.unwrap_or(0).max(self.election.known_since)
-    }
-
-    /// Whether a message of a member arrived within the last election timeout. True for this node.
-    pub(super) fn is_active(&self, id: RaftId) -> bool {
-        id == self.raft_id()
-            || self.silent_ticks(id).is_some_and(|t| t <= self.limits.election_tick)
-    }
-
-    /// Whether this follower's leader has been silent for so long that any voter would have
-    /// campaigned. A learner never campaigns, so it would otherwise keep a dead leader forever.
-    pub(super) fn leader_timed_out(&self) -> bool {
-        let leader = self.raw.raft.leader_id;
-        self.raw.raft.state == StateRole::Follower
-            && leader != 0
-            && self.silent_ticks_under_leader(leader) > 2 * self.limits.election_tick
-    }
-
-    /// The ticks since the last message of a peer, for the status. None if that would overstate an
-    /// outage: two followers of the same leader exchange no messages.
-    pub(super) fn last_contact(&self, id: RaftId) -> Option<u64> {
-        let (leader, until) = self.election.followed;
-        let meaningful = id == leader
-            || self.peers[id].heard >= Some(until)
-            || self.is_reachable(id) != Some(false);
-        self.silent_ticks(id).filter(|_| meaningful)
-    }
-
-    /// Whether a member is reachable. None if this node cannot know. A leader hears from all
-    /// members, and a follower only from its leader. A voter without a leader hears from those that
-    /// answer its campaigns, which takes a few election timeouts.
-    pub(super) fn is_reachable(&self, id: RaftId) -> Option<bool> {
-        if id == self.raft_id() {
-            return Some(true);
-        }
-        let (timeout, leader) = (self.limits.election_tick, self.raw.raft.leader_id);
-        let silent = self.silent_ticks_under_leader(id);
-        if leader == self.raft_id() || leader == id {
-            return Some(silent <= timeout);
-        }
-        if leader != 0 || self.member_role() != Some(MemberRole::Voter) {
-            return None;
-        }
-        let campaigns = 3 * timeout;
-        if self.silent_ticks(id).is_some_and(|ticks| ticks <= campaigns) {
-            return Some(true);
-        }
-        (silent > campaigns).then_some(false)
-    }
-
-    /// Whether a member has finished a fast catch-up round within the last election timeout.
-    pub(super) fn has_caught_up(&self, id: RaftId) -> bool {
-        let finished = self.peers[id].round.and_then(|round| round.caught_up);
-        finished.is_some_and(|at| self.tick - at <= self.limits.election_tick)
-            || zoo::has(Bug::PromoteUncaught)
-    }
-
-    /// Whether a member is active and keeps up with the log. A member whose disk or Store hangs
-    /// still answers heartbeats, but does not help to commit.
-    pub(super) fn acknowledges(&self, id: RaftId) -> bool {
-        let keeps_up = |p: &raft_rs::Progress| {
-            let replicates = p.state == ProgressState::Replicate && self.has_caught_up(id);
-            replicates || p.matched >= self.last_index()
-        };
-        id == self.raft_id() || (self.is_active(id) && self.progress(id).is_some_and(keeps_up))
-    }
-
-    /// On a leader, whether a member has acknowledged new entries within an election timeout.
-    pub(super) fn makes_progress(&self, id: RaftId) -> bool {
-        let acknowledged = self.peers[id].acknowledged;
-        acknowledged.is_some_and(|(_, at)| self.tick - at <= self.limits.election_tick)
-    }
-
-    /// On a leader, the index that a member's Store has applied, if the member has reported it.
-    pub(super) fn applied_by(&self, id: RaftId) -> Option<Index> {
-        let own = (id == self.raft_id()).then_some(self.store.applied);
-        own.or(self.peers[id].applied).filter(|_| self.is_leader())
-    }
-
-    /// On a leader, whether the Store of a peer is known to lag.
-    pub(super) fn store_lags(&self, id: RaftId) -> bool {
-        self.applied_by(id).is_some_and(|applied| applied < self.store.expected)
     }
 }

@@ -10,26 +10,13 @@
 use raft_rs::ProgressState;
 
 use super::core::Core;
-use super::peers::Peer;
-use crate::types::{Index, Term, eraftpb::Message};
+use super::peers::{Peer, Probe};
+use crate::types::eraftpb::Message;
 use crate::zoo::{self, Bug};
 
 /// A probe of at most `max_size_per_msg / SMALL` bytes, 4 KiB by default, always keeps its entries.
 /// If the first one was lost, that saves a heartbeat interval.
 const SMALL: u64 = 256;
-
-/// A probe that was sent with its entries.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Probe {
-    term: Term,
-    /// The index before its entries.
-    index: Index,
-    /// The tick at which it was sent.
-    sent: u64,
-    /// Ticks to wait before resending the entries, because a response may be for an earlier copy.
-    pause: u64,
-    answered: bool,
-}
 
 /// Strips the entries from an append that repeats a large probe which may still be in flight.
 pub(super) fn throttle(core: &mut Core, append: &mut Message) {

@@ -21,7 +21,7 @@ use super::core::Core;
 use super::envelope::{Packer, V2};
 use super::event::{Again, Applied, Proposal};
 use super::replay::Replay;
-use super::{clocks, disk_space};
+use super::{backpressure, clocks};
 use crate::error::Error;
 use crate::log::FreeSpace;
 use crate::pb;
@@ -356,7 +356,7 @@ impl Proposals {
     pub(super) fn append_next(&mut self, core: &mut Core) -> bool {
         while let Some(next) = self.queue.front().filter(|_| !core.failed) {
             let size = next.data.len() as u64;
-            if disk_space::remaining_after(core, size).is_low() {
+            if backpressure::remaining_after(core, size).is_low() {
                 self.refuse_for_space(core, size);
                 continue;
             }
@@ -411,7 +411,7 @@ impl Proposals {
     fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
         let (node, FreeSpace { free, reserve }) = (core.identity.node_id, core.disk.space);
         let error = || Error::DiskFull { node, free, reserve };
-        if disk_space::remaining_after(core, 0).is_low() {
+        if backpressure::remaining_after(core, 0).is_low() {
             return self.refuse_first(usize::MAX, error);
         }
         if !core.disk.is_low() {
@@ -419,7 +419,7 @@ impl Proposals {
                 refused a command that does not fit"; "bytes" => size, "free" => free,
                 "reserve" => reserve);
         }
-        disk_space::record_refusal(core, size);
+        backpressure::record_refusal(core, size);
         self.refuse_first(1, error);
     }
 

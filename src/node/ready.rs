@@ -5,6 +5,7 @@ use raft_rs::eraftpb;
 
 use super::context::ReadContext;
 use super::core::Core;
+use super::deduplication::deduplicate;
 use super::effect::{Committed, Effect, Job};
 use super::envelope::{self, Envelope};
 use super::event::Applied;
@@ -150,8 +151,11 @@ impl Node {
                     Err(error) => return core.fail(error),
                 };
             let (data, mut replies) =
-                core.sessions.deduplicate(commands, &notes, appended, proposals);
-            core.status_changed |= core.sessions.finish_entry(&entry, &notes, &data, proposals);
+                deduplicate(&mut core.sessions.current, commands, &notes, appended, proposals);
+            core.status_changed |= core.sessions.finish_entry(&entry, &notes, &data);
+            if entry.kind == EntryKind::ConfChangeV2 {
+                proposals.own.detect_newer_start(&core.sessions.current);
+            }
             if membership_changed {
                 queue_commands(core, &mut items);
                 record_membership(core, number, batch);
@@ -175,7 +179,7 @@ impl Node {
                 queue_commands(core, &mut items);
                 core.queue_for_store(Effect::Store(Job::Replace { index, backup }));
             } else {
-                let time = core.sessions.current().time();
+                let time = core.sessions.current.time();
                 let protocol = if data.is_empty() { OLDEST } else { of_entry(&entry.data) };
                 items.push(Committed { index, term, time, protocol, data, replies });
             }
@@ -206,7 +210,7 @@ impl Node {
         }
         self.snapshots.set_newest(meta);
         core.sessions.install(index, sessions);
-        self.proposals.on_snapshot(meta.position, core.sessions.current());
+        self.proposals.on_snapshot(meta.position, &core.sessions.current);
         self.changes.on_snapshot(meta.position, &meta.membership);
         core.membership = Some(meta.membership.clone());
         core.queue_for_store(Effect::SetPeers(meta.membership.clone()));
@@ -261,7 +265,7 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
             Content { backup: Some(backup), is_control: true, ..membership(changed) }
         }
         Envelope::Time(millis) => {
-            core.sessions.set_time(millis);
+            core.sessions.current.set_time(millis);
             Content { is_control: true, ..Content::default() }
         }
     })

@@ -1,4 +1,4 @@
-//! Deduplication: a command is applied at most once, however often it is retried (R23).
+//! The sessions by which a command is applied at most once, however often it is retried (R23).
 //!
 //! [`Sessions`] are derived from the log alone. At startup they are rebuilt from the first entry of
 //! the log, starting from the copy in the membership record. For that, this module saves copies at
@@ -7,14 +7,10 @@
 use bytes::Bytes;
 use litemap::LiteMap;
 
-use super::event::{Applied, Proposal};
+use super::conf_change;
 use super::limits::Limits;
-use super::proposals::Proposals;
-use super::{conf_change, envelope};
-use crate::error::Error;
 use crate::pb;
-use crate::reply::Reply;
-use crate::types::sessions::{self, Refusal, Sessions};
+use crate::types::sessions::{self, Sessions};
 use crate::types::{Entry, EntryKind, Index, Membership, eraftpb::ConfChangeType};
 use crate::zoo::{self, Bug};
 
@@ -24,7 +20,7 @@ const COPIES: u64 = 64;
 /// The sessions after the last committed entry, and copies from earlier indices.
 #[derive(Debug)]
 pub(super) struct SessionLog {
-    current: Sessions,
+    pub(super) current: Sessions,
     /// The copies, by index. Before the first one, the sessions were blank.
     saved: LiteMap<Index, Sessions>,
     /// The distance between two copies, in entries and in bytes.
@@ -34,9 +30,6 @@ pub(super) struct SessionLog {
     /// The index of the newest snapshot, where a copy is saved as well.
     snapshot: Index,
 }
-
-/// The offset of a command in its entry, and why it is not applied.
-type Refused = (usize, Refusal);
 
 impl SessionLog {
     /// `sessions` are those at the index `compacted`, above which the log starts.
@@ -52,15 +45,6 @@ impl SessionLog {
             Self { current: sessions, saved: LiteMap::new(), interval, bytes: 0, snapshot };
         log.save(compacted);
         log
-    }
-
-    pub(super) fn current(&self) -> &Sessions {
-        &self.current
-    }
-
-    /// A committed entry sets the agreed time back.
-    pub(super) fn set_time(&mut self, millis: u64) {
-        self.current.set_time(millis);
     }
 
     /// The entry at this index replaces the state, and the log will be compacted up to it.
@@ -121,39 +105,6 @@ impl SessionLog {
         Ok(saved.cloned().map(Box::new))
     }
 
-    /// Records the commands of a committed entry, and removes those that were applied before.
-    /// `appended` are its proposals if this node appended it. Returns the remaining commands and
-    /// the replies to their callers.
-    pub(super) fn deduplicate(
-        &mut self,
-        commands: Bytes,
-        notes: &pb::Notes,
-        appended: Vec<Proposal>,
-        proposals: &mut Proposals,
-    ) -> (Bytes, Vec<Reply<Applied>>) {
-        let mut refused = Vec::new();
-        let mut start = 0;
-        for run in &notes.runs {
-            if run.origin != 0 {
-                self.current.apply(run, |offset, why| refused.push((start + offset, why)));
-            }
-            start += run.count as usize;
-        }
-        let has_own = notes.runs.iter().any(|run| run.origin == proposals.own.origin());
-        if has_own {
-            proposals.own.detect_newer_start(&self.current);
-        }
-        let replies = match has_own && appended.is_empty() {
-            true => forwarded_replies(proposals, &notes.runs, &refused),
-            false => appended_replies(proposals, appended, &refused),
-        };
-        if refused.is_empty() {
-            return (commands, replies);
-        }
-        let offsets: Vec<usize> = refused.iter().map(|(offset, _)| *offset).collect();
-        (envelope::without(&commands, &offsets), replies)
-    }
-
     /// Records everything else about a committed entry, whose deduplicated commands are `commands`.
     /// Returns whether that affects the status.
     pub(super) fn finish_entry(
@@ -161,7 +112,6 @@ impl SessionLog {
         entry: &Entry,
         notes: &pb::Notes,
         commands: &[u8],
-        proposals: &mut Proposals,
     ) -> bool {
         let affects_status = notes.program > 0 || (notes.keyed && !self.current.is_keyed());
         if !commands.is_empty() {
@@ -174,7 +124,6 @@ impl SessionLog {
             let steps = change.get_changes().iter();
             let removed = steps.filter(|c| c.get_change_type() == ConfChangeType::RemoveNode);
             removed.for_each(|c| self.current.remove(c.node_id));
-            proposals.own.detect_newer_start(&self.current);
         }
         self.bytes += entry.size() as u64;
         let next = self.saved.last().map_or(0, |(last, _)| last.saturating_add(self.interval.0));
@@ -183,52 +132,4 @@ impl SessionLog {
         }
         affects_status
     }
-}
-
-/// The replies to local callers whose commands another node appended. Empty if none is waiting.
-fn forwarded_replies(
-    proposals: &mut Proposals,
-    runs: &[pb::Run],
-    refused: &[Refused],
-) -> Vec<Reply<Applied>> {
-    let mut replies = Vec::new();
-    let mut start = 0;
-    for run in runs {
-        let count = run.count as usize;
-        let applied = (0..count).filter(|offset| refusal(refused, start + offset).is_none());
-        replies.extend(applied.map(|offset| proposals.own.take_reply(run, offset)));
-        start += count;
-    }
-    if replies.iter().all(Reply::is_closed) {
-        replies.clear();
-    }
-    replies
-}
-
-/// The replies for an entry that this node appended, without those of refused commands.
-fn appended_replies(
-    proposals: &mut Proposals,
-    appended: Vec<Proposal>,
-    refused: &[Refused],
-) -> Vec<Reply<Applied>> {
-    if refused.is_empty() {
-        return appended.into_iter().map(|p| p.reply).collect();
-    }
-    let mut replies = Vec::with_capacity(appended.len());
-    for (offset, p) in appended.into_iter().enumerate() {
-        match refusal(refused, offset) {
-            None => replies.push(p.reply),
-            Some(Refusal::Repeated) => p.reply.leave_to_twin(),
-            // This copy had no effect. The outcome of an earlier copy stays unknown, unless its
-            // response is still in flight.
-            Some(Refusal::Late) if p.reply.is_in_doubt() => drop(p),
-            Some(Refusal::Late) => proposals.retry(p, Error::Dropped),
-        }
-    }
-    replies
-}
-
-fn refusal(refused: &[Refused], offset: usize) -> Option<Refusal> {
-    let found = refused.binary_search_by_key(&offset, |(offset, _)| *offset).ok()?;
-    refused.get(found).map(|(_, why)| *why)
 }

@@ -25,10 +25,9 @@ use crate::log::{LogBatch, SnapshotRecord};
 use crate::reply::Reply;
 use crate::types::{Index, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
-pub(super) use pins::Pin;
 pub(crate) use pins::RESUME_WITHIN;
 pub(crate) use retention::Obsolete;
-pub(super) use transfer::{Backoff, Transfer, on_send_progress};
+pub(super) use transfer::on_send_progress;
 
 /// The delay before a failed or lost snapshot is taken again, in election timeouts. Also the
 /// longest backoff between two transfers to a peer.

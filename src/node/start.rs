@@ -214,7 +214,7 @@ impl Node {
 
     fn first_steps(&mut self, install: Option<SnapshotMeta>) {
         let core = &mut self.core;
-        self.proposals.own.detect_newer_start(core.sessions.current());
+        self.proposals.own.detect_newer_start(&core.sessions.current);
         core.out.extend(core.membership.clone().map(Effect::SetPeers));
         if let Some(meta) = install {
             (core.store.installing, core.store.applied) = (Some(meta.position.index), 0);

@@ -13,8 +13,7 @@ use prost::Message as _;
 use super::clocks::{self, Findings};
 use super::core::Core;
 use super::event::Links;
-use super::peers::Peer;
-use super::versions::Versions;
+use super::peers::{MAX_LISTED, Received, Report, Versions};
 use crate::protocol::{VITALS, or_oldest};
 use crate::status::Level;
 use crate::status::alarm::{Alarm, Kind};
@@ -25,57 +24,12 @@ use crate::types::{HeartbeatExtra, Message, MessageType, RaftId, Term};
 const UNCALLABLE_TIMEOUTS: u64 = 300;
 const MAX_DOUBLINGS: u32 = 8;
 
-/// The maximum number of members in a report. Further ones are omitted.
-pub(super) const MAX_LISTED: usize = 128;
-
 /// `HeartbeatExtra::health` in a response: the sender is low on disk space or file descriptors.
 const DISK_LOW: u32 = 4;
 
 /// `HeartbeatExtra::health` in a heartbeat, for each health level.
 const LEVELS: [(u32, Level); 4] =
     [(1, Level::Healthy), (2, Level::Degraded), (3, Level::AtRisk), (4, Level::Unavailable)];
-
-/// The report of a member, in its wire format.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Report {
-    /// Its clock, in milliseconds since 1970.
-    #[prost(uint64, tag = "1")]
-    pub(super) clock: u64,
-    /// See [`Links::calls_fail`].
-    #[prost(bool, tag = "2")]
-    calls_fail: bool,
-    /// See [`Links::unreached`].
-    #[prost(uint64, repeated, tag = "3")]
-    unreached: Vec<RaftId>,
-    /// It has recently stepped down because its followers could not call it.
-    #[prost(bool, tag = "4")]
-    was_uncallable: bool,
-}
-
-/// A report, with the tick and the wall clock of this node when it arrived.
-#[derive(Debug)]
-pub(super) struct Received {
-    pub(super) report: Report,
-    pub(super) tick: u64,
-    pub(super) clock: u64,
-}
-
-impl Peer {
-    /// Whether the peer reports that it cannot forward calls to its leader.
-    pub(super) fn calls_fail(&self) -> bool {
-        self.report.as_ref().is_some_and(|r| r.report.calls_fail)
-    }
-
-    /// Whether the peer reports that its followers could not call it while it led.
-    pub(super) fn was_uncallable(&self) -> bool {
-        self.report.as_ref().is_some_and(|r| r.report.was_uncallable)
-    }
-
-    /// Whether the peer reports that it cannot connect to another member.
-    pub(super) fn cannot_reach(&self, other: RaftId) -> bool {
-        self.report.as_ref().is_some_and(|r| r.report.unreached.contains(&other))
-    }
-}
 
 /// What this node reports about itself, and what its leader reports about the cluster.
 #[derive(Debug, Default)]

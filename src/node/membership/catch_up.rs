@@ -3,22 +3,12 @@
 
 use raft_rs::ProgressState;
 
-use super::plan::{Plan, Planner, Verdict};
+use super::plan::{Plan, Planner, Verdict, may_promote};
 use super::propose;
 use super::target::Target;
 use crate::node::core::Core;
-use crate::node::snapshots::pins;
-use crate::types::{Index, Member};
-
-/// A round of replication to one member.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct Round {
-    /// The last index of the log when the round began. The round ends when the member has it.
-    target: Index,
-    started: u64,
-    /// The tick at which the previous round ended. None if it took an election timeout or longer.
-    pub(in crate::node) caught_up: Option<u64>,
-}
+use crate::node::peers::Round;
+use crate::types::Member;
 
 /// Starts a new round for every member that has finished its round.
 pub(super) fn advance_rounds(core: &mut Core) {
@@ -46,12 +36,6 @@ pub(super) fn advance_rounds(core: &mut Core) {
             *round = Round { caught_up: fast.then_some(tick), ..fresh };
         }
     }
-}
-
-/// Whether a learner may become a voter now.
-pub(super) fn may_promote(core: &Core, learner: &Member) -> bool {
-    let id = learner.raft_id;
-    learner.has_joined() && core.has_caught_up(id) && !pins::is_restoring(core, id)
 }
 
 /// Promotes one learner that has caught up (R17). Returns whether a change was proposed.

@@ -15,12 +15,12 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use raft_rs::Changer;
 
-use super::catch_up::may_promote;
 use super::target::Target;
 use crate::error::Error;
 use crate::node::conf_change;
 use crate::node::core::Core;
 use crate::node::event::Change;
+use crate::node::snapshots::pins;
 use crate::pb;
 use crate::types::{
     Incarnation, Member, MemberRole, Membership, NodeId, Progress, RaftId, eraftpb,
@@ -421,4 +421,10 @@ fn next_raft_id(m: &Membership) -> RaftId {
         return 1 + m.members.iter().map(|known| known.raft_id).max().unwrap_or(0);
     }
     m.next_raft_id
+}
+
+/// Whether a learner may become a voter now.
+pub(super) fn may_promote(core: &Core, learner: &Member) -> bool {
+    let id = learner.raft_id;
+    learner.has_joined() && core.has_caught_up(id) && !pins::is_restoring(core, id)
 }

@@ -6,29 +6,11 @@
 //! - The entry counts as a membership change, so no second entry can name the same file.
 //! - A file is deleted only when no entry of the durable log names it, and no future entry can.
 
-use litemap::LiteMap;
-
 use crate::log::LogBatch;
 use crate::node::core::Core;
 use crate::node::effect::{Effect, Job};
 use crate::types::{BackupId, Index};
 use crate::zoo::{self, Bug};
-
-/// The backups that the log refers to.
-#[derive(Debug, Default)]
-pub(in crate::node) struct Replacements {
-    /// The committed entries in the log that name a file.
-    entries: LiteMap<Index, BackupId>,
-    /// The files for memberships below this index have been queued for deletion.
-    deleted_below: Index,
-}
-
-impl Replacements {
-    /// The index of the last such entry up to `limit`; 0 if there is none.
-    pub(in crate::node) fn last(&self, limit: Index) -> Index {
-        self.entries.keys().copied().rfind(|index| *index <= limit).unwrap_or(0)
-    }
-}
 
 /// Applies the committed entry. Returns whether the membership changed.
 pub(in crate::node) fn apply(core: &mut Core, index: Index, backup: BackupId) -> bool {

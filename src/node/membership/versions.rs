@@ -14,18 +14,10 @@
 use crate::error::Error;
 use crate::node::core::Core;
 use crate::node::envelope::{self, Packer, V2};
+use crate::node::peers::Versions;
 use crate::pb;
 use crate::types::{Index, Member, RaftId};
 use crate::zoo::{self, Bug};
-
-/// The versions that a member supports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::node) struct Versions {
-    /// The newest protocol version to which it allows the cluster to upgrade.
-    pub(in crate::node) protocol: u32,
-    /// The version of the user's program that it runs.
-    pub(in crate::node) program: u32,
-}
 
 /// On a leader, the versions of a member, if it has reported them.
 pub(in crate::node) fn of(core: &Core, id: RaftId) -> Option<Versions> {
@@ -67,7 +59,7 @@ pub(super) fn raise_protocol(core: &mut Core) -> bool {
 /// Raises the version of the user's program if all members run a newer one than `proposed`. No
 /// membership change may be pending, because a joining node may run an older program.
 pub(super) fn raise_program(core: &mut Core, proposed: &mut u32) {
-    let known = core.sessions.current().program().max(*proposed);
+    let known = core.sessions.current.program().max(*proposed);
     if core.limits.program <= known || core.protocol() < V2 || core.disk.refuses_commands() {
         return;
     }

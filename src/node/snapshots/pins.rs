@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use super::Snapshots;
 use crate::node::core::Core;
+use crate::node::peers::Pin;
 use crate::types::{Index, RaftId};
 
 /// How long both ends wait for an interrupted transfer to resume. After that it starts over.
@@ -26,24 +27,6 @@ const EVICTED_FACTOR: u64 = 4;
 
 /// How long a pin may delay a leadership transfer by weight.
 const MAX_TRANSFER_DELAY: Duration = Duration::from_secs(3600);
-
-/// A snapshot that is pinned for a peer.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct Pin {
-    index: Index,
-    size: u64,
-    /// The pin is no longer needed once the peer has the log up to this index.
-    goal: Index,
-    /// The percentage that the last transfer has reached.
-    percent: u8,
-    /// The tick of the last progress.
-    progressed: u64,
-    /// The tick at which the pin was created.
-    created: u64,
-    /// The peer has restored the snapshot. The pin now keeps only the log, and `index` follows the
-    /// peer's applied index (R28).
-    restored: bool,
-}
 
 impl Pin {
     /// How many bytes of log this pin may keep.

@@ -12,8 +12,8 @@
 
 use super::{Snapshots, pins, readable, transfer};
 use crate::log::LogBatch;
+use crate::node::backpressure;
 use crate::node::core::Core;
-use crate::node::disk_space;
 use crate::node::effect::Effect;
 use crate::types::Index;
 use crate::zoo::{self, Bug};
@@ -51,7 +51,7 @@ impl Snapshots {
             core.persist(LogBatch { membership, ..LogBatch::default() }, None);
         }
         if through > start || is_checkpoint {
-            disk_space::count_compaction(core, through);
+            backpressure::count_compaction(core, through);
             let through = core.raw.mut_store().compact(through);
             core.sessions.forget_below(through.index);
             core.out.push(Effect::Compact { through, keep_snapshot });

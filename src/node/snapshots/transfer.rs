@@ -9,27 +9,9 @@ use super::{RETRY_TIMEOUTS, Snapshots, on_unreadable, pins};
 use crate::node::core::Core;
 use crate::node::effect::Effect;
 use crate::node::event::Transferred;
+use crate::node::peers::{Backoff, Transfer};
 use crate::types::{Index, Message, RaftId};
 use crate::zoo::{self, Bug};
-
-/// A snapshot that is being sent to a peer.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct Transfer {
-    index: Index,
-    /// `Snapshots::generation` when the transfer began.
-    generation: u64,
-    /// The percentage that has been sent, once it is known.
-    pub(in crate::node) percent: Option<u8>,
-}
-
-/// Exponential backoff after transfers to a peer have broken off.
-#[derive(Clone, Copy, Debug, Default)]
-pub(in crate::node) struct Backoff {
-    /// Consecutive failures.
-    failures: u32,
-    /// No snapshot is sent to the peer before this tick.
-    until: u64,
-}
 
 impl Snapshots {
     /// Sends a `MsgSnapshot` together with the file of its snapshot, on a stream of its own.

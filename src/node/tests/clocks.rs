@@ -27,7 +27,7 @@ fn time_after_a_command(c: &mut Cluster) -> u64 {
     c.drive(1);
     c.stabilize();
     assert!(matches!(c.answers()[..], [(_, Ok(_))]), "the command waits");
-    c.node(1).core.sessions.current().time()
+    c.node(1).core.sessions.current.time()
 }
 
 fn health(c: &mut Cluster, id: NodeId) -> (Level, String) {
@@ -83,7 +83,7 @@ fn r29_a_time_that_has_jumped_is_reported_and_can_be_set_back() {
     c.crash(3);
     c.start(3).expect("it starts");
     c.tick_all(5);
-    assert_eq!([1, 2, 3].map(|id| c.node(id).core.sessions.current().time()), [NOW; 3]);
+    assert_eq!([1, 2, 3].map(|id| c.node(id).core.sessions.current.time()), [NOW; 3]);
     assert_eq!(health(&mut c, 2).0, Level::Healthy);
 }
 
@@ -99,5 +99,5 @@ fn r29_the_time_is_not_set_back_to_a_clock_that_no_quorum_shares() {
     assert!(
         matches!(waiter.answer(), Some(Err(e)) if e.to_string().contains("correct the clocks"))
     );
-    assert_eq!(c.node(1).core.sessions.current().time(), NOW);
+    assert_eq!(c.node(1).core.sessions.current.time(), NOW);
 }
