@@ -1,27 +1,24 @@
 //! Sends snapshot files to peers and receives theirs, off the hot path.
 //!
-//! Its tasks run in the node's runtime, and all disk access is on blocking threads. It does not
-//! decide which peer needs a snapshot or which snapshot is restored. A full or failing disk only
-//! fails the transfer, which Raft retries; it does not stop the node.
+//! Its tasks run in the node's runtime, and all disk access is on blocking threads. It only moves
+//! bytes; [`transfer`] makes the decisions. A full or failing disk only fails the transfer, which
+//! Raft retries; it does not stop the node.
 //!
 //! Invariants:
 //! - every [`Snapshotter::send`] produces exactly one `SnapshotSent`, however the transfer ends
 //!   (H7). The event distinguishes an unreadable local file from other failures;
 //! - a transfer without progress ends after [`STALL`], in either direction;
-//! - a file that is being sent, or is queued for it, is not removed;
-//! - a received snapshot is verified, renamed and durable before the node sees its message (R11);
-//! - an interrupted transfer is resumed only from the same file of the same sender (R24).
+//! - a file that is being sent, or is queued for it, is not removed.
 
 mod incoming;
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, stream};
-use litemap::LiteMap;
 use slog::{Logger, info, warn};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -32,11 +29,12 @@ use crate::error::StorageError;
 use crate::lock::lock;
 use crate::node::event::{Event, Transferred};
 use crate::node::snapshots::Obsolete;
+use crate::replica::transfer;
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::tasks;
 use crate::transport::{Held, Refusal, SnapshotStream, Transport};
-use crate::types::{Index, Message, NodeId, RaftId, SnapshotMeta};
+use crate::types::{Index, Message, NodeId, Position, RaftId, SnapshotMeta};
 use incoming::Incoming;
 
 /// Maximum number of concurrent outgoing transfers. Further ones wait.
@@ -54,16 +52,14 @@ pub(crate) struct Snapshotter {
     transport: Arc<dyn Transport>,
     logger: Logger,
     slots: Arc<Semaphore>,
-    in_use: Arc<Mutex<InUse>>,
+    /// The snapshot index of each outgoing transfer.
+    in_use: Arc<Mutex<Vec<Index>>>,
     pace: Pace,
     incoming: Arc<Incoming>,
     /// Starts the task that removes a partial file if it is not resumed.
     expiry: Once,
     tasks: Mutex<JoinSet<()>>,
 }
-
-/// How many transfers need the file at an index.
-type InUse = LiteMap<Index, usize>;
 
 impl Snapshotter {
     pub(crate) fn new(
@@ -95,22 +91,26 @@ impl Snapshotter {
     /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotSent`. Never
     /// blocks; must be called in the node's runtime.
     pub(crate) fn send(&self, to: RaftId, message: Message) {
-        let index = message.snapshot.as_ref().map(|meta| meta.position.index);
-        let sending = Sending::new(to, index, self.inbox.clone(), self.in_use.clone());
-        let Some(meta) = message.snapshot.clone() else {
+        let Some(meta) = message.snapshot.as_deref() else {
             warn!(self.logger, "a snapshot message without a snapshot is not sent");
-            return;
+            return self.inbox.complete(Event::SnapshotSent { to, how: Transferred::Broken });
         };
-        let transfer = Transfer {
+        lock(&self.in_use).push(meta.position.index);
+        let sending = Sending {
+            to,
+            node: node_of(meta, to),
+            position: meta.position,
+            how: Transferred::Broken,
             snapshots: self.snapshots.clone(),
+            inbox: self.inbox.clone(),
             transport: self.transport.clone(),
-            slots: self.slots.clone(),
-            pace: self.pace.clone(),
             logger: self.logger.clone(),
+            in_use: self.in_use.clone(),
+            pace: self.pace.clone(),
         };
         let mut tasks = lock(&self.tasks);
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(transfer.run(sending, *meta, message).boxed());
+        tasks.spawn(sending.run(self.slots.clone(), message).boxed());
     }
 
     /// What this node has kept of a peer's file.
@@ -118,7 +118,7 @@ impl Snapshotter {
     /// # Errors
     /// `Busy` while a transfer from this peer is open.
     pub(crate) fn held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
-        self.incoming.held(from, file)
+        lock(&self.incoming.receiver).held(from, file)
     }
 
     /// Receives a snapshot into a temporary file, verifies and renames it, and then delivers the
@@ -134,35 +134,28 @@ impl Snapshotter {
         message: Message,
         body: SnapshotStream,
     ) -> Result<(), Refusal> {
-        let Some(meta) = message.snapshot.as_deref().cloned() else {
-            return Err(Refusal::Malformed("a snapshot message without a snapshot".to_owned()));
-        };
-        let receiving = self.incoming.claim(from, message.resume)?;
+        let offset = message.resume.offset;
+        let (slot, displaced) = self.incoming.accept(from, message)?;
         self.expiry
             .call_once(|| drop(lock(&self.tasks).spawn(self.incoming.clone().expire().boxed())));
-        let (position, sender) = (meta.position, node_of(&meta, from));
+        let SnapshotMeta { position, size, .. } = slot.transfer.meta;
+        let sender = node_of(&slot.transfer.meta, from);
         let progress = ReceiveProgress { from, inbox: &self.inbox };
-        let offset = message.resume.offset;
-        let is_long = meta.size >= 100 * CHUNK as u64;
-        let body = watched(body, offset, meta.size, |percent| {
+        let is_long = size >= 100 * CHUNK as u64;
+        let body = with_progress(body, offset, size, |percent| {
             if is_long && percent.is_multiple_of(10) {
                 info!(self.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
             }
             progress.report(Some(percent));
         });
-        let stored = receiving.store(self.snapshots.clone(), meta, body).await;
+        let stored = slot.store(self.snapshots.clone(), displaced, body).await;
         drop(progress);
-        match stored {
-            Ok(meta) => {
-                info!(self.logger, "snapshot received"; "from" => sender,
-                    "index" => position.index, "term" => position.term, "bytes" => meta.size);
-            }
-            Err(refusal) => {
-                warn!(self.logger, "failed to receive a snapshot"; "from" => sender,
-                    "index" => position.index, "error" => %refusal);
-                return Err(refusal);
-            }
-        }
+        let message = stored.inspect_err(|refusal| {
+            warn!(self.logger, "failed to receive a snapshot"; "from" => sender,
+                "index" => position.index, "error" => %refusal);
+        })?;
+        info!(self.logger, "snapshot received"; "from" => sender,
+            "index" => position.index, "term" => position.term, "bytes" => size);
         if self.inbox.deliver(from, vec![message]) {
             Ok(())
         } else {
@@ -183,7 +176,7 @@ impl Snapshotter {
         let mut tasks = lock(&self.tasks);
         while tasks.try_join_next().is_some() {}
         tasks.spawn_blocking(tasks::boxed(move || {
-            let needed = |index| kept.contains(&index) || lock(&in_use).contains_key(&index);
+            let needed = |index| kept.contains(&index) || lock(&in_use).contains(&index);
             if let Err(error) = removal.run(keep, spare, needed) {
                 warn!(logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
@@ -199,48 +192,16 @@ impl Snapshotter {
     }
 }
 
-/// Pins the file of an outgoing transfer. Dropping it unpins the file and reports the result.
-#[derive(Debug)]
-struct Sending {
-    to: RaftId,
-    index: Option<Index>,
-    how: Transferred,
-    inbox: Arc<Inbox>,
-    in_use: Arc<Mutex<InUse>>,
-}
-
-impl Sending {
-    fn new(to: RaftId, index: Option<Index>, inbox: Arc<Inbox>, in_use: Arc<Mutex<InUse>>) -> Self {
-        if let Some(index) = index {
-            *lock(&in_use).entry(index).or_default() += 1;
-        }
-        Self { to, index, how: Transferred::Broken, inbox, in_use }
-    }
-}
-
-impl Sending {
-    /// Wraps `body` to report its progress to the node.
-    fn watch(&self, body: SnapshotStream, offset: u64, size: u64) -> SnapshotStream {
-        let (to, inbox) = (self.to, self.inbox.clone());
-        let report = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
-        watched(body, offset, size, report).boxed()
-    }
-}
-
-/// Wraps a body that begins at `offset`, and reports its progress in percent: at the first chunk,
-/// so that the sender pins the snapshot immediately, and at each further percent.
-fn watched<'a>(
+/// Wraps a body that begins at `offset`, and reports its progress in percent.
+fn with_progress<'a>(
     body: SnapshotStream,
     offset: u64,
     size: u64,
     report: impl Fn(u8) + Send + 'a,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'a {
-    let (mut passed, mut reported) = (offset, None);
+    let mut advance = transfer::progress(offset, size);
     body.inspect(move |chunk| {
-        passed += chunk.as_ref().map_or(0, |c| c.len() as u64);
-        let percent = u8::try_from(passed.saturating_mul(100) / size.max(1)).unwrap_or(100);
-        if Some(percent) > reported {
-            reported = Some(percent);
+        if let Some(percent) = advance(chunk.as_ref().map_or(0, Bytes::len)) {
             report(percent);
         }
     })
@@ -264,93 +225,74 @@ impl Drop for ReceiveProgress<'_> {
     }
 }
 
-impl Drop for Sending {
-    fn drop(&mut self) {
-        if let Some(index) = self.index {
-            let mut in_use = lock(&self.in_use);
-            if let Some(count) = in_use.get_mut(&index) {
-                *count -= 1;
-                if *count == 0 {
-                    in_use.remove(&index);
-                }
-            }
-        }
-        self.inbox.complete(Event::SnapshotSent { to: self.to, how: self.how });
-    }
-}
-
-/// What a transfer to a peer needs.
-struct Transfer {
-    snapshots: SnapshotDir,
-    transport: Arc<dyn Transport>,
-    slots: Arc<Semaphore>,
-    pace: Pace,
-    logger: Logger,
-}
-
 /// The node id of a member, for log messages. 0 if the snapshot is older than that member.
 fn node_of(meta: &SnapshotMeta, id: RaftId) -> NodeId {
     meta.membership.by_raft(id).map_or(0, |member| member.node_id)
 }
 
-impl Transfer {
-    async fn run(self, mut sending: Sending, meta: SnapshotMeta, message: Message) {
-        let node = node_of(&meta, sending.to);
+/// An outgoing transfer. Dropping it unpins its file and reports the outcome.
+struct Sending {
+    to: RaftId,
+    node: NodeId,
+    position: Position,
+    how: Transferred,
+    snapshots: SnapshotDir,
+    inbox: Arc<Inbox>,
+    transport: Arc<dyn Transport>,
+    logger: Logger,
+    in_use: Arc<Mutex<Vec<Index>>>,
+    pace: Pace,
+}
+
+impl Drop for Sending {
+    fn drop(&mut self) {
+        lock(&self.in_use).extract_if(.., |index| *index == self.position.index).next();
+        self.inbox.complete(Event::SnapshotSent { to: self.to, how: self.how });
+    }
+}
+
+impl Sending {
+    async fn run(mut self, slots: Arc<Semaphore>, message: Message) {
         // Fails only if the semaphore is closed, which never happens.
-        let Ok(_slot) = self.slots.acquire().await else { return };
+        let Ok(_slot) = slots.acquire().await else { return };
         let reading = Arc::new(Reading::default());
-        match self.transfer(&meta, message, &reading, &sending).await {
+        match self.send(message, &reading).await {
             Ok(bytes) => {
-                info!(self.logger, "snapshot sent"; "to" => node, "index" => meta.position.index,
-                    "term" => meta.position.term, "bytes" => bytes);
-                sending.how = Transferred::Arrived;
+                info!(self.logger, "snapshot sent"; "to" => self.node,
+                    "index" => self.position.index, "term" => self.position.term, "bytes" => bytes);
+                self.how = Transferred::Arrived;
             }
             Err(reason) => {
-                warn!(self.logger, "snapshot not sent; it will be retried"; "to" => node,
-                    "index" => meta.position.index, "error" => reason);
-                if reading.failed.load(Ordering::Relaxed) {
-                    sending.how = Transferred::Unreadable(meta.position);
-                    // Prevent resuming: the peer may already hold corrupt bytes of this file.
+                warn!(self.logger, "snapshot not sent; it will be retried"; "to" => self.node,
+                    "index" => self.position.index, "error" => reason);
+                self.how = reading.failure.get().copied().unwrap_or(self.how);
+                if let Transferred::Unreadable(position) = self.how {
                     let snapshots = self.snapshots.clone();
-                    let _ = blocking(move || snapshots.forget_number(meta.position)).await;
+                    let _ = blocking(move || snapshots.forget_number(position)).await;
                 }
             }
         }
     }
 
     /// Returns how many bytes it has sent.
-    async fn transfer(
-        &self,
-        meta: &SnapshotMeta,
-        mut message: Message,
-        reading: &Arc<Reading>,
-        sending: &Sending,
-    ) -> Result<u64, String> {
-        let snapshots = self.snapshots.clone();
-        let position = meta.position;
+    async fn send(&self, mut message: Message, reading: &Arc<Reading>) -> Result<u64, String> {
+        let (snapshots, position, to) = (self.snapshots.clone(), self.position, self.to);
         let opened = blocking(move || snapshots.open_numbered(position)).await?;
-        let (mut reader, file) = opened.map_err(|e| reading.fail(&e))?;
-        // Announce the metadata of the file that was opened. Since the message was created, a
-        // snapshot with the same position but different bytes may have replaced the file.
-        let size = reader.meta().size;
-        message.announce(reader.meta());
+        let (mut reader, file) = opened.map_err(|e| reading.fail(position, &e))?;
+        let (size, chunk) = (reader.meta().size, self.pace.chunk(CHUNK));
         let send = async {
-            // For a single chunk, resending is faster than asking where to resume.
-            if file != 0 && size > self.pace.chunk(CHUNK) as u64 {
-                // Send nothing if this fails: the first byte would make the peer drop its partial
-                // file.
-                let held = self.transport.snapshot_held(sending.to, file).await?;
-                message.resume.file = file;
-                if (1..=size).contains(&held.bytes) {
-                    info!(self.logger, "resuming snapshot"; "to" => node_of(meta, sending.to),
+            if transfer::offer(&mut message, reader.meta(), file, chunk as u64) {
+                let held = self.transport.snapshot_held(to, file).await?;
+                if transfer::resume(&mut message, held) {
+                    info!(self.logger, "resuming snapshot"; "to" => self.node,
                         "index" => position.index, "offset" => held.bytes);
                     reader.skip(held.bytes, held.crc32);
-                    message.resume.offset = held.bytes;
                 }
             }
-            let offset = message.resume.offset;
-            let body = self.pace.limit(body_of(reader, self.pace.chunk(CHUNK), reading.clone()));
-            let body = sending.watch(body, offset, size);
+            let (offset, inbox) = (message.resume.offset, self.inbox.clone());
+            let report = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
+            let body = self.pace.limit(body_of(reader, chunk, reading.clone()));
+            let body = with_progress(body, offset, size, report).boxed();
             self.transport.send_snapshot(message, body).await.map(|()| size - offset)
         };
         tokio::select! {
@@ -366,15 +308,13 @@ impl Transfer {
 struct Reading {
     /// The number of chunks that the transport has requested.
     progress: AtomicU64,
-    /// The local file is damaged, or could not be opened or read. Transient disk errors count too:
-    /// an unnecessary new snapshot is harmless, but a peer that waits forever is not.
-    failed: AtomicBool,
+    /// The outcome of the transfer, if the file could not be opened or read.
+    failure: OnceLock<Transferred>,
 }
 
 impl Reading {
-    fn fail(&self, error: &StorageError) -> String {
-        // Without file descriptors no new snapshot could be written either.
-        self.failed.store(!error.is_out_of_files(), Ordering::Relaxed);
+    fn fail(&self, position: Position, error: &StorageError) -> String {
+        self.failure.get_or_init(|| transfer::read_failed(position, error));
         error.to_string()
     }
 }
@@ -395,21 +335,17 @@ async fn stalled(progress: &AtomicU64) {
 /// The body of a file as a stream, read on demand. It ends with an error when the file turns out
 /// to be damaged.
 fn body_of(reader: SnapshotReader, chunk: usize, reading: Arc<Reading>) -> SnapshotStream {
-    let next = move |(reader, reading): (Option<SnapshotReader>, Arc<Reading>)| async move {
-        let mut reader = reader?;
+    let next = move |(mut reader, reading): (SnapshotReader, Arc<Reading>)| async move {
         reading.progress.fetch_add(1, Ordering::Relaxed);
         let read = blocking(move || {
-            let chunk = reader.next_chunk(chunk);
-            (reader, chunk)
+            let read = reader.next_chunk(chunk);
+            let read =
+                read.map_err(|e| io::Error::other(reading.fail(reader.meta().position, &e)))?;
+            Ok(read.map(|chunk| (chunk, (reader, reading))))
         });
-        match read.await {
-            Ok((reader, Ok(Some(chunk)))) => Some((Ok(chunk), (Some(reader), reading))),
-            Ok((_, Ok(None))) => None,
-            Ok((_, Err(e))) => Some((Err(io::Error::other(reading.fail(&e))), (None, reading))),
-            Err(e) => Some((Err(io::Error::other(e)), (None, reading))),
-        }
+        read.await.map_err(io::Error::other)?
     };
-    stream::unfold((Some(reader), reading), next).boxed()
+    stream::try_unfold((reader, reading), next).boxed()
 }
 
 /// Runs `work` on a blocking thread. A panic becomes an error message.

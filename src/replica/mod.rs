@@ -22,6 +22,7 @@ pub(crate) mod suspects;
 #[cfg(test)]
 mod tests;
 mod ticks;
+pub(crate) mod transfer;
 pub(crate) mod whole_state;
 
 use std::collections::VecDeque;

@@ -14,9 +14,10 @@ use super::*;
 use crate::driver::wait_for::wait_for;
 use crate::pb;
 use crate::replica::input::Input;
+use crate::replica::transfer::tests::{at, membership, message, meta_of};
 use crate::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::transport::{Handler, Peers, TransportError};
-use crate::types::{ClusterId, ConfState, Membership, Position, eraftpb};
+use crate::types::eraftpb;
 
 /// What the fake transport does with a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -178,36 +179,6 @@ impl Rig {
     }
 }
 
-fn at(index: Index) -> Position {
-    Position { index, term: 2 }
-}
-
-fn membership() -> Membership {
-    let conf_state = ConfState { voters: vec![1], ..ConfState::default() };
-    let cluster_id = ClusterId::from_u128(7);
-    Membership {
-        cluster_id,
-        index: 1,
-        conf_state,
-        members: Vec::new(),
-        next_raft_id: 2,
-        protocol: 1,
-    }
-}
-
-fn message(meta: SnapshotMeta) -> Message {
-    Message { snapshot: Some(Box::new(meta)), ..Message::new(eraftpb::Message::default()) }
-}
-
-fn meta_of(index: Index, body: &[u8]) -> SnapshotMeta {
-    SnapshotMeta {
-        position: at(index),
-        membership: membership(),
-        size: body.len() as u64,
-        crc32: crc32fast::hash(body),
-    }
-}
-
 fn body(parts: &[&'static [u8]]) -> SnapshotStream {
     let parts: Vec<_> = parts.iter().map(|p| Ok(Bytes::from_static(p))).collect();
     stream::iter(parts).boxed()
@@ -218,24 +189,13 @@ async fn a_snapshot_arrives_whole_in_bounded_chunks() {
     let mut rig = Rig::new(Wire::Takes, false);
     let state: Vec<u8> = (0..600_000u32).map(|i| (i / 7) as u8).collect();
     let meta = rig.write(9, &state);
-    rig.snapshotter.send(3, message(meta.clone()));
+    rig.snapshotter.send(3, message(meta_of(9, b"an earlier file at this position")));
     assert_eq!(rig.outcome().await, (3, Transferred::Arrived));
     let (sent, found) = lock(&rig.transport.got).pop().unwrap();
-    assert_eq!(sent.snapshot.as_deref(), Some(&meta));
+    assert_eq!(sent.snapshot.as_deref(), Some(&meta), "the offer describes the opened file");
     assert_eq!(found.unwrap(), state);
     assert_eq!(*lock(&rig.transport.chunks), [CHUNK, CHUNK, 600_000 - 2 * CHUNK]);
     assert_eq!(rig.progress, [(3, 43), (3, 87), (3, 100)]);
-}
-
-/// The file is what counts: another one of the same position announces itself rightly.
-#[tokio::test(start_paused = true)]
-async fn what_is_announced_is_what_the_file_holds() {
-    let mut rig = Rig::new(Wire::Takes, false);
-    let meta = rig.write(9, b"in the file");
-    rig.snapshotter.send(3, message(meta_of(9, b"remembered")));
-    assert_eq!(rig.outcome().await, (3, Transferred::Arrived));
-    let (sent, _) = lock(&rig.transport.got).pop().unwrap();
-    assert_eq!(sent.snapshot.as_deref(), Some(&meta));
 }
 
 /// H7: whatever happens to a transfer, the node hears of its end, once.
@@ -409,24 +369,6 @@ async fn a_sender_has_one_transfer_at_a_time_and_a_stalled_one_ends() {
     rig.files(0).await;
     let again = message(meta_of(9, b"some state"));
     rig.snapshotter.receive(2, again, body(&[b"some state"])).await.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_transfer_that_breaks_off_leaves_nothing_if_its_sender_cannot_resume() {
-    let rig = Rig::new(Wire::Takes, false);
-    let parts = [Ok(Bytes::from_static(b"some")), Err(io::Error::other("reset"))];
-    let message = message(meta_of(9, b"some state"));
-    let refusal = rig.snapshotter.receive(2, message, stream::iter(parts).boxed()).await;
-    assert!(matches!(refusal.unwrap_err(), Refusal::Busy(ref why) if why.contains("reset")));
-    assert!(rig.disk.names().is_empty());
-}
-
-#[tokio::test]
-async fn progress_is_told_with_the_first_chunk_and_then_once_for_each_percent() {
-    let chunks = stream::repeat_with(|| Ok(Bytes::from_static(b"a"))).take(25);
-    let told = Mutex::new(Vec::new());
-    watched(chunks.boxed(), 0, 1000, |percent| lock(&told).push(percent)).count().await;
-    assert_eq!(*lock(&told), [0, 1, 2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,7 +13,7 @@ use super::{SnapshotDir, SnapshotWriter};
 use crate::error::StorageError;
 use crate::lock::lock;
 use crate::snapshot::SnapshotReader;
-use crate::types::{Index, Position, SnapshotMeta, Term};
+use crate::types::{Index, Position, Term};
 
 /// The numbers of the files that were sent. The lock is held while a file is opened or replaced, so
 /// that a new file never gets the number of the old one.
@@ -55,10 +55,5 @@ impl SnapshotWriter {
     /// The length and the checksum of the body so far.
     pub(crate) fn written(&self) -> (u64, u32) {
         (self.size, self.hasher.clone().finalize())
-    }
-
-    /// Whether it was begun for this snapshot, and has written its body up to `offset`.
-    pub(crate) fn continues(&self, meta: &SnapshotMeta, offset: u64) -> bool {
-        self.meta == *meta && self.size == offset
     }
 }

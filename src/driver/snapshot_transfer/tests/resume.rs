@@ -1,5 +1,7 @@
 //! R24: transfers that break off, between a real sender and a real receiver.
 
+use std::io::ErrorKind::{InvalidData, UnexpectedEof};
+
 use super::*;
 use crate::node::snapshots::RESUME_WITHIN;
 use crate::snapshot::fake_disk::Failing;
@@ -14,8 +16,6 @@ struct Fault {
     flip: bool,
     /// The question how much the receiver holds gets no answer.
     deaf: bool,
-    /// It gets this answer.
-    held: Option<Held>,
 }
 
 fn cut(chunks: usize) -> Fault {
@@ -42,11 +42,10 @@ impl Transport for Link {
     fn send(&self, _messages: Vec<Message>) {}
 
     async fn snapshot_held(&self, _to: RaftId, file: u64) -> Result<Held, TransportError> {
-        let fault = *lock(&self.fault);
-        if fault.deaf {
+        if lock(&self.fault).deaf {
             return Err(TransportError::Lost { addr: "a:1".to_owned(), reason: "cut".to_owned() });
         }
-        Ok(fault.held.unwrap_or(self.receiver.held(2, file)?))
+        Ok(self.receiver.held(2, file)?)
     }
 
     async fn send_snapshot(
@@ -175,15 +174,6 @@ async fn r24_a_question_without_an_answer_costs_no_progress() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn r24_an_answer_of_nothing_or_too_much_begins_anew() {
-    for bytes in [0, u64::MAX] {
-        let mut pair = Pair::after(cut(2)).await;
-        pair.send(Fault { held: Some(Held { bytes, crc32: 7 }), ..cut(1) }).await;
-        assert_eq!(pair.finish(b"abcd").await, [0, 0, 1]);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn r24_a_disk_that_is_full_or_fails_keeps_nothing() {
     for (capacity, failing) in [(Some(3 * CHUNK), None), (None, Some(Failing::Sync))] {
         let mut pair = Pair::after(cut(2)).await;
@@ -220,38 +210,19 @@ async fn r24_a_partial_file_is_removed_by_a_stop_and_by_the_start_after_a_kill()
     assert!(killed.disk.names().is_empty());
 }
 
-fn part(index: Index, file: u64, offset: u64) -> Message {
-    Message { resume: Resume { file, offset }, ..message(meta_of(index, b"some state")) }
-}
-
-fn broken(kind: io::ErrorKind) -> SnapshotStream {
-    body(&[b"some"]).chain(stream::iter([Err(kind.into())])).boxed()
-}
-
-/// A receiver that holds four bytes of file 7 of raft id 2.
-async fn holding() -> Rig {
-    let rig = Rig::new(Wire::Takes, false);
-    let body = broken(io::ErrorKind::UnexpectedEof);
-    rig.snapshotter.receive(2, part(9, 7, 0), body).await.unwrap_err();
-    assert_eq!(rig.snapshotter.held(2, 7).unwrap().bytes, 4);
-    rig
+/// An offer of file 7, from this offset.
+fn part(offset: u64) -> Message {
+    Message { resume: Resume { file: 7, offset }, ..message(meta_of(9, b"some state")) }
 }
 
 #[tokio::test(start_paused = true)]
-async fn r24_another_sender_file_position_or_offset_continues_nothing() {
-    for (from, index, file, offset) in [(4, 9, 7, 4), (2, 8, 7, 4), (2, 9, 8, 4), (2, 9, 7, 3)] {
-        let rig = holding().await;
-        let taken = rig.snapshotter.receive(from, part(index, file, offset), body(&[b" state"]));
-        assert!(taken.await.unwrap_err().to_string().contains("send all of it"));
-        assert!(rig.disk.names().is_empty());
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn r24_a_rest_of_another_length_leaves_nothing() {
-    for rest in [body(&[b" stat"]), body(&[b" states"]), broken(io::ErrorKind::InvalidData)] {
-        let rig = holding().await;
-        rig.snapshotter.receive(2, part(9, 7, 4), rest).await.unwrap_err();
+async fn r24_a_rest_of_another_length_or_with_corrupt_data_leaves_nothing() {
+    let broken = |kind: io::ErrorKind| body(&[b"some"]).chain(stream::iter([Err(kind.into())]));
+    for rest in [body(&[b" stat"]), body(&[b" states"]), broken(InvalidData).boxed()] {
+        let rig = Rig::new(Wire::Takes, false);
+        rig.snapshotter.receive(2, part(0), broken(UnexpectedEof).boxed()).await.unwrap_err();
+        assert_eq!(rig.snapshotter.held(2, 7).unwrap().bytes, 4);
+        rig.snapshotter.receive(2, part(4), rest).await.unwrap_err();
         assert!(rig.disk.names().is_empty() && rig.take().messages.is_empty());
     }
 }
@@ -263,7 +234,7 @@ async fn r24_of_transfers_whose_futures_are_dropped_the_one_that_began_last_is_k
     let mut open = Vec::new();
     for from in [2, 4] {
         let silent = body(&[b"some"]).chain(stream::pending()).boxed();
-        let mut transfer = Box::pin(rig.snapshotter.receive(from, part(9, 7, 0), silent));
+        let mut transfer = Box::pin(rig.snapshotter.receive(from, part(0), silent));
         tokio::time::timeout(STALL / 4, &mut transfer).await.unwrap_err();
         assert!(matches!(rig.snapshotter.held(from, 7), Err(Refusal::Busy(_))));
         open.insert(0, transfer);
@@ -271,5 +242,5 @@ async fn r24_of_transfers_whose_futures_are_dropped_the_one_that_began_last_is_k
     drop(open);
     assert_eq!([2, 4].map(|from| rig.snapshotter.held(from, 7).unwrap().bytes), [0, 4]);
     assert_eq!(rig.disk.names().len(), 1);
-    rig.snapshotter.receive(4, part(9, 7, 4), body(&[b" state"])).await.unwrap();
+    rig.snapshotter.receive(4, part(4), body(&[b" state"])).await.unwrap();
 }
