@@ -1,5 +1,5 @@
-//! Snapshots that are being sent to peers, chunk by chunk, through the real files of both sides. However a
-//! transfer ends, its sender is told exactly once (H7), and is told whether its own file was the reason.
+//! Moves snapshots between machines, chunk by chunk, through the real files of both sides.
+//! [`transfer`] makes the decisions. However a transfer ends, its sender gets one event (H7).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,47 +11,54 @@ use super::schedule::Time;
 use super::world::{What, World};
 use crate::error::StorageError;
 use crate::node::event::{Event, Transferred};
+use crate::replica::transfer::{self, Receiver, Receiving};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotWriter;
-use crate::types::{Index, Message, NodeId, Position, RaftId};
+use crate::types::{Index, Message, NodeId, RaftId};
 
 /// The size of a chunk in bytes. It is small, so that transfers take several steps.
 const CHUNK: usize = 512;
 
-pub(super) struct Transfer {
-    pub(super) from: NodeId,
+struct Transfer {
+    from: NodeId,
     from_epoch: u64,
     to: NodeId,
     to_epoch: u64,
     peer: RaftId,
     sender: RaftId,
-    message: Message,
-    position: Position,
     reader: SnapshotReader,
-    /// The number of the sender's file.
-    file: u64,
-    writer: Option<SnapshotWriter>,
+    /// None after the receiver has closed the stream, or its process has ended.
+    receiving: Option<Receiving<SnapshotWriter>>,
     /// If the connection broke silently, the time at which the sender gives up.
     gives_up: Option<Time>,
+}
+
+impl Transfer {
+    fn has_file(&self) -> bool {
+        self.receiving.as_ref().is_some_and(|receiving| receiving.file.is_some())
+    }
 }
 
 #[derive(Default)]
 pub(super) struct Transfers {
     open: BTreeMap<u64, Transfer>,
     count: u64,
-    /// What each receiver has kept of a transfer that broke off, with the number of the sender's file (R24).
-    partial: BTreeMap<NodeId, (u64, SnapshotWriter)>,
+    receivers: BTreeMap<NodeId, Receiver<SnapshotWriter>>,
 }
 
 impl Transfers {
     /// The indices of the snapshots that a machine is sending.
     pub(super) fn in_use(&self, id: NodeId) -> BTreeSet<Index> {
-        self.open.values().filter(|t| t.from == id).map(|t| t.position.index).collect()
+        self.open
+            .values()
+            .filter(|t| t.from == id)
+            .map(|t| t.reader.meta().position.index)
+            .collect()
     }
 
     /// Whether a machine is receiving a snapshot.
     pub(super) fn receiving(&self, id: NodeId) -> bool {
-        self.open.values().any(|t| t.to == id && t.writer.is_some())
+        self.open.values().any(|t| t.to == id && t.has_file())
     }
 
     /// Whether a node is sending a snapshot to this peer (I16).
@@ -78,6 +85,9 @@ impl World {
 
     fn transferred(&mut self, id: NodeId, epoch: u64, to: RaftId, how: Transferred) {
         self.marks.hit_if(Mark::SnapshotLost, matches!(how, Transferred::Unreadable(_)));
+        if let (Transferred::Unreadable(position), Some(r)) = (how, self.alive(id, epoch)) {
+            r.snapshots.forget_number(position);
+        }
         self.complete(id, epoch, Event::SnapshotSent { to, how });
     }
 
@@ -98,36 +108,30 @@ impl World {
         let from_epoch = self.at(id).epoch;
         let sender = self.at(id).raft_id.ok_or_else(broken)?;
         let r = self.at(id).running().ok_or_else(broken)?;
-        let unreadable = |_| Transferred::Unreadable(position);
-        let (mut reader, file) = r.snapshots.open_numbered(position).map_err(unreadable)?;
-        let kept = self.transfers.partial.remove(&to).filter(|(of, _)| *of == file);
-        let writer = kept.map(|(_, writer)| writer);
-        if let Some((bytes, crc32)) = writer.as_ref().map(SnapshotWriter::written) {
-            reader.skip(bytes, crc32);
-            self.hit(Mark::TransferResumed);
+        let opened = r.snapshots.open_numbered(position);
+        let (mut reader, file) = opened.map_err(|e| transfer::read_failed(position, &e))?;
+        let receiver = self.transfers.receivers.entry(to).or_default();
+        // Simulated snapshots are small, so even those of one chunk are resumed.
+        if transfer::offer(&mut message, reader.meta(), file, 0) {
+            let held = receiver.held(sender, file).map_err(|_| broken())?;
+            if transfer::resume(&mut message, held) {
+                reader.skip(held.bytes, held.crc32);
+                self.marks.hit(Mark::TransferResumed);
+            }
         }
-        // The metadata in the file is announced, like in the driver.
-        message.announce(reader.meta());
-        Ok(Transfer {
-            from: id,
-            from_epoch,
-            to,
-            to_epoch,
-            peer,
-            sender,
-            message,
-            position,
-            reader,
-            file,
-            writer,
-            gives_up: None,
-        })
+        let (receiving, _displaced) = receiver.accept(sender, message).map_err(|_| broken())?;
+        let (from, receiving, gives_up) = (id, Some(receiving), None);
+        Ok(Transfer { from, from_epoch, to, to_epoch, peer, sender, reader, receiving, gives_up })
     }
 
     /// The next chunk arrives, or the transfer ends.
     pub(super) fn chunk(&mut self, number: u64) {
         let Some(mut transfer) = self.transfers.open.remove(&number) else { return };
-        let how = match self.step_transfer(&mut transfer) {
+        let continues = self.step_transfer(&mut transfer);
+        if let Some(mut ended) = transfer.receiving.take_if(|_| continues != Ok(true)) {
+            self.transfers.receivers.entry(transfer.to).or_default().release(&mut ended);
+        }
+        let how = match continues {
             Ok(true) => {
                 let latency = self.latency(transfer.from, transfer.to);
                 self.transfers.open.insert(number, transfer);
@@ -156,30 +160,29 @@ impl World {
         if !silent || !sends || t.gives_up.is_some() {
             return false;
         }
-        t.writer = None;
-        let patience = self.config.request_timeout.as_micros() as Time;
-        t.gives_up = Some(self.now() + patience);
+        let timeout = self.config.request_timeout.as_micros() as Time;
+        t.gives_up = Some(self.now() + timeout);
         true
     }
 
-    /// Returns whether the transfer is complete. An error says how else it ended.
+    /// Returns whether the transfer continues, or how it has failed.
     fn step_transfer(&mut self, t: &mut Transfer) -> Result<bool, Transferred> {
         let cut = self.net.is_cut(t.from, t.to) || self.net.is_cut(t.to, t.from);
         let sends = self.alive(t.from, t.from_epoch).is_some();
-        // A transfer is too short to meet many partitions, so a link that loses messages breaks it, too.
-        let lossy = !self.healed && t.writer.is_some() && self.plan.get(Knob::Loss) > 0;
+        // A transfer is too short to meet many partitions, so a lossy link breaks it, too.
+        let lossy = !self.healed && t.has_file() && self.plan.get(Knob::Loss) > 0;
         if cut || (lossy && self.chance.net.one_in(4)) || !sends || t.gives_up.is_some() {
-            self.transfers.partial.extend(t.writer.take().map(|writer| (t.to, (t.file, writer))));
             return Err(Transferred::Broken);
         }
+        let position = t.reader.meta().position;
         let unreadable = |error| {
             let damaged = matches!(error, StorageError::Corrupt { .. });
             let intact = !self.nemesis.is_rotten(t.from);
             assert!(!(damaged && intact), "R24: node {} finds damage in an intact file", t.from);
-            Transferred::Unreadable(t.position)
+            transfer::read_failed(position, &error)
         };
         let chunk = t.reader.next_chunk(CHUNK).map_err(unreadable)?;
-        if t.writer.is_none() {
+        if !t.has_file() {
             // One report is enough for the sender to pin the snapshot (R24).
             self.complete(t.from, t.from_epoch, Event::SnapshotProgress { to: t.peer, percent: 1 });
         }
@@ -189,25 +192,24 @@ impl World {
     /// The receiver's part. None if the transfer broke off.
     fn take_chunk(&mut self, t: &mut Transfer, chunk: Option<Bytes>) -> Option<bool> {
         let to = self.alive(t.to, t.to_epoch)?;
-        if t.writer.is_none() {
-            let meta = t.message.snapshot.clone()?;
-            t.writer = Some(to.snapshots.receive(*meta).ok()?);
+        let receiving = t.receiving.as_mut()?;
+        if receiving.file.is_none() {
+            receiving.open(|meta| to.snapshots.receive(meta)).ok()?;
         }
         if let Some(bytes) = chunk {
-            t.writer.as_mut()?.write(&bytes).ok()?;
-            return Some(true);
+            return receiving.write(|file| file.write(&bytes)).ok().map(|()| true);
         }
-        t.writer.take()?.finish().ok()?;
-        to.input.deliver(t.sender, vec![t.message.clone()], usize::MAX);
+        let message = receiving.finish(SnapshotWriter::finish).ok()?;
+        to.input.deliver(t.sender, vec![message], usize::MAX);
         self.wake(t.to);
         Some(false)
     }
 
     /// A process has ended. The file that it was writing is lost, and its transfers break off.
     pub(super) fn transfers_break(&mut self, id: NodeId) {
-        self.transfers.partial.remove(&id);
+        self.transfers.receivers.remove(&id);
         for t in self.transfers.open.values_mut().filter(|t| t.to == id) {
-            t.writer = None;
+            t.receiving = None;
         }
     }
 }
