@@ -309,11 +309,6 @@ impl Message {
         }
     }
 
-    /// Attaches the metadata of the snapshot's file.
-    pub(crate) fn announce(&mut self, file: &SnapshotMeta) {
-        self.snapshot = Some(Box::new(file.clone()));
-    }
-
     /// The raft id of the receiver.
     pub fn to(&self) -> RaftId {
         self.inner.to

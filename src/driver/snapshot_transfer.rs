@@ -35,7 +35,7 @@ use crate::snapshot::dir::SnapshotDir;
 use crate::tasks;
 use crate::transport::{Held, Refusal, SnapshotStream, Transport};
 use crate::types::{Index, Message, NodeId, Position, RaftId, SnapshotMeta};
-use incoming::Incoming;
+use incoming::{Incoming, Slot};
 
 /// Maximum number of concurrent outgoing transfers. Further ones wait.
 const MAX_SENDING: usize = 2;
@@ -135,21 +135,20 @@ impl Snapshotter {
         body: SnapshotStream,
     ) -> Result<(), Refusal> {
         let offset = message.resume.offset;
-        let (slot, displaced) = self.incoming.accept(from, message)?;
+        let (transfer, displaced) = lock(&self.incoming.receiver).accept(from, message)?;
+        let slot = Slot { incoming: self.incoming.clone(), inbox: self.inbox.clone(), transfer };
         self.expiry
             .call_once(|| drop(lock(&self.tasks).spawn(self.incoming.clone().expire().boxed())));
         let SnapshotMeta { position, size, .. } = slot.transfer.meta;
         let sender = node_of(&slot.transfer.meta, from);
-        let progress = ReceiveProgress { from, inbox: &self.inbox };
         let is_long = size >= 100 * CHUNK as u64;
         let body = with_progress(body, offset, size, |percent| {
             if is_long && percent.is_multiple_of(10) {
                 info!(self.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
             }
-            progress.report(Some(percent));
+            self.inbox.complete(Event::SnapshotReceiving { from, percent: Some(percent) });
         });
         let stored = slot.store(self.snapshots.clone(), displaced, body).await;
-        drop(progress);
         let message = stored.inspect_err(|refusal| {
             warn!(self.logger, "failed to receive a snapshot"; "from" => sender,
                 "index" => position.index, "error" => %refusal);
@@ -205,24 +204,6 @@ fn with_progress<'a>(
             report(percent);
         }
     })
-}
-
-/// Reports the progress of an incoming snapshot to the node, and its end when dropped.
-struct ReceiveProgress<'a> {
-    from: RaftId,
-    inbox: &'a Inbox,
-}
-
-impl ReceiveProgress<'_> {
-    fn report(&self, percent: Option<u8>) {
-        self.inbox.complete(Event::SnapshotReceiving { from: self.from, percent });
-    }
-}
-
-impl Drop for ReceiveProgress<'_> {
-    fn drop(&mut self) {
-        self.report(None);
-    }
 }
 
 /// The node id of a member, for log messages. 0 if the snapshot is older than that member.

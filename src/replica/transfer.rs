@@ -34,7 +34,7 @@ pub(crate) fn offer(
     file: u64,
     resend_up_to: u64,
 ) -> bool {
-    message.announce(meta);
+    message.snapshot = Some(Box::new(meta.clone()));
     message.resume = Resume { file: if meta.size > resend_up_to { file } else { 0 }, offset: 0 };
     message.resume.file != 0
 }
@@ -155,7 +155,7 @@ impl<F: PartialFile> Receiver<F> {
 /// Each error ends the transfer: `Malformed` if the bytes do not match the metadata, else `Busy`.
 #[derive(Debug)]
 pub(crate) struct Receiving<F> {
-    from: RaftId,
+    pub(crate) from: RaftId,
     resume: Resume,
     pub(crate) meta: SnapshotMeta,
     message: Message,

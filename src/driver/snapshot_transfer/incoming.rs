@@ -11,13 +11,15 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::{STALL, blocking};
+use crate::driver::inbox::Inbox;
 use crate::lock::lock;
+use crate::node::event::Event;
 use crate::node::snapshots::RESUME_WITHIN;
 use crate::replica::transfer::{PartialFile, Receiver, Receiving};
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::tasks;
 use crate::transport::{Held, Refusal};
-use crate::types::{Message, RaftId};
+use crate::types::Message;
 
 /// A partial file larger than this is removed on a blocking thread.
 const LARGE: u64 = 16 << 20;
@@ -41,16 +43,6 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    /// As [`Receiver::accept`].
-    pub(super) fn accept(
-        self: &Arc<Self>,
-        from: RaftId,
-        message: Message,
-    ) -> Result<(Slot, Option<SnapshotWriter>), Refusal> {
-        let (transfer, displaced) = lock(&self.receiver).accept(from, message)?;
-        Ok((Slot { incoming: self.clone(), transfer }, displaced))
-    }
-
     /// Removes each partial file that is not resumed in time. Never ends.
     pub(super) async fn expire(self: Arc<Self>) {
         loop {
@@ -79,10 +71,11 @@ impl Incoming {
 }
 
 /// One incoming transfer. A transport may drop its future at any time, even during a write, so this
-/// value moves to the writing thread. Dropping it keeps the partial file and frees the slot.
+/// value moves to the writing thread. Dropping it reports the end and frees the slot.
 #[derive(Debug)]
 pub(super) struct Slot {
-    incoming: Arc<Incoming>,
+    pub(super) incoming: Arc<Incoming>,
+    pub(super) inbox: Arc<Inbox>,
     pub(super) transfer: Receiving<SnapshotWriter>,
 }
 
@@ -132,6 +125,7 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
+        self.inbox.complete(Event::SnapshotReceiving { from: self.transfer.from, percent: None });
         if lock(&self.incoming.receiver).release(&mut self.transfer) {
             self.incoming.kept.notify_one();
         }

@@ -25,7 +25,6 @@ struct Transfer {
     to: NodeId,
     to_epoch: u64,
     peer: RaftId,
-    sender: RaftId,
     reader: SnapshotReader,
     /// None after the receiver has closed the stream, or its process has ended.
     receiving: Option<Receiving<SnapshotWriter>>,
@@ -121,7 +120,7 @@ impl World {
         }
         let (receiving, _displaced) = receiver.accept(sender, message).map_err(|_| broken())?;
         let (from, receiving, gives_up) = (id, Some(receiving), None);
-        Ok(Transfer { from, from_epoch, to, to_epoch, peer, sender, reader, receiving, gives_up })
+        Ok(Transfer { from, from_epoch, to, to_epoch, peer, reader, receiving, gives_up })
     }
 
     /// The next chunk arrives, or the transfer ends.
@@ -200,7 +199,7 @@ impl World {
             return receiving.write(|file| file.write(&bytes)).ok().map(|()| true);
         }
         let message = receiving.finish(SnapshotWriter::finish).ok()?;
-        to.input.deliver(t.sender, vec![message], usize::MAX);
+        to.input.deliver(receiving.from, vec![message], usize::MAX);
         self.wake(t.to);
         Some(false)
     }
