@@ -9,9 +9,7 @@ use bytes::{Buf, Bytes};
 use tokio::sync::mpsc;
 
 use crate::error::{Error, Result};
-
-/// The largest chunk that [`Sender::write`] makes.
-const MAX_CHUNK: usize = 256 << 10;
+use crate::snapshot::CHUNK;
 
 /// A pipe in which the sender waits while `capacity` chunks are unread.
 pub(crate) fn pipe(capacity: usize) -> (Sender, Receiver) {
@@ -36,7 +34,7 @@ impl Sender {
 
 impl Write for Sender {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let Some(chunk) = bytes.chunks(MAX_CHUNK).next() else { return Ok(0) };
+        let Some(chunk) = bytes.chunks(CHUNK).next() else { return Ok(0) };
         let sent = self.blocking_send(Ok(Bytes::copy_from_slice(chunk)));
         sent.then_some(chunk.len()).ok_or(io::ErrorKind::BrokenPipe.into())
     }

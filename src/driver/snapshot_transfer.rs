@@ -30,8 +30,8 @@ use crate::lock::lock;
 use crate::node::event::{Event, Transferred};
 use crate::node::snapshots::Obsolete;
 use crate::replica::transfer;
-use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
+use crate::snapshot::{CHUNK, SnapshotReader};
 use crate::tasks;
 use crate::transport::{Held, Refusal, SnapshotStream, Transport};
 use crate::types::{Index, Message, NodeId, Position, RaftId, SnapshotMeta};
@@ -39,8 +39,6 @@ use incoming::{Incoming, Slot};
 
 /// Maximum number of concurrent outgoing transfers. Further ones wait.
 const MAX_SENDING: usize = 2;
-/// Chunk size in bytes. A low rate limit reduces it.
-const CHUNK: usize = 256 << 10;
 /// Timeout for a transfer without progress. It is long because the receiver syncs the whole file at
 /// the end.
 const STALL: Duration = Duration::from_secs(60);

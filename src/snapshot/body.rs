@@ -4,10 +4,7 @@ use std::io::{self, Read};
 
 use bytes::{Buf as _, Bytes};
 
-use super::SnapshotReader;
-
-/// How much is read from the disk at a time, in bytes.
-const CHUNK: usize = 256 << 10;
+use super::{CHUNK, SnapshotReader};
 
 /// Reads the body in chunks. Damage is an error in place of the last one.
 #[derive(Debug)]
@@ -29,8 +26,6 @@ impl Read for Body {
             self.chunk =
                 self.reader.next_chunk(CHUNK).map_err(io::Error::other)?.unwrap_or_default();
         }
-        let n = self.chunk.len().min(buf.len());
-        self.chunk.copy_to_slice(buf.get_mut(..n).unwrap_or_default());
-        Ok(n)
+        (&mut self.chunk).reader().read(buf)
     }
 }

@@ -3,13 +3,10 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use super::{SnapshotReader, io_error};
+use super::{BACKUP_REMEDY, CHUNK, SnapshotReader, io_error};
 use crate::error::StorageError;
 use crate::types::SnapshotMeta;
 use crate::vfs::{OpenMode, Vfs, read_full};
-
-/// How much is copied at a time, in bytes.
-const CHUNK: usize = 256 << 10;
 
 impl SnapshotReader {
     /// Opens a copy that may have any name, and checks its head and its length.
@@ -29,7 +26,7 @@ impl SnapshotReader {
         let mut verified =
             Self::of_copy(vfs, path).and_then(|mut reader| reader.verify().map(|()| reader));
         if let Err(StorageError::Corrupt { remedy, .. }) = &mut verified {
-            *remedy = "Use another copy of this backup, or another backup";
+            *remedy = BACKUP_REMEDY;
         }
         verified
     }
@@ -51,9 +48,9 @@ impl SnapshotReader {
         out.write_all(&head).map_err(lost)?;
         self.rewind();
         while let Some(chunk) = self.next_chunk(CHUNK)? {
-            out.write_all(&chunk).map_err(|e| io_error("write a copy of", &path, e))?;
+            out.write_all(&chunk).map_err(lost)?;
         }
-        out.flush().map_err(|e| io_error("write a copy of", &path, e))?;
+        out.flush().map_err(lost)?;
         Ok(self.meta)
     }
 }

@@ -132,7 +132,7 @@ impl SnapshotDir {
         membership: Membership,
     ) -> Result<SnapshotWriter, StorageError> {
         let meta = SnapshotMeta { position, membership, size: 0, crc32: 0 };
-        self.writer(meta, None)
+        self.writer(meta, false)
     }
 
     /// Begins a snapshot that a peer sends. Its body must match the length and checksum in `meta`.
@@ -140,37 +140,30 @@ impl SnapshotDir {
     /// # Errors
     /// `Io`; `Contract` if the membership is newer than the position.
     pub(crate) fn receive(&self, meta: SnapshotMeta) -> Result<SnapshotWriter, StorageError> {
-        let expected = Expected { size: meta.size, crc32: meta.crc32 };
         let size = meta.size;
-        let mut writer = self.writer(meta, Some(expected))?;
+        let mut writer = self.writer(meta, true)?;
         writer.require_space(size)?;
         Ok(writer)
     }
 
-    fn writer(
-        &self,
-        meta: SnapshotMeta,
-        expected: Option<Expected>,
-    ) -> Result<SnapshotWriter, StorageError> {
+    fn writer(&self, meta: SnapshotMeta, received: bool) -> Result<SnapshotWriter, StorageError> {
         let head_len = head_len(meta.position, &meta.membership)?;
         self.shared.removals.wait();
         let number = self.shared.temps.fetch_add(1, Ordering::Relaxed);
         let name = format!("{}.{number}{TEMP_SUFFIX}", file_name(meta.position));
         let temp = self.shared.dir.join(name);
         let file = self.shared.open(&temp, OpenMode::Create, "create")?;
-        let shared = self.shared.clone();
-        let hasher = crc32fast::Hasher::new();
         let mut writer = SnapshotWriter {
-            shared,
+            shared: self.shared.clone(),
             file: Some(file),
             temp,
             meta,
-            expected,
+            received,
             head_len,
             size: 0,
             unsynced: 0,
             keep: 0,
-            hasher,
+            hasher: crc32fast::Hasher::new(),
         };
         writer.require_space(0)?;
         Ok(writer)
@@ -293,13 +286,6 @@ fn full(path: &Path, reason: String) -> StorageError {
     io_error("write", path, io::Error::new(ErrorKind::StorageFull, reason))
 }
 
-/// The length and checksum that a received body must have.
-#[derive(Clone, Copy, Debug)]
-struct Expected {
-    size: u64,
-    crc32: u32,
-}
-
 /// A snapshot that is being written. If it is dropped before [`SnapshotWriter::finish`], its file
 /// is removed.
 #[derive(Debug)]
@@ -309,7 +295,8 @@ pub(crate) struct SnapshotWriter {
     file: Option<Box<dyn VfsFile>>,
     temp: PathBuf,
     meta: SnapshotMeta,
-    expected: Option<Expected>,
+    /// Whether the body must have the length and the checksum in `meta`.
+    received: bool,
     head_len: usize,
     size: u64,
     /// How many bytes of the body were written since the last sync.
@@ -359,8 +346,7 @@ impl SnapshotWriter {
     /// `Io`; `Corrupt` if a received body is longer than its metadata says. After an error, nothing
     /// more can be written.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
-        let size = self.size + bytes.len() as u64;
-        if self.expected.is_some_and(|e| size > e.size) {
+        if self.received && self.size + bytes.len() as u64 > self.meta.size {
             self.file = None;
             return Err(
                 self.mismatch(format!("it is longer than the {} announced", self.meta.size))
@@ -398,15 +384,13 @@ impl SnapshotWriter {
 
     fn finish_as(mut self, path: Option<PathBuf>) -> Result<SnapshotMeta, StorageError> {
         let crc32 = self.hasher.clone().finalize();
-        if let Some(expected) = self.expected {
-            if self.size != expected.size {
-                let reason = format!("it ends after {} of {} bytes", self.size, expected.size);
-                return Err(self.mismatch(reason));
-            }
-            if crc32 != expected.crc32 {
-                let reason = format!("its checksum is {crc32:08x}, not {:08x}", expected.crc32);
-                return Err(self.mismatch(reason));
-            }
+        if self.received && self.size != self.meta.size {
+            let reason = format!("it ends after {} of {} bytes", self.size, self.meta.size);
+            return Err(self.mismatch(reason));
+        }
+        if self.received && crc32 != self.meta.crc32 {
+            let reason = format!("its checksum is {crc32:08x}, not {:08x}", self.meta.crc32);
+            return Err(self.mismatch(reason));
         }
         self.meta.size = self.size;
         self.meta.crc32 = crc32;

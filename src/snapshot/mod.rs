@@ -40,11 +40,12 @@ const CRC: usize = 4;
 /// The largest head, in bytes. That is many times the size of a membership with thousands of
 /// members.
 const MAX_HEAD: usize = 16 << 20;
-/// How much [`SnapshotReader::verify`] reads at a time, in bytes.
-const VERIFY_CHUNK: usize = 256 << 10;
+/// The largest chunk in which a snapshot or a backup is read, copied or sent, in bytes.
+pub(crate) const CHUNK: usize = 256 << 10;
 
 const REMEDY: &str = "put back an intact copy of the file; if the cluster has other \
     members, this node can also join again with an empty data directory";
+const BACKUP_REMEDY: &str = "Use another copy of this backup, or another backup";
 
 /// An error of the file system, with the operation and the file.
 pub(crate) fn io_error(op: &'static str, path: &Path, source: std::io::Error) -> StorageError {
@@ -166,7 +167,7 @@ impl SnapshotReader {
     /// `Corrupt`, `Io`.
     pub(crate) fn verify(&mut self) -> Result<(), StorageError> {
         self.rewind();
-        while self.next_chunk(VERIFY_CHUNK)?.is_some() {}
+        while self.next_chunk(CHUNK)?.is_some() {}
         self.rewind();
         Ok(())
     }

@@ -10,16 +10,12 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::{CRC, MAGIC, MAX_HEAD, PREFIX, decode_head, io_error, u32_at};
+use super::{BACKUP_REMEDY, CHUNK, CRC, MAGIC, MAX_HEAD, PREFIX, decode_head, io_error, u32_at};
 use crate::error::StorageError;
 use crate::types::SnapshotMeta;
 
-/// The maximum size of a chunk, in bytes.
-const CHUNK: u64 = 256 << 10;
 /// How many bytes are enough to recognise the [`WRAPPERS`].
 const SAMPLE: u64 = 512;
-
-const REMEDY: &str = "Use another copy of this backup, or another backup";
 
 /// Formats in which a backup is often kept: the offset and the bytes of the signature, the name,
 /// and a command that writes the content to standard output.
@@ -96,9 +92,9 @@ impl<R: Read> BackupReader<R> {
     /// `Corrupt` in place of the last bytes if the body is too short, too long or altered; `Io`.
     pub(crate) fn next_chunk(&mut self) -> Result<Option<Bytes>, StorageError> {
         let Some(left) = self.left else { return Ok(None) };
-        let chunk = self.input.read(left.min(CHUNK))?;
+        let chunk = self.input.read(left.min(CHUNK as u64))?;
         let (size, rest) = (self.meta.size, left - chunk.len() as u64);
-        if (chunk.len() as u64) < left.min(CHUNK) {
+        if (chunk.len() as u64) < left.min(CHUNK as u64) {
             let found = size - rest;
             let reason =
                 format!("it is incomplete: a body of {size} bytes expected, {found} found");
@@ -146,7 +142,7 @@ struct Input<R> {
 impl<R: Read> Input<R> {
     /// Returns fewer than `count` bytes only at the end.
     fn read(&mut self, count: u64) -> Result<Vec<u8>, StorageError> {
-        let mut bytes = Vec::with_capacity(count.min(CHUNK) as usize);
+        let mut bytes = Vec::with_capacity(count.min(CHUNK as u64) as usize);
         let read = self.reader.by_ref().take(count).read_to_end(&mut bytes);
         self.offset += read.map_err(|e| io_error("read", &self.name, e))? as u64;
         Ok(bytes)
@@ -154,7 +150,7 @@ impl<R: Read> Input<R> {
 
     fn corrupt(&self, offset: u64, reason: impl Into<String>) -> StorageError {
         let (path, reason) = (self.name.clone(), reason.into());
-        StorageError::Corrupt { path, offset, reason, remedy: REMEDY }
+        StorageError::Corrupt { path, offset, reason, remedy: BACKUP_REMEDY }
     }
 
     /// The error for an input that begins with `sample`, and not as a backup does.
