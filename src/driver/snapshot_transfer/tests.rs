@@ -1,4 +1,4 @@
-//! Snapshots between two nodes: whole, damaged, hanging, and onto a full disk.
+//! Snapshot transfers that succeed, stall, or meet a damaged file or a full disk.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod rate;
@@ -28,14 +28,14 @@ enum Wire {
     Hangs,
 }
 
-/// Keeps what was sent.
+/// Records what was sent.
 #[derive(Debug)]
 struct FakeTransport {
     wire: Wire,
     got: Mutex<Vec<(Message, io::Result<Vec<u8>>)>>,
     chunks: Mutex<Vec<usize>>,
     begun: Mutex<usize>,
-    go_on: Notify,
+    proceed: Notify,
     waits: bool,
 }
 
@@ -56,7 +56,7 @@ impl Transport for FakeTransport {
     ) -> Result<(), TransportError> {
         *lock(&self.begun) += 1;
         if self.waits {
-            self.go_on.notified().await;
+            self.proceed.notified().await;
         }
         match self.wire {
             Wire::Takes => {}
@@ -118,7 +118,7 @@ impl Rig {
             got: Mutex::default(),
             chunks: Mutex::default(),
             begun: Mutex::default(),
-            go_on: Notify::new(),
+            proceed: Notify::new(),
             waits,
         });
         let inbox = Arc::new(Inbox::default());
@@ -145,8 +145,8 @@ impl Rig {
     /// The next `SnapshotSent`.
     async fn outcome(&mut self) -> (RaftId, Transferred) {
         while self.sent.is_empty() {
-            let told = || Some(self.take().completions).filter(|c| !c.is_empty());
-            for event in wait_for("the outcome of a transfer", told).await {
+            let reported = || Some(self.take().completions).filter(|c| !c.is_empty());
+            for event in wait_for("the outcome of a transfer", reported).await {
                 match event {
                     Event::SnapshotProgress { to, percent } => self.progress.push((to, percent)),
                     Event::SnapshotSent { to, how } => self.sent.push_back((to, how)),
@@ -162,7 +162,7 @@ impl Rig {
         wait_for("transfers to begin", begun).await;
     }
 
-    /// Waits until so many files are on the disk.
+    /// Waits until the disk has `number` files.
     async fn files(&self, number: usize) {
         wait_for("files", || (self.disk.names().len() == number).then_some(())).await;
     }
@@ -172,7 +172,7 @@ impl Rig {
         metas.into_iter().map(|m| m.unwrap().position.index).collect()
     }
 
-    /// Removes what is below `keep`; returns when so many files are left.
+    /// Removes the snapshots below `keep`, and waits until `left` files remain.
     async fn retain(&self, keep: Index, left: usize) {
         self.snapshotter.retain(keep);
         self.files(left).await;
@@ -198,7 +198,7 @@ async fn a_snapshot_arrives_whole_in_bounded_chunks() {
     assert_eq!(rig.progress, [(3, 43), (3, 87), (3, 100)]);
 }
 
-/// H7: whatever happens to a transfer, the node hears of its end, once.
+/// H7: however a transfer ends, the node gets exactly one event.
 #[tokio::test(start_paused = true)]
 async fn every_transfer_ends_with_exactly_one_outcome() {
     for wire in [Wire::Refuses, Wire::Panics, Wire::Hangs] {
@@ -211,7 +211,7 @@ async fn every_transfer_ends_with_exactly_one_outcome() {
         }
         assert_eq!(rig.outcome().await, (3, Transferred::Broken), "{wire:?}");
         rig.snapshotter.close().await;
-        assert!(rig.take().completions.is_empty(), "{wire:?}: told twice");
+        assert!(rig.take().completions.is_empty(), "{wire:?}: reported twice");
     }
     let mut rig = Rig::new(Wire::Takes, false);
     rig.snapshotter.send(3, message(meta_of(9, b"missing")));
@@ -234,7 +234,7 @@ async fn closing_ends_what_is_under_way_and_what_waits() {
     assert_eq!(outcomes, [3, 4, 5].map(|to| (to, Transferred::Broken)));
 }
 
-/// The node hears that it is its own file: otherwise the peer would be offered it for ever.
+/// The outcome is `Unreadable`. Otherwise the node would offer the same file forever.
 #[tokio::test(start_paused = true)]
 async fn a_file_that_is_damaged_is_not_passed_off_as_a_snapshot() {
     for head in [false, true] {
@@ -249,9 +249,9 @@ async fn a_file_that_is_damaged_is_not_passed_off_as_a_snapshot() {
         assert_eq!(rig.outcome().await, (3, Transferred::Unreadable(at(9))));
         match lock(&rig.transport.got).pop() {
             Some((_, found)) => assert!(found.unwrap_err().to_string().contains("checksum")),
-            None => assert!(head, "the body is found out on the way"),
+            None => assert!(head, "damage in the body is detected while it is sent"),
         }
-        // Another one at the same position takes its place.
+        // A new snapshot at the same position replaces the file.
         assert_eq!(rig.write(9, b"state"), meta);
         rig.snapshotter.send(3, message(meta));
         assert_eq!(rig.outcome().await, (3, Transferred::Arrived));
@@ -271,7 +271,7 @@ async fn few_transfers_run_at_a_time() {
     }
     assert_eq!(*lock(&rig.transport.begun), MAX_SENDING);
     for _ in 0..4 {
-        rig.transport.go_on.notify_one();
+        rig.transport.proceed.notify_one();
         assert_eq!(rig.outcome().await.1, Transferred::Arrived);
     }
 }
@@ -287,7 +287,7 @@ async fn a_file_that_is_being_sent_is_kept() {
     rig.retain(9, 2).await;
     assert_eq!(rig.indices(), [9, 5], "kept from the moment of the send");
     rig.begun(1).await;
-    rig.transport.go_on.notify_one();
+    rig.transport.proceed.notify_one();
     assert_eq!(rig.outcome().await, (3, Transferred::Arrived));
     rig.retain(9, 1).await;
     assert_eq!(rig.indices(), [9]);
@@ -304,12 +304,12 @@ async fn a_received_snapshot_is_durable_before_the_node_hears_of_it() {
     assert_eq!(rig.snapshots.open_snapshot(at(9)).unwrap().read_all().unwrap(), b"some state");
     let Input { messages, completions, .. } = rig.take();
     assert_eq!(messages, [(2, message(meta))]);
-    let told = completions.iter().filter_map(|event| match event {
+    let reported = completions.iter().filter_map(|event| match event {
         Event::SnapshotReceiving { from: 2, percent } => Some(*percent),
         _ => None,
     });
-    let told: Vec<Option<u8>> = told.collect();
-    assert_eq!(told, [Some(40), Some(50), Some(100), None], "how much of it is here");
+    let reported: Vec<Option<u8>> = reported.collect();
+    assert_eq!(reported, [Some(40), Some(50), Some(100), None]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! The limit on how fast snapshots leave. All times are those of the paused clock.
+//! The rate limit for sending snapshots. All times are those of the paused clock.
 
 use tokio::time::Instant;
 

@@ -1,4 +1,4 @@
-//! R24: transfers that break off, between a real sender and a real receiver.
+//! R24: interrupted transfers, between a real sender and a real receiver.
 
 use std::io::ErrorKind::{InvalidData, UnexpectedEof};
 
@@ -10,19 +10,19 @@ use crate::types::Resume;
 /// What happens to the next transfer.
 #[derive(Clone, Copy, Debug, Default)]
 struct Fault {
-    /// The connection breaks after so many chunks.
+    /// The connection breaks after this many chunks.
     cut: Option<usize>,
     /// A bit flips in each chunk.
     flip: bool,
-    /// The question how much the receiver holds gets no answer.
-    deaf: bool,
+    /// The request for the resume offset gets no response.
+    no_response: bool,
 }
 
 fn cut(chunks: usize) -> Fault {
     Fault { cut: Some(chunks), ..Fault::default() }
 }
 
-/// The way from raft id 2 to a receiver.
+/// The connection from raft id 2 to a receiver.
 #[derive(Debug)]
 struct Link {
     receiver: Arc<Snapshotter>,
@@ -42,7 +42,7 @@ impl Transport for Link {
     fn send(&self, _messages: Vec<Message>) {}
 
     async fn snapshot_held(&self, _to: RaftId, file: u64) -> Result<Held, TransportError> {
-        if lock(&self.fault).deaf {
+        if lock(&self.fault).no_response {
             return Err(TransportError::Lost { addr: "a:1".to_owned(), reason: "cut".to_owned() });
         }
         Ok(self.receiver.held(2, file)?)
@@ -111,7 +111,7 @@ impl Pair {
     }
 
     async fn send(&mut self, fault: Fault) -> Transferred {
-        assert!(self.receiver.indices().is_empty(), "a part is no snapshot");
+        assert!(self.receiver.indices().is_empty(), "a partial file is not listed");
         *lock(&self.link.fault) = fault;
         self.sender.snapshotter.send(3, message(self.meta.clone()));
         self.sender.outcome().await.1
@@ -128,17 +128,17 @@ impl Pair {
 }
 
 #[tokio::test(start_paused = true)]
-async fn r24_a_transfer_and_its_progress_go_on_where_it_broke_off() {
+async fn r24_a_transfer_and_its_progress_resume_where_it_was_interrupted() {
     let mut pair = Pair::after(cut(1)).await;
     pair.send(cut(2)).await;
     assert_eq!(pair.finish(b"abcd").await, [0, 1, 3]);
     assert_eq!(pair.sender.progress, [25, 50, 75, 100].map(|percent| (3, percent)));
     let Input { messages, completions, .. } = pair.receiver.take();
-    let told = completions.iter().filter_map(|event| match event {
+    let reported = completions.iter().filter_map(|event| match event {
         Event::SnapshotReceiving { percent, .. } => *percent,
         _ => None,
     });
-    assert_eq!((told.collect::<Vec<_>>(), messages.len()), (vec![25, 50, 75, 100], 1));
+    assert_eq!((reported.collect::<Vec<_>>(), messages.len()), (vec![25, 50, 75, 100], 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -167,9 +167,12 @@ async fn r24_a_flipped_bit_is_found_on_either_side_of_the_break() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn r24_a_question_without_an_answer_costs_no_progress() {
+async fn r24_a_lost_request_for_the_offset_keeps_the_partial_file() {
     let mut pair = Pair::after(cut(2)).await;
-    assert_eq!(pair.send(Fault { deaf: true, ..Fault::default() }).await, Transferred::Broken);
+    assert_eq!(
+        pair.send(Fault { no_response: true, ..Fault::default() }).await,
+        Transferred::Broken
+    );
     assert_eq!(pair.finish(b"abcd").await, [0, 2]);
 }
 
