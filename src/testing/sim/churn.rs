@@ -7,7 +7,7 @@ use super::machine::{Life, addr};
 use super::marks::Mark;
 use super::schedule::{SECOND, Time};
 use super::world::{What, World};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::node::event::{Change, Changed, Event};
 use crate::reply::{Waiter, reply};
 use crate::types::{Membership, NodeId, Progress, RaftId};
@@ -126,6 +126,16 @@ impl Churn {
         self.open.values().any(|p| p.node == node && matches!(p.request, Request::Move))
     }
 
+    /// Whether a request removes or demotes the only voter.
+    fn drops_last_voter(&self, request: &Request) -> bool {
+        let Request::Change { change, .. } = request else { return false };
+        let (Change::Remove { node_id } | Change::Demote { node_id }) = change else {
+            return false;
+        };
+        let member = self.newest.as_ref().zip(self.member(*node_id));
+        member.is_some_and(|(m, raft_id)| m.conf_state.voters == [raft_id])
+    }
+
     /// How many requests have no answer yet.
     pub(super) fn open(&self) -> usize {
         self.open.len()
@@ -217,8 +227,9 @@ impl World {
     fn admin_is_told(&mut self, request: Request, answer: Result<Changed>) {
         match &answer {
             Err(e) => {
-                let last = e.to_string().contains("last voter");
-                self.marks.hit_if(Mark::LastVoter, last);
+                let is_refused = matches!(e, Error::Membership(_));
+                self.marks
+                    .hit_if(Mark::LastVoter, is_refused && self.churn.drops_last_voter(&request));
                 if e.outcome_unknown() {
                     self.churn.last_doubt = self.now();
                 }
@@ -234,7 +245,7 @@ impl World {
         match (request, answer) {
             (Request::Join(id), Ok(Changed { membership, .. })) => self.admit(id, &membership),
             (Request::TooEarly(id, generation), answer) => {
-                let refused = answer.is_err_and(|e| e.to_string().contains("is a member already"));
+                let refused = matches!(answer, Err(Error::Membership(_)));
                 self.marks.hit_if(Mark::RefusedAlive, refused);
                 self.end_old_self(id, generation);
             }

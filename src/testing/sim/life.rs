@@ -384,13 +384,8 @@ impl World {
         marks.hit_if(Mark::CrashBeforeWrite, !(r.writing.is_empty() && r.log_queue.is_empty()));
         marks.hit_if(Mark::CrashInTransfer, receiving);
         marks.hit_if(Mark::CrashInCapture, r.captures > 0);
-        let installing = |job: &LogJob| match job {
-            LogJob::Append { batch, .. } => batch.snapshot.is_some_and(|s| s.installing),
-            LogJob::Compact(_) => false,
-        };
-        let queued = r.writing.iter().chain(&r.log_queue).any(installing);
         let arrived = r.input.messages.iter().any(|(_, m)| m.snapshot.is_some());
-        marks.hit_if(Mark::CrashBeforeRecord, queued || arrived);
+        marks.hit_if(Mark::CrashBeforeRecord, r.is_recording_install() || arrived);
         let front = r.job.as_ref();
         marks.hit_if(Mark::CrashInSync, matches!(front, Some(Job::Sync { .. })));
         let replaces = r.pending_jobs().any(|j| matches!(j, Job::Replace { .. }));

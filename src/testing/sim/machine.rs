@@ -21,7 +21,7 @@ use crate::node::effect::Job;
 use crate::replica::Replica;
 use crate::replica::input::Input;
 use crate::replica::job_queue::JobQueue;
-use crate::replica::suspects::{Note, Suspects};
+use crate::replica::suspects::{Cause, Note, Suspects};
 use crate::snapshot::dir::SnapshotDir;
 use crate::status::Status;
 use crate::store::Store;
@@ -93,6 +93,14 @@ impl Running {
     pub(super) fn pending_jobs(&self) -> impl Iterator<Item = &Job> {
         self.job.iter().chain(self.jobs.iter()).chain(self.replica.held_jobs())
     }
+
+    /// Whether the record of a received snapshot is on its way to the disk.
+    pub(super) fn is_recording_install(&self) -> bool {
+        self.writing.iter().chain(&self.log_queue).any(|job| match job {
+            LogJob::Append { batch, .. } => batch.snapshot.is_some_and(|s| s.installing),
+            LogJob::Compact(_) => false,
+        })
+    }
 }
 
 /// What a Store does wrong.
@@ -100,6 +108,16 @@ impl Running {
 pub(super) enum Mischief {
     Fail,
     Panic,
+}
+
+impl Mischief {
+    /// How the replica must classify this fault.
+    pub(super) fn cause(self) -> Cause {
+        match self {
+            Self::Fail => Cause::Other,
+            Self::Panic => Cause::Bug,
+        }
+    }
 }
 
 /// The state of a machine.

@@ -12,11 +12,8 @@ use super::nemesis::takes_part;
 use super::plan::Knob;
 use super::world::World;
 use crate::error::{Error, StorageError};
-use crate::protocol::{NEWEST, OLDEST};
+use crate::protocol::{self, NEWEST, OLDEST};
 use crate::types::{Membership, NodeId};
-
-/// What an old release says when it cannot read something.
-const REMEDY: &str = "start this node with raftline";
 
 impl World {
     /// The protocol version with which the cluster is founded. No machine runs an earlier release.
@@ -99,9 +96,13 @@ impl World {
 
     /// Whether a start was refused because an old release cannot read the disk. The later one is started instead.
     pub(super) fn needs_upgrade(&mut self, id: NodeId, error: &Error) -> bool {
-        let told = matches!(error, Error::Storage(StorageError::Foreign { reason, .. })
-            if reason.contains(REMEDY));
-        if !told || self.at(id).speaks == NEWEST {
+        let is_foreign = |e: &Error| matches!(e, Error::Storage(StorageError::Foreign { .. }));
+        let m = &self.machines[&id];
+        if !is_foreign(error) || m.speaks == NEWEST {
+            return false;
+        }
+        let upgraded = Machine { vfs: m.vfs.duplicate(), ..Machine::new(id, m.tick, NEWEST) };
+        if upgraded.open(&self.plan).is_err_and(|e| is_foreign(&e)) {
             return false;
         }
         self.hit(Mark::OldRefused);
@@ -113,8 +114,10 @@ impl World {
     /// Whether a node of an old release has stopped at an entry that it cannot read. That may only happen to one
     /// that had said before that it can.
     pub(super) fn stops_at_newer_entry(&mut self, id: NodeId, error: &Error) -> bool {
-        let told = matches!(error, Error::StoreFailed { reason, .. } if reason.contains(REMEDY));
-        if !told || self.at(id).speaks == NEWEST {
+        let Error::StoreFailed { index, .. } = error else { return false };
+        let m = &self.machines[&id];
+        let entry = m.node().and_then(|node| node.entry_at(*index));
+        if entry.is_none_or(|(_, data)| protocol::of_entry(&data) <= m.speaks) {
             return false;
         }
         self.undo_downgrade(id, "gets a newer entry");

@@ -22,7 +22,9 @@ use crate::vfs::is_full;
 pub(super) enum Cause {
     /// A file could not be written or read.
     Files(Error),
-    /// The Store failed. Also contains what it was told to do wrong.
+    /// The backup that a committed entry restores is missing or damaged.
+    BackupLost(Error),
+    /// The Store failed. Also contains the injected fault, if that caused the failure.
     Store(Error, Option<Mischief>),
     /// The node itself found the error.
     Node(Error),
@@ -44,9 +46,17 @@ impl From<Error> for Refusal {
 }
 
 impl Cause {
+    /// Classifies a failure that occurred during the restore of a backup.
+    pub(super) fn of_backup(self) -> Self {
+        match self {
+            Self::Files(e @ Error::Storage(StorageError::Corrupt { .. })) => Self::BackupLost(e),
+            other => other,
+        }
+    }
+
     fn error(&self) -> &Error {
         match self {
-            Self::Files(e) | Self::Store(e, _) | Self::Node(e) => e,
+            Self::Files(e) | Self::BackupLost(e) | Self::Store(e, _) | Self::Node(e) => e,
         }
     }
 
@@ -69,19 +79,20 @@ impl Cause {
                     .then_some(Mark::DiskErrorStops),
                 _ => None,
             },
-            Self::Store(Error::StoreFailed { reason, .. }, Some(told)) => {
-                let mark = match told {
-                    Mischief::Fail => Mark::StoreErrorStops,
-                    Mischief::Panic => Mark::StorePanicStops,
-                };
-                reason.contains("as told").then_some(mark)
-            }
-            Self::Files(_) | Self::Store(_, _) | Self::Node(_) => None,
+            Self::Store(_, Some(Mischief::Fail)) => Some(Mark::StoreErrorStops),
+            Self::Store(_, Some(Mischief::Panic)) => Some(Mark::StorePanicStops),
+            Self::Files(_) | Self::BackupLost(_) | Self::Store(_, None) | Self::Node(_) => None,
         }
     }
 
     fn is_damage(&self) -> bool {
         matches!(self, Self::Files(Error::Storage(StorageError::Corrupt { .. })))
+    }
+
+    /// Whether the disk lacks entries or a backup that the node has acknowledged. A running node
+    /// fails with `Contract` only if its log lacks such entries (H10).
+    fn is_acknowledged_loss(&self) -> bool {
+        matches!(self, Self::BackupLost(_) | Self::Node(Error::Storage(StorageError::Contract(_))))
     }
 }
 
@@ -90,14 +101,12 @@ impl World {
     pub(super) fn stopped(&mut self, id: NodeId, cause: &Cause) {
         let reason = cause.told();
         self.note(|| format!("node {id} stops: {reason}"));
-        let told = matches!(cause, Cause::Node(_));
-        let lacks_entries = told && reason.contains("acknowledged entries are lost");
-        if self.at(id).rolled_back && (lacks_entries || reason.contains("Copy the backup")) {
+        if self.at(id).rolled_back && cause.is_acknowledged_loss() {
             // A heartbeat or an entry of the leader has shown that the copy is incomplete.
             self.refused_boot(id);
             return;
         }
-        if self.stops_at_newer_entry(id, cause.error()) {
+        if matches!(cause, Cause::Node(error) if self.stops_at_newer_entry(id, error)) {
             return;
         }
         let fault = cause.explained(self.nemesis.armed(id));

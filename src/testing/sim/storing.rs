@@ -71,7 +71,9 @@ impl World {
             }
             Some(Job::Install { meta }) => self.install(id, epoch, &meta),
             Some(Job::Sync { position }) => self.sync_store(id, epoch, position),
-            Some(Job::Replace { index, backup }) => self.restore_backup(id, epoch, index, backup),
+            Some(Job::Replace { index, backup }) => {
+                self.restore_backup(id, epoch, index, backup).map_err(Cause::of_backup)
+            }
             Some(Job::DropBackups { below }) => {
                 // NB: if a file cannot be removed, the next start tries again.
                 let _ = r.snapshots.drop_backups(below);
@@ -109,8 +111,8 @@ impl World {
             let entries = rest.iter().take(counts.len()).map(|entry| entry.index);
             self.oracle.emitted(id, entries, &batch, &mut self.marks);
             let answers = match mischief {
-                Some(Mischief::Panic) => Err(Box::new("as told") as Box<_>),
-                Some(Mischief::Fail) => Ok(vec![Err(Error::fatal("as told"))]),
+                Some(Mischief::Panic) => Err(Box::new("injected fault") as Box<_>),
+                Some(Mischief::Fail) => Ok(vec![Err(Error::fatal("injected fault"))]),
                 None => {
                     let commands = batch.proposals.iter().map(|p| p.data);
                     let call = r.store.apply_commands(&batch.proposals);
@@ -132,7 +134,8 @@ impl World {
                 assert!(remedy.is_some() || is_new, "node {id} advises to skip an applied entry");
                 self.marks.hit_if(Mark::SkipAdvised, remedy.is_none());
                 m.notes = vec![note];
-                return Err(Cause::Store(blamed(failed.into_error(remedy), &blame), mischief));
+                let injected = mischief.filter(|fault| fault.cause() == failed.failure.cause);
+                return Err(Cause::Store(blamed(failed.into_error(remedy), &blame), injected));
             }
             (r.applied, m.ever_applied) = (last, last.max(m.ever_applied));
             if r.suspects.is_cleared_at(last) {
@@ -289,7 +292,7 @@ impl World {
 fn half(data: Vec<u8>) -> Capture {
     Capture::new(move |out| {
         out.write_all(data.get(..data.len() / 2).unwrap_or_default())?;
-        Err("as told".into())
+        Err("injected fault".into())
     })
 }
 

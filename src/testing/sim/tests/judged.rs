@@ -206,6 +206,11 @@ fn io_error(code: i32) -> Error {
     StorageError::Io { op, path, source: io::Error::from_raw_os_error(code) }.into()
 }
 
+fn damaged() -> Error {
+    let (path, reason) = (PathBuf::from("wal"), "no".to_owned());
+    StorageError::Corrupt { path, offset: 0, reason, remedy: "" }.into()
+}
+
 /// A world with one running node.
 fn running() -> World {
     let mut world = world(flawed(Flaw::None));
@@ -233,28 +238,34 @@ fn a_node_stops_for_the_fault_that_its_disk_was_to_show_and_for_no_other() {
     fires(unexplained, || stop(true, Cause::Node(io_error(full))));
     let lost = || Error::Storage(StorageError::Contract("no".to_owned()));
     fires(unexplained, || stop(true, Cause::Files(lost())));
-    let damaged = || {
-        let (path, reason) = (PathBuf::from("wal"), "no".to_owned());
-        StorageError::Corrupt { path, offset: 0, reason, remedy: "" }.into()
-    };
     fires(unexplained, || stop(true, Cause::Files(damaged())));
 }
 
 #[test]
 fn a_store_stops_its_node_when_it_was_told_to_and_not_otherwise() {
     let unexplained = "node 1 stops without a fault that explains it";
-    let failed = |reason: &str| Error::StoreFailed {
-        index: 2,
-        reason: reason.to_owned(),
-        remedy: SKIP_REMEDY,
-    };
-    for told in [Mischief::Fail, Mischief::Panic] {
-        running().stopped(1, &Cause::Store(failed("as told"), Some(told)));
-        fires(unexplained, || {
-            running().stopped(1, &Cause::Store(failed("of its own"), Some(told)));
-        });
+    let failed = || Error::StoreFailed { index: 2, reason: String::new(), remedy: SKIP_REMEDY };
+    for fault in [Mischief::Fail, Mischief::Panic] {
+        running().stopped(1, &Cause::Store(failed(), Some(fault)));
     }
-    fires(unexplained, || running().stopped(1, &Cause::Store(failed("as told"), None)));
+    fires(unexplained, || running().stopped(1, &Cause::Store(failed(), None)));
+}
+
+#[test]
+fn only_a_rolled_back_disk_may_lack_acknowledged_data() {
+    let unexplained = "node 1 stops without a fault that explains it";
+    let stop = |rolled_back: bool, cause: Cause| {
+        let mut world = running();
+        world.at(1).rolled_back = rolled_back;
+        world.stopped(1, &cause);
+    };
+    let lost = || Error::Storage(StorageError::Contract(String::new()));
+    stop(true, Cause::Node(lost()));
+    stop(true, Cause::Files(damaged()).of_backup());
+    fires(unexplained, || stop(false, Cause::Node(lost())));
+    fires(unexplained, || stop(false, Cause::Files(damaged()).of_backup()));
+    fires(unexplained, || stop(true, Cause::Files(lost()).of_backup()));
+    fires(unexplained, || stop(true, Cause::Files(damaged())));
 }
 
 #[test]
