@@ -22,7 +22,7 @@ impl BootCounters {
     ///
     /// # Errors
     /// `Sender` if the directory is a copy; `Busy` if [`MAX_SENDERS`] is reached.
-    pub(crate) fn take_in(
+    pub(crate) fn record(
         &mut self,
         membership: Option<&Membership>,
         from: RaftId,
@@ -37,13 +37,13 @@ impl BootCounters {
             return Err(Refusal::Busy(format!("{MAX_SENDERS} senders were heard of already")));
         }
         self.check(from, boot, addr).map_err(Refusal::Sender)?;
-        let said = (boot, addr.to_owned());
+        let reported = (boot, addr.to_owned());
         let known = self.by_raft.get(&from);
         if known.is_some_and(|(b, at)| *b == boot && addr.is_empty() && !at.is_empty()) {
             return Ok(None);
         }
-        let fresh = known != Some(&said);
-        self.by_raft.insert(from, said);
+        let fresh = known != Some(&reported);
+        self.by_raft.insert(from, reported);
         Ok(Some(fresh))
     }
 

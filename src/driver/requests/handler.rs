@@ -72,7 +72,7 @@ impl PeerHandler {
         let (from, boot, addr) = (hello.from, hello.from_boot, &hello.from_addr);
         // Held until the address is recorded, so that an older hello cannot overwrite it.
         let mut boot_counters = self.group.host.boot_counters();
-        if let Some(fresh) = boot_counters.take_in(view.membership.as_ref(), from, boot, addr)? {
+        if let Some(fresh) = boot_counters.record(view.membership.as_ref(), from, boot, addr)? {
             self.note_address(view, hello, fresh);
         }
         Ok(())

@@ -197,11 +197,6 @@ impl Oracle {
         self.disks.get(home).filter(|_| there)
     }
 
-    /// The data directory of a member that some membership has named.
-    pub(super) fn incarnation(&self, raft_id: RaftId) -> Option<Incarnation> {
-        self.names.get(&raft_id).map(|(_, incarnation)| *incarnation)
-    }
-
     /// Gives a machine another disk. The contents of the old disk still count for its old member. That
     /// member never votes again, but every majority without it overlaps with those to which it belonged.
     pub(super) fn new_disk(&mut self, id: NodeId, incarnation: Incarnation) {

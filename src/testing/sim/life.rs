@@ -283,7 +283,6 @@ impl World {
             mischief: None,
             view: None,
             hints: KnownAddresses::default(),
-            said: std::collections::BTreeMap::new(),
             seeds,
             search: Search::default(),
             next_look: 0,

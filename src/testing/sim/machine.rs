@@ -1,6 +1,5 @@
 //! One machine: its disk, and the node that runs on it, if any.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,8 +72,6 @@ pub(super) struct Running {
     pub(super) view: Option<Membership>,
     /// The addresses that peers have announced.
     pub(super) hints: KnownAddresses,
-    /// What each peer reported when it connected: its start counter and its address.
-    pub(super) said: BTreeMap<RaftId, (u64, String)>,
     /// The addresses that the node was started with.
     pub(super) seeds: Vec<String>,
     /// Decides when the node looks for members.

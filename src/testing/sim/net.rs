@@ -22,16 +22,21 @@ pub(super) struct Packet {
     pub(super) to: NodeId,
     /// The receiving process. Its connections end with it.
     to_epoch: u64,
-    /// The start counter of the sender, as in the handshake.
-    from_boot: u64,
     /// How often the link had been cut before the message was sent.
     cuts: u64,
     load: Load,
 }
 
+/// What a process reports about itself in the handshake.
+#[derive(Clone, Debug)]
+struct Hello {
+    peer: Peer,
+    boot: u64,
+}
+
 #[derive(Debug)]
 enum Load {
-    Raft { from: RaftId, message: Box<Message> },
+    Raft { from: Hello, message: Box<Message> },
     Call(Envelope),
 }
 
@@ -99,7 +104,7 @@ impl World {
         self.oracle.leaves(id, &message, self.is_stalled(id), term);
         self.stats.messages += 1;
         self.mark_handover(id, &message);
-        let Some(from) = self.at(id).raft_id else { return };
+        let Some(from) = self.hello(id) else { return };
         let Some(to) = self.route(id, message.to()) else {
             return self.unreachable(id, message.to());
         };
@@ -107,7 +112,7 @@ impl World {
         let copy = self.chance.net.below(1000) < self.fault_rate(Knob::Duplicate);
         if copy {
             self.stats.fault(Knob::Duplicate);
-            let load = Load::Raft { from, message: Box::new(message.clone()) };
+            let load = Load::Raft { from: from.clone(), message: Box::new(message.clone()) };
             let delay = Self::around(&mut self.chance.net, 50 * MS);
             self.post(id, to, load, false, delay);
         }
@@ -151,14 +156,12 @@ impl World {
                 let cut = |to: &NodeId| self.net.is_cut(*id, *to) || self.net.is_cut(*to, *id);
                 let to = self.route(*id, peer.raft_id).filter(|to| !cut(to));
                 let there = |to: &NodeId| self.machines[to].raft_id == Some(peer.raft_id);
-                hellos.extend(to.filter(there).map(|to| (to, *id, r.raft_id)));
+                hellos.extend(to.filter(there).zip(self.hello(*id)));
             }
         }
-        for (to, from, raft_id) in hellos {
-            if self.plan.get(Knob::AddressBook) > 0 {
-                self.says_where(to, from, raft_id);
-            }
-            self.tells_removed(to, from, raft_id);
+        for (to, hello) in hellos {
+            self.accepts_hello(to, &hello);
+            self.tells_removed(to, hello.peer.node_id, hello.peer.raft_id);
         }
     }
 
@@ -264,18 +267,35 @@ impl World {
         self.schedule.after(MS, What::Depart(sender, epoch));
     }
 
-    /// A connection begins with a hello, which contains the address of the sender.
-    fn says_where(&mut self, to: NodeId, sender: NodeId, raft_id: RaftId) {
-        let (addr, boot) = (self.churn.addr(sender), self.at(sender).boots);
-        let names = self.oracle.incarnation(raft_id);
-        let Some(r) = self.machines.get_mut(&to).and_then(Machine::running) else { return };
-        let Some(incarnation) = names else { return };
-        let said = (boot, addr.clone());
-        let fresh = r.said.insert(raft_id, said.clone()) != Some(said);
-        let peer = Peer { raft_id, node_id: sender, incarnation, addr };
-        if r.hints.heard(r.view.as_ref(), peer, fresh) {
-            self.hit(Mark::SaysWhere);
+    /// The hello of a machine that has a raft id.
+    fn hello(&self, id: NodeId) -> Option<Hello> {
+        let (m, addr) = (&self.machines[&id], self.churn.addr(id));
+        let peer = Peer { raft_id: m.raft_id?, node_id: id, incarnation: m.incarnation(), addr };
+        Some(Hello { peer, boot: m.boots })
+    }
+
+    /// Checks the boot counter of a hello and records its address, as the driver does. If the
+    /// sender runs on a copy of its disk, the administrator replaces that disk. Messages of an
+    /// earlier process are still accepted, because its connection predates the newer hello.
+    fn accepts_hello(&mut self, to: NodeId, Hello { peer, boot }: &Hello) -> bool {
+        let sender = &self.machines[&peer.node_id];
+        let is_current = sender.boots == *boot && sender.raft_id == Some(peer.raft_id);
+        // Without `address_book`, a machine moves without a restart, and must not look like a copy.
+        let restarts = self.plan.get(Knob::AddressBook) > 0;
+        let addr = if restarts { &peer.addr } else { "" };
+        let Some(r) = self.at(to).running() else { return true };
+        match r.boot_counters.record(r.view.as_ref(), peer.raft_id, *boot, addr) {
+            Ok(Some(fresh)) => {
+                let changed = r.hints.heard(r.view.as_ref(), peer.clone(), fresh || !restarts);
+                self.marks.hit_if(Mark::SaysWhere, changed);
+            }
+            Err(_) if is_current => {
+                self.refused_boot(peer.node_id);
+                return false;
+            }
+            Ok(None) | Err(_) => {}
         }
+        true
     }
 
     /// The machine that listens at an address.
@@ -303,9 +323,8 @@ impl World {
 
     fn post(&mut self, from: NodeId, to: NodeId, load: Load, bulk: bool, extra: Time) {
         let to_epoch = self.machines.get(&to).map_or(0, |m| m.epoch);
-        let from_boot = self.machines.get(&from).map_or(0, |m| m.boots);
         let cuts = self.net.cuts(from, to);
-        let packet = Packet { from, to, to_epoch, from_boot, cuts, load };
+        let packet = Packet { from, to, to_epoch, cuts, load };
         if from != to && self.net.is_cut(from, to) {
             self.lose(packet);
             return;
@@ -346,20 +365,17 @@ impl World {
             return self.lose(packet);
         }
         if let Load::Raft { from, message } = &packet.load {
-            if self.turns_away(packet.to, packet.from, *from)
+            let is_receiver = self.machines[&packet.to].raft_id == Some(message.to());
+            if self.turns_away(packet.to, &from.peer)
                 || self.is_too_old(packet.from, packet.to)
+                || is_receiver && !self.accepts_hello(packet.to, from)
             {
-                return self.lose(packet);
-            }
-            let sent = (packet.from, *from, packet.from_boot);
-            if self.refuses_boots(sent, (packet.to, message.to())) {
                 return self.lose(packet);
             }
         }
         let Packet { from: sender, to, to_epoch, load, .. } = packet;
         match load {
             Load::Raft { from, message } => {
-                self.says_where(to, sender, from);
                 let bound =
                     Some(self.plan.get(Knob::InboxBytes) as usize).filter(|bound| *bound > 0);
                 let stray = self.plan.get(Knob::Duplicate) > 0;
@@ -369,7 +385,11 @@ impl World {
                 let Some(r) = m.running().filter(|_| fits) else {
                     return self.nobody_there(sender, to, message.to());
                 };
-                match r.input.deliver(from, vec![*message], bound.unwrap_or(usize::MAX)) {
+                match r.input.deliver(
+                    from.peer.raft_id,
+                    vec![*message],
+                    bound.unwrap_or(usize::MAX),
+                ) {
                     true => self.wake(to),
                     false => self.hit(Mark::InboxFull),
                 }
@@ -386,11 +406,10 @@ impl World {
 
     /// Whether a receiver does not know the sender's data directory. A removed sender is still
     /// heard on its existing connection.
-    fn turns_away(&mut self, to: NodeId, sender: NodeId, raft_id: RaftId) -> bool {
-        let incarnation = self.at(sender).incarnation();
-        let peer = Peer { raft_id, node_id: sender, incarnation, addr: self.churn.addr(sender) };
+    fn turns_away(&mut self, to: NodeId, peer: &Peer) -> bool {
+        let Peer { raft_id, node_id: sender, .. } = *peer;
         let Some(r) = self.machines.get_mut(&to).and_then(Machine::running) else { return false };
-        let judged = check_sender(r.view.as_ref(), r.raft_id, &peer);
+        let judged = check_sender(r.view.as_ref(), r.raft_id, peer);
         let known = r.view.as_ref().and_then(|view| view.by_raft(raft_id));
         let expected = known.is_some_and(|member| !member.has_joined());
         let lives = self.machines[&sender].raft_id == Some(raft_id);
@@ -398,33 +417,7 @@ impl World {
         lives && matches!(judged, Err(Refusal::Sender(_)))
     }
 
-    /// The handshake tells both ends the start counter of the other. If one of them remembers a
-    /// higher counter, it refuses the connection, because that disk was restored from a copy. The
-    /// administrator learns of this and replaces the disk.
-    fn refuses_boots(
-        &mut self,
-        (from, from_raft, from_boot): (NodeId, RaftId, u64),
-        (to, to_raft): (NodeId, RaftId),
-    ) -> bool {
-        let to_boot = self.machines.get(&to).map_or(0, |m| m.boots);
-        let there = |m: &Machine| m.is_up() && m.raft_id == Some(to_raft);
-        if !self.machines.get(&to).is_some_and(there) {
-            return false;
-        }
-        let ends = [(from, from_raft, from_boot, to), (to, to_raft, to_boot, from)];
-        let mut refused = false;
-        for (who, raft_id, boot, by) in ends {
-            let now = |m: &Machine| m.boots == boot && m.raft_id == Some(raft_id);
-            let current = self.machines.get(&who).is_some_and(now);
-            let Some(r) = self.machines.get_mut(&by).and_then(Machine::running) else { continue };
-            if r.boot_counters.take_in(r.view.as_ref(), raft_id, boot, "").is_err() && current {
-                refused = true;
-                self.refused_boot(who);
-            }
-        }
-        refused
-    }
-
+    /// Replaces a disk that was recognised as an older copy.
     pub(super) fn refused_boot(&mut self, id: NodeId) {
         if std::mem::take(&mut self.at(id).rolled_back) {
             self.hit(Mark::RollbackRefused);
