@@ -21,11 +21,12 @@ use super::Mailbox;
 use crate::cluster::leave;
 use crate::error::{Error, Result};
 use crate::host::Phase;
-use crate::node::event::{Change, Changed, Event};
+use crate::node::event::{Change, Event};
 use crate::replica::changes;
+use crate::replica::member_call::ChangeCall;
 use crate::reply::clock;
 use crate::retry::Retry;
-use crate::types::{Member, MemberRole, Membership, NodeId, Progress};
+use crate::types::{Member, NodeId, Progress};
 
 /// The shortest pause between two attempts of a change.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
@@ -66,7 +67,7 @@ impl Mailbox {
         on_progress: impl FnMut(Progress) + Send,
     ) -> Result<()> {
         let change = Change::AddVoter { node_id, addr: addr.into(), added: false };
-        self.complete(change, node_id, on_progress).await
+        self.change_with(change, on_progress).await
     }
 
     /// Promotes a learner that has caught up with the log to a voter.
@@ -115,7 +116,7 @@ impl Mailbox {
     /// `Membership` when `new` is not a member, or when a majority of the voters would not be
     /// reachable.
     pub async fn replace(&self, old: NodeId, new: NodeId) -> Result<()> {
-        self.complete(Change::Replace { old, new }, new, |_| {}).await
+        self.change(Change::Replace { old, new }).await
     }
 
     /// Sets the whole membership atomically; members that are not listed are removed. The listed
@@ -188,164 +189,54 @@ impl Mailbox {
         clock::with_timers(leave::leave(&self.group, most.min(self.timeout))).await
     }
 
-    /// Requests a change that does not wait for a node to catch up.
     async fn change(&self, change: Change) -> Result<()> {
+        self.change_with(change, |_| {}).await
+    }
+
+    /// Carries out a change. [`ChangeCall`] decides whether it is sent again.
+    async fn change_with(
+        &self,
+        change: Change,
+        mut on_progress: impl FnMut(Progress) + Send,
+    ) -> Result<()> {
         changes::check(&change)?;
-        let change = self.group.host.normalize_addr(change)?;
-        let retry = self.retry();
-        match self.ask_change(change.clone(), self.timeout).await {
-            Err(e) if e.outcome_unknown() => self.poll_until_in_effect(&change, retry, e).await,
-            answer => answer.map(|_| ()),
+        let mut call = ChangeCall::new(self.group.host.normalize_addr(change)?);
+        let pause = self.group.host.config.heartbeat.max(MIN_PAUSE);
+        let mut retry = Retry::on_any_executor(pause).within(self.timeout);
+        let mut timeout = self.timeout;
+        while let Some(change) = call.request().cloned() {
+            let event = |reply| Event::Change { change, reply };
+            let answer = self.explain(self.group.ask(timeout, event).await);
+            if let Some(result) = call.on_answer(answer.map(|a| a.progress), &mut on_progress) {
+                return result;
+            }
+            if call.request().is_some() && !retry.wait().await {
+                return Err(call.give_up());
+            }
+            timeout = retry.remaining();
         }
+        if self.poll_until_in_effect(&call, retry).await { Ok(()) } else { Err(call.give_up()) }
     }
 
     /// Polls whether a change is in effect, after its answer was lost. That happens, for example,
     /// if the change removes the leader.
-    async fn poll_until_in_effect(
-        &self,
-        change: &Change,
-        mut retry: Retry,
-        lost: Error,
-    ) -> Result<()> {
+    async fn poll_until_in_effect(&self, call: &ChangeCall, mut retry: Retry) -> bool {
         while self.group.host.phase() < Phase::Stopping {
-            let there = self.with_timeout(retry.remaining()).read_index().await.is_ok();
+            let is_current = self.with_timeout(retry.remaining()).read_index().await.is_ok();
             let view = self.group.host.view();
-            if there && view.membership.as_ref().is_some_and(|m| is_in_effect(change, m)) {
-                return Ok(());
+            if is_current && view.membership.as_ref().is_some_and(|m| call.is_in_effect(m)) {
+                return true;
             }
             if !retry.wait().await {
-                return Err(lost);
+                return false;
             }
         }
         // A removed node runs until a quorum knows of the removal, so everything that it applied up
         // to then is in effect.
         let view = self.group.host.view();
-        let is_confirmed =
-            view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
-                self.group.host.was_removed() && m.was_removed(me) && is_in_effect(change, m)
-            });
-        if is_confirmed { Ok(()) } else { Err(lost) }
-    }
-
-    fn retry(&self) -> Retry {
-        Retry::on_any_executor(self.group.host.config.heartbeat.max(MIN_PAUSE)).within(self.timeout)
-    }
-
-    /// Repeats a change that waits for a node to catch up, until it is in effect. So it survives
-    /// leader changes, and no leader has to store it.
-    async fn complete(
-        &self,
-        mut change: Change,
-        node: NodeId,
-        mut on_progress: impl FnMut(Progress) + Send,
-    ) -> Result<()> {
-        changes::check(&change)?;
-        change = self.group.host.normalize_addr(change)?;
-        let mut retry = self.retry();
-        let mut known = None;
-        let mut last = None;
-        // After a lost answer the outcome stays unknown, because that request may still take
-        // effect.
-        let mut lost = None;
-        loop {
-            match self.ask_change(change.clone(), retry.remaining()).await {
-                Ok(Changed { progress: Progress::Done, .. }) => {
-                    on_progress(Progress::Done);
-                    return Ok(());
-                }
-                Ok(Changed { progress, .. }) => {
-                    if known != Some(progress) {
-                        on_progress(progress);
-                    }
-                    (known, last) = (Some(progress), None);
-                    if let Change::AddVoter { added, .. } = &mut change {
-                        *added = true;
-                    }
-                }
-                // Keep waiting for the promotion, but do not add the node again.
-                Err(e) if e.outcome_unknown() => {
-                    let Change::AddVoter { added, .. } = &mut change else {
-                        return self.poll_until_in_effect(&change, retry, e).await;
-                    };
-                    *added = true;
-                    lost = Some(e);
-                }
-                Err(e) if e.is_retryable() => last = Some(e),
-                Err(e) => return Err(refused(node, e, &change, lost.is_some())),
-            }
-            if !retry.wait().await {
-                return Err(unfinished(node, known, lost.or(last)));
-            }
-        }
-    }
-
-    async fn ask_change(&self, change: Change, timeout: Duration) -> Result<Changed> {
-        let event = |reply| Event::Change { change, reply };
-        self.explain(self.group.ask(timeout, event).await)
-    }
-}
-
-/// Turns a refusal into `Unknown` if an earlier attempt had, or may have had, an effect.
-fn refused(node: NodeId, error: Error, change: &Change, lost: bool) -> Error {
-    match change {
-        _ if lost => Error::unknown(format!("an answer was lost; then: {error}")),
-        Change::AddVoter { added: true, .. } => {
-            Error::unknown(format!("node {node} was made a learner; then: {error}"))
-        }
-        _ => error,
-    }
-}
-
-/// Whether the change is completely in effect, with no joint configuration left.
-fn is_in_effect(change: &Change, m: &Membership) -> bool {
-    if m.is_joint() {
-        return false;
-    }
-    let role = |node: &NodeId| m.by_node(*node).and_then(|known| m.role(known.raft_id));
-    let votes = |node: &NodeId| role(node) == Some(MemberRole::Voter);
-    let lasting = |node: &NodeId| {
-        role(node) == Some(MemberRole::Learner) && m.by_node(*node).is_some_and(|k| k.learner_only)
-    };
-    match change {
-        Change::AddLearner { node_id, .. } | Change::Demote { node_id } => lasting(node_id),
-        Change::AddVoter { node_id, .. } | Change::Promote { node_id } => votes(node_id),
-        Change::Remove { node_id } => m.by_node(*node_id).is_none(),
-        Change::Replace { old, new } => m.by_node(*old).is_none() && votes(new),
-        Change::SetMembers { voters, learners } => {
-            let named = |id: &NodeId| voters.contains(id) || learners.contains(id);
-            voters.iter().all(votes)
-                && learners.iter().all(lasting)
-                && m.members.iter().all(|known| named(&known.node_id))
-        }
-        Change::UpdateMember { node_id, addr, metadata } => {
-            m.by_node(*node_id).is_some_and(|known| {
-                addr.as_ref().is_none_or(|addr| *addr == known.addr)
-                    && metadata.as_ref().is_none_or(|metadata| *metadata == known.metadata)
-            })
-        }
-        Change::Join { node_id, incarnation, .. }
-        | Change::Announce { node_id, incarnation, .. }
-        | Change::Leave { node_id, incarnation } => {
-            let there = m.by_incarnation(*node_id, *incarnation).is_some();
-            there != matches!(change, Change::Leave { .. })
-        }
-    }
-}
-
-/// Why a change is not in effect at its deadline.
-fn unfinished(node: NodeId, known: Option<Progress>, last: Option<Error>) -> Error {
-    match (known, last) {
-        (None, Some(error)) => error,
-        (None, None) => Error::Timeout,
-        (Some(Progress::Expected), _) => Error::unknown(format!(
-            "node {node} is a member, and its data directory has not joined yet; start it, then \
-             ask again"
-        )),
-        (Some(Progress::CatchingUp { matched, last }), _) => Error::unknown(format!(
-            "node {node} is a learner and has not caught up yet: it holds the log up to index \
-             {matched} of {last}; ask again"
-        )),
-        (Some(Progress::Done), _) => Error::unknown("no answer in time"),
+        view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
+            self.group.host.was_removed() && m.was_removed(me) && call.is_in_effect(m)
+        })
     }
 }
 

@@ -17,6 +17,7 @@ pub(crate) mod forward;
 mod held_jobs;
 pub(crate) mod input;
 pub(crate) mod job_queue;
+pub(crate) mod member_call;
 pub(crate) mod outcomes;
 pub(crate) mod suspects;
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::*;
 use crate::config::Config;
 use crate::driver::group::Group;
 use crate::error::Outcome;
-use crate::node::event::Applied;
+use crate::node::event::{Applied, Changed};
 use crate::replica::input::Input;
 use crate::types::{ClusterId, ConfState, Member, Membership};
 
@@ -191,6 +191,8 @@ fn what_holds_is_told_from_what_does_not() {
         set(&[1], &[2, 4]),
         describe("n1:2"),
     ];
+    let is_in_effect =
+        |change: &Change, m: &Membership| ChangeCall::new(change.clone()).is_in_effect(m);
     for change in &holds {
         assert!(is_in_effect(change, &m), "{change:?}");
         let mut joint = m.clone();

@@ -2,7 +2,7 @@
 //! disks, and changes the members as planned. It never asks for anything that would lose the
 //! cluster: a majority of intact disks always remains.
 
-use super::churn::{Request, Wish};
+use super::churn::{Goal, Request};
 use super::life::Crash;
 use super::machine::{Life, Machine, incarnation};
 use super::marks::Mark;
@@ -10,10 +10,13 @@ use super::plan::Knob;
 use super::schedule::{MS, SECOND};
 use super::world::{What, World};
 use crate::node::event::Change;
+use crate::replica::member_call::ChangeCall;
 use crate::types::{Member, MemberRole, Membership, NodeId, RaftId};
 
-/// How long the administrator repeats a request for a change.
-const PATIENCE: u64 = 8 * SECOND;
+/// How long the administrator pursues a goal.
+const GOAL_TIMEOUT: u64 = 8 * SECOND;
+/// How long one call for a goal retries or polls.
+const CALL_TIMEOUT: u64 = 2 * SECOND;
 
 impl World {
     /// Everything that the administrator does regularly.
@@ -39,7 +42,7 @@ impl World {
         }
         if !self.healed {
             self.lose_what_waits();
-            self.ask_again();
+            self.pursue_goals();
             self.start_due();
         }
     }
@@ -86,14 +89,29 @@ impl World {
         wanted && churns && !self.at(id).lost && self.chance.fault.one_in(2)
     }
 
-    /// Repeats the requests that wait for a node.
-    fn ask_again(&mut self) {
-        let now = self.now();
-        self.churn.wishes.retain(|wish| wish.until > now);
-        for Wish { change, .. } in self.churn.wishes.clone() {
-            if !self.churn.asks_for(&change) {
-                self.ask_anybody(change, false);
+    /// Advances the call of each goal that has no request in flight.
+    fn pursue_goals(&mut self) {
+        let (now, newest) = (self.now(), self.churn.newest());
+        for mut goal in std::mem::take(&mut self.churn.goals) {
+            let new = || (ChangeCall::new(goal.change.clone()), now + CALL_TIMEOUT);
+            let (call, deadline) = goal.call.take().unwrap_or_else(new);
+            match call.request() {
+                _ if goal.until <= now => continue,
+                Some(change) if self.churn.asks_for(change) => {}
+                None if newest.as_ref().is_some_and(|m| call.is_in_effect(m)) => {
+                    self.change_is_made(&goal.change, false);
+                    continue;
+                }
+                _ if deadline <= now => {
+                    let error = call.give_up();
+                    self.note(|| format!("a call of the administrator ends: {error}"));
+                    self.churn.goals.push(goal);
+                    continue;
+                }
+                Some(change) => self.ask_anybody(change.clone(), false),
+                None => {}
             }
+            self.churn.goals.push(Goal { call: Some((call, deadline)), ..goal });
         }
     }
 
@@ -129,7 +147,7 @@ impl World {
             Knob::Promote => {
                 let learners = self.members_of(MemberRole::Learner);
                 if let Some(learner) = self.one_of(&learners) {
-                    self.wish(Change::Promote { node_id: learner.node_id });
+                    self.add_goal(Change::Promote { node_id: learner.node_id });
                 }
             }
             Knob::Demote => self.demote(),
@@ -163,10 +181,12 @@ impl World {
         m.members.iter().filter(has).cloned().collect()
     }
 
-    /// Repeats a request until the change is in force.
-    fn wish(&mut self, change: Change) {
-        let until = self.now() + PATIENCE;
-        self.churn.wishes.push(Wish { change: change.clone(), until });
+    /// Starts the first call for a goal.
+    fn add_goal(&mut self, change: Change) {
+        let call = Some((ChangeCall::new(change.clone()), self.now() + CALL_TIMEOUT));
+        let until = self.now() + GOAL_TIMEOUT;
+        self.churn.goals.retain(|goal| goal.change != change);
+        self.churn.goals.push(Goal { change: change.clone(), until, call });
         self.ask_anybody(change, false);
     }
 
@@ -242,7 +262,7 @@ impl World {
             self.ask_anybody(Change::AddLearner { node_id: id, addr }, false);
             self.start_added(id);
         } else {
-            self.wish(Change::AddVoter { node_id: id, addr, added: false });
+            self.add_goal(Change::AddVoter { node_id: id, addr, added: false });
             self.start_added(id);
         }
     }
@@ -274,7 +294,7 @@ impl World {
             }
             (None, None) => return,
         };
-        self.wish(Change::Replace { old, new });
+        self.add_goal(Change::Replace { old, new });
     }
 
     /// Sets a new membership, however different: most of the members vote, some are learners, some leave.

@@ -9,6 +9,7 @@ use super::schedule::{SECOND, Time};
 use super::world::{What, World};
 use crate::error::{Error, Result};
 use crate::node::event::{Change, Changed, Event};
+use crate::replica::member_call::ChangeCall;
 use crate::reply::{Waiter, reply};
 use crate::types::{Membership, NodeId, Progress, RaftId};
 
@@ -41,11 +42,13 @@ struct Pending {
     answer: Answer,
 }
 
-/// A change that is requested again until it is in force.
-#[derive(Clone, Debug)]
-pub(super) struct Wish {
+/// A change that the administrator wants. If a call for it fails, the next one starts.
+#[derive(Debug)]
+pub(super) struct Goal {
     pub(super) change: Change,
     pub(super) until: Time,
+    /// The current call, and its deadline.
+    pub(super) call: Option<(ChangeCall, Time)>,
 }
 
 #[derive(Default)]
@@ -60,7 +63,7 @@ pub(super) struct Churn {
     pub(super) moves: BTreeMap<NodeId, u64>,
     /// The addresses of machines that have moved.
     pub(super) addrs: BTreeMap<NodeId, String>,
-    pub(super) wishes: Vec<Wish>,
+    pub(super) goals: Vec<Goal>,
     /// Added machines, and when they start.
     pub(super) starts: Vec<(Time, NodeId)>,
     /// Machines that have exchanged their addresses, before the membership records it.
@@ -98,7 +101,7 @@ impl Churn {
 
     /// Whether a change may be pending.
     pub(super) fn is_busy(&self) -> bool {
-        !self.open.is_empty() || !self.wishes.is_empty()
+        !self.open.is_empty() || !self.goals.is_empty()
     }
 
     pub(super) fn last_doubt(&self) -> Time {
@@ -249,19 +252,36 @@ impl World {
                 self.marks.hit_if(Mark::RefusedAlive, refused);
                 self.end_old_self(id, generation);
             }
-            (Request::Change { change, leader }, Ok(changed)) => {
-                self.change_is_made(&change, leader, &changed);
+            (Request::Change { change, leader }, answer) => {
+                self.answer_change(&change, leader, answer.map(|changed| changed.progress));
             }
             (Request::Transfer, Ok(_)) => self.hit(Mark::TransferDone),
             (_, _) => {}
         }
     }
 
-    fn change_is_made(&mut self, change: &Change, leader: bool, changed: &Changed) {
-        if changed.progress != Progress::Done {
+    /// Passes an answer to the call that has sent this change, if it belongs to a goal.
+    fn answer_change(&mut self, change: &Change, leader: bool, answer: Result<Progress>) {
+        let sent = |(call, _): &(ChangeCall, Time)| call.request() == Some(change);
+        let goal = self.churn.goals.iter_mut().find(|goal| goal.call.as_ref().is_some_and(sent));
+        let Some(Goal { change, call: current, .. }) = goal else {
+            if matches!(answer, Ok(Progress::Done)) {
+                self.change_is_made(change, leader);
+            }
             return;
+        };
+        match current.as_mut().and_then(|(call, _)| call.on_answer(answer, |_| {})) {
+            Some(Ok(())) => {
+                let change = change.clone();
+                self.change_is_made(&change, leader);
+            }
+            Some(Err(_)) => *current = None,
+            None => {}
         }
-        self.churn.wishes.retain(|wish| wish.change != *change);
+    }
+
+    pub(super) fn change_is_made(&mut self, change: &Change, leader: bool) {
+        self.churn.goals.retain(|goal| goal.change != *change);
         match change {
             Change::Remove { .. } => self.marks.hit_if(Mark::LeaderRemoved, leader),
             Change::Demote { .. } => self.marks.hit_if(Mark::LeaderDemoted, leader),
@@ -281,8 +301,12 @@ impl World {
     pub(super) fn admin_gives_up(&mut self, number: u64) {
         let Some(p) = self.churn.open.remove(&number) else { return };
         self.churn.last_doubt = self.now();
-        if let Request::TooEarly(id, generation) = p.request {
-            self.end_old_self(id, generation);
+        match p.request {
+            Request::TooEarly(id, generation) => self.end_old_self(id, generation),
+            Request::Change { change, leader } => {
+                self.answer_change(&change, leader, Err(Error::unknown("no answer in time")));
+            }
+            Request::Join(_) | Request::Move | Request::Transfer => {}
         }
     }
 

@@ -38,7 +38,7 @@ impl World {
         self.note(|| "everything is healed".to_owned());
         self.net.heal();
         self.nemesis.heal();
-        self.churn.wishes.clear();
+        self.churn.goals.clear();
         let chosen = self.choose_majority();
         if self.whole {
             // A disk that may be damaged is replaced, too.
