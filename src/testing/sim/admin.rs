@@ -20,12 +20,12 @@ const CALL_TIMEOUT: u64 = 2 * SECOND;
 
 impl World {
     /// Everything that the administrator does regularly.
-    pub(super) fn admin_acts(&mut self) {
-        self.note_swaps();
-        self.look_around();
-        self.say_hellos();
-        if self.is_settled() && self.oracle.possible().next().is_none() {
-            self.oracle.ledger.no_removal_is_asked();
+    pub(super) fn admin_tick(&mut self) {
+        self.check_swaps();
+        self.run_discovery();
+        self.send_hellos();
+        if self.no_change_is_pending() && self.oracle.possible().next().is_none() {
+            self.oracle.ledger.clear_removal_requests();
         }
         self.schedule.after(300 * MS, What::Churn);
         if self.healed && !self.whole {
@@ -41,7 +41,7 @@ impl World {
             }
         }
         if !self.healed {
-            self.lose_what_waits();
+            self.retry_wipe();
             self.pursue_goals();
             self.start_due();
         }
@@ -108,7 +108,7 @@ impl World {
                     self.churn.goals.push(goal);
                     continue;
                 }
-                Some(change) => self.ask_anybody(change.clone(), false),
+                Some(change) => self.ask_any_node(change.clone(), false),
                 None => {}
             }
             self.churn.goals.push(Goal { call: Some((call, deadline)), ..goal });
@@ -135,7 +135,7 @@ impl World {
 
     pub(super) fn change_members(&mut self, knob: Knob) {
         // A disk will be lost soon. Until then, the administrator asks for nothing else.
-        if self.nemesis.waits_to_lose() && knob != Knob::Transfer {
+        if self.nemesis.has_pending_wipe() && knob != Knob::Transfer {
             return;
         }
         match knob {
@@ -187,7 +187,7 @@ impl World {
         let until = self.now() + GOAL_TIMEOUT;
         self.churn.goals.retain(|goal| goal.change != change);
         self.churn.goals.push(Goal { change: change.clone(), until, call });
-        self.ask_anybody(change, false);
+        self.ask_any_node(change, false);
     }
 
     /// The administrator does not remove a machine while the disk of another one is lost.
@@ -197,7 +197,7 @@ impl World {
 
     fn ask_to_join(&mut self, id: NodeId) {
         // It may ask any node, and follows the hints in the answers.
-        let Some(node) = self.any_up().and_then(|first| self.led_to(first)) else { return };
+        let Some(node) = self.any_up().and_then(|first| self.follow_hints(first)) else { return };
         let generation = self.at(id).generation;
         let change = self.join(id, generation);
         self.ask_change(node, Request::Join(id), change);
@@ -210,14 +210,14 @@ impl World {
 
     /// Starts an empty disk under the node id of a process that is still running.
     pub(super) fn ask_too_early(&mut self, id: NodeId) {
-        let Some(node) = self.any_up().and_then(|first| self.led_to(first)) else { return };
+        let Some(node) = self.any_up().and_then(|first| self.follow_hints(first)) else { return };
         let generation = self.at(id).generation;
         let change = self.join(id, generation + 1);
         self.ask_change(node, Request::TooEarly(id, generation), change);
     }
 
     /// The old process is stopped, so that only the empty disk is left.
-    pub(super) fn end_old_self(&mut self, id: NodeId, generation: u64) {
+    pub(super) fn stop_old_process(&mut self, id: NodeId, generation: u64) {
         let m = &self.machines[&id];
         let same = m.generation == generation && matches!(m.life, Life::Running(_) | Life::Down);
         // An evicted node may already have ended by itself.
@@ -231,7 +231,7 @@ impl World {
 
     fn ask_to_remove(&mut self, id: NodeId) {
         let leader = self.at(id).leads();
-        self.ask_anybody(Change::Remove { node_id: id }, leader);
+        self.ask_any_node(Change::Remove { node_id: id }, leader);
     }
 
     fn remove(&mut self) {
@@ -250,7 +250,7 @@ impl World {
         let Some(id) = leader.or_else(|| self.one_of(&voters).map(|m| m.node_id)) else { return };
         if self.may_remove(id) {
             let leader = self.at(id).leads();
-            self.ask_anybody(Change::Demote { node_id: id }, leader);
+            self.ask_any_node(Change::Demote { node_id: id }, leader);
         }
     }
 
@@ -259,7 +259,7 @@ impl World {
         let Some(id) = self.spare() else { return };
         let addr = self.churn.addr(id);
         if self.chance.fault.below(4) == 0 {
-            self.ask_anybody(Change::AddLearner { node_id: id, addr }, false);
+            self.ask_any_node(Change::AddLearner { node_id: id, addr }, false);
             self.start_added(id);
         } else {
             self.add_goal(Change::AddVoter { node_id: id, addr, added: false });
@@ -288,7 +288,7 @@ impl World {
             (Some(learner), _) => learner,
             (None, Some(spare)) => {
                 let addr = self.churn.addr(spare);
-                self.ask_anybody(Change::AddLearner { node_id: spare, addr }, false);
+                self.ask_any_node(Change::AddLearner { node_id: spare, addr }, false);
                 self.start_added(spare);
                 spare
             }
@@ -323,7 +323,7 @@ impl World {
             return;
         }
         let change = Change::SetMembers { voters: ids(&voters), learners: ids(&learners) };
-        self.ask_anybody(change, false);
+        self.ask_any_node(change, false);
     }
 
     /// Gives a machine another address. With `address_book`, the machine restarts, and other nodes
@@ -353,7 +353,7 @@ impl World {
         let [a, b] = [a.node_id, b.node_id];
         let both = |m: &Machine| m.is_up() || matches!(m.life, Life::Down);
         let fit = a != b && both(&self.machines[&a]) && both(&self.machines[&b]);
-        if !fit || !self.addresses_are_shuffled_at_most() {
+        if !fit || !self.all_addresses_are_known() {
             return;
         }
         let [of_a, of_b] = [self.churn.addr(a), self.churn.addr(b)];
@@ -368,7 +368,7 @@ impl World {
     }
 
     /// Whether every member is at an address that the newest membership records for some member.
-    fn addresses_are_shuffled_at_most(&self) -> bool {
+    fn all_addresses_are_known(&self) -> bool {
         let Some(newest) = self.churn.newest() else { return false };
         let known = |m: &Member| {
             let addr = self.churn.addr(m.node_id);
@@ -402,7 +402,7 @@ impl World {
     }
 
     /// An exchange is complete when every member has it on disk.
-    fn note_swaps(&mut self) {
+    fn check_swaps(&mut self) {
         let swaps = std::mem::take(&mut self.churn.swaps);
         for (a, b) in swaps {
             let gone = [a, b].iter().any(|id| self.churn.member(*id).is_none());

@@ -58,13 +58,13 @@ impl Caller {
     ) -> F::Output {
         self.call(id, name, argument, call).unwrap_or_else(|panicked| {
             let of = argument.map_or_else(String::new, |a| format!(" of {}", shown_all([a])));
-            panic!("{} panics in {name}{of}: {panicked}", who(id))
+            panic!("{} panics in {name}{of}: {panicked}", store_name(id))
         })
     }
 }
 
 /// Names the owner of a Store.
-pub(super) fn who(id: NodeId) -> String {
+pub(super) fn store_name(id: NodeId) -> String {
     match id {
         0 => "the Store of the reference replica, which nodes are compared with,".to_owned(),
         id => format!("the Store of node {id}"),

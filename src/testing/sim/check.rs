@@ -68,7 +68,7 @@ pub(super) fn search(
             Err(failure) if failure.hung => return Err(failure),
             Err(failure) => {
                 let smallest = if small { minimise_with(&plan, &subject) } else { None };
-                return Err(smallest.unwrap_or_else(|| told(failure, &subject)));
+                return Err(smallest.unwrap_or_else(|| with_trace(failure, &subject)));
             }
         }
     }
@@ -76,7 +76,7 @@ pub(super) fn search(
 }
 
 /// Runs the failed plan again with a full trace, and notes whether the failure is the same.
-pub(super) fn told(failure: Box<Failure>, subject: impl Fn() -> Subject) -> Box<Failure> {
+pub(super) fn with_trace(failure: Box<Failure>, subject: impl Fn() -> Subject) -> Box<Failure> {
     let again = run_traced(&failure.plan, subject(), Trace::recording());
     compared(failure, again)
 }
@@ -86,10 +86,10 @@ pub(super) fn compared(
     again: Result<Report, Box<Failure>>,
 ) -> Box<Failure> {
     let differs = match again {
-        Err(told) if told.is_like(&first) => return told,
-        Err(told) => {
-            let text = format!("failed otherwise ({}; the trace is of that run)", told.reason);
-            first.trace = told.trace;
+        Err(second) if second.is_like(&first) => return second,
+        Err(second) => {
+            let text = format!("failed otherwise ({}; the trace is of that run)", second.reason);
+            first.trace = second.trace;
             text
         }
         Ok(_) => "did not fail".to_owned(),

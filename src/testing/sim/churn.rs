@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::life::nobody;
+use super::life::empty_membership;
 use super::machine::{Life, addr};
 use super::marks::Mark;
 use super::schedule::{SECOND, Time};
@@ -58,7 +58,7 @@ pub(super) struct Churn {
     open: BTreeMap<u64, Pending>,
     count: u64,
     /// When the last change was requested whose outcome is still unknown.
-    last_doubt: Time,
+    last_unknown_outcome: Time,
     /// How often each machine has moved.
     pub(super) moves: BTreeMap<NodeId, u64>,
     /// The addresses of machines that have moved.
@@ -95,8 +95,8 @@ impl Churn {
 
     /// The members' addresses that a person gives to a machine that has moved.
     pub(super) fn seeds(&self, id: NodeId) -> Vec<String> {
-        let told = self.addrs.get(&id).and(self.newest.as_ref());
-        told.iter().flat_map(|m| &m.members).map(|member| self.addr(member.node_id)).collect()
+        let membership = self.addrs.get(&id).and(self.newest.as_ref());
+        membership.iter().flat_map(|m| &m.members).map(|member| self.addr(member.node_id)).collect()
     }
 
     /// Whether a change may be pending.
@@ -104,8 +104,8 @@ impl Churn {
         !self.open.is_empty() || !self.goals.is_empty()
     }
 
-    pub(super) fn last_doubt(&self) -> Time {
-        self.last_doubt
+    pub(super) fn last_unknown_outcome(&self) -> Time {
+        self.last_unknown_outcome
     }
 
     /// Whether the administrator waits for an answer of this node.
@@ -162,13 +162,13 @@ impl World {
 
     /// Sends a request for a change to this node.
     pub(super) fn ask_change(&mut self, node: NodeId, request: Request, change: Change) {
-        self.note_wish(&change);
+        self.record_request(&change);
         let (reply, waiter) = reply(None);
         self.open(node, request, Answer::Changed(waiter), Event::Change { change, reply });
     }
 
     /// Sends a request for a change to any node.
-    pub(super) fn ask_anybody(&mut self, change: Change, leader: bool) {
+    pub(super) fn ask_any_node(&mut self, change: Change, leader: bool) {
         let Some(node) = self.any_up() else { return };
         let request = Request::Change { change: change.clone(), leader };
         self.ask_change(node, request, change);
@@ -183,7 +183,7 @@ impl World {
     }
 
     /// Remembers the requested promotions and removals. A leader makes any others by itself.
-    fn note_wish(&mut self, change: &Change) {
+    fn record_request(&mut self, change: &Change) {
         let ledger = &mut self.oracle.ledger;
         match change {
             Change::Promote { node_id } | Change::AddVoter { node_id, .. } => {
@@ -216,25 +216,27 @@ impl World {
         for (number, p) in self.churn.open.iter_mut().filter(|(_, p)| p.node == id) {
             let answer = match &mut p.answer {
                 Answer::Changed(w) => w.answer(),
-                Answer::Transferred(w) => w.answer().map(|r| r.map(|()| Changed::done(&nobody()))),
+                Answer::Transferred(w) => {
+                    w.answer().map(|r| r.map(|()| Changed::done(&empty_membership())))
+                }
             };
             answered.extend(answer.map(|a| (*number, a)));
         }
         for (number, answer) in answered {
             if let Some(p) = self.churn.open.remove(&number) {
-                self.admin_is_told(p.request, answer);
+                self.on_admin_answer(p.request, answer);
             }
         }
     }
 
-    fn admin_is_told(&mut self, request: Request, answer: Result<Changed>) {
+    fn on_admin_answer(&mut self, request: Request, answer: Result<Changed>) {
         match &answer {
             Err(e) => {
                 let is_refused = matches!(e, Error::Membership(_));
                 self.marks
                     .hit_if(Mark::LastVoter, is_refused && self.churn.drops_last_voter(&request));
                 if e.outcome_unknown() {
-                    self.churn.last_doubt = self.now();
+                    self.churn.last_unknown_outcome = self.now();
                 }
                 self.note(|| format!("an admin is told: {e}"));
             }
@@ -242,15 +244,15 @@ impl World {
                 self.note(|| format!("an admin is told: {:?} of {request:?}", changed.progress));
             }
         }
-        let told = answer.as_ref().ok().map(|changed| &changed.membership);
-        let joint = told.is_some_and(Membership::is_joint);
+        let membership = answer.as_ref().ok().map(|changed| &changed.membership);
+        let joint = membership.is_some_and(Membership::is_joint);
         assert!(!joint, "R17: {request:?} is answered, and its joint configuration is not left");
         match (request, answer) {
             (Request::Join(id), Ok(Changed { membership, .. })) => self.admit(id, &membership),
             (Request::TooEarly(id, generation), answer) => {
                 let refused = matches!(answer, Err(Error::Membership(_)));
                 self.marks.hit_if(Mark::RefusedAlive, refused);
-                self.end_old_self(id, generation);
+                self.stop_old_process(id, generation);
             }
             (Request::Change { change, leader }, answer) => {
                 self.answer_change(&change, leader, answer.map(|changed| changed.progress));
@@ -298,11 +300,11 @@ impl World {
         }
     }
 
-    pub(super) fn admin_gives_up(&mut self, number: u64) {
+    pub(super) fn admin_times_out(&mut self, number: u64) {
         let Some(p) = self.churn.open.remove(&number) else { return };
-        self.churn.last_doubt = self.now();
+        self.churn.last_unknown_outcome = self.now();
         match p.request {
-            Request::TooEarly(id, generation) => self.end_old_self(id, generation),
+            Request::TooEarly(id, generation) => self.stop_old_process(id, generation),
             Request::Change { change, leader } => {
                 self.answer_change(&change, leader, Err(Error::unknown("no answer in time")));
             }

@@ -22,14 +22,14 @@ const LONG: Time = 180 * SECOND;
 
 /// A request of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ask {
+pub(super) enum ClientRequest {
     Write(Bytes),
     Read { query: Vec<u8>, freshness: Freshness },
 }
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Came {
+pub(super) enum Ending {
     Ok(Applied),
     Rejected(String),
     /// Applied, and nobody knows the reply.
@@ -38,7 +38,7 @@ pub(super) enum Came {
     Unknown(String),
 }
 
-impl fmt::Display for Ask {
+impl fmt::Display for ClientRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Write(command) => write!(f, "writes {}", shown(command)),
@@ -47,7 +47,7 @@ impl fmt::Display for Ask {
     }
 }
 
-impl fmt::Display for Came {
+impl fmt::Display for Ending {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Ok(applied) => write!(f, "{} at index {}", shown(&applied.data), applied.index),
@@ -63,28 +63,28 @@ impl fmt::Display for Came {
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) client: usize,
-    pub(super) ask: Ask,
+    pub(super) ask: ClientRequest,
     pub(super) invoked: Time,
     /// The numbers of the events at which the call began and ended. They are finer than time.
     pub(super) began: u64,
     pub(super) ended: u64,
-    pub(super) came: Came,
+    pub(super) ending: Ending,
 }
 
-struct Asked {
+struct Invocation {
     client: usize,
     /// The call belongs to a burst, and its client does not wait for it.
     burst: bool,
     node: NodeId,
     /// Whether the node knew keys when the call began.
     knew_keys: bool,
-    ask: Ask,
+    ask: ClientRequest,
     invoked: Time,
     began: u64,
 }
 
 struct Op {
-    asked: Asked,
+    asked: Invocation,
     waiter: Waiter<Applied>,
 }
 
@@ -128,7 +128,7 @@ impl Clients {
     }
 
     /// The requests without an answer.
-    pub(super) fn waits(&self) -> Vec<(NodeId, &Ask)> {
+    pub(super) fn waits(&self) -> Vec<(NodeId, &ClientRequest)> {
         self.open.values().map(|op| (op.asked.node, &op.asked.ask)).collect()
     }
 
@@ -137,26 +137,28 @@ impl Clients {
     ///
     /// A restore takes the state back, so this history ends at the first one.
     pub(super) fn without_repeats(&self) -> Vec<Record> {
-        let is_answer = |r: &Record| matches!(r.came, Came::Ok(_) | Came::Rejected(_));
+        let is_answer = |r: &Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
         let (mut calls, mut by_key) = (Vec::new(), BTreeMap::new());
         let end = self.first_restore.unwrap_or(u64::MAX);
         for record in self.done.iter().filter(|record| record.began <= end) {
-            let is_cut = record.ended >= end && !matches!(record.came, Came::NotApplied(_));
-            let cut = || Record { came: Came::Unknown(String::new()), ..record.clone() };
+            let is_cut = record.ended >= end && !matches!(record.ending, Ending::NotApplied(_));
+            let cut = || Record { ending: Ending::Unknown(String::new()), ..record.clone() };
             let recorded = if is_cut { cut() } else { record.clone() };
             let keyed = match &record.ask {
-                Ask::Write(data) if self.keyed.contains(data) => envelope::split_key(data),
-                Ask::Write(_) | Ask::Read { .. } => None,
+                ClientRequest::Write(data) if self.keyed.contains(data) => {
+                    envelope::split_key(data)
+                }
+                ClientRequest::Write(_) | ClientRequest::Read { .. } => None,
             };
             match keyed {
                 None => calls.push(recorded),
-                Some(_) if matches!(record.came, Came::NotApplied(_)) => {}
+                Some(_) if matches!(record.ending, Ending::NotApplied(_)) => {}
                 Some((key, command)) => {
-                    let ask = Ask::Write(Bytes::copy_from_slice(command));
+                    let ask = ClientRequest::Write(Bytes::copy_from_slice(command));
                     let call = by_key.entry(key).or_insert(Record { ask, ..recorded.clone() });
                     call.began = call.began.min(record.began);
                     if !is_answer(call) {
-                        (call.came, call.ended) = (recorded.came, record.ended);
+                        (call.ending, call.ended) = (recorded.ending, record.ended);
                     }
                 }
             }
@@ -182,7 +184,7 @@ impl World {
         Self::around(&mut self.chance.client, self.plan.get(Knob::ThinkMs) * MS)
     }
 
-    pub(super) fn client_acts(&mut self, client: usize) {
+    pub(super) fn client_tick(&mut self, client: usize) {
         if self.healed {
             return;
         }
@@ -199,10 +201,10 @@ impl World {
                 1 => Freshness::AtLeast(self.clients.seen[client]),
                 _ => Freshness::Linearizable,
             };
-            Ask::Read { query: (self.subject.query)(rng, self.clients.count), freshness }
+            ClientRequest::Read { query: (self.subject.query)(rng, self.clients.count), freshness }
         } else {
             let command = (self.subject.command)(rng, self.clients.count).into();
-            Ask::Write(self.with_key(node, command))
+            ClientRequest::Write(self.with_key(node, command))
         };
         self.ask(client, node, ask, false);
     }
@@ -244,7 +246,7 @@ impl World {
         for _ in 0..count {
             let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
             let timeout = self.deadline();
-            match self.begin_call(0, node, Ask::Write(command.into()), true, timeout) {
+            match self.begin_call(0, node, ClientRequest::Write(command.into()), true, timeout) {
                 Event::Propose(p) if is_ordered => {
                     together.push(Proposal { again: Again::Never, ..p })
                 }
@@ -260,7 +262,7 @@ impl World {
     /// A write during the second phase.
     pub(super) fn fresh_write(&mut self, node: NodeId) {
         let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
-        self.ask(0, node, Ask::Write(command.into()), true);
+        self.ask(0, node, ClientRequest::Write(command.into()), true);
     }
 
     /// Makes a write and a linearizable read in a cluster at rest. Returns how many calls that are.
@@ -268,18 +270,25 @@ impl World {
         let query = (self.subject.query)(&mut self.chance.client, self.clients.count);
         let freshness = Freshness::Linearizable;
         let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
-        let asks = [Ask::Write(command.into()), Ask::Read { query, freshness }];
+        let asks = [ClientRequest::Write(command.into()), ClientRequest::Read { query, freshness }];
         let count = asks.len();
         asks.into_iter().for_each(|ask| self.ask_until(0, node, ask, true, LONG));
         count
     }
 
-    fn ask(&mut self, client: usize, node: NodeId, ask: Ask, burst: bool) {
+    fn ask(&mut self, client: usize, node: NodeId, ask: ClientRequest, burst: bool) {
         let timeout = self.deadline();
         self.ask_until(client, node, ask, burst, timeout);
     }
 
-    fn ask_until(&mut self, client: usize, node: NodeId, ask: Ask, burst: bool, timeout: Time) {
+    fn ask_until(
+        &mut self,
+        client: usize,
+        node: NodeId,
+        ask: ClientRequest,
+        burst: bool,
+        timeout: Time,
+    ) {
         let event = self.begin_call(client, node, ask, burst, timeout);
         self.request(node, event);
     }
@@ -289,7 +298,7 @@ impl World {
         &mut self,
         client: usize,
         node: NodeId,
-        ask: Ask,
+        ask: ClientRequest,
         burst: bool,
         timeout: Time,
     ) -> Event {
@@ -298,12 +307,12 @@ impl World {
         let again =
             if self.clients.count.is_multiple_of(2) { Again::Allowed } else { Again::Never };
         let event = match &ask {
-            Ask::Write(data) => {
+            ClientRequest::Write(data) => {
                 let keyed = self.clients.keyed.contains(data);
                 let again = if keyed { Again::Allowed } else { again };
                 Event::Propose(Proposal { data: data.clone(), keyed, reply, again })
             }
-            Ask::Read { query, freshness } => {
+            ClientRequest::Read { query, freshness } => {
                 Event::Read(Read { query: Some(query.clone()), freshness: *freshness, reply })
             }
         };
@@ -312,7 +321,7 @@ impl World {
         let invoked = self.now();
         let began = self.stats.events;
         let knew_keys = self.knows_keys(node);
-        let asked = Asked { client, burst, node, knew_keys, ask, invoked, began };
+        let asked = Invocation { client, burst, node, knew_keys, ask, invoked, began };
         self.clients.open.insert(number, Op { asked, waiter });
         self.stats.operations += 1;
         self.schedule.after(timeout, What::ClientDeadline(number));
@@ -341,14 +350,14 @@ impl World {
         }
     }
 
-    pub(super) fn client_gives_up(&mut self, number: u64) {
+    pub(super) fn client_times_out(&mut self, number: u64) {
         let Some(op) = self.clients.open.remove(&number) else { return };
         let timeout = Duration::from_millis(self.plan.get(Knob::TimeoutMs));
         let answer = op.waiter.give_up(timeout);
         self.finish(op.asked, answer);
     }
 
-    fn finish(&mut self, op: Asked, answer: Result<Applied>) {
+    fn finish(&mut self, op: Invocation, answer: Result<Applied>) {
         let leads = self.machines.get(&op.node).is_some_and(|m| m.leads());
         self.mark_answer(&op.ask, &answer, leads);
         let long = self.now() - op.invoked > 10 * SECOND;
@@ -360,19 +369,19 @@ impl World {
             let seen = &mut self.clients.seen[op.client];
             *seen = applied.index.max(*seen);
         }
-        let came = match answer {
-            Ok(applied) => Came::Ok(applied),
-            Err(Error::Rejected(reason)) => Came::Rejected(reason),
-            Err(Error::ReplyLost) => Came::ReplyLost,
-            Err(e) if e.outcome() == Outcome::NotApplied => Came::NotApplied(e.to_string()),
-            Err(e) => Came::Unknown(e.to_string()),
+        let ending = match answer {
+            Ok(applied) => Ending::Ok(applied),
+            Err(Error::Rejected(reason)) => Ending::Rejected(reason),
+            Err(Error::ReplyLost) => Ending::ReplyLost,
+            Err(e) if e.outcome() == Outcome::NotApplied => Ending::NotApplied(e.to_string()),
+            Err(e) => Ending::Unknown(e.to_string()),
         };
-        if let Came::Ok(applied) = &came {
+        if let Ending::Ok(applied) = &ending {
             self.stats.digest_answer(&applied.data);
-            if let Ask::Write(data) = &op.ask
+            if let ClientRequest::Write(data) = &op.ask
                 && self.clients.keyed.contains(data)
             {
-                let before = |r: &Record| r.ask == op.ask && matches!(r.came, Came::Ok(_));
+                let before = |r: &Record| r.ask == op.ask && matches!(r.ending, Ending::Ok(_));
                 let again = self.clients.done.iter().any(before);
                 let durable = self.plan.get(Knob::DurableStore) > 0;
                 self.marks
@@ -380,23 +389,23 @@ impl World {
                 self.marks.hit_if(Mark::KeyEarly, !op.knew_keys);
             }
         }
-        self.note(|| format!("client {} at node {} {}: {came}", op.client, op.node, op.ask));
+        self.note(|| format!("client {} at node {} {}: {ending}", op.client, op.node, op.ask));
         let ended = self.stats.events;
-        let Asked { client, ask, invoked, began, burst, .. } = op;
-        self.clients.done.push(Record { client, ask, invoked, began, ended, came });
+        let Invocation { client, ask, invoked, began, burst, .. } = op;
+        self.clients.done.push(Record { client, ask, invoked, began, ended, ending });
         if !burst {
             let delay = self.think();
             self.schedule.after(delay, What::Client(client));
         }
     }
 
-    fn mark_answer(&mut self, ask: &Ask, answer: &Result<Applied>, leads: bool) {
+    fn mark_answer(&mut self, ask: &ClientRequest, answer: &Result<Applied>, leads: bool) {
         let marks = &mut self.marks;
         match (ask, answer) {
-            (Ask::Read { freshness: Freshness::Linearizable, .. }, Ok(_)) => {
+            (ClientRequest::Read { freshness: Freshness::Linearizable, .. }, Ok(_)) => {
                 marks.hit(if leads { Mark::ReadOnLeader } else { Mark::ReadOnFollower });
             }
-            (Ask::Write(_), Ok(_)) => {
+            (ClientRequest::Write(_), Ok(_)) => {
                 let sole = self.oracle.memberships.last_key_value();
                 let sole = sole.is_some_and(|(_, m)| m.conf_state.voters.len() == 1);
                 marks.hit_if(Mark::SoleVoter, sole);

@@ -11,7 +11,7 @@ use crate::types::NodeId;
 /// How far the wrong clock is ahead or behind, in milliseconds. Keys last longer than this.
 const JUMP: u64 = 3_600_000;
 /// For how long it stays ahead, right or behind, in milliseconds.
-const SPELL: u64 = 7000;
+const JUMP_INTERVAL: u64 = 7000;
 /// No right clock, and no stamp that a quorum allows, is further ahead of the true time, in milliseconds.
 const MAX_AHEAD: u64 = 8000;
 
@@ -46,7 +46,9 @@ impl World {
 
     pub(super) fn wall_clock(&self, id: NodeId) -> u64 {
         let right = self.true_time() + id % 4 * 1000;
-        match (self.plan.get(Knob::WrongClock) == id).then_some(self.true_time() / SPELL % 3) {
+        match (self.plan.get(Knob::WrongClock) == id)
+            .then_some(self.true_time() / JUMP_INTERVAL % 3)
+        {
             Some(0) => right + JUMP,
             Some(1) => right - JUMP,
             Some(_) | None => right,

@@ -75,7 +75,7 @@ impl World {
         }
     }
 
-    pub(super) fn order_read(&mut self, id: NodeId, epoch: u64, from: Index) {
+    pub(super) fn schedule_read(&mut self, id: NodeId, epoch: u64, from: Index) {
         let delay = Self::around(&mut self.chance.disk, self.plan.get(Knob::DiskUs));
         self.schedule.after(delay, What::Read(id, epoch, from));
     }

@@ -100,7 +100,7 @@ pub(super) enum Write {
 #[derive(Clone, Debug, Default)]
 pub(super) struct DiskModel {
     pub(super) durable: Contents,
-    under_way: Vec<Write>,
+    in_progress: Vec<Write>,
     /// The last write, with all of its parts.
     last: Vec<Write>,
 }
@@ -112,7 +112,7 @@ impl DiskModel {
 
     /// A write that the log is about to get.
     pub(super) fn begin(&mut self, write: Write) {
-        self.under_way.push(write);
+        self.in_progress.push(write);
     }
 
     /// Whether an entry is durable and no pending write replaces it.
@@ -121,12 +121,12 @@ impl DiskModel {
             Write::Batch(batch) => batch.entries.first().is_some_and(|e| e.index <= index),
             Write::Compact(_) => false,
         };
-        self.durable.holds(index, term) && !self.under_way.iter().any(replaces)
+        self.durable.holds(index, term) && !self.in_progress.iter().any(replaces)
     }
 
     /// The batches among the first `count` pending writes.
     pub(super) fn batches(&self, count: usize) -> impl Iterator<Item = &LogBatch> {
-        self.under_way.iter().take(count).filter_map(|write| match write {
+        self.in_progress.iter().take(count).filter_map(|write| match write {
             Write::Batch(batch) => Some(batch),
             Write::Compact(_) => None,
         })
@@ -134,7 +134,7 @@ impl DiskModel {
 
     /// The log has reported the first `count` writes as durable. Returns whether they replaced entries.
     pub(super) fn done(&mut self, count: usize) -> bool {
-        let writes: Vec<Write> = self.under_way.drain(..count).collect();
+        let writes: Vec<Write> = self.in_progress.drain(..count).collect();
         let (mut truncated, mut changes) = (false, false);
         for write in &writes {
             // The log writes nothing for an empty batch, nor for a compaction that drops no entry.
@@ -153,7 +153,7 @@ impl DiskModel {
     /// Checks the result of a recovery, and continues from it. Returns how many pending writes have
     /// survived.
     pub(super) fn recovered(&mut self, found: &Contents) -> Result<usize, String> {
-        let mut writes = std::mem::take(&mut self.under_way);
+        let mut writes = std::mem::take(&mut self.in_progress);
         let mut candidate = self.durable.clone();
         for count in 0..=writes.len() {
             if let Some(write) = count.checked_sub(1).and_then(|i| writes.get(i)) {
@@ -180,7 +180,7 @@ impl DiskModel {
 impl DiskModel {
     /// Whether a damaged log lacks at most the last write. Such damage looks the same as a write
     /// that a power loss has torn.
-    pub(super) fn lacks_the_last_only(&self, found: &Contents) -> bool {
+    pub(super) fn lacks_only_last_write(&self, found: &Contents) -> bool {
         let mut whole = self.durable.clone();
         let mut from = Index::MAX;
         for write in &self.last {

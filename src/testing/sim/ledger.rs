@@ -59,7 +59,7 @@ impl Ledger {
     }
 
     /// No requested removal can happen any more.
-    pub(super) fn no_removal_is_asked(&mut self) {
+    pub(super) fn clear_removal_requests(&mut self) {
         self.removed.clear();
     }
 
@@ -99,19 +99,19 @@ impl Oracle {
         let since = self.memberships.values().find(joined).map_or(0, |m| m.index);
         // A member that has just lost its disk had caught up with that disk.
         let disk = self.disk_of(learner).map(|d| &d.durable);
-        let mut held = disk.into_iter().chain(self.given_up.get(&learner));
-        held.any(|contents| contents.last_index() >= since) || self.put_back
+        let mut held = disk.into_iter().chain(self.discarded.get(&learner));
+        held.any(|contents| contents.last_index() >= since) || self.has_rollback
     }
 
     /// The configurations that a log or a message may still bring into force.
     pub(super) fn possible(&self) -> impl Iterator<Item = &ConfState> {
         let last = self.last_committed();
-        let settled = self.memberships.last_key_value().map_or(0, |(index, _)| *index);
+        let newest = self.memberships.last_key_value().map_or(0, |(index, _)| *index);
         let open = move |index: Index, term| match self.committed.get(&index) {
             Some(entry) => entry.term == term,
             None => index > last,
         };
-        let above = self.ledger.appended.range((settled + 1, 0)..);
+        let above = self.ledger.appended.range((newest + 1, 0)..);
         above.filter(move |((index, term), _)| open(*index, *term)).map(|(_, conf)| conf)
     }
 
@@ -207,7 +207,7 @@ impl Oracle {
         let lost = self.names.iter().filter(|(_, name)| named(name)).map(|(raft_id, _)| *raft_id);
         if let Some(old) = old {
             for raft_id in lost {
-                self.given_up.entry(raft_id).or_insert_with(|| old.durable.clone());
+                self.discarded.entry(raft_id).or_insert_with(|| old.durable.clone());
             }
         }
         self.last.remove(&id);
@@ -229,11 +229,11 @@ impl World {
         if leaves || base.voters == next.voters || self.plan.get(Knob::Pause) > 0 {
             return;
         }
-        let patience = 4 * self.config.election_timeout().as_micros() as Time;
+        let timeout = 4 * self.config.election_timeout().as_micros() as Time;
         let there = |v: &&RaftId| {
             let home = self.net.homes.get(*v).and_then(|home| self.machines.get(home));
             let up = |m: &Machine| m.is_up() && m.raft_id == Some(**v);
-            home.is_some_and(|m| up(m) || m.ended + patience > self.now())
+            home.is_some_and(|m| up(m) || m.ended + timeout > self.now())
         };
         let count = next.voters.iter().filter(there).count();
         assert!(
@@ -258,10 +258,10 @@ impl Ledger {
         };
         marks.hit_if(Mark::DeadRemoved, gone.into_iter().any(|v| by_itself(&v)));
         let promoted = |v: &&RaftId| before.role(**v) == Some(MemberRole::Learner);
-        let came: Vec<&RaftId> = new.iter().filter(promoted).collect();
-        marks.hit_if(Mark::Promoted, !came.is_empty());
+        let ending: Vec<&RaftId> = new.iter().filter(promoted).collect();
+        marks.hit_if(Mark::Promoted, !ending.is_empty());
         let asked = |v: &RaftId| node(m, v).is_some_and(|id| self.promoted.contains(&id));
-        marks.hit_if(Mark::AutoPromoted, came.into_iter().any(|v| !asked(v)));
+        marks.hit_if(Mark::AutoPromoted, ending.into_iter().any(|v| !asked(v)));
         let was = |n: &Member| before.by_raft(n.raft_id);
         let moved = |n: &Member| was(n).is_some_and(|o| o.addr != n.addr);
         marks.hit_if(Mark::AddressChanged, m.members.iter().any(moved));

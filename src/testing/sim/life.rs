@@ -29,10 +29,10 @@ use crate::types::{
 use crate::vfs::is_full;
 
 pub(super) const CLUSTER: ClusterId = ClusterId::from_u128(0xc105);
-const FOUNDING: Position = Position { index: 1, term: 1 };
+const BOOTSTRAP: Position = Position { index: 1, term: 1 };
 
 /// The membership on a disk that belongs to no cluster.
-pub(super) fn nobody() -> Membership {
+pub(super) fn empty_membership() -> Membership {
     Membership {
         cluster_id: CLUSTER,
         index: 0,
@@ -54,7 +54,7 @@ pub(super) enum Crash {
 
 impl World {
     /// Creates the nodes 1 to n as a founding leaves them on disk, and the machines that may join later.
-    pub(super) fn found(&mut self) {
+    pub(super) fn bootstrap(&mut self) {
         let n = self.plan.get(Knob::Nodes);
         let members: Vec<Member> = (1..=n)
             .map(|id| Member {
@@ -62,27 +62,27 @@ impl World {
                 raft_id: id,
                 incarnation: incarnation(id, 0),
                 addr: addr(id, 0),
-                metadata: self.founding_metadata(id),
+                metadata: self.bootstrap_metadata(id),
                 learner_only: false,
             })
             .collect();
         let membership = Membership {
             cluster_id: CLUSTER,
-            index: FOUNDING.index,
+            index: BOOTSTRAP.index,
             conf_state: ConfState { voters: (1..=n).collect(), ..ConfState::default() },
             members,
             next_raft_id: n + 1,
             protocol: self.first_protocol(),
         };
         for id in 1..=n + self.plan.get(Knob::Spares) {
-            let tick = self.clock_of_a_machine();
+            let tick = self.draw_tick();
             let speaks = self.draw_release();
             let mut machine = Machine::new(id, tick, speaks);
             if id <= n {
                 machine.raft_id = Some(id);
                 self.net.homes.insert(id, id);
                 self.oracle.new_disk(id, machine.incarnation());
-                self.write_founding(&machine, &membership);
+                self.write_bootstrap(&machine, &membership);
             } else {
                 machine.life = Life::Out;
             }
@@ -93,21 +93,21 @@ impl World {
         (1..=n).for_each(|id| self.boot(id));
     }
 
-    fn founding_metadata(&self, id: NodeId) -> bytes::Bytes {
+    fn bootstrap_metadata(&self, id: NodeId) -> bytes::Bytes {
         match self.plan.get(Knob::Weights) {
             0 => bytes::Bytes::new(),
             _ => format!("{}{}", Member::WEIGHT, id % 3).into(),
         }
     }
 
-    fn clock_of_a_machine(&mut self) -> Time {
+    fn draw_tick(&mut self) -> Time {
         let tick = self.config.heartbeat.as_micros() as Time;
         let skew = self.plan.get(Knob::Skew);
         let percent = 100 + self.chance.fault.below(2 * skew + 1) - skew;
         tick * percent / 100
     }
 
-    fn write_founding(&mut self, machine: &Machine, membership: &Membership) {
+    fn write_bootstrap(&mut self, machine: &Machine, membership: &Membership) {
         let storage = machine.storage(&self.plan).expect("an empty disk opens");
         let mut log = storage.log;
         log.load().expect("an empty log loads");
@@ -122,7 +122,7 @@ impl World {
             return;
         }
         let batch = LogBatch {
-            reset: Some(FOUNDING),
+            reset: Some(BOOTSTRAP),
             hard_state: Some(HardState { term: 1, vote: 0, commit: 1 }),
             membership: Some(membership.encode()),
             ..LogBatch::default()
@@ -152,7 +152,7 @@ impl World {
         let incarnation = m.incarnation();
         self.oracle.new_disk(id, incarnation);
         let machine = self.machines.remove(&id).expect("invariant: it was just used");
-        self.write_founding(&machine, &nobody());
+        self.write_bootstrap(&machine, &empty_membership());
         self.machines.insert(id, machine);
     }
 
@@ -164,9 +164,9 @@ impl World {
                 self.stats.starts += 1;
                 self.note(|| format!("node {id} starts"));
                 // A node without a membership record gets the membership from the one that admitted it.
-                let told = self.churn.newest();
+                let newest = self.churn.newest();
                 if let Some(r) = self.at(id).running() {
-                    r.view = told;
+                    r.view = newest;
                 }
                 self.step(id, epoch);
             }
@@ -182,10 +182,10 @@ impl World {
         }
         let sealed = std::mem::take(&mut self.at(id).sealed);
         let survived = self.oracle.recovered(id, &found).map_err(|what| {
-            let explained = !sealed && self.oracle.lacks_the_last_only(id, &found);
+            let explained = !sealed && self.oracle.lacks_only_last_write(id, &found);
             Refusal::Contents { what, explained }
         })?;
-        self.sealed_again(id, sealed, survived, opened.recovered.dropped_tail.as_deref());
+        self.check_seal(id, sealed, survived, opened.recovered.dropped_tail.as_deref());
         let torn = opened.recovered.dropped_tail.is_some();
         self.marks.hit_if(Mark::TornTail, torn);
         self.marks.hit_if(Mark::UnsyncedKept, survived > 0);
@@ -280,12 +280,12 @@ impl World {
             suspects,
             applied: applied.unwrap_or(0),
             captures: 0,
-            mischief: None,
+            store_fault: None,
             view: None,
             hints: KnownAddresses::default(),
             seeds,
             search: Search::default(),
-            next_look: 0,
+            next_discovery: 0,
             removed: None,
             status: crate::status::Status::default(),
             stopping: false,
@@ -404,7 +404,7 @@ impl World {
 
     /// Sometimes a node crashes after the commit of a membership change and before its record is durable.
     pub(super) fn crash_in_change(&mut self, id: NodeId, epoch: u64) {
-        self.go_back_in_rise(id, epoch);
+        self.downgrade_during_raise(id, epoch);
         if !self.nemesis.crashes_in_change() {
             return;
         }

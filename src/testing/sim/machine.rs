@@ -67,7 +67,7 @@ pub(super) struct Running {
     /// How many captured snapshots are being written to disk.
     pub(super) captures: u64,
     /// What the Store does wrong at its next call.
-    pub(super) mischief: Option<Mischief>,
+    pub(super) store_fault: Option<StoreFault>,
     /// The membership that determines which peers the node reaches, and where.
     pub(super) view: Option<Membership>,
     /// The addresses that peers have announced.
@@ -76,7 +76,7 @@ pub(super) struct Running {
     pub(super) seeds: Vec<String>,
     /// Decides when the node looks for members.
     pub(super) search: Search,
-    pub(super) next_look: Time,
+    pub(super) next_discovery: Time,
     /// When the node learned that it was removed.
     pub(super) removed: Option<Time>,
     /// The last status that the node has published.
@@ -102,12 +102,12 @@ impl Running {
 
 /// What a Store does wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mischief {
+pub(super) enum StoreFault {
     Fail,
     Panic,
 }
 
-impl Mischief {
+impl StoreFault {
     /// How the replica must classify this fault.
     pub(super) fn cause(self) -> Cause {
         match self {

@@ -1,7 +1,7 @@
 //! Reduces a failing plan: removes kinds of faults, single faults and time, as long as the plan
 //! still fails.
 
-use super::check::told;
+use super::check::with_trace;
 use super::plan::{FAULTS, Knob, Plan};
 use super::report::{Failure, Report};
 use super::run_traced;
@@ -9,7 +9,7 @@ use super::subject::{Subject, mixed};
 use super::trace::Trace;
 
 /// The most runs that a reduction may take.
-const MOST_RUNS: u64 = 400;
+const MAX_RUNS: u64 = 400;
 
 /// Looks for a smaller plan that also fails, and returns its failure with a full trace. None if
 /// this plan does not fail.
@@ -31,7 +31,7 @@ fn smallest(plan: &Plan, subject: impl Fn(&Plan) -> Subject) -> Option<Box<Failu
     }
     let smallest = smaller(first, run);
     let plan = smallest.plan.clone();
-    Some(told(smallest, || subject(&plan)))
+    Some(with_trace(smallest, || subject(&plan)))
 }
 
 fn smaller(
@@ -40,7 +40,7 @@ fn smaller(
 ) -> Box<Failure> {
     let mut runs = 1;
     let mut attempt = |plan: &Plan, smallest: &mut Box<Failure>| {
-        if runs >= MOST_RUNS {
+        if runs >= MAX_RUNS {
             return false;
         }
         runs += 1;

@@ -80,6 +80,7 @@
 #![doc = include_str!("knobs.md")]
 
 mod admin;
+mod applier;
 mod backups;
 mod caller;
 mod calls;
@@ -89,9 +90,9 @@ mod clients;
 mod clocks;
 mod disk;
 mod disk_model;
+mod disk_space;
 mod ledger;
 mod life;
-mod little_room;
 mod machine;
 mod marks;
 mod minimise;
@@ -105,7 +106,6 @@ mod releases;
 mod report;
 mod schedule;
 mod stopping;
-mod storing;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -178,7 +178,7 @@ fn run_within(
     let (of_plan, of_trace) = (plan.clone(), trace.clone());
     let ran = watched(patience, move |calls| run_here(&of_plan, subject, of_trace, calls));
     ran.unwrap_or_else(|hang| {
-        let reason = format!("{}: {}", caller::who(hang.place.0), hang.text);
+        let reason = format!("{}: {}", caller::store_name(hang.place.0), hang.text);
         let (at, trace, place) = (trace.now(), trace.text(), String::new());
         let plan = plan.clone();
         Err(Box::new(Failure { plan, at, reason, place, trace, hung: true, digest: 0 }))

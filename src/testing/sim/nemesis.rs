@@ -5,7 +5,7 @@ mod rot;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::life::Crash;
-use super::machine::{Life, Machine, Mischief};
+use super::machine::{Life, Machine, StoreFault};
 use super::marks::Mark;
 use super::plan::{FAULTS, Knob};
 use super::schedule::{MS, SECOND, Time};
@@ -28,7 +28,7 @@ pub(super) struct Nemesis {
     /// The next node that has committed a membership change but not recorded it crashes at that moment.
     in_change: bool,
     /// A disk will be lost as soon as no membership change is pending, until this time.
-    to_lose: Option<Time>,
+    wipe_deadline: Option<Time>,
     /// No fault happens before this time, because a restored old disk must first contact its peers.
     quiet_until: Time,
     /// Leaders with a stalled disk: the node, its process, and the number of the fault.
@@ -44,8 +44,8 @@ impl Nemesis {
         self.after_send && rng.one_in(5) && std::mem::take(&mut self.after_send)
     }
 
-    pub(super) fn waits_to_lose(&self) -> bool {
-        self.to_lose.is_some()
+    pub(super) fn has_pending_wipe(&self) -> bool {
+        self.wipe_deadline.is_some()
     }
 
     pub(super) fn crashes_in_change(&mut self) -> bool {
@@ -116,7 +116,7 @@ impl World {
             Knob::Rot => self.rot(),
             Knob::Wipe => self.wipe(),
             Knob::Rollback => self.roll_back(),
-            Knob::StoreError | Knob::StorePanic => self.make_mischief(knob),
+            Knob::StoreError | Knob::StorePanic => self.arm_store(knob),
             Knob::Transfer
             | Knob::Join
             | Knob::Add
@@ -152,7 +152,7 @@ impl World {
         ids[self.chance.fault.below(ids.len() as u64) as usize]
     }
 
-    fn while_it_lasts(&mut self, longest: Time) -> Time {
+    fn draw_duration(&mut self, longest: Time) -> Time {
         let shortest = 100 * MS;
         let span = [SECOND, longest][self.chance.fault.below(2) as usize];
         shortest + self.chance.fault.below(span)
@@ -160,7 +160,7 @@ impl World {
 
     fn partition(&mut self, knob: Knob, number: u64) {
         let ids: Vec<NodeId> = self.machines.keys().copied().collect();
-        let lasts = self.while_it_lasts(10 * SECOND);
+        let lasts = self.draw_duration(10 * SECOND);
         match knob {
             Knob::Cut => {
                 let inside: BTreeSet<NodeId> =
@@ -197,11 +197,11 @@ impl World {
                 self.net.clog(a, b, until);
             }
         }
-        self.schedule.after(lasts, What::Mend(number));
+        self.schedule.after(lasts, What::EndFault(number));
     }
 
-    pub(super) fn mend(&mut self, fault: u64) {
-        self.net.mend(fault);
+    pub(super) fn end_fault(&mut self, fault: u64) {
+        self.net.end_fault(fault);
         let over = |s: &&(NodeId, u64, u64)| s.2 == fault;
         let stalled: Vec<_> = self.nemesis.stalled.iter().filter(over).copied().collect();
         for (id, epoch, _) in stalled {
@@ -235,7 +235,7 @@ impl World {
     fn slow_down(&mut self, knob: Knob, number: u64) {
         let leader = self.leader().filter(|_| self.chance.fault.one_in(2));
         let Some(id) = leader.or_else(|| self.any_up()) else { return };
-        let lasts = self.while_it_lasts(6 * SECOND);
+        let lasts = self.draw_duration(6 * SECOND);
         let until = self.now() + lasts;
         let leads = self.at(id).leads();
         let election = self.config.election_timeout().as_micros() as Time;
@@ -251,7 +251,7 @@ impl World {
                     let epoch = self.at(id).epoch;
                     self.nemesis.stalled.push((id, epoch, number));
                 }
-                self.schedule.at(until, What::Mend(number));
+                self.schedule.at(until, What::EndFault(number));
             }
             _ => {
                 self.at(id).store_hangs_until = until;
@@ -275,11 +275,11 @@ impl World {
         self.nemesis.armed.insert(id, knob);
     }
 
-    fn make_mischief(&mut self, knob: Knob) {
+    fn arm_store(&mut self, knob: Knob) {
         let Some(id) = self.any_up() else { return };
-        let what = if knob == Knob::StorePanic { Mischief::Panic } else { Mischief::Fail };
+        let what = if knob == Knob::StorePanic { StoreFault::Panic } else { StoreFault::Fail };
         if let Some(r) = self.at(id).running() {
-            r.mischief = Some(what);
+            r.store_fault = Some(what);
         }
     }
 
@@ -289,15 +289,15 @@ impl World {
         // With `remove_dead`, a leader may still remove another silent voter before it notices that
         // this one is gone.
         let removes = self.plan.get(Knob::RemoveDead) > 0;
-        self.is_settled()
+        self.no_change_is_pending()
             && (!removes || self.all_reach_each_other(id))
             && self.possible_voters().iter().all(|v| self.intact(v, id) > v.len() / 2)
     }
 
     /// Whether no requested change is pending.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(super) fn no_change_is_pending(&self) -> bool {
         // A node that still has the request drops it after its own deadline.
-        let doubt = self.churn.last_doubt();
+        let doubt = self.churn.last_unknown_outcome();
         (doubt == 0 || doubt + 6 * SECOND < self.now()) && !self.churn.is_busy()
     }
 
@@ -305,7 +305,7 @@ impl World {
         let now = self.now();
         let fine = |m: &Machine| {
             let held = m.paused_until.max(m.stalled_until) > now;
-            m.id == but || !takes_part(m) || (m.is_up() && !held)
+            m.id == but || !is_in_cluster(m) || (m.is_up() && !held)
         };
         self.net.is_calm(now) && self.machines.values().all(fine)
     }
@@ -352,15 +352,15 @@ impl World {
     /// A disk is lost for good.
     fn wipe(&mut self) {
         let id = self.any();
-        if !self.is_settled() {
+        if !self.no_change_is_pending() {
             let until = self.now() + 15 * SECOND;
-            self.nemesis.to_lose.get_or_insert(until);
+            self.nemesis.wipe_deadline.get_or_insert(until);
             return;
         }
-        if !takes_part(&self.machines[&id]) || !self.can_lose(id) {
+        if !is_in_cluster(&self.machines[&id]) || !self.can_lose(id) {
             return;
         }
-        self.nemesis.to_lose = None;
+        self.nemesis.wipe_deadline = None;
         let anew = self.chance.fault.below(100) < self.plan.get(Knob::Readmit);
         if anew && self.at(id).is_up() && self.chance.fault.one_in(2) {
             self.ask_too_early(id);
@@ -375,11 +375,11 @@ impl World {
 
     /// Loses a disk that had to wait for pending changes. If that takes too long, the disk is not
     /// lost at all.
-    pub(super) fn lose_what_waits(&mut self) {
-        let Some(until) = self.nemesis.to_lose else { return };
+    pub(super) fn retry_wipe(&mut self) {
+        let Some(until) = self.nemesis.wipe_deadline else { return };
         if self.now() > until {
-            self.nemesis.to_lose = None;
-        } else if self.now() >= self.nemesis.quiet_until && self.is_settled() {
+            self.nemesis.wipe_deadline = None;
+        } else if self.now() >= self.nemesis.quiet_until && self.no_change_is_pending() {
             self.wipe();
         }
     }
@@ -396,13 +396,14 @@ impl World {
     /// majority runs and holds every committed entry, because only such a majority can notice it.
     fn roll_back(&mut self) {
         let id = self.any();
-        if !takes_part(&self.machines[&id]) || self.at(id).rotten {
+        if !is_in_cluster(&self.machines[&id]) || self.at(id).rotten {
             return;
         }
         let generation = self.at(id).generation;
         let backup = self.at(id).backup.take().filter(|(g, _)| *g == generation);
-        let Some((_, copy)) = backup.filter(|_| self.can_lose(id) && self.all_run_but(id)) else {
-            let copy = (!self.decides_alone(id)).then(|| self.at(id).vfs.fork());
+        let Some((_, copy)) = backup.filter(|_| self.can_lose(id) && self.can_detect_rollback(id))
+        else {
+            let copy = (!self.is_sole_voter(id)).then(|| self.at(id).vfs.fork());
             self.at(id).backup = copy.map(|copy| (generation, copy));
             return;
         };
@@ -419,7 +420,7 @@ impl World {
 
     /// Whether this disk, if it were restored later, could commit without asking a node that
     /// remembers more.
-    fn decides_alone(&self, id: NodeId) -> bool {
+    fn is_sole_voter(&self, id: NodeId) -> bool {
         let record = self.oracle.durable(id).membership;
         let Some(record) = record.and_then(|r| Membership::decode(r).ok()) else { return true };
         // At its start, the node applies what it had committed but not applied.
@@ -433,17 +434,18 @@ impl World {
 
     /// Whether all other members run without faults and hold everything that was committed, and the
     /// leader remembers how often this disk was started.
-    fn all_run_but(&self, id: NodeId) -> bool {
+    fn can_detect_rollback(&self, id: NodeId) -> bool {
         let last = self.oracle.last_committed();
         let now = self.now();
         let fine = |m: &Machine| {
             let held = m.paused_until.max(m.stalled_until) > now;
             // An acknowledged entry that is not committed yet could be committed later by counting
             // the acknowledgement of this disk.
-            let settled = |p: crate::node::inspect::NodeState| p.commit >= last && p.last == last;
-            let knows = m.node().is_some_and(|n| settled(n.inspect()));
+            let is_current =
+                |p: crate::node::inspect::NodeState| p.commit >= last && p.last == last;
+            let knows = m.node().is_some_and(|n| is_current(n.inspect()));
             let holds = self.oracle.durable(m.id).last_index() >= last;
-            m.id == id || !takes_part(m) || (!held && knows && holds)
+            m.id == id || !is_in_cluster(m) || (!held && knows && holds)
         };
         let disk = &self.machines[&id];
         let remembers = |leader: NodeId| match &self.machines[&leader].life {
@@ -468,6 +470,6 @@ fn is_event(knob: Knob) -> bool {
 }
 
 /// Whether a machine is part of the cluster, running or not.
-pub(super) fn takes_part(m: &Machine) -> bool {
+pub(super) fn is_in_cluster(m: &Machine) -> bool {
     m.raft_id.is_some() && matches!(m.life, Life::Running(_) | Life::Down)
 }

@@ -76,7 +76,7 @@ impl Net {
     }
 
     /// Ends one fault.
-    pub(super) fn mend(&mut self, fault: u64) {
+    pub(super) fn end_fault(&mut self, fault: u64) {
         self.cut.retain(|_, faults| {
             faults.remove(&fault);
             !faults.is_empty()
@@ -108,7 +108,7 @@ impl World {
         let Some(to) = self.route(id, message.to()) else {
             return self.unreachable(id, message.to());
         };
-        self.note(|| format!("node {id} > node {to}: {}", in_short(&message)));
+        self.note(|| format!("node {id} > node {to}: {}", describe_message(&message)));
         let copy = self.chance.net.below(1000) < self.fault_rate(Knob::Duplicate);
         if copy {
             self.stats.fault(Knob::Duplicate);
@@ -147,7 +147,7 @@ impl World {
     }
 
     /// Nodes connect even if they have nothing to send, and connect again after a connection broke.
-    pub(super) fn say_hellos(&mut self) {
+    pub(super) fn send_hellos(&mut self) {
         let mut hellos = Vec::new();
         for (id, machine) in &self.machines {
             let Life::Running(r) = &machine.life else { continue };
@@ -161,35 +161,38 @@ impl World {
         }
         for (to, hello) in hellos {
             self.accepts_hello(to, &hello);
-            self.tells_removed(to, hello.peer.node_id, hello.peer.raft_id);
+            self.notify_if_removed(to, hello.peer.node_id, hello.peer.raft_id);
         }
     }
 
     /// A node that misses members asks at every address that it knows who is there. A node that has
     /// moved asks who leads.
-    pub(super) fn look_around(&mut self) {
+    pub(super) fn run_discovery(&mut self) {
         let moved = self.moved();
         let ids: Vec<NodeId> = self.machines.keys().copied().collect();
         for id in ids {
             let (now, timeout) = (self.now(), self.config.election_timeout().as_micros() as Time);
-            let Some(r) = self.at(id).running().filter(|r| r.next_look <= now) else { continue };
-            r.next_look = now + timeout;
+            let Some(r) = self.at(id).running().filter(|r| r.next_discovery <= now) else {
+                continue;
+            };
+            r.next_discovery = now + timeout;
             let due = r.search.is_due(&r.status);
             let me = r.raft_id;
             let moved = moved.contains(&(id, me));
             if self.at(id).paused_until > now || !due && !moved {
                 continue;
             }
-            let mut there = self.who_answers(id, self.places(id));
+            let mut there = self.reachable_at(id, self.places(id));
             let named = there.iter().flat_map(|third| self.places(*third)).collect();
-            there.extend(self.who_answers(id, named));
+            there.extend(self.reachable_at(id, named));
             if moved {
-                self.asks_who_leads(id, &there);
+                self.announce_to_leader(id, &there);
             }
             for third in &there {
-                self.tells_removed(*third, id, me);
+                self.notify_if_removed(*third, id, me);
             }
-            let strangers: Vec<Peer> = there.iter().filter_map(|at| self.says_who(*at)).collect();
+            let strangers: Vec<Peer> =
+                there.iter().filter_map(|at| self.identity_of(*at)).collect();
             let there = there
                 .into_iter()
                 .filter_map(|third| Some((self.machines[&third].raft_id?, self.churn.addr(third))))
@@ -207,7 +210,7 @@ impl World {
 
     /// A node that has moved announces its address to the leader, if it can reach it or a node that
     /// knows it.
-    fn asks_who_leads(&mut self, id: NodeId, there: &BTreeSet<NodeId>) {
+    fn announce_to_leader(&mut self, id: NodeId, there: &BTreeSet<NodeId>) {
         let named =
             there.iter().chain([&id]).filter_map(|third| match &self.machines[third].life {
                 Life::Running(r) => Some(r.status.leader_id),
@@ -224,7 +227,7 @@ impl World {
     }
 
     /// How a node identifies itself, by its own membership.
-    fn says_who(&self, id: NodeId) -> Option<Peer> {
+    fn identity_of(&self, id: NodeId) -> Option<Peer> {
         let Life::Running(r) = &self.machines[&id].life else { return None };
         let Member { raft_id, node_id, incarnation, .. } = *r.view.as_ref()?.by_raft(r.raft_id)?;
         Some(Peer { raft_id, node_id, incarnation, addr: self.churn.addr(id) })
@@ -237,7 +240,7 @@ impl World {
         places.chain(r.seeds.clone()).collect()
     }
 
-    fn who_answers(&self, id: NodeId, places: Vec<String>) -> BTreeSet<NodeId> {
+    fn reachable_at(&self, id: NodeId, places: Vec<String>) -> BTreeSet<NodeId> {
         let there = places.iter().filter_map(|addr| self.listener(addr));
         there.filter(|to| *to != id && self.answers(id, *to)).collect()
     }
@@ -253,7 +256,7 @@ impl World {
     }
 
     /// A node that knows that the sender of a hello was removed tells it so, and that is final.
-    fn tells_removed(&mut self, to: NodeId, sender: NodeId, raft_id: RaftId) {
+    fn notify_if_removed(&mut self, to: NodeId, sender: NodeId, raft_id: RaftId) {
         let now = self.now();
         let view = self.machines.get_mut(&to).and_then(Machine::running).map(|r| r.view.as_ref());
         if !view.flatten().is_some_and(|view| view.was_removed(raft_id)) {
@@ -290,7 +293,7 @@ impl World {
                 self.marks.hit_if(Mark::SaysWhere, changed);
             }
             Err(_) if is_current => {
-                self.refused_boot(peer.node_id);
+                self.replace_rolled_back_disk(peer.node_id);
                 return false;
             }
             Ok(None) | Err(_) => {}
@@ -366,7 +369,7 @@ impl World {
         }
         if let Load::Raft { from, message } = &packet.load {
             let is_receiver = self.machines[&packet.to].raft_id == Some(message.to());
-            if self.turns_away(packet.to, &from.peer)
+            if self.rejects_sender(packet.to, &from.peer)
                 || self.is_too_old(packet.from, packet.to)
                 || is_receiver && !self.accepts_hello(packet.to, from)
             {
@@ -383,7 +386,7 @@ impl World {
                 // The handshake names the raft ids of both ends.
                 let fits = m.raft_id == Some(message.to()) && (stray || m.epoch == to_epoch);
                 let Some(r) = m.running().filter(|_| fits) else {
-                    return self.nobody_there(sender, to, message.to());
+                    return self.receiver_is_down(sender, to, message.to());
                 };
                 match r.input.deliver(
                     from.peer.raft_id,
@@ -406,19 +409,19 @@ impl World {
 
     /// Whether a receiver does not know the sender's data directory. A removed sender is still
     /// heard on its existing connection.
-    fn turns_away(&mut self, to: NodeId, peer: &Peer) -> bool {
+    fn rejects_sender(&mut self, to: NodeId, peer: &Peer) -> bool {
         let Peer { raft_id, node_id: sender, .. } = *peer;
         let Some(r) = self.machines.get_mut(&to).and_then(Machine::running) else { return false };
-        let judged = check_sender(r.view.as_ref(), r.raft_id, peer);
+        let checked = check_sender(r.view.as_ref(), r.raft_id, peer);
         let known = r.view.as_ref().and_then(|view| view.by_raft(raft_id));
         let expected = known.is_some_and(|member| !member.has_joined());
         let lives = self.machines[&sender].raft_id == Some(raft_id);
-        self.marks.hit_if(Mark::ExpectedHeard, lives && expected && judged.is_ok());
-        lives && matches!(judged, Err(Refusal::Sender(_)))
+        self.marks.hit_if(Mark::ExpectedHeard, lives && expected && checked.is_ok());
+        lives && matches!(checked, Err(Refusal::Sender(_)))
     }
 
     /// Replaces a disk that was recognised as an older copy.
-    pub(super) fn refused_boot(&mut self, id: NodeId) {
+    pub(super) fn replace_rolled_back_disk(&mut self, id: NodeId) {
         if std::mem::take(&mut self.at(id).rolled_back) {
             self.hit(Mark::RollbackRefused);
             self.note(|| format!("node {id} is refused: its disk is an older copy"));
@@ -438,7 +441,7 @@ impl World {
         }
     }
 
-    fn nobody_there(&mut self, from: NodeId, to: NodeId, peer: RaftId) {
+    fn receiver_is_down(&mut self, from: NodeId, to: NodeId, peer: RaftId) {
         if !self.is_silent(from, to) {
             self.unreachable(from, peer);
         }
@@ -458,7 +461,7 @@ impl World {
 }
 
 /// A short description of a message.
-fn in_short(message: &Message) -> String {
+fn describe_message(message: &Message) -> String {
     let m = &message.inner;
     let mut text = format!("{:?} term {}", m.get_msg_type(), m.term);
     let numbers = [("index", m.index), ("log term", m.log_term), ("commit", m.commit)];

@@ -68,20 +68,20 @@ pub(super) struct Oracle {
     pub(super) incarnations: BTreeMap<NodeId, Incarnation>,
     pub(super) disks: BTreeMap<NodeId, DiskModel>,
     /// What the disks of removed members held when they were discarded.
-    pub(super) given_up: BTreeMap<RaftId, Contents>,
+    pub(super) discarded: BTreeMap<RaftId, Contents>,
     /// The configuration by which each node counted votes at the last check.
     confs: BTreeMap<NodeId, ConfState>,
     /// Each node at the last check, with the number of its process.
     pub(super) last: BTreeMap<NodeId, (u64, NodeState)>,
     /// Whether an older copy of a disk was restored.
-    pub(super) put_back: bool,
+    pub(super) has_rollback: bool,
     /// Since when a leader has waited for the transfer of a snapshot (I16).
     snapshot_waits: BTreeMap<(NodeId, RaftId), Time>,
 }
 
 impl Oracle {
     /// Checks a node after an event.
-    pub(super) fn look(
+    pub(super) fn check_node(
         &mut self,
         now: Time,
         id: NodeId,
@@ -97,7 +97,7 @@ impl Oracle {
             marks.hit_if(Mark::StepsDown, deposed);
         }
         self.bounds(id, &new);
-        Self::refuses_nobody(id, &new);
+        Self::require_no_refusals(id, &new);
         if new.leads {
             self.leads(id, &new, node, marks);
         }
@@ -130,7 +130,7 @@ impl Oracle {
     }
 
     /// Members and messages are all correct, so none may be refused. Stale messages do not count.
-    fn refuses_nobody(id: NodeId, p: &NodeState) {
+    fn require_no_refusals(id: NodeId, p: &NodeState) {
         assert_eq!(p.refused, 0, "gate: node {id} calls a message of a correct member hostile");
     }
 
@@ -178,7 +178,7 @@ impl Oracle {
     pub(super) fn require_votes(&self, id: NodeId, p: &NodeState, conf: &ConfState) {
         let voted = |voter: &&RaftId| {
             let disk = self.disk_of(**voter).map(|d| &d.durable);
-            let mut held = disk.into_iter().chain(self.given_up.get(voter)).map(|c| c.hard_state);
+            let mut held = disk.into_iter().chain(self.discarded.get(voter)).map(|c| c.hard_state);
             let mine = **voter == p.raft_id;
             mine || held.any(|hs| hs.term > p.term || (hs.term, hs.vote) == (p.term, p.raft_id))
         };
@@ -191,7 +191,7 @@ impl Oracle {
             .chain([conf])
             .any(|c| majority(&c.voters) && majority(&c.voters_outgoing));
         assert!(
-            elected || self.put_back,
+            elected || self.has_rollback,
             "I1: node {id} leads term {} without the votes of a majority of {conf:?}",
             p.term
         );
@@ -236,7 +236,7 @@ impl Oracle {
         // is safe: the rest of such a majority overlaps with every majority of the remaining voters.
         let holds = |raft_id: &&RaftId| {
             let disk = self.disk_of(**raft_id).map(|d| &d.durable);
-            let held = disk.into_iter().chain(self.given_up.get(raft_id));
+            let held = disk.into_iter().chain(self.discarded.get(raft_id));
             held.into_iter().any(|contents| contents.holds(index, term))
         };
         let majority = |voters: &Vec<RaftId>| {
@@ -327,13 +327,13 @@ impl Oracle {
     }
 
     /// Whether a flipped bit cost no more than the last write.
-    pub(super) fn lacks_the_last_only(&self, id: NodeId, found: &Contents) -> bool {
-        self.disks.get(&id).is_some_and(|d| d.lacks_the_last_only(found))
+    pub(super) fn lacks_only_last_write(&self, id: NodeId, found: &Contents) -> bool {
+        self.disks.get(&id).is_some_and(|d| d.lacks_only_last_write(found))
     }
 
     /// An older copy of a disk was restored. From now on its contents count as they are.
     pub(super) fn rolled_back(&mut self, id: NodeId, found: Contents) {
-        self.put_back = true;
+        self.has_rollback = true;
         self.disks.insert(id, DiskModel::holding(found));
     }
 

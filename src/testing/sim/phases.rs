@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use super::clients::{Came, Record};
+use super::clients::{Ending, Record};
 use super::machine::{Life, Machine};
 use super::marks::Mark;
-use super::nemesis::takes_part;
+use super::nemesis::is_in_cluster;
 use super::plan::Knob;
 use super::schedule::{MS, SECOND, Time};
 use super::world::World;
@@ -18,7 +18,7 @@ const REST: Time = 120 * SECOND;
 impl World {
     /// Runs the plan. Panics if a rule is broken.
     pub(super) fn run(&mut self) {
-        self.found();
+        self.bootstrap();
         self.start_clients();
         self.start_nemesis();
         self.run_until(self.plan.get(Knob::Seconds) * SECOND);
@@ -42,7 +42,7 @@ impl World {
         let chosen = self.choose_majority();
         if self.whole {
             // A disk that may be damaged is replaced, too.
-            let rotten = |m: &&Machine| takes_part(m) && m.rotten;
+            let rotten = |m: &&Machine| is_in_cluster(m) && m.rotten;
             let rotten: Vec<NodeId> = self.machines.values().filter(rotten).map(|m| m.id).collect();
             rotten.into_iter().for_each(|id| self.lose_disk(id));
         }
@@ -63,9 +63,9 @@ impl World {
                 self.end_process(id);
                 continue;
             }
-            self.empty_the_disk(id, epoch);
+            self.free_disk(id, epoch);
             if let Some(r) = self.at(id).running() {
-                r.mischief = None;
+                r.store_fault = None;
                 let stops = r.stopping;
                 self.wake(id);
                 if stops {
@@ -82,14 +82,14 @@ impl World {
 
     /// Chooses machines that are a majority of every configuration that any node may have.
     fn choose_majority(&mut self) -> BTreeSet<NodeId> {
-        let usable = |m: &&Machine| takes_part(m) && !m.rotten;
+        let usable = |m: &&Machine| is_in_cluster(m) && !m.rotten;
         let mut rest: Vec<NodeId> = self.machines.values().filter(usable).map(|m| m.id).collect();
         // An older copy of a disk cannot be detected before it contacts a node that remembers more.
         let unnoticed = self.machines.values().any(|m| m.rolled_back);
         let churn = self.plan.has_churn();
         // It is also unknown how many requested changes will still happen. Even a change that the
         // administrator gave up a moment ago may be queued on a node that will find a leader.
-        let asked = !self.is_settled();
+        let asked = !self.no_change_is_pending();
         if churn && (unnoticed || asked || self.plan.get(Knob::HealSome) == 0) {
             self.whole = true;
             return rest.into_iter().collect();
@@ -138,11 +138,11 @@ impl World {
     fn demand_progress(&mut self) {
         let timeout = self.config.election_timeout().as_micros() as Time;
         let healed = self.now();
-        while self.settled_leader().is_none() {
+        while self.ready_leader().is_none() {
             assert!(
                 self.now() < healed + 10 * timeout,
                 "I15: no leader after healing: {}",
-                self.picture()
+                self.describe_cluster()
             );
             self.run_until(self.now() + 100 * MS);
         }
@@ -151,7 +151,7 @@ impl World {
             assert!(
                 self.now() < healed + 20 * timeout,
                 "I15: no write after healing: {}",
-                self.picture()
+                self.describe_cluster()
             );
             if let Some(id) = self.any_up() {
                 self.fresh_write(id);
@@ -160,7 +160,7 @@ impl World {
         }
     }
 
-    fn settled_leader(&self) -> Option<NodeId> {
+    fn ready_leader(&self) -> Option<NodeId> {
         let id = self.leader()?;
         self.machines[&id].node()?.is_settled_leader().then_some(id)
     }
@@ -170,15 +170,19 @@ impl World {
         let new = self.clients.done.get(from..).unwrap_or_default();
         new.iter().any(|r| {
             r.invoked >= since
-                && matches!(r.ask, super::clients::Ask::Write(_))
-                && matches!(r.came, Came::Ok(_) | Came::Rejected(_))
+                && matches!(r.ask, super::clients::ClientRequest::Write(_))
+                && matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_))
         })
     }
 
     /// I15: requires that a cluster at rest answers a write and a linearizable read through each member.
     fn demand_answers(&mut self) {
         let ids = self.members_up();
-        assert!(!ids.is_empty(), "I15: a cluster at rest has lost its leader: {}", self.picture());
+        assert!(
+            !ids.is_empty(),
+            "I15: a cluster at rest has lost its leader: {}",
+            self.describe_cluster()
+        );
         let generation = |id: NodeId| (id, self.machines[&id].generation);
         for (id, generation) in ids.into_iter().map(generation).collect::<Vec<_>>() {
             // An earlier request to remove this node may end it now. An earlier request of a new
@@ -190,7 +194,7 @@ impl World {
             if ended(self) {
                 continue;
             }
-            self.demand_way(id);
+            self.demand_leader_hints(id);
             let from = self.clients.done.len();
             self.calls.refusals.count_from(self.now());
             let led_by = self.oracle.newest_leader();
@@ -198,14 +202,18 @@ impl World {
             let end = self.now() + 20 * self.config.election_timeout().as_micros() as Time;
             while !self.clients.is_idle() {
                 let waits = self.clients.waits();
-                assert!(self.now() < end, "I15: no answer to {waits:?}: {}", self.picture());
+                assert!(
+                    self.now() < end,
+                    "I15: no answer to {waits:?}: {}",
+                    self.describe_cluster()
+                );
                 self.run_until(self.now() + 100 * MS);
             }
             if ended(self) {
                 continue;
             }
             let new = self.clients.done.get(from..).unwrap_or_default();
-            let good = |r: &&Record| matches!(r.came, Came::Ok(_) | Came::Rejected(_));
+            let good = |r: &&Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
             let bad: Vec<&Record> = new.iter().filter(|r| !good(r)).collect();
             assert!(bad.is_empty() && new.len() == asked, "I15: a healthy cluster says {bad:?}");
             // An earlier request for a transfer may still depose the leader. So may a message on a
@@ -221,7 +229,7 @@ impl World {
 
     /// The running nodes that the leader knows as members.
     fn members_up(&self) -> Vec<NodeId> {
-        let leader = self.settled_leader().and_then(|id| self.machines[&id].node()?.members());
+        let leader = self.ready_leader().and_then(|id| self.machines[&id].node()?.members());
         let is_member = |m: &&Machine| {
             let known = m.raft_id.and_then(|r| leader.and_then(|l| l.by_raft(r)));
             m.is_up() && known.is_some()
@@ -235,34 +243,38 @@ impl World {
     }
 
     /// A node that was removed without learning of it answers only when its clients give up.
-    fn give_up_outside(&mut self) {
+    fn time_out_remaining_calls(&mut self) {
         for number in self.clients.numbers() {
-            self.client_gives_up(number);
+            self.client_times_out(number);
         }
     }
 
     /// Requires that every running member holds and has applied the whole log of the leader.
     fn demand_rest(&mut self) {
         let end = self.now() + REST;
-        while self.calls.carry_commands() || !(self.is_answered() && self.is_at_rest()) {
-            assert!(self.now() < end, "the healed cluster never comes to rest: {}", self.picture());
+        while self.calls.carry_commands() || !(self.is_answered() && self.has_converged()) {
+            assert!(
+                self.now() < end,
+                "the healed cluster never comes to rest: {}",
+                self.describe_cluster()
+            );
             self.run_until(self.now() + 100 * MS);
         }
-        self.give_up_outside();
+        self.time_out_remaining_calls();
         for m in self.machines.values() {
             let waiting = m.node().map_or(0, |n| n.overdue_proposals());
             assert_eq!(waiting, 0, "I14: node {} keeps proposals that are decided", m.id);
         }
     }
 
-    fn is_at_rest(&self) -> bool {
-        let Some(leader) = self.settled_leader().and_then(|id| self.machines[&id].node()) else {
+    fn has_converged(&self) -> bool {
+        let Some(leader) = self.ready_leader().and_then(|id| self.machines[&id].node()) else {
             return false;
         };
         let last = leader.inspect().last;
         let Some(members) = leader.members() else { return false };
-        let settled = !members.is_joint() && self.has_risen(members);
-        if !settled || (self.whole && !self.is_whole(members)) {
+        let is_stable = !members.is_joint() && self.uses_newest_common_protocol(members);
+        if !is_stable || (self.whole && !self.is_fully_repaired(members)) {
             return false;
         }
         let commands = self.oracle.last_applied();
@@ -279,9 +291,9 @@ impl World {
 
     /// Whether every machine with a lost disk is a member again, every removed node knows of its
     /// removal, and every learner that should become a voter is one.
-    fn is_whole(&self, members: &Membership) -> bool {
-        let is_settled = |m: &Machine| match &m.life {
-            Life::Running(r) => !members.was_removed(r.raft_id) || !self.finds_somebody(m.id),
+    fn is_fully_repaired(&self, members: &Membership) -> bool {
+        let is_repaired = |m: &Machine| match &m.life {
+            Life::Running(r) => !members.was_removed(r.raft_id) || !self.reaches_a_member(m.id),
             Life::Joining => false,
             Life::Down | Life::Out => !m.lost,
         };
@@ -290,12 +302,12 @@ impl World {
             let there = self.machines.get(&m.node_id).is_some_and(Machine::is_up);
             !(learns && there && m.has_joined() && !m.learner_only)
         };
-        self.machines.values().all(is_settled) && members.members.iter().all(votes)
+        self.machines.values().all(is_repaired) && members.members.iter().all(votes)
     }
 
     /// Whether any member is at the address that this node knows. If a node was away while all
     /// others moved, no other node can contact it.
-    fn finds_somebody(&self, id: NodeId) -> bool {
+    fn reaches_a_member(&self, id: NodeId) -> bool {
         let Life::Running(r) = &self.machines[&id].life else { return false };
         let others = r.view.iter().flat_map(|view| &view.members);
         // By address, because the driver also searches by address, even if messages do not need one here.
@@ -307,7 +319,7 @@ impl World {
     }
 
     /// The state of all machines, in a few lines each.
-    pub(super) fn picture(&self) -> String {
+    pub(super) fn describe_cluster(&self) -> String {
         let lines = self.machines.values().map(|m| {
             let state = match &m.life {
                 Life::Running(r) => {

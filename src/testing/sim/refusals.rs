@@ -81,7 +81,7 @@ impl World {
 
     /// The leader that a machine reaches if it asks this node and follows the hints. None if it
     /// reaches no leader.
-    pub(super) fn led_to(&mut self, first: NodeId) -> Option<NodeId> {
+    pub(super) fn follow_hints(&mut self, first: NodeId) -> Option<NodeId> {
         let mut at = first;
         for _ in 0..MAX_HOPS {
             match self.serves(at) {
@@ -94,13 +94,13 @@ impl World {
 
     /// I15: requires that a machine reaches the leader from every member of a cluster at rest by
     /// following hints.
-    pub(super) fn demand_way(&mut self, id: NodeId) {
+    pub(super) fn demand_leader_hints(&mut self, id: NodeId) {
         let end = self.now() + 10 * self.config.election_timeout().as_micros() as Time;
-        while self.at(id).is_up() && self.led_to(id).is_none() {
+        while self.at(id).is_up() && self.follow_hints(id).is_none() {
             assert!(
                 self.now() < end,
                 "I15: node {id} leads nobody to the leader: {}",
-                self.picture()
+                self.describe_cluster()
             );
             self.run_until(self.now() + 100 * MS);
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::life::Crash;
 use super::machine::Machine;
 use super::marks::Mark;
-use super::nemesis::takes_part;
+use super::nemesis::is_in_cluster;
 use super::plan::Knob;
 use super::world::World;
 use crate::error::{Error, StorageError};
@@ -46,7 +46,7 @@ impl World {
     /// A machine is started with another release.
     pub(super) fn change_release(&mut self) {
         let ids: Vec<NodeId> =
-            self.machines.values().filter(|m| takes_part(m)).map(|m| m.id).collect();
+            self.machines.values().filter(|m| is_in_cluster(m)).map(|m| m.id).collect();
         if ids.is_empty() {
             return;
         }
@@ -65,7 +65,7 @@ impl World {
 
     /// Sometimes a node goes back to the earlier release when it has committed a rise of the protocol version, and
     /// has not recorded it yet.
-    pub(super) fn go_back_in_rise(&mut self, id: NodeId, epoch: u64) {
+    pub(super) fn downgrade_during_raise(&mut self, id: NodeId, epoch: u64) {
         if self.healed || self.plan.get(Knob::Upgrade) == 0 {
             return;
         }
@@ -156,7 +156,7 @@ impl World {
 
     /// Whether the cluster uses the newest version that all its members speak. One that is down for good holds the
     /// version back.
-    pub(super) fn has_risen(&self, members: &Membership) -> bool {
+    pub(super) fn uses_newest_common_protocol(&self, members: &Membership) -> bool {
         let holds_back = |id: NodeId| {
             self.machines.get(&id).is_none_or(|m| !m.is_up() || m.speaks <= members.protocol)
         };

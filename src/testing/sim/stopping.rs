@@ -3,7 +3,7 @@
 
 use super::disk::run;
 use super::life::Crash;
-use super::machine::{Life, Mischief};
+use super::machine::{Life, StoreFault};
 use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, Time};
@@ -25,7 +25,7 @@ pub(super) enum Cause {
     /// The backup that a committed entry restores is missing or damaged.
     BackupLost(Error),
     /// The Store failed. Also contains the injected fault, if that caused the failure.
-    Store(Error, Option<Mischief>),
+    Store(Error, Option<StoreFault>),
     /// The node itself found the error.
     Node(Error),
 }
@@ -61,7 +61,7 @@ impl Cause {
     }
 
     /// The error as text, without the remedy, which is for real nodes.
-    fn told(&self) -> String {
+    fn reason(&self) -> String {
         match self.error() {
             Error::StoreFailed { index, reason, .. } => {
                 format!("its Store failed at index {index}: {reason}")
@@ -79,8 +79,8 @@ impl Cause {
                     .then_some(Mark::DiskErrorStops),
                 _ => None,
             },
-            Self::Store(_, Some(Mischief::Fail)) => Some(Mark::StoreErrorStops),
-            Self::Store(_, Some(Mischief::Panic)) => Some(Mark::StorePanicStops),
+            Self::Store(_, Some(StoreFault::Fail)) => Some(Mark::StoreErrorStops),
+            Self::Store(_, Some(StoreFault::Panic)) => Some(Mark::StorePanicStops),
             Self::Files(_) | Self::BackupLost(_) | Self::Store(_, None) | Self::Node(_) => None,
         }
     }
@@ -99,11 +99,11 @@ impl Cause {
 impl World {
     /// A node has stopped by itself because of a failure, so its process ends.
     pub(super) fn stopped(&mut self, id: NodeId, cause: &Cause) {
-        let reason = cause.told();
+        let reason = cause.reason();
         self.note(|| format!("node {id} stops: {reason}"));
         if self.at(id).rolled_back && cause.is_acknowledged_loss() {
             // A heartbeat or an entry of the leader has shown that the copy is incomplete.
-            self.refused_boot(id);
+            self.replace_rolled_back_disk(id);
             return;
         }
         if matches!(cause, Cause::Node(error) if self.stops_at_newer_entry(id, error)) {
@@ -154,7 +154,7 @@ impl World {
         let store_lost =
             matches!(refusal, Refusal::Files(Error::Storage(StorageError::StoreLost { .. })));
         if self.at(id).rolled_back && store_lost {
-            return self.refused_boot(id);
+            return self.replace_rolled_back_disk(id);
         }
         let rotten = self.nemesis.is_rotten(id);
         assert!(rotten && explained, "node {id} refuses to start (rotten: {rotten}): {what}");
@@ -245,8 +245,8 @@ impl World {
             let others: Vec<NodeId> = addrs.iter().filter_map(|a| self.listener(a)).collect();
             for at in others {
                 let heard = !self.net.is_cut(id, at) && !self.net.is_cut(at, id);
-                let told = self.at(at).running().filter(|_| heard).and_then(|r| r.view.clone());
-                told.into_iter().for_each(|theirs| inquiry.told(at, theirs));
+                let view = self.at(at).running().filter(|_| heard).and_then(|r| r.view.clone());
+                view.into_iter().for_each(|theirs| inquiry.told(at, theirs));
             }
         }
         let knowing = inquiry.end();
@@ -262,7 +262,7 @@ impl World {
     }
 
     /// Checks a log that is opened again, depending on whether it was sealed.
-    pub(super) fn sealed_again(
+    pub(super) fn check_seal(
         &mut self,
         id: NodeId,
         sealed: bool,

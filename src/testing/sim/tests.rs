@@ -1,7 +1,7 @@
 //! The simulator's own tests: short runs of many seeds, the same run twice, and stored regressions.
 
 mod forged;
-mod judged;
+mod verdicts;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -115,7 +115,7 @@ enum Flaw {
     /// It panics at the fifth command.
     Panics,
     /// It panics at a query.
-    PanicsAsked,
+    PanicsInQuery,
 }
 
 #[async_trait]
@@ -136,7 +136,7 @@ impl Store for Sum {
     }
 
     async fn query(&self, _: &[u8]) -> StoreResult<Vec<u8>> {
-        assert!(self.flaw != Flaw::PanicsAsked, "no questions");
+        assert!(self.flaw != Flaw::PanicsInQuery, "no questions");
         Ok(self.sum.to_le_bytes().to_vec())
     }
 
@@ -158,7 +158,7 @@ fn flawed(flaw: Flaw) -> Subject {
 }
 
 #[test]
-fn stores_of_others_are_judged() {
+fn flaws_of_user_stores_are_found() {
     for fine in [Flaw::None, Flaw::Sleeps] {
         let summary = search((0..6).map(Plan::draw), || flawed(fine), false)
             .unwrap_or_else(|f| panic!("{f}"));
@@ -175,7 +175,7 @@ fn stores_of_others_are_judged() {
 }
 
 #[test]
-fn a_failing_plan_is_made_small() {
+fn a_failing_plan_is_minimised() {
     let run = |plan: &Plan| run_with(plan, flawed(Flaw::Snapshot));
     let mut plans = (0..60).map(|seed| Plan::draw(seed).with(Knob::Seconds, 20));
     let plan = plans.find(|p| run(p).is_err()).expect("a plan that fails");
@@ -188,7 +188,7 @@ fn a_failing_plan_is_made_small() {
     let text = smallest.to_string();
     let (_, line) = text.split_once("again: RAFTLINE_PLAN='").expect("a line");
     let (line, rest) = line.split_once('\'').expect("a line");
-    assert!(rest.starts_with(" cargo test testing::sim::tests::a_failing_plan_is_made_small"));
+    assert!(rest.starts_with(" cargo test testing::sim::tests::a_failing_plan_is_minimised"));
     let plan: Plan = line.parse().expect("a plan");
     let again = replay_with(&plan, flawed(Flaw::Snapshot)).expect_err("it fails");
     assert_eq!((&again.reason, &again.trace), (&smallest.reason, &smallest.trace));
@@ -207,18 +207,18 @@ fn a_store_that_hangs_is_named() {
 }
 
 #[test]
-fn a_store_that_panics_is_told_with_what_it_was_given() {
+fn a_panic_of_a_store_is_reported_with_its_input() {
     let failure = run_with(&Plan::calm(1), flawed(Flaw::Panics)).expect_err("a panic");
     assert!(failure.reason.contains("apply panicked: five is too much"), "{failure}");
     let place = failure.reason.contains("five is too much (at src/testing/sim/tests.rs:");
     assert!(place && failure.reason.contains("the command was \"+"), "{failure}");
-    let failure = run_with(&Plan::calm(1), flawed(Flaw::PanicsAsked)).expect_err("a panic");
+    let failure = run_with(&Plan::calm(1), flawed(Flaw::PanicsInQuery)).expect_err("a panic");
     let named = failure.reason.contains("panics in query of \"sum\": no questions (at src/");
     assert!(named, "{failure}");
 }
 
 #[test]
-fn a_failure_that_does_not_come_again_is_told_as_such() {
+fn an_unrepeatable_failure_is_reported_as_such() {
     let runs = std::cell::Cell::new(0);
     // The first run has a flaw, the second has none.
     let subject = || {
@@ -236,7 +236,7 @@ type SumDisk = Arc<Mutex<(u64, u64)>>;
 struct DurableSum {
     disk: SumDisk,
     /// `applied` returns a higher index than the disk holds.
-    boasts: bool,
+    overstates: bool,
 }
 
 impl DurableSum {
@@ -279,25 +279,25 @@ impl Store for DurableSum {
 
     fn applied(&self) -> Option<u64> {
         let applied = self.held().1;
-        Some(if self.boasts && applied > 0 { applied + 1 } else { applied })
+        Some(if self.overstates && applied > 0 { applied + 1 } else { applied })
     }
 }
 
-fn durable(boasts: bool) -> Subject {
+fn durable(overstates: bool) -> Subject {
     let disks: Arc<Mutex<BTreeMap<u64, SumDisk>>> = Arc::default();
     let open = move |id, wiped| {
         let mut disks = disks.lock().expect("nobody panics with it");
         if wiped {
             disks.remove(&id);
         }
-        DurableSum { disk: disks.entry(id).or_default().clone(), boasts }
+        DurableSum { disk: disks.entry(id).or_default().clone(), overstates }
     };
     let command = |rng: &mut Rng| vec![b'+'; 1 + rng.below(9) as usize];
     Subject::durable(open, command, |_| Vec::new())
 }
 
 #[test]
-fn durable_stores_of_others_are_judged() {
+fn flaws_of_durable_user_stores_are_found() {
     let plans = || (0..12).map(Plan::draw);
     let summary = search(plans(), || durable(false), false).unwrap_or_else(|f| panic!("{f}"));
     let text = summary.to_string();

@@ -1,7 +1,7 @@
 //! The check without indices: the answers of the mixed workload must be those of one order that
 //! respects real time (Wing and Gong's search, for each key).
 
-use super::clients::{Ask, Came, Record};
+use super::clients::{ClientRequest, Ending, Record};
 use super::subject::{Act, Op};
 use crate::node::event::Freshness;
 use crate::testing::linearizability::{
@@ -105,15 +105,17 @@ pub(super) fn check(done: &[Record]) -> bool {
 
 fn operation(record: &Record) -> Option<Operation<Op, Vec<u8>, Seen>> {
     let call = match &record.ask {
-        Ask::Write(command) => Call::Write(Op::decode(command)?),
-        Ask::Read { query, freshness: Freshness::Linearizable } => Call::Read(query.clone()),
-        Ask::Read { .. } => return None,
+        ClientRequest::Write(command) => Call::Write(Op::decode(command)?),
+        ClientRequest::Read { query, freshness: Freshness::Linearizable } => {
+            Call::Read(query.clone())
+        }
+        ClientRequest::Read { .. } => return None,
     };
-    let outcome = match &record.came {
-        Came::Ok(applied) => Outcome::Ok { answer: seen(&call, &applied.data)?, index: None },
-        Came::Rejected(_) => Outcome::Ok { answer: Seen::Rejected, index: None },
-        Came::NotApplied(_) => Outcome::NotApplied,
-        Came::Unknown(_) | Came::ReplyLost => Outcome::Unknown,
+    let outcome = match &record.ending {
+        Ending::Ok(applied) => Outcome::Ok { answer: seen(&call, &applied.data)?, index: None },
+        Ending::Rejected(_) => Outcome::Ok { answer: Seen::Rejected, index: None },
+        Ending::NotApplied(_) => Outcome::NotApplied,
+        Ending::Unknown(_) | Ending::ReplyLost => Outcome::Unknown,
     };
     Some(Operation {
         client: record.client as u64,

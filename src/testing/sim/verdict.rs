@@ -12,7 +12,7 @@ use std::io::Cursor;
 
 use bytes::Bytes;
 
-use super::clients::{Ask, Came, Record};
+use super::clients::{ClientRequest, Ending, Record};
 use super::marks::Mark;
 use super::world::World;
 use crate::error::Error;
@@ -55,10 +55,10 @@ impl World {
     fn check_outcomes(&mut self) {
         let mut tallies: BTreeMap<&Bytes, Tally> = BTreeMap::new();
         for record in &self.clients.done {
-            let Ask::Write(command) = &record.ask else { continue };
+            let ClientRequest::Write(command) = &record.ask else { continue };
             let tally = tallies.entry(command).or_default();
-            match &record.came {
-                Came::Ok(applied) => {
+            match &record.ending {
+                Ending::Ok(applied) => {
                     tally.sure += 1;
                     let there = self.oracle.log.get(&applied.index);
                     let there = there.is_some_and(|all| all.contains(command));
@@ -69,9 +69,9 @@ impl World {
                         applied.index
                     );
                 }
-                Came::Rejected(_) | Came::ReplyLost => tally.sure += 1,
-                Came::Unknown(_) => tally.unknown += 1,
-                Came::NotApplied(_) => tally.never += 1,
+                Ending::Rejected(_) | Ending::ReplyLost => tally.sure += 1,
+                Ending::Unknown(_) => tally.unknown += 1,
+                Ending::NotApplied(_) => tally.never += 1,
             }
         }
         for command in self.oracle.log.values().flatten() {
@@ -89,7 +89,7 @@ impl World {
                 self.marks.hit(if happened { Mark::UnknownHappened } else { Mark::UnknownNever });
             }
         }
-        let ok = |r: &&Record| matches!(r.came, Came::Ok(_) | Came::Rejected(_));
+        let ok = |r: &&Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
         self.stats.succeeded = self.clients.done.iter().filter(ok).count() as u64;
     }
 
@@ -110,10 +110,10 @@ impl World {
         let mut writes: BTreeMap<Index, Vec<&Record>> = BTreeMap::new();
         let mut reads: BTreeMap<Index, Vec<&Record>> = BTreeMap::new();
         for record in &self.clients.done {
-            if let Came::Ok(applied) = &record.came {
+            if let Ending::Ok(applied) = &record.ending {
                 let by_kind = match record.ask {
-                    Ask::Write(_) => &mut writes,
-                    Ask::Read { .. } => &mut reads,
+                    ClientRequest::Write(_) => &mut writes,
+                    ClientRequest::Read { .. } => &mut reads,
                 };
                 by_kind.entry(applied.index).or_default().push(record);
             }
@@ -173,7 +173,8 @@ impl World {
     }
 
     fn check_read(&self, replica: &dyn Store, record: &Record) {
-        let (Ask::Read { query, freshness }, Came::Ok(applied)) = (&record.ask, &record.came)
+        let (ClientRequest::Read { query, freshness }, Ending::Ok(applied)) =
+            (&record.ask, &record.ending)
         else {
             return;
         };
@@ -229,7 +230,7 @@ impl World {
 
 /// Without faults, no outcome is unknown, and every operation succeeds once there is a leader.
 fn check_calm(done: &[Record]) {
-    let good = |r: &&Record| matches!(r.came, Came::Ok(_) | Came::Rejected(_));
+    let good = |r: &&Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
     let led = |r: &&Record| good(r) && is_linearizable(r);
     let first = done.iter().find(led).map_or(u64::MAX, |r| r.ended);
     for r in done.iter().filter(|r| !good(r)) {
@@ -247,7 +248,8 @@ fn check_writes(
 ) {
     let mut left: Vec<(&Bytes, Option<Vec<u8>>)> = commands.iter().zip(answers).collect();
     for record in asked {
-        let (Ask::Write(command), Came::Ok(applied)) = (&record.ask, &record.came) else {
+        let (ClientRequest::Write(command), Ending::Ok(applied)) = (&record.ask, &record.ending)
+        else {
             continue;
         };
         let place =
@@ -271,13 +273,16 @@ fn check_writes(
 
 /// Whether only a leader can answer this operation.
 fn is_linearizable(r: &Record) -> bool {
-    matches!(r.ask, Ask::Read { freshness: Freshness::Linearizable, .. } | Ask::Write(_))
+    matches!(
+        r.ask,
+        ClientRequest::Read { freshness: Freshness::Linearizable, .. } | ClientRequest::Write(_)
+    )
 }
 
 /// I12, first half: an operation sees everything that was answered before it began.
 fn check_real_time(done: &[Record]) {
-    let index = |r: &Record| match &r.came {
-        Came::Ok(a) if is_linearizable(r) => Some(a.index),
+    let index = |r: &Record| match &r.ending {
+        Ending::Ok(a) if is_linearizable(r) => Some(a.index),
         _ => None,
     };
     let sees: Vec<(&Record, Index)> = done.iter().filter_map(|r| Some((r, index(r)?))).collect();
@@ -292,12 +297,12 @@ fn check_real_time(done: &[Record]) {
             floor = floor.max(i);
         }
         match record.ask {
-            Ask::Write(_) => assert!(
+            ClientRequest::Write(_) => assert!(
                 index > floor,
                 "I12: a write of client {} got index {index}, {floor} was answered before it began",
                 record.client
             ),
-            Ask::Read { .. } => assert!(
+            ClientRequest::Read { .. } => assert!(
                 index >= floor,
                 "I12: a read of client {} saw {index}, {floor} was answered before it began",
                 record.client

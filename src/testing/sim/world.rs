@@ -63,8 +63,8 @@ pub(super) enum What {
     Restart(NodeId, u64),
     Resume(NodeId),
     /// The disk of a node has room again.
-    Emptied(NodeId, u64),
-    Mend(u64),
+    FreeDisk(NodeId, u64),
+    EndFault(u64),
     Churn,
     /// The deadline for the answer to a request of the administrator.
     AdminDeadline(u64),
@@ -156,12 +156,12 @@ impl World {
     /// Runs all events until this time.
     pub(super) fn run_until(&mut self, end: Time) {
         while let Some(what) = self.schedule.next_before(end) {
-            self.happen(what);
+            self.dispatch(what);
             self.stats.events += 1;
         }
     }
 
-    fn happen(&mut self, what: What) {
+    fn dispatch(&mut self, what: What) {
         match what {
             What::Turn(id, epoch) => self.turn(id, epoch),
             What::Timer(id, epoch) => self.timer_fires(id, epoch),
@@ -177,15 +177,15 @@ impl World {
             What::Packet(packet) => self.arrive(packet),
             What::Chunk(transfer) => self.chunk(transfer),
             What::CallDeadline(call) => self.call_is_lost(call, "no answer in time"),
-            What::Client(client) => self.client_acts(client),
-            What::ClientDeadline(op) => self.client_gives_up(op),
+            What::Client(client) => self.client_tick(client),
+            What::ClientDeadline(op) => self.client_times_out(op),
             What::Fault(knob) => self.fault(knob),
             What::Restart(id, epoch) => self.restart(id, epoch),
             What::Resume(id) => self.resume(id),
-            What::Emptied(id, epoch) => self.empty_the_disk(id, epoch),
-            What::Mend(fault) => self.mend(fault),
-            What::Churn => self.admin_acts(),
-            What::AdminDeadline(request) => self.admin_gives_up(request),
+            What::FreeDisk(id, epoch) => self.free_disk(id, epoch),
+            What::EndFault(fault) => self.end_fault(fault),
+            What::Churn => self.admin_tick(),
+            What::AdminDeadline(request) => self.admin_times_out(request),
             What::Depart(id, epoch) => self.depart(id, epoch),
         }
     }
@@ -284,7 +284,7 @@ impl World {
         self.set_timer(id, epoch);
         let Some(m) = self.machines.get(&id).filter(|m| m.epoch == epoch) else { return };
         if let Some(node) = m.node() {
-            self.oracle.look(now, id, epoch, node, &mut self.marks);
+            self.oracle.check_node(now, id, epoch, node, &mut self.marks);
             self.stats.digest(now, id, &node.inspect());
             self.require_transfers(id);
         }
@@ -293,13 +293,14 @@ impl World {
     /// I16: a peer in Snapshot state is being sent a snapshot, or the watchdog soon reports the
     /// transfer as failed.
     fn require_transfers(&self, id: NodeId) {
-        let patience = 20 * self.config.heartbeat.as_micros() as Time;
+        let timeout = 20 * self.config.heartbeat.as_micros() as Time;
         for (peer, since) in self.oracle.snapshot_waits(id) {
             let waits = self.now().saturating_sub(since);
-            let under_way = self.transfers.is_open(id, peer) || self.is_to_be_told(id, peer);
-            let cared_for = waits < patience || under_way;
+            let in_progress =
+                self.transfers.is_open(id, peer) || self.has_unreported_transfer(id, peer);
+            let is_handled = waits < timeout || in_progress;
             assert!(
-                cared_for,
+                is_handled,
                 "I16: node {id} waits for {peer} in Snapshot state, and nothing is sent"
             );
         }
@@ -308,7 +309,7 @@ impl World {
     /// Whether a node does not know yet that its transfer to a peer has ended. After a pause, a node can
     /// learn in a single turn that the last transfer broke and that the peer answers again. It then sends
     /// the next snapshot, and that transfer may break at once, before the next check.
-    fn is_to_be_told(&self, id: NodeId, peer: RaftId) -> bool {
+    fn has_unreported_transfer(&self, id: NodeId, peer: RaftId) -> bool {
         let Life::Running(r) = &self.machines[&id].life else { return false };
         let ended = |e: &Event| matches!(e, Event::SnapshotSent { to, .. } if *to == peer);
         r.input.completions.iter().any(ended)
@@ -323,7 +324,7 @@ impl World {
             Effect::Persist { number, batch } => {
                 self.log_job(id, LogJob::Append { number, batch });
             }
-            Effect::ReadLog { from } => self.order_read(id, epoch, from),
+            Effect::ReadLog { from } => self.schedule_read(id, epoch, from),
             Effect::UseProtocol(version) => {
                 if let Some(r) = self.alive(id, epoch) {
                     r.log.use_protocol(version);
@@ -350,8 +351,8 @@ impl World {
     }
 
     fn set_peers(&mut self, id: NodeId, epoch: u64, membership: Membership) {
-        let (told, recorded) = (membership.index, self.oracle.membership_record(id));
-        assert!(recorded >= told, "node {id} tells of membership {told}, durable is {recorded}");
+        let (index, recorded) = (membership.index, self.oracle.membership_record(id));
+        assert!(recorded >= index, "node {id} tells of membership {index}, durable is {recorded}");
         self.oracle.membership(&membership, &mut self.marks);
         self.churn.learn(&membership);
         let now = self.now();

@@ -24,7 +24,7 @@ use crate::types::{
 };
 
 /// Checks that `work` panics with this text.
-pub(super) fn fires(text: &str, work: impl FnOnce()) {
+pub(super) fn assert_panics(text: &str, work: impl FnOnce()) {
     match contained(work) {
         Ok(()) => panic!("nothing said {text:?}"),
         Err(panicked) => {
@@ -99,7 +99,7 @@ impl Seen {
         let mut seen = Self { oracle, marks };
         for id in 1..=3 {
             seen.oracle.new_disk(id, incarnation(id, 0));
-            seen.writes(id, founding());
+            seen.writes(id, bootstrap_batch());
         }
         seen
     }
@@ -117,8 +117,8 @@ impl Seen {
         self.writes(id, LogBatch { entries: vec![e], ..LogBatch::default() });
     }
 
-    fn looks(&mut self, id: u64, node: &Node) {
-        self.oracle.look(0, id, 0, node, &mut self.marks);
+    fn check_node(&mut self, id: u64, node: &Node) {
+        self.oracle.check_node(0, id, 0, node, &mut self.marks);
     }
 
     fn emits(&mut self, index: Index, command: &[u8]) {
@@ -131,7 +131,7 @@ impl Seen {
     }
 }
 
-fn founding() -> LogBatch {
+fn bootstrap_batch() -> LogBatch {
     LogBatch {
         reset: Some(Position { index: 1, term: 1 }),
         hard_state: Some(HardState { term: 1, vote: 0, commit: 1 }),
@@ -155,26 +155,26 @@ fn state(term: Term, vote: RaftId, commit: Index) -> LogBatch {
 #[test]
 fn two_leaders_of_one_term_are_seen() {
     let mut seen = Seen::three();
-    seen.looks(1, &node(1, 4, &[], &[1]));
-    seen.looks(2, &node(2, 5, &[], &[2]));
-    fires("I1:", || seen.looks(3, &node(3, 4, &[], &[3])));
+    seen.check_node(1, &node(1, 4, &[], &[1]));
+    seen.check_node(2, &node(2, 5, &[], &[2]));
+    assert_panics("I1:", || seen.check_node(3, &node(3, 4, &[], &[3])));
 }
 
 #[test]
-fn a_leader_answers_for_what_was_known_to_be_committed_in_its_term_or_before() {
+fn a_leader_holds_every_entry_committed_up_to_its_term() {
     let held = [entry(2, 1, NOTHING)];
     let known_in_term_five = || {
         let mut seen = Seen::three();
         (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
-        seen.looks(1, &node(1, 5, &held, &[1, 2, 3]));
+        seen.check_node(1, &node(1, 5, &held, &[1, 2, 3]));
         seen
     };
     // The node leads in a later term than the one in which it starts.
-    known_in_term_five().looks(3, &node(3, 3, &[], &[3]));
+    known_in_term_five().check_node(3, &node(3, 3, &[], &[3]));
     for term in [4, 5, 8] {
-        fires("I4:", || known_in_term_five().looks(3, &node(3, term, &[], &[3])));
+        assert_panics("I4:", || known_in_term_five().check_node(3, &node(3, term, &[], &[3])));
     }
-    known_in_term_five().looks(3, &node(3, 8, &held, &[3]));
+    known_in_term_five().check_node(3, &node(3, 8, &held, &[3]));
 }
 
 #[test]
@@ -182,32 +182,32 @@ fn what_is_committed_is_on_the_disks_of_a_quorum_and_stays_as_it_is() {
     let held = [entry(2, 1, NOTHING)];
     let mut seen = Seen::three();
     seen.writes_entry(2, held[0].clone());
-    fires("I6: entry 2 of term 1 is committed and on no quorum", || {
-        seen.looks(1, &node(1, 1, &held, &[1, 2, 3]));
+    assert_panics("I6: entry 2 of term 1 is committed and on no quorum", || {
+        seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
     });
     let mut seen = Seen::three();
     (1..=3).for_each(|id| seen.writes_entry(id, held[0].clone()));
-    seen.looks(1, &node(1, 1, &held, &[1, 2, 3]));
+    seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
     let other = [entry(2, 2, NOTHING)];
     let other = node(3, 2, &other, &[1, 2, 3]);
-    fires("I6: node 3 commits another entry 2", || seen.looks(3, &other));
+    assert_panics("I6: node 3 commits another entry 2", || seen.check_node(3, &other));
     // An entry that a lost disk had acknowledged still counts, because its member never votes again: every
     // majority without it overlaps with this one. The new member on that machine does not count for it.
     let mut seen = Seen::three();
     (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
     seen.oracle.new_disk(2, incarnation(2, 1));
-    seen.looks(1, &node(1, 1, &held, &[1, 2, 3]));
+    seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
     let mut seen = Seen::three();
     seen.writes_entry(1, held[0].clone());
     seen.oracle.new_disk(2, incarnation(2, 1));
-    seen.writes(2, founding());
+    seen.writes(2, bootstrap_batch());
     seen.writes_entry(2, held[0].clone());
-    fires("I6:", || seen.looks(1, &node(1, 1, &held, &[1, 2, 3])));
-    fires("I6: node 1 applies 9, which nobody committed", || seen.emits(9, b"x"));
+    assert_panics("I6:", || seen.check_node(1, &node(1, 1, &held, &[1, 2, 3])));
+    assert_panics("I6: node 1 applies 9, which nobody committed", || seen.emits(9, b"x"));
 }
 
 #[test]
-fn who_leads_has_the_votes_of_both_halves() {
+fn a_leader_needs_a_quorum_of_both_halves() {
     let votes = |seen: &mut Seen, id: u64, vote: u64| {
         let hard_state = Some(HardState { term: 5, vote, commit: 1 });
         seen.writes(id, LogBatch { hard_state, ..LogBatch::default() });
@@ -219,22 +219,24 @@ fn who_leads_has_the_votes_of_both_halves() {
     let simple = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
     let joint = ConfState { voters: vec![1, 2], voters_outgoing: vec![1, 3, 4], ..simple.clone() };
     let mut seen = Seen::three();
-    fires("I1: node 1 leads term 5 without", || leads(&seen, &simple));
+    assert_panics("I1: node 1 leads term 5 without", || leads(&seen, &simple));
     votes(&mut seen, 2, 1);
     leads(&seen, &simple);
-    fires("I1: node 1 leads term 5 without", || leads(&seen, &joint));
+    assert_panics("I1: node 1 leads term 5 without", || leads(&seen, &joint));
     votes(&mut seen, 3, 1);
     leads(&seen, &joint);
 }
 
 #[test]
-fn nothing_of_a_node_goes_back_while_it_runs() {
+fn terms_and_indices_of_a_running_node_never_decrease() {
     let mut seen = Seen::three();
-    seen.looks(1, &node(1, 5, &[], &[1, 2, 3]));
-    fires("I7: node 1: term 4 after 5", || seen.looks(1, &node(1, 4, &[], &[1, 2, 3])));
+    seen.check_node(1, &node(1, 5, &[], &[1, 2, 3]));
+    assert_panics("I7: node 1: term 4 after 5", || {
+        seen.check_node(1, &node(1, 4, &[], &[1, 2, 3]))
+    });
     let old = node(1, 5, &[], &[1, 2, 3]).inspect();
     let (oracle, up) = (Oracle::default(), |p| p + 1);
-    for (mend, text) in [
+    for (end_fault, text) in [
         (crate::node::inspect::NodeState { commit: up(old.commit), ..old }, "I7: node 1: commit"),
         (
             crate::node::inspect::NodeState { emitted: up(old.emitted), ..old },
@@ -242,8 +244,8 @@ fn nothing_of_a_node_goes_back_while_it_runs() {
         ),
         (crate::node::inspect::NodeState { compacted: up(old.compacted), ..old }, "come back"),
     ] {
-        oracle.forward_only(1, &old, &mend);
-        fires(text, || oracle.forward_only(1, &mend, &old));
+        oracle.forward_only(1, &old, &end_fault);
+        assert_panics(text, || oracle.forward_only(1, &end_fault, &old));
     }
     for (broken, text) in [
         (crate::node::inspect::NodeState { compacted: up(old.emitted), ..old }, "compacted above"),
@@ -251,7 +253,7 @@ fn nothing_of_a_node_goes_back_while_it_runs() {
         (crate::node::inspect::NodeState { commit: up(old.last), ..old }, "commit above"),
     ] {
         oracle.bounds(1, &old);
-        fires(text, || oracle.bounds(1, &broken));
+        assert_panics(text, || oracle.bounds(1, &broken));
     }
 }
 
@@ -263,7 +265,7 @@ fn message(kind: MessageType, term: Term, index: Index) -> Message {
 }
 
 #[test]
-fn what_a_message_says_is_durable_when_it_leaves() {
+fn a_message_is_sent_only_after_its_state_is_durable() {
     use MessageType as T;
     let mut seen = Seen::three();
     seen.writes(1, state(5, 2, 1));
@@ -274,18 +276,18 @@ fn what_a_message_says_is_durable_when_it_leaves() {
     leaves(T::MsgAppendResponse, 5, 2, false, Some(1));
     leaves(T::MsgRequestVoteResponse, 5, 0, false, None);
     leaves(T::MsgAppend, 5, 2, false, Some(1));
-    fires("R12:", || leaves(T::MsgHeartbeat, 5, 0, true, None));
-    fires("I9: node 1: MsgHeartbeatResponse of term 6 leaves", || {
+    assert_panics("R12:", || leaves(T::MsgHeartbeat, 5, 0, true, None));
+    assert_panics("I9: node 1: MsgHeartbeatResponse of term 6 leaves", || {
         leaves(T::MsgHeartbeatResponse, 6, 0, false, None);
     });
-    fires("I9: node 1: its vote of term 5 is not durable", || {
+    assert_panics("I9: node 1: its vote of term 5 is not durable", || {
         leaves(T::MsgRequestVote, 5, 2, false, None);
     });
-    fires("I9: node 1 acknowledges 3, durable 2", || {
+    assert_panics("I9: node 1 acknowledges 3, durable 2", || {
         leaves(T::MsgAppendResponse, 5, 3, false, Some(5));
     });
     // The disk has another entry at that index.
-    fires("I9: node 1 acknowledges 2 of Some(4), durable another", || {
+    assert_panics("I9: node 1 acknowledges 2 of Some(4), durable another", || {
         leaves(T::MsgAppendResponse, 5, 2, false, Some(4));
     });
 }
@@ -302,7 +304,7 @@ fn an_index_and_a_term_name_one_entry_on_every_disk() {
             batch: LogBatch { entries: vec![entry(2, 1, b"b")], ..LogBatch::default() },
         },
     );
-    fires("I3: node 3 holds another entry at (2, 1)", || {
+    assert_panics("I3: node 3 holds another entry at (2, 1)", || {
         seen.oracle.write_is_done(3, 1);
     });
 }
@@ -311,22 +313,22 @@ fn an_index_and_a_term_name_one_entry_on_every_disk() {
 fn a_log_is_written_in_order() {
     let written = |batch: LogBatch| Seen::three().writes(1, batch);
     let entries = |e| LogBatch { entries: vec![e], ..LogBatch::default() };
-    fires("R10: entry below the compaction point", || written(entries(entry(1, 1, b""))));
-    fires("entries leave a gap", || written(entries(entry(3, 1, b""))));
-    fires("I7:", || written(state(0, 0, 1)));
-    fires("I7:", || written(state(1, 0, 0)));
+    assert_panics("R10: entry below the compaction point", || written(entries(entry(1, 1, b""))));
+    assert_panics("entries leave a gap", || written(entries(entry(3, 1, b""))));
+    assert_panics("I7:", || written(state(0, 0, 1)));
+    assert_panics("I7:", || written(state(1, 0, 0)));
     let mut seen = Seen::three();
     seen.writes(1, state(4, 2, 1));
-    fires("I2:", || seen.writes(1, state(4, 3, 1)));
+    assert_panics("I2:", || seen.writes(1, state(4, 3, 1)));
     let compacts = |seen: &mut Seen| {
         seen.begins(1, LogJob::Compact(Position { index: 2, term: 1 }));
         seen.oracle.write_is_done(1, 1);
     };
-    fires("R10: compaction without a snapshot record", || compacts(&mut Seen::three()));
+    assert_panics("R10: compaction without a snapshot record", || compacts(&mut Seen::three()));
     let mut seen = Seen::three();
     let record = SnapshotRecord { position: Position { index: 1, term: 1 }, installing: false };
     seen.writes(1, LogBatch { snapshot: Some(record), ..LogBatch::default() });
-    fires("R10: compaction above the snapshot", || compacts(&mut seen));
+    assert_panics("R10: compaction above the snapshot", || compacts(&mut seen));
 }
 
 #[test]
@@ -335,7 +337,7 @@ fn a_recovery_finds_what_was_acknowledged_and_nothing_else() {
         Contents::of(&Recovered {
             hard_state: HardState { term: 1, vote: 0, commit: 1 },
             compacted: Position { index: 1, term: 1 },
-            membership: founding().membership,
+            membership: bootstrap_batch().membership,
             entries,
             ..Recovered::default()
         })
@@ -344,7 +346,7 @@ fn a_recovery_finds_what_was_acknowledged_and_nothing_else() {
     let mut model = DiskModel::default();
     let write =
         |e: &Entry| Write::Batch(LogBatch { entries: vec![e.clone()], ..LogBatch::default() });
-    model.begin(Write::Batch(founding()));
+    model.begin(Write::Batch(bootstrap_batch()));
     model.begin(write(&a));
     model.done(2);
     model.begin(write(&b));
@@ -358,9 +360,9 @@ fn a_recovery_finds_what_was_acknowledged_and_nothing_else() {
     let strange = contents(vec![a.clone(), entry(3, 1, b"x")]);
     assert!(model.clone().recovered(&strange).is_err(), "it was never written");
     // A flipped bit may cost the last write, but no more.
-    assert!(model.lacks_the_last_only(&contents(vec![a])));
-    assert!(!model.lacks_the_last_only(&contents(vec![])));
-    assert!(!model.lacks_the_last_only(&contents(vec![entry(2, 1, b"x"), b])));
+    assert!(model.lacks_only_last_write(&contents(vec![a])));
+    assert!(!model.lacks_only_last_write(&contents(vec![])));
+    assert!(!model.lacks_only_last_write(&contents(vec![entry(2, 1, b"x"), b])));
 }
 
 #[test]
@@ -368,9 +370,9 @@ fn a_store_is_given_what_is_durable_and_the_same_everywhere() {
     let held = [entry(2, 1, NOTHING)];
     let mut seen = Seen::three();
     (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
-    seen.looks(1, &node(1, 1, &held, &[1, 2, 3]));
+    seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
     seen.emits(2, b"a");
-    fires("I5: node 1 applies something else at 2", || seen.emits(2, b"b"));
+    assert_panics("I5: node 1 applies something else at 2", || seen.emits(2, b"b"));
     // The entry is about to be replaced. A crash in between would lose it.
     seen.begins(
         1,
@@ -379,12 +381,12 @@ fn a_store_is_given_what_is_durable_and_the_same_everywhere() {
             batch: LogBatch { entries: vec![entry(2, 3, b"")], ..LogBatch::default() },
         },
     );
-    fires("R3: node 1 applies 2 before it is durable", || seen.emits(2, b"a"));
+    assert_panics("R3: node 1 applies 2 before it is durable", || seen.emits(2, b"a"));
     let mut seen = Seen::three();
     (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
-    seen.looks(1, &node(1, 1, &held, &[1, 2, 3]));
+    seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
     seen.oracle.membership(&membership(2, &[1, 2, 3, 4]), &mut seen.marks);
-    fires("R7: node 1: record of 1, the Store hears of 2", || seen.emits(2, b"a"));
+    assert_panics("R7: node 1: record of 1, the Store hears of 2", || seen.emits(2, b"a"));
 }
 
 #[test]
@@ -393,10 +395,12 @@ fn replicas_answer_alike_and_all_of_an_entry() {
     let mut seen = Seen::three();
     seen.answers(1, &[b"a", b"b"], vec![ok("1"), ok("2")]);
     seen.answers(2, &[b"a", b"b"], vec![ok("1"), ok("2")]);
-    fires("I5: the Store of node 3 answers the command \"b\" at index 2 with", || {
+    assert_panics("I5: the Store of node 3 answers the command \"b\" at index 2 with", || {
         seen.answers(3, &[b"a", b"b"], vec![ok("1"), Err(Error::rejected("no"))]);
     });
-    fires("I5: node 3 answers a part of entry 2", || seen.answers(3, &[b"a"], vec![ok("1")]));
+    assert_panics("I5: node 3 answers a part of entry 2", || {
+        seen.answers(3, &[b"a"], vec![ok("1")])
+    });
 }
 
 #[test]
@@ -404,12 +408,12 @@ fn memberships_agree_and_ids_are_never_used_again() {
     let mut seen = Seen::three();
     seen.oracle.membership(&membership(4, &[1, 2]), &mut seen.marks);
     seen.oracle.membership(&membership(4, &[1, 2]), &mut seen.marks);
-    fires("I13: two memberships at index 4", || {
+    assert_panics("I13: two memberships at index 4", || {
         seen.oracle.membership(&membership(4, &[1, 3]), &mut seen.marks);
     });
     let mut reused = membership(5, &[1, 2]);
     reused.members[1].incarnation = incarnation(2, 1);
-    fires("I13: raft id 2 is used again", || {
+    assert_panics("I13: raft id 2 is used again", || {
         seen.oracle.membership(&reused, &mut seen.marks);
     });
 }
@@ -427,9 +431,9 @@ fn a_membership_is_what_its_entry_leads_to() {
         |seen: &Seen| seen.oracle.possible().map(|c| c.voters.clone()).collect::<Vec<_>>();
     assert_eq!(possible(&seen), [[1, 2, 3, 4]], "a log may still bring it into force");
     (1..=3).for_each(|id| seen.writes_entry(id, entry.clone()));
-    seen.looks(1, &node(1, 1, &[entry], &[1, 2, 3]));
+    seen.check_node(1, &node(1, 1, &[entry], &[1, 2, 3]));
     assert_eq!((possible(&seen).len(), seen.oracle.ledger.changes()), (1, 1));
-    fires("I13: the change at 2 leads elsewhere", || {
+    assert_panics("I13: the change at 2 leads elsewhere", || {
         seen.oracle.membership(&membership(2, &[1, 2, 3]), &mut seen.marks);
     });
     seen.oracle.membership(&membership(2, &[1, 2, 3, 4]), &mut seen.marks);
@@ -437,26 +441,32 @@ fn a_membership_is_what_its_entry_leads_to() {
 }
 
 #[test]
-fn a_snapshot_is_one_cut_and_arrives_as_it_was_taken() {
+fn a_snapshot_is_consistent_and_arrives_unchanged() {
     let at = |index| Position { index, term: 1 };
     let mut seen = Seen::three();
     seen.oracle.membership(&membership(4, &[1, 2]), &mut seen.marks);
     seen.oracle.captured(at(4), &membership(4, &[1, 2]));
-    fires("has another membership", || seen.oracle.captured(at(3), &membership(4, &[1, 2])));
-    fires("has another membership", || seen.oracle.captured(at(5), &membership(1, &[1, 2, 3])));
+    assert_panics("has another membership", || {
+        seen.oracle.captured(at(3), &membership(4, &[1, 2]))
+    });
+    assert_panics("has another membership", || {
+        seen.oracle.captured(at(5), &membership(1, &[1, 2, 3]))
+    });
     seen.oracle.captured_state(1, 5, 77);
     seen.oracle.captured_state(2, 5, 77);
-    fires("I5: the Store of node 3 differs in its snapshot at 5", || {
+    assert_panics("I5: the Store of node 3 differs in its snapshot at 5", || {
         seen.oracle.captured_state(3, 5, 78);
     });
     seen.oracle.restored(3, 5, [77, 77]);
     for states in [[78, 77], [77, 78], [0, 0]] {
-        fires("I5: node 3 restores another state at 5", || seen.oracle.restored(3, 5, states));
+        assert_panics("I5: node 3 restores another state at 5", || {
+            seen.oracle.restored(3, 5, states)
+        });
     }
-    fires("I5:", || seen.oracle.restored(3, 6, [77, 77]));
+    assert_panics("I5:", || seen.oracle.restored(3, 6, [77, 77]));
     let membership = membership(1, &[1, 2, 3]);
     let meta = SnapshotMeta { position: at(5), membership, size: 0, crc32: 0 };
-    fires("R11: node 3 restores", || seen.oracle.installs(3, &meta));
+    assert_panics("R11: node 3 restores", || seen.oracle.installs(3, &meta));
     let record = SnapshotRecord { position: at(5), installing: true };
     seen.writes(3, LogBatch { snapshot: Some(record), ..LogBatch::default() });
     seen.oracle.installs(3, &meta);

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::io::Cursor;
 
-use super::machine::{Life, Mischief};
+use super::machine::{Life, StoreFault};
 use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, Time};
@@ -106,13 +106,13 @@ impl World {
             }
             // A call without commands cannot make the Store fail.
             let given = !batch.proposals.is_empty();
-            let mischief = if given { r.mischief.take() } else { None };
+            let store_fault = if given { r.store_fault.take() } else { None };
             let (counts, last) = (batch.counts.clone(), batch.last);
             let entries = rest.iter().take(counts.len()).map(|entry| entry.index);
             self.oracle.emitted(id, entries, &batch, &mut self.marks);
-            let answers = match mischief {
-                Some(Mischief::Panic) => Err(Box::new("injected fault") as Box<_>),
-                Some(Mischief::Fail) => Ok(vec![Err(Error::fatal("injected fault"))]),
+            let answers = match store_fault {
+                Some(StoreFault::Panic) => Err(Box::new("injected fault") as Box<_>),
+                Some(StoreFault::Fail) => Ok(vec![Err(Error::fatal("injected fault"))]),
                 None => {
                     let commands = batch.proposals.iter().map(|p| p.data);
                     let call = r.store.apply_commands(&batch.proposals);
@@ -134,7 +134,7 @@ impl World {
                 assert!(remedy.is_some() || is_new, "node {id} advises to skip an applied entry");
                 self.marks.hit_if(Mark::SkipAdvised, remedy.is_none());
                 m.notes = vec![note];
-                let injected = mischief.filter(|fault| fault.cause() == failed.failure.cause);
+                let injected = store_fault.filter(|fault| fault.cause() == failed.failure.cause);
                 return Err(Cause::Store(blamed(failed.into_error(remedy), &blame), injected));
             }
             (r.applied, m.ever_applied) = (last, last.max(m.ever_applied));
@@ -230,7 +230,7 @@ impl World {
                 if self.subject.mixed {
                     self.oracle.captured_state(id, position.index, mix(DIGEST, &data));
                 }
-                match self.breaks_view(id) {
+                match self.fails_snapshot_write(id) {
                     true => half(data),
                     false => data.into(),
                 }
@@ -250,7 +250,7 @@ impl World {
     }
 
     /// It draws nothing from the chances of the run, so that the other faults stay the same.
-    fn breaks_view(&self, id: NodeId) -> bool {
+    fn fails_snapshot_write(&self, id: NodeId) -> bool {
         let seed = self.plan.seed ^ self.now().rotate_left(16) ^ id.rotate_left(56);
         !self.healed && Rng::new(seed).one_in(10)
     }

@@ -18,11 +18,11 @@ impl World {
         let epoch = self.at(id).epoch;
         self.complete(id, epoch, Event::FreeSpace(FreeSpace { free, reserve: RESERVE }));
         let lasts: Time = SECOND + self.chance.fault.below(5 * SECOND);
-        self.schedule.after(lasts, What::Emptied(id, epoch));
+        self.schedule.after(lasts, What::FreeDisk(id, epoch));
     }
 
     /// The disk has room again.
-    pub(super) fn empty_the_disk(&mut self, id: NodeId, epoch: u64) {
+    pub(super) fn free_disk(&mut self, id: NodeId, epoch: u64) {
         self.complete(id, epoch, Event::FreeSpace(FreeSpace { free: PLENTY, reserve: RESERVE }));
     }
 }

@@ -7,14 +7,14 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 
-use super::forged::{fires, membership};
+use super::forged::{assert_panics, membership};
 use super::{Flaw, Sum, flawed};
 use crate::error::{Error, StorageError};
 use crate::node::event::{Applied, Freshness};
 use crate::rng::Rng;
 use crate::store::{Command, Context, SKIP_REMEDY, Store};
-use crate::testing::sim::clients::{Ask, Came, Record};
-use crate::testing::sim::machine::Mischief;
+use crate::testing::sim::clients::{ClientRequest, Ending, Record};
+use crate::testing::sim::machine::StoreFault;
 use crate::testing::sim::plan::{Knob, Plan};
 use crate::testing::sim::run_with;
 use crate::testing::sim::schedule::SECOND;
@@ -34,28 +34,28 @@ fn world(subject: Subject) -> World {
 }
 
 /// An operation that began and ended at these events, and its result.
-fn record(ask: Ask, began: u64, ended: u64, came: Came) -> Record {
-    Record { client: 0, ask, invoked: began, began, ended, came }
+fn record(ask: ClientRequest, began: u64, ended: u64, ending: Ending) -> Record {
+    Record { client: 0, ask, invoked: began, began, ended, ending }
 }
 
-fn write(command: &'static [u8]) -> Ask {
-    Ask::Write(Bytes::from_static(command))
+fn write(command: &'static [u8]) -> ClientRequest {
+    ClientRequest::Write(Bytes::from_static(command))
 }
 
-fn read(freshness: Freshness) -> Ask {
-    Ask::Read { query: b"sum".to_vec(), freshness }
+fn read(freshness: Freshness) -> ClientRequest {
+    ClientRequest::Read { query: b"sum".to_vec(), freshness }
 }
 
 /// The answer of the Store in these tests, which is the sum of lengths.
-fn sum(sum: u64, index: u64) -> Came {
-    Came::Ok(Applied { index, data: sum.to_le_bytes().to_vec() })
+fn sum(sum: u64, index: u64) -> Ending {
+    Ending::Ok(Applied { index, data: sum.to_le_bytes().to_vec() })
 }
 
-fn judge(log: &[(u64, &'static [u8])], done: &[Record]) {
-    judge_in(world(flawed(Flaw::None)), log, done);
+fn verify(log: &[(u64, &'static [u8])], done: &[Record]) {
+    verify_in(world(flawed(Flaw::None)), log, done);
 }
 
-fn judge_in(mut world: World, log: &[(u64, &'static [u8])], done: &[Record]) {
+fn verify_in(mut world: World, log: &[(u64, &'static [u8])], done: &[Record]) {
     for (index, command) in log {
         world.oracle.log.entry(*index).or_default().push(Bytes::from_static(command));
     }
@@ -65,25 +65,25 @@ fn judge_in(mut world: World, log: &[(u64, &'static [u8])], done: &[Record]) {
 }
 
 #[test]
-fn every_write_is_in_the_log_as_its_caller_was_told() {
-    let (log, unknown) = ([(2, &b"aa"[..])], || Came::Unknown(String::new()));
-    let never = || Came::NotApplied(String::new());
-    judge(&log, &[record(write(b"aa"), 1, 2, sum(2, 2))]);
-    judge(&log, &[record(write(b"aa"), 1, 2, unknown()), record(write(b"b"), 1, 2, unknown())]);
-    fires("I10: \"aa\" was acknowledged at 3, where it is not", || {
-        judge(&log, &[record(write(b"aa"), 1, 2, sum(2, 3))]);
+fn the_log_matches_the_outcome_of_every_write() {
+    let (log, unknown) = ([(2, &b"aa"[..])], || Ending::Unknown(String::new()));
+    let never = || Ending::NotApplied(String::new());
+    verify(&log, &[record(write(b"aa"), 1, 2, sum(2, 2))]);
+    verify(&log, &[record(write(b"aa"), 1, 2, unknown()), record(write(b"b"), 1, 2, unknown())]);
+    assert_panics("I10: \"aa\" was acknowledged at 3, where it is not", || {
+        verify(&log, &[record(write(b"aa"), 1, 2, sum(2, 3))]);
     });
-    fires("I10: \"aa\" was never proposed", || judge(&log, &[]));
-    fires("I10: \"b\" was acknowledged and is lost", || {
-        let rejected = record(write(b"b"), 1, 2, Came::Rejected(String::new()));
-        judge(&log, &[record(write(b"aa"), 1, 2, sum(2, 2)), rejected]);
+    assert_panics("I10: \"aa\" was never proposed", || verify(&log, &[]));
+    assert_panics("I10: \"b\" was acknowledged and is lost", || {
+        let rejected = record(write(b"b"), 1, 2, Ending::Rejected(String::new()));
+        verify(&log, &[record(write(b"aa"), 1, 2, sum(2, 2)), rejected]);
     });
-    fires("I10: \"aa\" was applied too often", || {
-        judge(&log, &[record(write(b"aa"), 1, 2, never())]);
+    assert_panics("I10: \"aa\" was applied too often", || {
+        verify(&log, &[record(write(b"aa"), 1, 2, never())]);
     });
     let twice = [(2, &b"aa"[..]), (3, &b"aa"[..])];
-    fires("I10: \"aa\" was applied too often", || {
-        judge(&twice, &[record(write(b"aa"), 1, 2, unknown())]);
+    assert_panics("I10: \"aa\" was applied too often", || {
+        verify(&twice, &[record(write(b"aa"), 1, 2, unknown())]);
     });
 }
 
@@ -92,40 +92,40 @@ fn indices_respect_real_time() {
     let log = [(2, &b"aa"[..]), (3, &b"b"[..])];
     let later = record(write(b"aa"), 5, 6, sum(2, 2));
     let first = record(write(b"b"), 1, 2, sum(3, 3));
-    fires("I12: a write of client 0 got index 2, 3 was answered before it began", || {
-        judge(&log, &[first.clone(), later.clone()]);
+    assert_panics("I12: a write of client 0 got index 2, 3 was answered before it began", || {
+        verify(&log, &[first.clone(), later.clone()]);
     });
     let reads = |began| record(read(Freshness::Linearizable), began, 9, sum(2, 2));
     let overlapping = record(write(b"aa"), 1, 6, sum(2, 2));
-    judge(&log, &[first.clone(), overlapping.clone(), reads(2)]);
-    fires("I12: a read of client 0 saw 2, 3 was answered before it began", || {
-        judge(&log, &[first.clone(), overlapping.clone(), reads(3)]);
+    verify(&log, &[first.clone(), overlapping.clone(), reads(2)]);
+    assert_panics("I12: a read of client 0 saw 2, 3 was answered before it began", || {
+        verify(&log, &[first.clone(), overlapping.clone(), reads(3)]);
     });
     let stale = record(read(Freshness::Stale), 3, 9, sum(2, 2));
-    judge(&log, &[first, overlapping, stale]);
+    verify(&log, &[first, overlapping, stale]);
 }
 
 #[test]
 fn answers_are_those_of_one_replica() {
     let log = [(2, &b"aa"[..])];
-    fires("I12: the write \"aa\" at index 2 was answered with", || {
-        judge(&log, &[record(write(b"aa"), 1, 2, sum(3, 2))]);
+    assert_panics("I12: the write \"aa\" at index 2 was answered with", || {
+        verify(&log, &[record(write(b"aa"), 1, 2, sum(3, 2))]);
     });
     let good = record(write(b"aa"), 1, 2, sum(2, 2));
-    judge(&log, &[good.clone(), record(read(Freshness::Stale), 3, 4, sum(0, 1))]);
-    fires("I12: client 0 read \"sum\" at index 2 and got", || {
-        judge(&log, &[good.clone(), record(read(Freshness::Stale), 3, 4, sum(0, 2))]);
+    verify(&log, &[good.clone(), record(read(Freshness::Stale), 3, 4, sum(0, 1))]);
+    assert_panics("I12: client 0 read \"sum\" at index 2 and got", || {
+        verify(&log, &[good.clone(), record(read(Freshness::Stale), 3, 4, sum(0, 2))]);
     });
-    fires("a read at 2 was to see 3", || {
-        judge(&log, &[good, record(read(Freshness::AtLeast(3)), 3, 4, sum(2, 2))]);
+    assert_panics("a read at 2 was to see 3", || {
+        verify(&log, &[good, record(read(Freshness::AtLeast(3)), 3, 4, sum(2, 2))]);
     });
 }
 
 #[test]
-fn answers_are_judged_by_their_values_alone() {
+fn answers_are_linearizable_without_indices() {
     let op =
         |id, act| -> Bytes { bincode::serialize(&Op { id, key: 1, act }).expect("bytes").into() };
-    let judged = |seen: u64| {
+    let checked = |seen: u64| {
         let mut world = world(mixed(&Plan::calm(1)));
         let put = op(1, Act::Put(4));
         world.oracle.log.insert(2, vec![put.clone()]);
@@ -135,48 +135,53 @@ fn answers_are_judged_by_their_values_alone() {
         let call = replica.apply_commands(&batch);
         let answer = world.caller.call(0, "apply_batch", [], call).expect("no panic").remove(0);
         let applied = Applied { index: 2, data: answer.expect("it is taken") };
-        let query = Ask::Read { query: vec![0, 1], freshness: Freshness::Linearizable };
+        let query = ClientRequest::Read { query: vec![0, 1], freshness: Freshness::Linearizable };
         world.clients.done = vec![
-            record(Ask::Write(put), 1, 2, Came::Ok(applied)),
-            record(query, 3, 4, Came::Ok(Applied { index: 2, data: seen.to_le_bytes().to_vec() })),
+            record(ClientRequest::Write(put), 1, 2, Ending::Ok(applied)),
+            record(
+                query,
+                3,
+                4,
+                Ending::Ok(Applied { index: 2, data: seen.to_le_bytes().to_vec() }),
+            ),
         ];
         world.verdict();
     };
-    judged(4);
-    fires("I12: by their values alone:", || judged(3));
+    checked(4);
+    assert_panics("I12: by their values alone:", || checked(3));
 }
 
 #[test]
-fn without_faults_nothing_is_lost_sight_of() {
+fn no_outcome_is_unknown_without_faults() {
     let calm = || {
         let plan = Plan::calm(1).with(Knob::Nodes, 1);
         World::new(&plan, flawed(Flaw::None), Trace::default(), Calls::default())
     };
     let log = [(2, &b"aa"[..])];
     let good = record(write(b"aa"), 3, 5, sum(2, 2));
-    let lost = |began| record(write(b"b"), began, 9, Came::Unknown(String::new()));
-    judge_in(calm(), &log, &[good.clone(), lost(4)]);
-    fires("I15: without any fault", || judge_in(calm(), &log, &[good.clone(), lost(5)]));
-    judge(&log, &[good, lost(5)]);
+    let lost = |began| record(write(b"b"), began, 9, Ending::Unknown(String::new()));
+    verify_in(calm(), &log, &[good.clone(), lost(4)]);
+    assert_panics("I15: without any fault", || verify_in(calm(), &log, &[good.clone(), lost(5)]));
+    verify(&log, &[good, lost(5)]);
 }
 
 /// A Store that answers its clients correctly, but gives wrong answers after many queries.
-struct Tired {
+struct FailsLater {
     sum: Sum,
     asked: std::sync::atomic::AtomicU64,
     honest: bool,
 }
 
 #[async_trait::async_trait]
-impl Store for Tired {
+impl Store for FailsLater {
     async fn apply(&mut self, m: &[u8]) -> crate::error::Result<Vec<u8>> {
         self.sum.apply(m).await
     }
 
     async fn query(&self, q: &[u8]) -> crate::error::Result<Vec<u8>> {
         let asked = self.asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-        let tired = !self.honest && asked == 10;
-        if tired { Ok(vec![0; 8]) } else { self.sum.query(q).await }
+        let fails = !self.honest && asked == 10;
+        if fails { Ok(vec![0; 8]) } else { self.sum.query(q).await }
     }
 
     async fn snapshot(&self) -> crate::error::Result<Vec<u8>> {
@@ -191,7 +196,7 @@ impl Store for Tired {
 #[test]
 fn at_the_end_every_store_answers_as_the_reference_does() {
     let subject = || {
-        let open = |id, _| Tired { sum: Sum::default(), asked: 0.into(), honest: id == 0 };
+        let open = |id, _| FailsLater { sum: Sum::default(), asked: 0.into(), honest: id == 0 };
         let command = |rng: &mut Rng| vec![b'+'; 1 + rng.below(9) as usize];
         Subject::durable(open, command, |_| b"sum".to_vec())
     };
@@ -214,12 +219,12 @@ fn damaged() -> Error {
 /// A world with one running node.
 fn running() -> World {
     let mut world = world(flawed(Flaw::None));
-    world.found();
+    world.bootstrap();
     world
 }
 
 #[test]
-fn a_node_stops_for_the_fault_that_its_disk_was_to_show_and_for_no_other() {
+fn only_the_injected_disk_fault_explains_a_stop() {
     let unexplained = "node 1 stops without a fault that explains it";
     let [full, broken] =
         [Fault::Full, Fault::Io].map(|fault| os_error(fault).raw_os_error().unwrap_or(0));
@@ -231,24 +236,24 @@ fn a_node_stops_for_the_fault_that_its_disk_was_to_show_and_for_no_other() {
         world.stopped(1, &cause);
     };
     stop(true, Cause::Files(io_error(full)));
-    fires(unexplained, || stop(false, Cause::Files(io_error(full))));
+    assert_panics(unexplained, || stop(false, Cause::Files(io_error(full))));
     // A full disk is not a failing disk.
-    fires(unexplained, || stop(true, Cause::Files(io_error(broken))));
+    assert_panics(unexplained, || stop(true, Cause::Files(io_error(broken))));
     // It does not excuse other errors either.
-    fires(unexplained, || stop(true, Cause::Node(io_error(full))));
+    assert_panics(unexplained, || stop(true, Cause::Node(io_error(full))));
     let lost = || Error::Storage(StorageError::Contract("no".to_owned()));
-    fires(unexplained, || stop(true, Cause::Files(lost())));
-    fires(unexplained, || stop(true, Cause::Files(damaged())));
+    assert_panics(unexplained, || stop(true, Cause::Files(lost())));
+    assert_panics(unexplained, || stop(true, Cause::Files(damaged())));
 }
 
 #[test]
-fn a_store_stops_its_node_when_it_was_told_to_and_not_otherwise() {
+fn only_an_injected_store_fault_explains_a_stop() {
     let unexplained = "node 1 stops without a fault that explains it";
     let failed = || Error::StoreFailed { index: 2, reason: String::new(), remedy: SKIP_REMEDY };
-    for fault in [Mischief::Fail, Mischief::Panic] {
+    for fault in [StoreFault::Fail, StoreFault::Panic] {
         running().stopped(1, &Cause::Store(failed(), Some(fault)));
     }
-    fires(unexplained, || running().stopped(1, &Cause::Store(failed(), None)));
+    assert_panics(unexplained, || running().stopped(1, &Cause::Store(failed(), None)));
 }
 
 #[test]
@@ -262,29 +267,29 @@ fn only_a_rolled_back_disk_may_lack_acknowledged_data() {
     let lost = || Error::Storage(StorageError::Contract(String::new()));
     stop(true, Cause::Node(lost()));
     stop(true, Cause::Files(damaged()).of_backup());
-    fires(unexplained, || stop(false, Cause::Node(lost())));
-    fires(unexplained, || stop(false, Cause::Files(damaged()).of_backup()));
-    fires(unexplained, || stop(true, Cause::Files(lost()).of_backup()));
-    fires(unexplained, || stop(true, Cause::Files(damaged())));
+    assert_panics(unexplained, || stop(false, Cause::Node(lost())));
+    assert_panics(unexplained, || stop(false, Cause::Files(damaged()).of_backup()));
+    assert_panics(unexplained, || stop(true, Cause::Files(lost()).of_backup()));
+    assert_panics(unexplained, || stop(true, Cause::Files(damaged())));
 }
 
 #[test]
 fn a_start_is_refused_for_a_flipped_bit_alone() {
     let refused = "node 1 refuses to start";
-    fires(refused, || running().refused_start(1, &Refusal::Files(io_error(5))));
+    assert_panics(refused, || running().refused_start(1, &Refusal::Files(io_error(5))));
     let (what, explained) = (String::new(), true);
-    fires(refused, || running().refused_start(1, &Refusal::Contents { what, explained }));
+    assert_panics(refused, || running().refused_start(1, &Refusal::Contents { what, explained }));
 }
 
 #[test]
-fn a_sealed_log_comes_back_whole() {
-    running().sealed_again(1, true, 0, None);
-    running().sealed_again(1, false, 2, Some("a tail"));
-    fires("node 1: its log was sealed with writes under way", || {
-        running().sealed_again(1, true, 1, None);
+fn a_sealed_log_is_recovered_completely() {
+    running().check_seal(1, true, 0, None);
+    running().check_seal(1, false, 2, Some("a tail"));
+    assert_panics("node 1: its log was sealed with writes under way", || {
+        running().check_seal(1, true, 1, None);
     });
-    fires("node 1: Some(\"a tail\") is gone from its sealed log", || {
-        running().sealed_again(1, true, 0, Some("a tail"));
+    assert_panics("node 1: Some(\"a tail\") is gone from its sealed log", || {
+        running().check_seal(1, true, 0, Some("a tail"));
     });
 }
 
@@ -292,7 +297,7 @@ fn a_sealed_log_comes_back_whole() {
 fn copied(nodes: u64, prepare: impl FnOnce(&mut World)) -> BTreeSet<NodeId> {
     let plan = Plan::calm(1).with(Knob::Nodes, nodes).with(Knob::Rollback, 1000);
     let mut world = World::new(&plan, flawed(Flaw::None), Trace::default(), Calls::default());
-    world.found();
+    world.bootstrap();
     world.run_until(5 * SECOND);
     prepare(&mut world);
     let mut copied = BTreeSet::new();
