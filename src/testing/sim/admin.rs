@@ -1,4 +1,4 @@
-//! What the administrator of the simulated cluster does: admits machines that ask, replaces lost
+//! The administrator of the simulated cluster: admits machines that ask to join, replaces lost
 //! disks, and changes the members as planned. It never asks for anything that would lose the
 //! cluster: a majority of intact disks always remains.
 
@@ -19,7 +19,7 @@ const GOAL_TIMEOUT: u64 = 8 * SECOND;
 const CALL_TIMEOUT: u64 = 2 * SECOND;
 
 impl World {
-    /// Everything that the administrator does regularly.
+    /// The periodic work of the administrator.
     pub(super) fn admin_tick(&mut self) {
         self.check_swaps();
         self.run_discovery();
@@ -55,7 +55,7 @@ impl World {
     /// A removed node that was away learns of its removal from its peers or from the administrator.
     fn end_removed(&mut self, id: NodeId) {
         self.marks.hit_if(Mark::RemovedRuns, self.machines[&id].is_up());
-        // At the end of the run, its peers have to tell it.
+        // At the end of the run, only its peers may notify it.
         let down = !self.machines[&id].is_up();
         if (!self.healed || down) && self.chance.fault.one_in(20) {
             self.end_process(id);
@@ -74,7 +74,7 @@ impl World {
                 }
             }
             Some(_) => {}
-            // The machine was never a member. It is a spare, which joins when it is told to.
+            // The machine was never a member. It is a spare, which joins when the plan starts it.
             None if raft_id.is_none() => {}
             // The machine was removed and is not wanted back.
             None if self.healed && !self.at(id).lost => {}
@@ -297,7 +297,8 @@ impl World {
         self.add_goal(Change::Replace { old, new });
     }
 
-    /// Sets a new membership, however different: most of the members vote, some are learners, some leave.
+    /// Sets a new membership, however different: most of the members vote, some are learners, some
+    /// leave.
     fn set_members(&mut self) {
         if self.churn.is_busy() {
             return;
@@ -330,9 +331,9 @@ impl World {
     /// find it only after they have learned the new address.
     fn ask_to_move(&mut self) {
         let (Some(node), Some(id)) = (self.any_up(), self.any_up()) else { return };
-        // If a majority moved at once, its members could not find each other, as the documentation
-        // says. So only one machine moves at a time, and the next one only when all members have
-        // the last address on disk.
+        // If a majority moved at once, its members could not find each other, as documented. So
+        // only one machine moves at a time, and the next one only when all members have the last
+        // address on disk.
         let book = self.plan.get(Knob::AddressBook) > 0;
         if book && !self.may_move(id) {
             return;
@@ -345,8 +346,9 @@ impl World {
         }
     }
 
-    /// Two machines exchange their addresses, whatever else is happening. The exception is when a member is
-    /// at an address that no member used before: it must find the others at their old addresses.
+    /// Two machines exchange their addresses, whatever else is happening. The exception is when a
+    /// member is at an address that no member used before: it must find the others at their old
+    /// addresses.
     fn swap(&mut self) {
         let voters = self.members_of(MemberRole::Voter);
         let (Some(a), Some(b)) = (self.one_of(&voters), self.one_of(&voters)) else { return };

@@ -201,7 +201,8 @@ impl World {
         Ok(())
     }
 
-    /// The view is written to disk, after the Store may have applied more. Sometimes it fails in the middle.
+    /// The view is written to disk, after the Store may have applied more. Sometimes it fails in
+    /// the middle.
     pub(super) fn captured(
         &mut self,
         id: NodeId,
@@ -249,7 +250,7 @@ impl World {
         self.complete(id, epoch, event);
     }
 
-    /// It draws nothing from the chances of the run, so that the other faults stay the same.
+    /// Whether writing a snapshot fails. It has its own generator, so other faults are unaffected.
     fn fails_snapshot_write(&self, id: NodeId) -> bool {
         let seed = self.plan.seed ^ self.now().rotate_left(16) ^ id.rotate_left(56);
         !self.healed && Rng::new(seed).one_in(10)

@@ -1,5 +1,5 @@
-//! Calls of the Store under test. Each call is watched, so that a hanging one can be named, and contained,
-//! so that a panic is reported instead of printed. Its clock advances only when nothing else can be done.
+//! Calls of the Store under test. A watchdog names a call that hangs, and a panic is caught and
+//! reported. The Store's clock advances only when all of its tasks are idle.
 
 use futures::FutureExt;
 use tokio::runtime::{Builder, Runtime};
@@ -63,7 +63,7 @@ impl Caller {
     }
 }
 
-/// Names the owner of a Store.
+/// Names a Store in a failure message.
 pub(super) fn store_name(id: NodeId) -> String {
     match id {
         0 => "the Store of the reference replica, which nodes are compared with,".to_owned(),

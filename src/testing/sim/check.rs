@@ -29,7 +29,8 @@ pub fn seeds(count: u64) -> std::ops::Range<u64> {
 /// Runs the plans of these seeds with a user's Store and workload, and returns a summary.
 ///
 /// The environment takes precedence: `RAFTLINE_PLAN='seed=7 nodes=3 ..'` runs only that plan,
-/// `RAFTLINE_SEED=7` only that seed. `RAFTLINE_MINIMISE=1` also looks for a smaller plan that fails.
+/// `RAFTLINE_SEED=7` only that seed. `RAFTLINE_MINIMISE=1` also looks for a smaller plan that
+/// fails.
 ///
 /// # Errors
 /// The first failure, with a trace of everything before it, and the command that repeats it.

@@ -93,7 +93,7 @@ impl Churn {
         self.addrs.insert(id, addr(id, *count));
     }
 
-    /// The members' addresses that a person gives to a machine that has moved.
+    /// The seed addresses with which a machine is restarted after it has moved.
     pub(super) fn seeds(&self, id: NodeId) -> Vec<String> {
         let membership = self.addrs.get(&id).and(self.newest.as_ref());
         membership.iter().flat_map(|m| &m.members).map(|member| self.addr(member.node_id)).collect()
@@ -238,10 +238,10 @@ impl World {
                 if e.outcome_unknown() {
                     self.churn.last_unknown_outcome = self.now();
                 }
-                self.note(|| format!("an admin is told: {e}"));
+                self.note(|| format!("an admin gets the answer: {e}"));
             }
             Ok(changed) => {
-                self.note(|| format!("an admin is told: {:?} of {request:?}", changed.progress));
+                self.note(|| format!("an admin gets the answer: {:?} of {request:?}", changed.progress));
             }
         }
         let membership = answer.as_ref().ok().map(|changed| &changed.membership);

@@ -17,7 +17,7 @@ use crate::reply::{Waiter, reply};
 use crate::testing::text::shown;
 use crate::types::{Index, NodeId};
 
-/// A long deadline. It is longer than the time that a healed cluster may need to come to rest.
+/// A long deadline. It is longer than the time that a healed cluster may need to converge.
 const LONG: Time = 180 * SECOND;
 
 /// A request of a client.
@@ -32,7 +32,7 @@ pub(super) enum ClientRequest {
 pub(super) enum Ending {
     Ok(Applied),
     Rejected(String),
-    /// Applied, and nobody knows the reply.
+    /// Applied, but the reply is lost.
     ReplyLost,
     NotApplied(String),
     Unknown(String),
@@ -65,7 +65,8 @@ pub(super) struct Record {
     pub(super) client: usize,
     pub(super) ask: ClientRequest,
     pub(super) invoked: Time,
-    /// The numbers of the events at which the call began and ended. They are finer than time.
+    /// The numbers of the events at which the call began and ended. They order calls with the same
+    /// virtual time.
     pub(super) began: u64,
     pub(super) ended: u64,
     pub(super) ending: Ending,
@@ -76,7 +77,7 @@ struct Invocation {
     /// The call belongs to a burst, and its client does not wait for it.
     burst: bool,
     node: NodeId,
-    /// Whether the node knew keys when the call began.
+    /// Whether the cluster supported idempotency keys when the call began.
     knew_keys: bool,
     ask: ClientRequest,
     invoked: Time,
@@ -132,10 +133,10 @@ impl Clients {
         self.open.values().map(|op| (op.asked.node, &op.asked.ask)).collect()
     }
 
-    /// The calls that have ended, with one call for all those of one key, and without the key. The command took
-    /// effect after the first of them began, and before the first answer.
+    /// The finished calls. Calls with the same idempotency key are merged into one, without the
+    /// key. The command took effect after the first of them began, and before the first answer.
     ///
-    /// A restore takes the state back, so this history ends at the first one.
+    /// A restore rolls the state back, so this history ends at the first one.
     pub(super) fn without_repeats(&self) -> Vec<Record> {
         let is_answer = |r: &Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
         let (mut calls, mut by_key) = (Vec::new(), BTreeMap::new());
@@ -209,11 +210,12 @@ impl World {
         self.ask(client, node, ask, false);
     }
 
-    /// Sometimes puts a key in front of a command, or repeats an earlier command with its key. Only the
-    /// simulator's own Store knows how. If the cluster does not know keys yet, the node must hold the command until
-    /// it does.
+    /// Sometimes puts a key in front of a command, or repeats an earlier command with its key. Only
+    /// the simulator's own Store supports that. If the cluster does not support keys yet, the node
+    /// must hold the command until it does.
     fn with_key(&mut self, node: NodeId, command: Bytes) -> Bytes {
-        // In other runs, a machine that stays old or is gone for good may hold the protocol version back.
+        // In other runs, a machine that stays old or is gone for good may hold the protocol version
+        // back.
         let will_rise = self.at(node).speaks >= envelope::V2
             && self.plan.get(Knob::StayMixed) == 0
             && self.plan.get(Knob::HealSome) == 0
@@ -239,7 +241,7 @@ impl World {
         members.is_some_and(|m| m.protocol >= envelope::V2)
     }
 
-    /// Many proposals at once to one node: each by itself, or together, so that they keep their order.
+    /// Sends many proposals to one node, either separately or as one ordered group.
     pub(super) fn burst(&mut self, node: NodeId, count: u64) {
         let is_ordered = self.chance.client.one_in(2);
         let mut together = Vec::new();
@@ -265,7 +267,7 @@ impl World {
         self.ask(0, node, ClientRequest::Write(command.into()), true);
     }
 
-    /// Makes a write and a linearizable read in a cluster at rest. Returns how many calls that are.
+    /// Makes a write and a linearizable read in a converged cluster. Returns the number of calls.
     pub(super) fn fresh_operations(&mut self, node: NodeId) -> usize {
         let query = (self.subject.query)(&mut self.chance.client, self.clients.count);
         let freshness = Freshness::Linearizable;
@@ -303,7 +305,7 @@ impl World {
         timeout: Time,
     ) -> Event {
         let (reply, waiter) = reply(None);
-        // One half of the writes is sent once, as those of an older release are.
+        // Half of the writes are never retried, as in an older release.
         let again =
             if self.clients.count.is_multiple_of(2) { Again::Allowed } else { Again::Never };
         let event = match &ask {

@@ -10,9 +10,9 @@ use crate::types::NodeId;
 
 /// How far the wrong clock is ahead or behind, in milliseconds. Keys last longer than this.
 const JUMP: u64 = 3_600_000;
-/// For how long it stays ahead, right or behind, in milliseconds.
+/// How long it stays ahead, correct or behind, in milliseconds.
 const JUMP_INTERVAL: u64 = 7000;
-/// No right clock, and no stamp that a quorum allows, is further ahead of the true time, in milliseconds.
+/// How far a correct clock, or a timestamp that a quorum accepts, may be ahead, in milliseconds.
 const MAX_AHEAD: u64 = 8000;
 
 /// The monotonic clock of a process.
@@ -55,8 +55,8 @@ impl World {
         }
     }
 
-    /// Tells the oracle which agreed time is possible after a turn of this node. A wrong clock may move it if its node
-    /// is a quorum by itself, or if earlier releases take part.
+    /// Raises the oracle's upper bound for the agreed time after a turn of this node. A wrong clock
+    /// may move it if its node is a quorum by itself, or if earlier releases take part.
     pub(super) fn bound_agreed_time(&mut self, id: NodeId) {
         let (clock, bound) = (self.wall_clock(id), self.true_time() + MAX_AHEAD);
         let node = self.machines.get(&id).and_then(|m| m.node());

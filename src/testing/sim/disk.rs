@@ -1,4 +1,5 @@
-//! The log thread of each machine: takes everything that is queued, writes it at once, and reports it.
+//! The log thread of each machine: takes everything that is queued, writes it at once, and reports
+//! it.
 
 use super::disk_model::Write;
 use super::machine::{Life, LogJob, Machine};
@@ -43,7 +44,7 @@ impl World {
         self.schedule.after(delay, What::Written(id, epoch));
     }
 
-    /// The log thread finishes its write. The real log makes the write at this moment.
+    /// The log thread finishes its write. The real log is written at this moment.
     pub(super) fn written(&mut self, id: NodeId, epoch: u64) {
         let now = self.now();
         let m = self.at(id);
@@ -93,7 +94,7 @@ impl World {
         }
         let Some(r) = self.alive(id, epoch) else { return };
         let read = r.log.read_back(from).map_or(Ok(Vec::new()), |read| read());
-        // The file layer may have been told to fail.
+        // The file layer may have an injected fault.
         if from > r.replica.node().inspect().compacted
             && !matches!(read, Err(StorageError::Io { .. }))
         {
@@ -110,7 +111,7 @@ impl World {
 
     /// Whether a write has been pending for far longer than a node accepts (R12).
     pub(super) fn is_stalled(&self, id: NodeId) -> bool {
-        // A node that was paused has not counted this time.
+        // A paused node does not tick, so it cannot measure the stall.
         let pauses = self.plan.get(Knob::Pause) > 0;
         let Some(m) = self.machines.get(&id).filter(|_| !pauses) else { return false };
         let Life::Running(r) = &m.life else { return false };
@@ -153,7 +154,7 @@ impl World {
     }
 }
 
-/// What the log thread does with one set of jobs. Returns the number of the last batch.
+/// Runs one set of jobs, as the log thread does. Returns the number of the last batch.
 pub(super) fn run(log: &mut dyn LogStorage, jobs: &[LogJob]) -> Result<Option<u64>, StorageError> {
     let mut batches: Vec<LogBatch> = Vec::new();
     let mut last = None;

@@ -96,7 +96,7 @@ pub(super) enum Write {
     Compact(Position),
 }
 
-/// See the module documentation.
+/// The durable contents of one log, and its pending writes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DiskModel {
     pub(super) durable: Contents,
@@ -132,7 +132,8 @@ impl DiskModel {
         })
     }
 
-    /// The log has reported the first `count` writes as durable. Returns whether they replaced entries.
+    /// The log has reported the first `count` writes as durable. Returns whether they replaced
+    /// entries.
     pub(super) fn done(&mut self, count: usize) -> bool {
         let writes: Vec<Write> = self.in_progress.drain(..count).collect();
         let (mut truncated, mut changes) = (false, false);

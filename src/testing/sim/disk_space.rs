@@ -21,7 +21,7 @@ impl World {
         self.schedule.after(lasts, What::FreeDisk(id, epoch));
     }
 
-    /// The disk has room again.
+    /// Frees space on the disk.
     pub(super) fn free_disk(&mut self, id: NodeId, epoch: u64) {
         self.complete(id, epoch, Event::FreeSpace(FreeSpace { free: PLENTY, reserve: RESERVE }));
     }

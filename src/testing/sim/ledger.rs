@@ -41,9 +41,9 @@ pub(super) struct Ledger {
     committed: BTreeMap<Index, bool>,
     /// Joint configurations whose leader crashed before they were left.
     orphans: BTreeSet<Index>,
-    /// Machines that somebody has asked to make voters.
+    /// Machines whose promotion was requested.
     promoted: BTreeSet<NodeId>,
-    /// Machines that somebody has asked to remove, while that may still happen.
+    /// Machines whose removal was requested and may still happen.
     removed: BTreeSet<NodeId>,
 }
 
@@ -197,13 +197,15 @@ impl Oracle {
         self.disks.get(home).filter(|_| there)
     }
 
-    /// Gives a machine another disk. The contents of the old disk still count for its old member. That
-    /// member never votes again, but every majority without it overlaps with those to which it belonged.
+    /// Gives a machine another disk. The contents of the old disk still count for its old member.
+    /// That member never votes again, but every majority without it overlaps with those to which it
+    /// belonged.
     pub(super) fn new_disk(&mut self, id: NodeId, incarnation: Incarnation) {
         let before = self.incarnations.insert(id, incarnation);
         let old = self.disks.remove(&id);
         let named = |name: &(NodeId, Incarnation)| Some(name.1) == before && name.0 == id;
-        // A directory that was removed before it learned its raft id was admitted again under another one.
+        // A directory that was removed before it learned its raft id was admitted again under
+        // another one.
         let lost = self.names.iter().filter(|(_, name)| named(name)).map(|(raft_id, _)| *raft_id);
         if let Some(old) = old {
             for raft_id in lost {
@@ -223,7 +225,7 @@ impl World {
             let fit = self.oracle.may_have_caught_up(*learner);
             assert!(fit, "R17: node {id} promotes {learner}, which has not caught up");
         }
-        // A leader that was paused has not counted this time.
+        // A paused leader does not tick, so it cannot measure the silence.
         let leaves =
             base.voters_outgoing != next.voters_outgoing && next.voters_outgoing.is_empty();
         if leaves || base.voters == next.voters || self.plan.get(Knob::Pause) > 0 {

@@ -1,4 +1,4 @@
-//! How nodes begin and end: founding, starts from any disk, and crashes.
+//! The life cycle of a node: bootstrap, starts from any disk, and crashes.
 
 use super::clocks::Clock;
 use super::disk_model::Contents;
@@ -53,7 +53,8 @@ pub(super) enum Crash {
 }
 
 impl World {
-    /// Creates the nodes 1 to n as a founding leaves them on disk, and the machines that may join later.
+    /// Creates the nodes 1 to n as a bootstrap leaves them on disk, and the machines that may join
+    /// later.
     pub(super) fn bootstrap(&mut self) {
         let n = self.plan.get(Knob::Nodes);
         let members: Vec<Member> = (1..=n)
@@ -163,7 +164,8 @@ impl World {
                 let epoch = self.at(id).epoch;
                 self.stats.starts += 1;
                 self.note(|| format!("node {id} starts"));
-                // A node without a membership record gets the membership from the one that admitted it.
+                // A node without a membership record gets the membership from the one that admitted
+                // it.
                 let newest = self.churn.newest();
                 if let Some(r) = self.at(id).running() {
                     r.view = newest;
@@ -206,7 +208,8 @@ impl World {
         Ok(())
     }
 
-    /// Opens the files of a machine. If its disk is full, it gets room only after the first try.
+    /// Opens the files of a machine. If its disk is full, space is freed only after the first
+    /// attempt.
     fn open_disk(&mut self, id: NodeId) -> Result<Opened> {
         if std::mem::take(&mut self.at(id).full) {
             self.at(id).vfs.leave_room(Some(0));
@@ -214,7 +217,7 @@ impl World {
             self.at(id).vfs.leave_room(None);
             self.marks.hit_if(Mark::StartsOnFullDisk, opened.is_ok());
             match opened {
-                // The segments are so small here that they may have no room left in them.
+                // The segments are so small here that they may have no space left.
                 Err(Error::Storage(StorageError::Io { source, .. })) if is_full(&source) => {}
                 opened => return opened,
             }
@@ -292,7 +295,7 @@ impl World {
         })
     }
 
-    /// A Store takes its own directory, and if it holds anything, no other one (R21).
+    /// A Store accepts its own directory. If it holds any state, it must refuse all others (R21).
     fn belongs(&mut self, id: NodeId, store: &mut dyn Store, directory: Incarnation) -> Result<()> {
         if self.subject.mixed && store.applied().is_some_and(|applied| applied > 0) {
             let other = Incarnation::from_u128(0xbad);
@@ -402,7 +405,8 @@ impl World {
         marks.hit_if(Mark::CrashBeforeApply, behind);
     }
 
-    /// Sometimes a node crashes after the commit of a membership change and before its record is durable.
+    /// Sometimes a node crashes after the commit of a membership change and before its record is
+    /// durable.
     pub(super) fn crash_in_change(&mut self, id: NodeId, epoch: u64) {
         self.downgrade_during_raise(id, epoch);
         if !self.nemesis.crashes_in_change() {

@@ -66,7 +66,7 @@ pub(super) struct Running {
     pub(super) applied: Index,
     /// How many captured snapshots are being written to disk.
     pub(super) captures: u64,
-    /// What the Store does wrong at its next call.
+    /// The fault to inject into the next call of the Store.
     pub(super) store_fault: Option<StoreFault>,
     /// The membership that determines which peers the node reaches, and where.
     pub(super) view: Option<Membership>,
@@ -74,7 +74,7 @@ pub(super) struct Running {
     pub(super) hints: KnownAddresses,
     /// The addresses that the node was started with.
     pub(super) seeds: Vec<String>,
-    /// Decides when the node looks for members.
+    /// Decides when the node runs discovery.
     pub(super) search: Search,
     pub(super) next_discovery: Time,
     /// When the node learned that it was removed.
@@ -100,7 +100,7 @@ impl Running {
     }
 }
 
-/// What a Store does wrong.
+/// A fault that is injected into a Store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StoreFault {
     Fail,
@@ -133,9 +133,10 @@ pub(super) struct Machine {
     pub(super) id: NodeId,
     pub(super) vfs: FaultyVfs,
     pub(super) life: Life,
-    /// The number of the present process. Anything that was planned for an earlier process is dropped.
+    /// The number of the current process. Anything that was planned for an earlier process is
+    /// dropped.
     pub(super) epoch: u64,
-    /// The number of the present disk.
+    /// The number of the current disk.
     pub(super) generation: u64,
     /// The raft id that the cluster gave to this disk.
     pub(super) raft_id: Option<RaftId>,
@@ -155,7 +156,7 @@ pub(super) struct Machine {
     pub(super) rotten: bool,
     /// The disk is lost, and the machine should become a member again with another one.
     pub(super) lost: bool,
-    /// What the last failure of the Store has left on the disk.
+    /// The records that the last failure of the Store has left on the disk.
     pub(super) notes: Vec<Note>,
     /// The highest index of a command that any Store has applied from this disk.
     pub(super) ever_applied: Index,

@@ -17,8 +17,8 @@ pub fn minimise(plan: &Plan) -> Option<Box<Failure>> {
     smallest(plan, mixed)
 }
 
-/// The same with a user's Store and workload. A hanging call is not reduced, because each run would
-/// take as long.
+/// The same with a user's Store and workload. A plan in which a call hangs is not reduced, because
+/// every run would wait for the timeout.
 pub fn minimise_with(plan: &Plan, subject: impl Fn() -> Subject) -> Option<Box<Failure>> {
     smallest(plan, |_| subject())
 }
@@ -95,7 +95,8 @@ fn simpler(plan: &Plan) -> Vec<Step> {
         }
     }
     for &knob in Knob::ALL.iter().filter(|k| !FAULTS.contains(k)) {
-        // A size may only shrink. For any other knob, the calm value may be higher than the present one.
+        // A size may only shrink. For any other knob, the calm value may be higher than the current
+        // one.
         let grows = SIZES.contains(&knob) && knob.calm() > plan.get(knob);
         if plan.get(knob) != knob.calm() && !grows {
             steps.push(Step { knob, value: knob.calm() });

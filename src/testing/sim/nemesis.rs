@@ -25,7 +25,8 @@ pub(super) struct Nemesis {
     /// The power fails after the next write, or after the next turn of an event loop, of any node.
     after_write: bool,
     after_send: bool,
-    /// The next node that has committed a membership change but not recorded it crashes at that moment.
+    /// The next node that has committed a membership change but not recorded it crashes at that
+    /// moment.
     in_change: bool,
     /// A disk will be lost as soon as no membership change is pending, until this time.
     wipe_deadline: Option<Time>,
@@ -56,7 +57,7 @@ impl Nemesis {
         self.in_change = false;
     }
 
-    /// The fault that a disk will show, or has shown.
+    /// The fault that is injected into a disk, whether or not it has occurred yet.
     pub(super) fn armed(&self, id: NodeId) -> Option<Knob> {
         self.armed.get(&id).copied()
     }
@@ -310,7 +311,7 @@ impl World {
         self.net.is_calm(now) && self.machines.values().all(fine)
     }
 
-    /// Whether the remaining voters can go on without this one.
+    /// Whether the remaining voters keep a quorum without this one.
     pub(super) fn can_remove(&self, id: NodeId) -> bool {
         self.possible_voters().iter().all(|voters| {
             let is_other = |v: &&u64| self.net.homes.get(*v) != Some(&id);
@@ -418,8 +419,8 @@ impl World {
         self.boot(id);
     }
 
-    /// Whether this disk, if it were restored later, could commit without asking a node that
-    /// remembers more.
+    /// Whether this disk, if it were restored later, could commit alone, without a peer that would
+    /// detect the rollback.
     fn is_sole_voter(&self, id: NodeId) -> bool {
         let record = self.oracle.durable(id).membership;
         let Some(record) = record.and_then(|r| Membership::decode(r).ok()) else { return true };

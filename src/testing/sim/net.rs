@@ -137,7 +137,8 @@ impl World {
         let view = r.view.as_ref();
         let peer = r.hints.peers(view).find(|peer| peer.raft_id == to);
         if self.plan.get(Knob::AddressBook) == 0 {
-            // Without `address_book`, a machine is found wherever it is, unless it now has another disk.
+            // Without `address_book`, a machine is found wherever it is, unless it now has another
+            // disk.
             let expected = view.and_then(|v| v.by_raft(to)).is_some_and(|m| !m.has_joined());
             return home.filter(|_| !expected || peer.is_some());
         }
@@ -165,8 +166,8 @@ impl World {
         }
     }
 
-    /// A node that misses members asks at every address that it knows who is there. A node that has
-    /// moved asks who leads.
+    /// Discovery: a node that cannot reach some members queries every address that it knows. A node
+    /// that has moved searches for the leader.
     pub(super) fn run_discovery(&mut self) {
         let moved = self.moved();
         let ids: Vec<NodeId> = self.machines.keys().copied().collect();
@@ -233,7 +234,7 @@ impl World {
         Some(Peer { raft_id, node_id, incarnation, addr: self.churn.addr(id) })
     }
 
-    /// The addresses at which a node looks for members.
+    /// The addresses that a node queries during discovery.
     fn places(&self, id: NodeId) -> Vec<String> {
         let Life::Running(r) = &self.machines[&id].life else { return Vec::new() };
         let places = r.view.iter().flat_map(|view| r.hints.places(view)).map(str::to_owned);
@@ -255,7 +256,7 @@ impl World {
         m.is_up() && m.paused_until <= now && open(id, to) && open(to, id)
     }
 
-    /// A node that knows that the sender of a hello was removed tells it so, and that is final.
+    /// Notifies the sender of a hello if the receiver knows that it was removed. That is final.
     fn notify_if_removed(&mut self, to: NodeId, sender: NodeId, raft_id: RaftId) {
         let now = self.now();
         let view = self.machines.get_mut(&to).and_then(Machine::running).map(|r| r.view.as_ref());
@@ -266,7 +267,7 @@ impl World {
         let Some(r) = self.alive(sender, epoch).filter(|r| r.removed.is_none()) else { return };
         r.removed = Some(now);
         self.hit(Mark::RemovedTold);
-        self.note(|| format!("node {sender} is told by node {to} that it was removed"));
+        self.note(|| format!("node {sender} learns from node {to} that it was removed"));
         self.schedule.after(MS, What::Depart(sender, epoch));
     }
 
@@ -407,8 +408,8 @@ impl World {
         }
     }
 
-    /// Whether a receiver does not know the sender's data directory. A removed sender is still
-    /// heard on its existing connection.
+    /// Whether a receiver does not know the sender's data directory. Messages of a removed sender
+    /// still arrive on its existing connection.
     fn rejects_sender(&mut self, to: NodeId, peer: &Peer) -> bool {
         let Peer { raft_id, node_id: sender, .. } = *peer;
         let Some(r) = self.machines.get_mut(&to).and_then(Machine::running) else { return false };

@@ -54,7 +54,7 @@ pub(super) struct Oracle {
     empty: BTreeMap<Index, bool>,
     /// The answers of the first Store that applied each entry, and its node.
     answers: BTreeMap<Index, (NodeId, Vec<Answer>)>,
-    /// For each index, a digest of the state of a Store that has applied everything up to it.
+    /// For each index, a digest of a Store's state at that index.
     states: BTreeMap<Index, u64>,
     /// Type and data of every entry that was given to a log. A node may evict an entry from memory
     /// in the step that commits it.
@@ -129,7 +129,7 @@ impl Oracle {
         assert!(new.compacted >= old.compacted, "I7: node {id}: compacted entries come back");
     }
 
-    /// Members and messages are all correct, so none may be refused. Stale messages do not count.
+    /// All members are correct, so no message may be refused, except a stale one.
     fn require_no_refusals(id: NodeId, p: &NodeState) {
         assert_eq!(p.refused, 0, "gate: node {id} calls a message of a correct member hostile");
     }
@@ -173,8 +173,8 @@ impl Oracle {
         }
     }
 
-    /// I1: a leader has durable votes of a majority, in a joint configuration of both halves. Its own vote
-    /// may not be on disk yet. A disk that was restored from a copy has forgotten its votes.
+    /// I1: a leader has durable votes of a quorum, in a joint configuration of both halves. Its own
+    /// vote may not be on disk yet. A rolled-back disk has forgotten its votes.
     pub(super) fn require_votes(&self, id: NodeId, p: &NodeState, conf: &ConfState) {
         let voted = |voter: &&RaftId| {
             let disk = self.disk_of(**voter).map(|d| &d.durable);
@@ -232,8 +232,8 @@ impl Oracle {
     }
 
     fn require_quorum(&self, confs: &[ConfState], index: Index, term: Term) {
-        // A leader that does not know yet that a member's removal is durable still counts that member. That
-        // is safe: the rest of such a majority overlaps with every majority of the remaining voters.
+        // A leader counts a member until it knows that its removal is durable. That is safe: the
+        // rest of such a quorum overlaps with every quorum of the remaining voters.
         let holds = |raft_id: &&RaftId| {
             let disk = self.disk_of(**raft_id).map(|d| &d.durable);
             let held = disk.into_iter().chain(self.discarded.get(raft_id));
@@ -251,9 +251,9 @@ impl Oracle {
         );
     }
 
-    /// A node sends a message. R2, H6: everything that the message says is durable there. R12: a
-    /// leader with a stalled disk sends no appends or heartbeats, so that it loses its leadership.
-    /// `term` is the term of the node's entry at the index of the message.
+    /// A node sends a message. R2, H6: the state that it reports is durable. R12: a leader with a
+    /// stalled disk sends no appends or heartbeats, so that it loses its leadership. `term` is the
+    /// term of the node's entry at the index of the message.
     pub(super) fn leaves(&self, id: NodeId, message: &Message, stalled: bool, term: Option<Term>) {
         use MessageType as T;
         let Some(disk) = self.disks.get(&id).map(|d| &d.durable) else { return };
@@ -276,7 +276,7 @@ impl Oracle {
         if let Some(vote) = vote.filter(|_| m.term == hs.term) {
             assert_eq!(hs.vote, vote, "I9: node {id}: its vote of term {} is not durable", m.term);
         }
-        // An acknowledgement of an older term may wait for the very write that replaces its entries.
+        // An acknowledgement of an older term may wait for the write that replaces its entries.
         if kind == T::MsgAppendResponse && !m.reject && m.term == hs.term {
             let last = disk.last_index();
             assert!(m.index <= last, "I9: node {id} acknowledges {}, durable {last}", m.index);
@@ -477,7 +477,7 @@ impl Oracle {
         assert_eq!(known, state, "I5: the Store of node {id} differs in its snapshot at {index}");
     }
 
-    /// I5: a received snapshot, and the Store that has restored it, have the state that was captured.
+    /// I5: a received snapshot, and the Store after restoring it, have the captured state.
     pub(super) fn restored(&self, id: NodeId, index: Index, states: [u64; 2]) {
         let captured = self.states.get(&index).copied();
         for state in states {

@@ -84,7 +84,8 @@ impl World {
     fn choose_majority(&mut self) -> BTreeSet<NodeId> {
         let usable = |m: &&Machine| is_in_cluster(m) && !m.rotten;
         let mut rest: Vec<NodeId> = self.machines.values().filter(usable).map(|m| m.id).collect();
-        // An older copy of a disk cannot be detected before it contacts a node that remembers more.
+        // An older copy of a disk cannot be detected before it contacts a node with a newer boot
+        // counter.
         let unnoticed = self.machines.values().any(|m| m.rolled_back);
         let churn = self.plan.has_churn();
         // It is also unknown how many requested changes will still happen. Even a change that the
@@ -120,7 +121,8 @@ impl World {
         confs
     }
 
-    /// Whether these machines are a majority of the voters, even if `spare` voters are added or removed.
+    /// Whether these machines are a majority of the voters, even if `spare` voters are added or
+    /// removed.
     fn is_majority(&self, conf: &ConfState, chosen: &BTreeSet<NodeId>, spare: usize) -> bool {
         let home = |raft_id: &&u64| {
             self.net.homes.get(raft_id).is_some_and(|home| {
@@ -175,12 +177,13 @@ impl World {
         })
     }
 
-    /// I15: requires that a cluster at rest answers a write and a linearizable read through each member.
+    /// I15: requires that a converged cluster answers a write and a linearizable read through each
+    /// member.
     fn demand_answers(&mut self) {
         let ids = self.members_up();
         assert!(
             !ids.is_empty(),
-            "I15: a cluster at rest has lost its leader: {}",
+            "I15: a converged cluster has lost its leader: {}",
             self.describe_cluster()
         );
         let generation = |id: NodeId| (id, self.machines[&id].generation);
@@ -215,7 +218,7 @@ impl World {
             let new = self.clients.done.get(from..).unwrap_or_default();
             let good = |r: &&Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
             let bad: Vec<&Record> = new.iter().filter(|r| !good(r)).collect();
-            assert!(bad.is_empty() && new.len() == asked, "I15: a healthy cluster says {bad:?}");
+            assert!(bad.is_empty() && new.len() == asked, "I15: a healthy cluster answers {bad:?}");
             // An earlier request for a transfer may still depose the leader. So may a message on a
             // link that was clogged, because later messages wait behind it.
             let same = self.oracle.newest_leader() == led_by;
@@ -237,7 +240,7 @@ impl World {
         self.machines.values().filter(is_member).map(|m| m.id).collect()
     }
 
-    /// Whether the members have answered all calls, even those of very patient clients.
+    /// Whether the members have answered all calls, even those with long deadlines.
     fn is_answered(&self) -> bool {
         !self.members_up().into_iter().any(|id| self.clients.asks(id))
     }
@@ -255,7 +258,7 @@ impl World {
         while self.calls.carry_commands() || !(self.is_answered() && self.has_converged()) {
             assert!(
                 self.now() < end,
-                "the healed cluster never comes to rest: {}",
+                "the healed cluster never converges: {}",
                 self.describe_cluster()
             );
             self.run_until(self.now() + 100 * MS);
@@ -310,7 +313,8 @@ impl World {
     fn reaches_a_member(&self, id: NodeId) -> bool {
         let Life::Running(r) = &self.machines[&id].life else { return false };
         let others = r.view.iter().flat_map(|view| &view.members);
-        // By address, because the driver also searches by address, even if messages do not need one here.
+        // By address, because the driver also searches by address, even if messages do not need one
+        // here.
         let there = |other: &Member| {
             let to = self.listener(r.hints.addr(other)).map(|to| &self.machines[&to]);
             to.is_some_and(|to| to.is_up() && to.raft_id == Some(other.raft_id))

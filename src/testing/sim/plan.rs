@@ -235,7 +235,8 @@ impl Plan {
     fn draw_faults(&mut self, rng: &mut Rng) {
         let level = rng.below(10);
         for &knob in FAULTS.iter().filter(|knob| !CHURN.contains(knob) && **knob != Knob::Restore) {
-            // A tenth of the runs have no faults, some have a few kinds, and some have most of them.
+            // A tenth of the runs have no faults, some have a few kinds, and some have most of
+            // them.
             let on = match level {
                 0 => false,
                 1..4 => rng.one_in(6),

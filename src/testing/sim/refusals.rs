@@ -1,8 +1,9 @@
-//! Requests that reach a node that does not lead. The node refuses them with a hint, like the driver, and
-//! never forwards them again. Also checks the hints: a machine that asks any member and follows the hints
-//! must reach the leader.
+//! Requests that reach a node that does not lead. The node refuses them with a hint, like the
+//! driver, and never forwards them again. Also checks the hints: a machine that asks any member and
+//! follows the hints must reach the leader.
 //!
-//! A hint may be out of date while nodes cannot reach each other, but not after everything is healed.
+//! A hint may be out of date while nodes cannot reach each other, but not after everything is
+//! healed.
 
 use std::collections::BTreeMap;
 
@@ -92,14 +93,14 @@ impl World {
         None
     }
 
-    /// I15: requires that a machine reaches the leader from every member of a cluster at rest by
+    /// I15: requires that a machine reaches the leader from every member of a converged cluster by
     /// following hints.
     pub(super) fn demand_leader_hints(&mut self, id: NodeId) {
         let end = self.now() + 10 * self.config.election_timeout().as_micros() as Time;
         while self.at(id).is_up() && self.follow_hints(id).is_none() {
             assert!(
                 self.now() < end,
-                "I15: node {id} leads nobody to the leader: {}",
+                "I15: the hints of node {id} do not reach the leader: {}",
                 self.describe_cluster()
             );
             self.run_until(self.now() + 100 * MS);

@@ -1,7 +1,9 @@
-//! Machines that run an earlier release. They are upgraded, sometimes go back, join late, or stay as they are (R22).
+//! Machines that run an earlier release. They are upgraded, sometimes go back, join late, or stay
+//! as they are (R22).
 //!
-//! A machine with an earlier release speaks the protocol versions of that release: it cannot read newer entries, and
-//! its log refuses newer files. In everything else it behaves like the current release.
+//! A machine with an earlier release speaks the protocol versions of that release: it cannot read
+//! newer entries, and its log refuses newer files. In everything else it behaves like the current
+//! release.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +18,8 @@ use crate::protocol::{self, NEWEST, OLDEST};
 use crate::types::{Membership, NodeId};
 
 impl World {
-    /// The protocol version with which the cluster is founded. No machine runs an earlier release.
+    /// The protocol version with which the cluster is bootstrapped. No machine runs an earlier
+    /// release.
     pub(super) fn first_protocol(&self) -> u32 {
         match self.plan.get(Knob::Old) {
             0 => NEWEST,
@@ -36,8 +39,8 @@ impl World {
         if is_old { self.draw_version(self.first_protocol(), NEWEST - 1) } else { NEWEST }
     }
 
-    /// The newest release that a machine is meant to run. In a cluster that stays mixed, every second machine keeps
-    /// the newest one that it has run so far.
+    /// The newest release that a machine is meant to run. In a cluster that stays mixed, every
+    /// second machine keeps the newest one that it has run so far.
     pub(super) fn last_release(&self, id: NodeId) -> u32 {
         let stays = self.plan.get(Knob::StayMixed) > 0 && !id.is_multiple_of(2);
         if stays { self.machines[&id].has_spoken } else { NEWEST }
@@ -63,8 +66,8 @@ impl World {
         self.install_release(id, version);
     }
 
-    /// Sometimes a node goes back to the earlier release when it has committed a rise of the protocol version, and
-    /// has not recorded it yet.
+    /// Sometimes a node goes back to the earlier release when it has committed an increase of the
+    /// protocol version, and has not recorded it yet.
     pub(super) fn downgrade_during_raise(&mut self, id: NodeId, epoch: u64) {
         if self.healed || self.plan.get(Knob::Upgrade) == 0 {
             return;
@@ -87,14 +90,16 @@ impl World {
         self.note(|| format!("node {id} gets the release with protocol version {version}"));
     }
 
-    /// A machine that went back to an earlier release needs the later one again. No other machine may need one.
+    /// A machine that went back to an earlier release needs the later one again. No other machine
+    /// may need one.
     fn undo_downgrade(&mut self, id: NodeId, why: &str) {
         let Machine { speaks, has_spoken, .. } = *self.at(id);
         assert!(speaks < has_spoken, "R22: node {id} never ran a later release, and {why}");
         self.install_release(id, has_spoken);
     }
 
-    /// Whether a start was refused because an old release cannot read the disk. The later one is started instead.
+    /// Whether a start was refused because an old release cannot read the disk. The later one is
+    /// started instead.
     pub(super) fn needs_upgrade(&mut self, id: NodeId, error: &Error) -> bool {
         let is_foreign = |e: &Error| matches!(e, Error::Storage(StorageError::Foreign { .. }));
         let m = &self.machines[&id];
@@ -111,8 +116,8 @@ impl World {
         true
     }
 
-    /// Whether a node of an old release has stopped at an entry that it cannot read. That may only happen to one
-    /// that had said before that it can.
+    /// Whether a node of an old release has stopped at an entry that it cannot read. That may only
+    /// happen after a downgrade.
     pub(super) fn stops_at_newer_entry(&mut self, id: NodeId, error: &Error) -> bool {
         let Error::StoreFailed { index, .. } = error else { return false };
         let m = &self.machines[&id];
@@ -129,12 +134,13 @@ impl World {
         true
     }
 
-    /// Whether two nodes turn each other away, because one of them is too old for the cluster. It is upgraded.
+    /// Whether two nodes refuse each other, because one of them is too old for the cluster. It is
+    /// upgraded.
     pub(super) fn is_too_old(&mut self, a: NodeId, b: NodeId) -> bool {
         for (old, by) in [(a, b), (b, a)] {
             let raft_id = self.at(old).raft_id;
             let members = self.at(by).running().and_then(|r| r.replica.node().members());
-            // One that was removed is told that, and nothing else.
+            // A removed node is refused for its removal, whatever its version.
             let members = members.filter(|m| raft_id.is_some_and(|id| !m.was_removed(id)));
             let used = members.map_or(OLDEST, |m| m.protocol);
             if self.at(old).speaks < used {
@@ -154,8 +160,8 @@ impl World {
         }
     }
 
-    /// Whether the cluster uses the newest version that all its members speak. One that is down for good holds the
-    /// version back.
+    /// Whether the cluster uses the newest version that all its members speak. One that is down for
+    /// good holds the version back.
     pub(super) fn uses_newest_common_protocol(&self, members: &Membership) -> bool {
         let holds_back = |id: NodeId| {
             self.machines.get(&id).is_none_or(|m| !m.is_up() || m.speaks <= members.protocol)
@@ -163,7 +169,8 @@ impl World {
         members.members.iter().any(|m| m.has_joined() && holds_back(m.node_id))
     }
 
-    /// Notes the releases of the members that have just answered a write and a read in the healed cluster.
+    /// Notes the releases of the members that have just answered a write and a read in the healed
+    /// cluster.
     pub(super) fn mark_releases(&mut self, ids: &[NodeId]) {
         let spoken: BTreeSet<u32> = ids.iter().map(|id| self.machines[id].speaks).collect();
         let used = self.oracle.memberships.last_key_value().map_or(OLDEST, |(_, m)| m.protocol);

@@ -144,7 +144,7 @@ impl Failure {
         differs.then_some(
             "replicas of a Store differ when apply depends on anything but state and command \
              (time, randomness, the order of a HashMap, threads), or when a snapshot or restore \
-             leaves something out; store_suite tells which",
+             leaves something out; store_suite shows which",
         )
     }
 

@@ -32,7 +32,7 @@ pub(super) enum Cause {
 
 /// Why a node does not start.
 pub(super) enum Refusal {
-    /// The crate reports an error.
+    /// Opening the disk or creating the node fails.
     Files(Error),
     /// The oracle expects other contents on the disk. `explained` is set if the damage is in the
     /// last write, where it looks like a write that a power loss has torn.
@@ -161,7 +161,7 @@ impl World {
         let refused = matches!(refusal, Refusal::Files(_));
         self.hit(if refused { Mark::RotRefused } else { Mark::RotCostsLast });
         self.note(|| format!("node {id}: its disk is damaged: {what}"));
-        // NB: the last write is lost without an error. The cluster must never see this disk.
+        // NB: the last write is lost without an error. This disk must never rejoin the cluster.
         self.lose_disk(id);
     }
 
@@ -227,8 +227,8 @@ impl World {
         self.restart_later(id);
     }
 
-    /// A removed node stays until the others know of the removal, then ends. The rule is that of
-    /// the driver.
+    /// A removed node stays until the others know of the removal, then ends. It uses the driver's
+    /// rule.
     pub(super) fn depart(&mut self, id: NodeId, epoch: u64) {
         let now = self.now();
         let (pause, election) = (self.config.heartbeat, self.config.election_timeout());
@@ -261,7 +261,7 @@ impl World {
         }
     }
 
-    /// Checks a log that is opened again, depending on whether it was sealed.
+    /// Checks that a reopened log has lost nothing if it was sealed.
     pub(super) fn check_seal(
         &mut self,
         id: NodeId,

@@ -1,8 +1,9 @@
 //! The Store under test, with the commands and queries for it.
 //!
 //! [`Subject`] is for any Store. [`mixed`] is the simulator's own one, with registers that have
-//! compare-and-set, lists that grow, and a counter. Each of its answers ends with a digest of everything
-//! that was applied before. So two replicas that differ anywhere give different answers at once (I5).
+//! compare-and-set, lists that grow, and a counter. Each of its answers ends with a digest of
+//! everything that was applied before. So two replicas that differ anywhere give different answers
+//! at once (I5).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,7 +25,7 @@ use crate::types::NodeId;
 /// Creates the Store of a machine at its start. `wiped` means that the disk is new, so a durable
 /// Store must be empty, too. Machine 0 is the reference replica.
 type Make = Box<dyn Fn(NodeId, bool) -> Box<dyn Store> + Send>;
-/// Draws the bytes of the operation with this number.
+/// Generates the bytes of the operation with this number.
 type Draw = Box<dyn FnMut(&mut Rng, u64) -> Vec<u8> + Send>;
 
 /// A Store and its workload.
@@ -32,7 +33,8 @@ pub struct Subject {
     pub(super) make: Make,
     pub(super) command: Draw,
     pub(super) query: Draw,
-    /// Whether this is the simulator's own Store, whose answers can also be checked without indices.
+    /// Whether this is the simulator's own Store, whose answers can also be checked without
+    /// indices.
     pub(super) mixed: bool,
 }
 
@@ -233,8 +235,8 @@ struct Image {
     mark: Option<Mark>,
 }
 
-/// The same state machine with a disk of its own, which it syncs once in `lag` batches. After a crash, the
-/// mark is the one of the last sync.
+/// The same state machine with a disk of its own, which it syncs once in `lag` batches. After a
+/// crash, the mark is the one of the last sync.
 #[derive(Debug)]
 struct Disk {
     image: Image,

@@ -106,7 +106,7 @@ enum Flaw {
     Answers,
     /// Its snapshots lack the last command.
     Snapshot,
-    /// A restore adds the snapshot to the present state.
+    /// A restore adds the snapshot to the current state.
     Restore,
     /// Not a flaw: it sleeps before it answers.
     Sleeps,

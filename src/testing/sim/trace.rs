@@ -1,4 +1,5 @@
-//! Everything that happened in a run, as lines of text. Nothing is written unless a trace is wanted.
+//! Everything that happened in a run, as lines of text. Nothing is written unless a trace is
+//! wanted.
 
 use std::fmt::Write;
 use std::sync::{Arc, Mutex};
@@ -12,7 +13,7 @@ use crate::types::NodeId;
 /// The most bytes of a trace. The end of a run is the part that a failure is about.
 const MAX_BYTES: usize = 64 << 20;
 
-/// See the module documentation. Clones share their lines.
+/// The trace of a run. Clones share their lines.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Trace {
     lines: Option<Arc<Mutex<String>>>,

@@ -26,7 +26,8 @@ use crate::types::{Index, NodeId};
 /// How many queries every node gets at the end.
 const FINAL_QUERIES: u64 = 24;
 
-/// How often a command was requested, by the outcome that its callers got, and how often it is in the log.
+/// How often a command was requested, by the outcome that its callers got, and how often it is in
+/// the log.
 #[derive(Debug, Default)]
 struct Tally {
     sure: u64,
@@ -235,7 +236,7 @@ fn check_calm(done: &[Record]) {
     let first = done.iter().find(led).map_or(u64::MAX, |r| r.ended);
     for r in done.iter().filter(|r| !good(r)) {
         let early = r.began < first;
-        assert!(early, "I15: without any fault this came of an operation: {r:?}");
+        assert!(early, "I15: without any fault an operation has failed: {r:?}");
     }
 }
 

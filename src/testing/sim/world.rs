@@ -1,8 +1,8 @@
 //! The simulated world: machines, links, disks, clients, and the scheduled events. It has one
 //! thread and virtual time.
 //!
-//! This code does not judge; the oracle does, after every event. Every decision comes from the
-//! seed, and none from a clock, a thread or the order of a hash map.
+//! The invariants are checked by the oracle, after every event. Every decision comes from the seed,
+//! and none from a clock, a thread or the order of a hash map.
 
 use std::collections::BTreeMap;
 
@@ -62,7 +62,7 @@ pub(super) enum What {
     Fault(Knob),
     Restart(NodeId, u64),
     Resume(NodeId),
-    /// The disk of a node has room again.
+    /// The disk of a node has free space again.
     FreeDisk(NodeId, u64),
     EndFault(u64),
     Churn,
@@ -306,9 +306,10 @@ impl World {
         }
     }
 
-    /// Whether a node does not know yet that its transfer to a peer has ended. After a pause, a node can
-    /// learn in a single turn that the last transfer broke and that the peer answers again. It then sends
-    /// the next snapshot, and that transfer may break at once, before the next check.
+    /// Whether a node does not know yet that its transfer to a peer has ended. After a pause, a
+    /// node can learn in a single turn that the last transfer broke and that the peer answers
+    /// again. It then sends the next snapshot, and that transfer may break at once, before the next
+    /// check.
     fn has_unreported_transfer(&self, id: NodeId, peer: RaftId) -> bool {
         let Life::Running(r) = &self.machines[&id].life else { return false };
         let ended = |e: &Event| matches!(e, Event::SnapshotSent { to, .. } if *to == peer);
@@ -352,7 +353,7 @@ impl World {
 
     fn set_peers(&mut self, id: NodeId, epoch: u64, membership: Membership) {
         let (index, recorded) = (membership.index, self.oracle.membership_record(id));
-        assert!(recorded >= index, "node {id} tells of membership {index}, durable is {recorded}");
+        assert!(recorded >= index, "node {id} publishes membership {index}, but has persisted {recorded}");
         self.oracle.membership(&membership, &mut self.marks);
         self.churn.learn(&membership);
         let now = self.now();

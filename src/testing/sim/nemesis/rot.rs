@@ -22,7 +22,8 @@ impl World {
         let mut files: Vec<PathBuf> = Vec::new();
         for dir in dirs {
             let names = vfs.list(&dir).unwrap_or_default();
-            // Damage in a backup shows only at its entry, when the cluster may no longer be able to lose this disk.
+            // Damage in a backup shows only at its entry, when the cluster may no longer be able to
+            // lose this disk.
             files.extend(
                 names.into_iter().filter(|n| !n.starts_with("backup-")).map(|n| dir.join(n)),
             );

@@ -60,7 +60,8 @@ fn entry(index: Index, term: Term, data: &'static [u8]) -> Entry {
 /// The empty entry of the engine. An envelope without commands would do as well.
 const NOTHING: &[u8] = b"";
 
-/// A node in this term that holds these entries above the founding and knows that they are committed.
+/// A node in this term that holds these entries above the bootstrap entry and knows that they are
+/// committed.
 fn node(raft_id: RaftId, term: Term, entries: &[Entry], voters: &[RaftId]) -> Node {
     let boot = Boot {
         identity: Identity {
@@ -92,7 +93,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// Three voters, whose disks hold the founding.
+    /// Three voters, whose disks hold the bootstrap record.
     fn three() -> Self {
         let (mut oracle, mut marks) = (Oracle::default(), Marks::default());
         oracle.membership(&membership(1, &[1, 2, 3]), &mut marks);
@@ -191,8 +192,9 @@ fn what_is_committed_is_on_the_disks_of_a_quorum_and_stays_as_it_is() {
     let other = [entry(2, 2, NOTHING)];
     let other = node(3, 2, &other, &[1, 2, 3]);
     assert_panics("I6: node 3 commits another entry 2", || seen.check_node(3, &other));
-    // An entry that a lost disk had acknowledged still counts, because its member never votes again: every
-    // majority without it overlaps with this one. The new member on that machine does not count for it.
+    // An entry that a lost disk had acknowledged still counts, because its member never votes
+    // again: every majority without it overlaps with this one. The new member on that machine does
+    // not count for it.
     let mut seen = Seen::three();
     (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
     seen.oracle.new_disk(2, incarnation(2, 1));

@@ -129,7 +129,7 @@ fn answers_are_linearizable_without_indices() {
         let mut world = world(mixed(&Plan::calm(1)));
         let put = op(1, Act::Put(4));
         world.oracle.log.insert(2, vec![put.clone()]);
-        // The search looks only at the value. The digest after it is checked by the replay.
+        // The search compares only the value. The digest after it is checked by the replay.
         let mut replica = world.caller.make(&world.subject, 0, true);
         let batch = [Command::new(&put, Context::at(2, 1, 0))];
         let call = replica.apply_commands(&batch);
@@ -293,7 +293,7 @@ fn a_sealed_log_is_recovered_completely() {
     });
 }
 
-/// The nodes whose disks are copied sooner or later, in a cluster of `nodes` members at rest.
+/// The nodes whose disks are copied sooner or later, in an idle cluster of `nodes` members.
 fn copied(nodes: u64, prepare: impl FnOnce(&mut World)) -> BTreeSet<NodeId> {
     let plan = Plan::calm(1).with(Knob::Nodes, nodes).with(Knob::Rollback, 1000);
     let mut world = World::new(&plan, flawed(Flaw::None), Trace::default(), Calls::default());
@@ -312,7 +312,8 @@ fn copied(nodes: u64, prepare: impl FnOnce(&mut World)) -> BTreeSet<NodeId> {
 fn a_disk_that_could_decide_alone_is_not_copied() {
     assert_eq!(copied(3, |_| ()), BTreeSet::from([1, 2, 3]));
     assert!(copied(1, |_| ()).is_empty());
-    // A disk is also not copied if its node will be the only voter after it applies what it has committed.
+    // A disk is also not copied if its node will be the only voter after it applies what it has
+    // committed.
     let alone = copied(3, |world| {
         let raft_id = world.machines[&1].raft_id.expect("it was let in");
         let newest = world.oracle.memberships.keys().next_back().expect("they founded");
