@@ -241,7 +241,9 @@ impl World {
                 self.note(|| format!("an admin gets the answer: {e}"));
             }
             Ok(changed) => {
-                self.note(|| format!("an admin gets the answer: {:?} of {request:?}", changed.progress));
+                self.note(|| {
+                    format!("an admin gets the answer: {:?} of {request:?}", changed.progress)
+                });
             }
         }
         let membership = answer.as_ref().ok().map(|changed| &changed.membership);

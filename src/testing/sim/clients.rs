@@ -364,9 +364,13 @@ impl World {
         self.mark_answer(&op.ask, &answer, leads);
         let long = self.now() - op.invoked > 10 * SECOND;
         self.marks.hit_if(Mark::LongWait, long && answer.is_ok());
-        let no_reply = matches!(answer, Err(Error::Unknown { .. } | Error::ReplyLost));
         let installs = self.at(op.node).running().is_some_and(|r| r.is_recording_install());
-        self.marks.hit_if(Mark::CoveredWait, no_reply && installs);
+        let is_covered = match answer {
+            Err(Error::ReplyLost) => true,
+            Err(Error::Unknown { .. }) => installs,
+            _ => false,
+        };
+        self.marks.hit_if(Mark::CoveredWait, is_covered);
         if let Ok(applied) = &answer {
             let seen = &mut self.clients.seen[op.client];
             *seen = applied.index.max(*seen);

@@ -353,7 +353,10 @@ impl World {
 
     fn set_peers(&mut self, id: NodeId, epoch: u64, membership: Membership) {
         let (index, recorded) = (membership.index, self.oracle.membership_record(id));
-        assert!(recorded >= index, "node {id} publishes membership {index}, but has persisted {recorded}");
+        assert!(
+            recorded >= index,
+            "node {id} publishes membership {index}, but has persisted {recorded}"
+        );
         self.oracle.membership(&membership, &mut self.marks);
         self.churn.learn(&membership);
         let now = self.now();
