@@ -42,17 +42,21 @@ use std::sync::Arc;
 pub use self::addresses::Moved;
 pub(crate) use self::addresses::{check as check_addresses, live as live_addresses};
 pub use self::backup::{Backup, Restored};
-pub(crate) use self::recover::unfinished;
 pub use self::recover::{Plan, RecoverOptions, Recovered};
+pub(crate) use self::report::unfinished;
 pub use self::report::{LogReport, Report, SnapshotFile, TermRange};
 pub use self::survey::{Advice, Quorum, Survey};
 use crate::error::{Error, Result, StorageError};
+use crate::log::wal::WalOptions;
 use crate::snapshot::sequential::BackupReader;
 use crate::types::{Member, Membership, NodeId};
 use crate::vfs::{OpenMode, RealVfs, Vfs};
 
 /// The name of a backup that comes from a reader, in errors.
 pub(crate) const STREAM: &str = "the input";
+
+/// Small segments, because the disk may be full.
+const WAL: WalOptions = WalOptions { segment_size: 64 << 10, prepare_ahead: false };
 
 fn real() -> Arc<dyn Vfs> {
     Arc::new(RealVfs)
@@ -258,4 +262,8 @@ fn replace_file(vfs: &dyn Vfs, dir: &Path, name: &str, bytes: &[u8]) -> Result<(
     drop(file);
     vfs.rename(&temp, &path).map_err(StorageError::io("replace", &path))?;
     vfs.sync_dir(dir).map_err(StorageError::io("sync directory", dir))
+}
+
+fn random(e: std::io::Error) -> Error {
+    Error::Internal { part: "random generator", reason: e.to_string() }
 }

@@ -20,9 +20,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::addresses::check_addr;
-use super::recover::WAL;
-use super::{numbering, refuse};
-use crate::error::{Error, Result, StorageError};
+
+use super::{WAL, numbering, random, refuse};
+use crate::error::{Result, StorageError};
 use crate::log::wal::Wal;
 use crate::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
@@ -221,8 +221,4 @@ fn copy(
         writer.write(&chunk)?;
     }
     Ok(writer)
-}
-
-pub(super) fn random(e: std::io::Error) -> Error {
-    Error::Internal { part: "random generator", reason: e.to_string() }
 }

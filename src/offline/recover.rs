@@ -22,11 +22,11 @@ use std::sync::Arc;
 use prost::Message as _;
 
 use super::addresses::check_addr;
-use super::report::Report;
+use super::report::{Report, unfinished};
 use super::survey::{Survey, nodes};
-use super::{backup, inspect, numbering, refuse};
+use super::{WAL, inspect, numbering, random, refuse};
 use crate::error::{Error, Result};
-use crate::log::wal::{Wal, WalOptions, rejoin};
+use crate::log::wal::{Wal, rejoin};
 use crate::log::{LogBatch, LogStorage, Recovered as Log};
 use crate::types::sessions;
 use crate::types::{
@@ -35,9 +35,6 @@ use crate::types::{
 };
 use crate::vfs::Vfs;
 use crate::{pb, protocol};
-
-/// Small segments, because the disk may be full.
-pub(super) const WAL: WalOptions = WalOptions { segment_size: 64 << 10, prepare_ahead: false };
 
 /// Options for [`super::recover`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -83,31 +80,6 @@ pub struct Recovered {
     pub cluster: ClusterId,
     /// The node's raft id in it.
     pub raft_id: RaftId,
-}
-
-/// The cluster and raft id that an interrupted recovery leads to: the log already names the new
-/// cluster, but the identity does not. None if no recovery was interrupted.
-///
-/// # Errors
-/// A message that explains why log and identity name different clusters, if no recovery explains
-/// it.
-pub(crate) fn unfinished(
-    identity: &Identity,
-    membership: Option<&Membership>,
-) -> std::result::Result<Option<(ClusterId, RaftId)>, String> {
-    let (Some((cluster, _)), Some(m)) = (identity.cluster, membership) else { return Ok(None) };
-    if m.cluster_id == cluster {
-        return Ok(None);
-    }
-    match m.by_node(identity.node_id).filter(|known| known.incarnation == identity.incarnation) {
-        Some(own) => Ok(Some((m.cluster_id, own.raft_id))),
-        None => Err(format!(
-            "its log belongs to cluster {}, its identity to cluster {cluster}: files of two \
-             directories are mixed. Restore the whole directory from one moment, or let this node \
-             join with an empty one",
-            m.cluster_id
-        )),
-    }
 }
 
 /// See [`super::plan_recovery`].
@@ -269,7 +241,7 @@ fn write_new_cluster(
 ) -> Result<(ClusterId, RaftId)> {
     let own = identity.cluster.and_then(|(_, id)| old.by_raft(id)).ok_or_else(|| removed(dir))?;
     let raft_id = highest_raft_id(log, old) + 1;
-    let cluster_id = ClusterId::random().map_err(backup::random)?;
+    let cluster_id = ClusterId::random().map_err(random)?;
     let last = log.entries.last();
     let last = last.map_or(log.compacted, |e| Position { index: e.index, term: e.term });
     let addr = addr.unwrap_or_else(|| own.addr.clone());

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::addresses::Moved;
-use super::{listed, recover};
+use super::listed;
 use crate::error::StorageError;
 use crate::log::SnapshotRecord;
 use crate::log::wal::SegmentFile;
@@ -135,7 +135,7 @@ impl Report {
 
     /// The cluster and raft id that an interrupted recovery leads to.
     pub(super) fn unfinished(&self) -> Option<(ClusterId, RaftId)> {
-        recover::unfinished(self.identity.as_ref()?, self.membership.as_ref()).ok().flatten()
+        unfinished(self.identity.as_ref()?, self.membership.as_ref()).ok().flatten()
     }
 
     fn node_of(&self, id: RaftId) -> String {
@@ -313,5 +313,30 @@ impl fmt::Display for Report {
             write!(f, "\n    {damage}")?;
         }
         Ok(())
+    }
+}
+
+/// The cluster and raft id that an interrupted recovery leads to: the log already names the new
+/// cluster, but the identity does not. None if no recovery was interrupted.
+///
+/// # Errors
+/// A message that explains why log and identity name different clusters, if no recovery explains
+/// it.
+pub(crate) fn unfinished(
+    identity: &Identity,
+    membership: Option<&Membership>,
+) -> Result<Option<(ClusterId, RaftId)>, String> {
+    let (Some((cluster, _)), Some(m)) = (identity.cluster, membership) else { return Ok(None) };
+    if m.cluster_id == cluster {
+        return Ok(None);
+    }
+    match m.by_node(identity.node_id).filter(|known| known.incarnation == identity.incarnation) {
+        Some(own) => Ok(Some((m.cluster_id, own.raft_id))),
+        None => Err(format!(
+            "its log belongs to cluster {}, its identity to cluster {cluster}: files of two \
+             directories are mixed. Restore the whole directory from one moment, or let this node \
+             join with an empty one",
+            m.cluster_id
+        )),
     }
 }

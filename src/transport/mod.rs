@@ -21,6 +21,7 @@ use crate::types::{ClusterId, Identity, Incarnation, Message, NodeId, RaftId};
 use crate::{pb, protocol};
 
 pub(crate) mod convert;
+mod encoded;
 pub mod grpc;
 pub mod memory;
 pub(crate) mod shape;

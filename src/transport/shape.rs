@@ -8,8 +8,8 @@
 use bytes::Bytes;
 
 use super::convert::BatchExtension;
-use super::wire::encoded;
-use super::{Refusal, convert};
+
+use super::{Refusal, convert, encoded};
 use crate::pb;
 
 /// The memory that any message may take, regardless of its encoded size.

@@ -9,8 +9,7 @@
 
 #[cfg(any(windows, test))]
 mod busy;
-#[cfg(unix)]
-mod removal;
+
 #[cfg(test)]
 mod tests;
 #[cfg(unix)]
@@ -133,7 +132,7 @@ impl Vfs for RealVfs {
         let file = os::open(&mut options, path)?;
         #[cfg(unix)]
         if mode == OpenMode::Read {
-            removal::prevent_truncation(&file);
+            os::prevent_truncation(&file);
         }
         Ok(Box::new(RealFile(file)))
     }

@@ -14,7 +14,7 @@ use super::record::{Record, State};
 use super::recovery::{self, Found, Recovery};
 use super::scan::Scan;
 use super::segment::{SegmentHeader, Start, slot_of};
-use super::{StorageError, explain, frame, io_error};
+use super::{StorageError, corrupt, explain, frame, io_error};
 use crate::log::{Recovered, SnapshotRecord};
 use crate::protocol::NEWEST;
 use crate::types::{HardState, Identity, Index};
@@ -82,7 +82,7 @@ pub(super) fn read(
 ) -> Result<Read, StorageError> {
     let segments = identity::survey(vfs, dir, true)?;
     if stored.has_log && segments.is_empty() {
-        return Err(recovery::corrupt(dir, 0, "the files of the log are missing"));
+        return Err(corrupt(dir, 0, "the files of the log are missing"));
     }
     let next_slot = segments.last().map_or(1, |(slot, _)| slot.saturating_add(1));
     let paths: Vec<PathBuf> = segments.into_iter().map(|(_, path)| path).collect();
@@ -94,7 +94,7 @@ pub(super) fn read(
     // The next write uses higher numbers, which must stay readable.
     if found.next_generation.max(found.next_write) > frame::MAX_NUMBER / 2 {
         let reason = "its segment or write numbers are implausibly high";
-        return Err(recovery::corrupt(dir, 0, reason));
+        return Err(corrupt(dir, 0, reason));
     }
     let recovered = Recovered {
         identity: Some(stored.identity),

@@ -10,7 +10,7 @@
 //!   the frames form a chain.
 //! - The number of the write never decreases, and is the same for all frames of one write.
 
-use super::record::Frame;
+use super::record::{Frame, Kind};
 use crate::types::Incarnation;
 use crate::zoo::{self, Bug};
 
@@ -39,29 +39,6 @@ impl Salt {
         let mut hasher = crc32fast::Hasher::new_with_initial(self.0);
         hasher.update(bytes);
         hasher.finalize()
-    }
-}
-
-/// The kind of record in a frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(super) enum Kind {
-    /// Everything except the entries. The first frame of each segment is of this kind.
-    State = 1,
-    Batch = 2,
-    Compact = 3,
-    Seal = 4,
-}
-
-impl Kind {
-    pub(super) fn from_u8(byte: u8) -> Option<Self> {
-        Some(match byte {
-            1 => Self::State,
-            2 => Self::Batch,
-            3 => Self::Compact,
-            4 => Self::Seal,
-            _ => return None,
-        })
     }
 }
 
@@ -184,5 +161,12 @@ impl Encoder<'_> {
         header[..4].copy_from_slice(&self.chain.to_le_bytes());
         self.buf[start..start + FRAME_HEADER].copy_from_slice(&header);
         self.buf.resize(start + FRAME_HEADER + length.next_multiple_of(8), 0);
+    }
+}
+
+impl Frame<'_> {
+    /// The size of the frame in the file, in bytes.
+    pub(super) fn size(&self) -> usize {
+        FRAME_HEADER + self.payload_size().next_multiple_of(8)
     }
 }

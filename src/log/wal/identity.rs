@@ -12,9 +12,9 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::frame::{u32_at, u64_at};
-use super::recovery::corrupt;
+
 use super::segment::slot_of;
-use super::{explain, io_error, is_full};
+use super::{corrupt, explain, io_error, is_full};
 use crate::error::StorageError;
 use crate::protocol::{self, Release};
 use crate::types::{ClusterId, Identity, Incarnation};

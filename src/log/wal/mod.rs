@@ -73,6 +73,10 @@ fn io_error(op: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageE
     }
 }
 
+fn corrupt(path: &Path, offset: u64, reason: impl Into<String>) -> StorageError {
+    StorageError::Corrupt { path: path.to_owned(), offset, reason: reason.into(), remedy: REMEDY }
+}
+
 /// Whether this error means that the disk is full.
 fn is_full(error: &StorageError) -> bool {
     matches!(error, StorageError::Io { source, .. } if vfs::is_full(source))

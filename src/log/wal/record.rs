@@ -6,7 +6,7 @@
 use bytes::{Buf, Bytes};
 
 use super::contract;
-use super::frame::{FRAME_HEADER, Kind};
+
 use crate::error::StorageError;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::types::{Entry, EntryKind, HardState, Index, Position, Term};
@@ -55,6 +55,29 @@ impl State {
 pub(super) struct Compaction {
     pub(super) through: Position,
     pub(super) oldest: u64,
+}
+
+/// The kind of record in a frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(super) enum Kind {
+    /// Everything except the entries. The first frame of each segment is of this kind.
+    State = 1,
+    Batch = 2,
+    Compact = 3,
+    Seal = 4,
+}
+
+impl Kind {
+    pub(super) fn from_u8(byte: u8) -> Option<Self> {
+        Some(match byte {
+            1 => Self::State,
+            2 => Self::Batch,
+            3 => Self::Compact,
+            4 => Self::Seal,
+            _ => return None,
+        })
+    }
 }
 
 /// A decoded frame.
@@ -116,11 +139,6 @@ impl Frame<'_> {
             Self::Compact(_) => 24,
             Self::Seal { .. } => 1,
         }
-    }
-
-    /// The size of the frame in the file, in bytes.
-    pub(super) fn size(&self) -> usize {
-        FRAME_HEADER + self.payload_size().next_multiple_of(8)
     }
 
     pub(super) fn put(&self, buf: &mut Vec<u8>) {

@@ -17,30 +17,19 @@ use litemap::LiteMap;
 
 use super::frame::Salt;
 use super::record::{Record, State};
-use super::replay::Replay;
+use super::replay::{Closed, Replay};
 use super::scan::{Listed, Scan, Strays, strays};
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader, Start};
-use super::{REMEDY, io_error};
+use super::{corrupt, io_error};
 use crate::error::StorageError;
 use crate::log::LogBatch;
 use crate::protocol::{self, Release};
-use crate::types::{Entry, Incarnation, Index};
+use crate::types::{Entry, Incarnation};
 use crate::vfs::{OpenMode, Vfs, read_full};
 use crate::zoo::{self, Bug};
 
 /// The next segment may repeat all records of a segment that is not longer than this, in bytes.
 const MAX_REPEATED: u64 = 256 << 10;
-
-/// A segment that gets no more frames.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Closed {
-    pub(super) generation: u64,
-    pub(super) path: PathBuf,
-    pub(super) length: u64,
-    /// The highest index among the entries of this segment that no later write replaced; 0: all
-    /// were replaced.
-    pub(super) max: Index,
-}
 
 /// A file that is longer than the part that the log needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,10 +74,6 @@ pub(super) struct Found {
 
 /// The newest segment whose first write is complete, and its bytes.
 type Newest = (Scan, Bytes);
-
-pub(super) fn corrupt(path: &Path, offset: u64, reason: impl Into<String>) -> StorageError {
-    StorageError::Corrupt { path: path.to_owned(), offset, reason: reason.into(), remedy: REMEDY }
-}
 
 /// What recovery needs to know about a directory.
 #[derive(Clone, Copy, Debug)]

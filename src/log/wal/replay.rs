@@ -3,12 +3,25 @@
 //! This code does no IO; `recovery` reads and validates the files. A record that does not continue
 //! the previous ones is refused with a reason. The replay must not be used after that.
 
+use std::path::PathBuf;
+
 use super::record::{Compaction, Record, State};
-use super::recovery::Closed;
+
 use super::scan::Scan;
 use crate::log::LogBatch;
 use crate::types::{Entry, Index, Position};
 use crate::zoo::{self, Bug};
+
+/// A segment that gets no more frames.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Closed {
+    pub(super) generation: u64,
+    pub(super) path: PathBuf,
+    pub(super) length: u64,
+    /// The highest index among the entries of this segment that no later write replaced; 0: all
+    /// were replaced.
+    pub(super) max: Index,
+}
 
 /// The log during the replay.
 #[derive(Debug, Default)]

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 
-use super::StorageError;
 use super::frame::{FRAME_HEADER, FrameHeader, Salt};
 use super::record::{Record, decode};
-use super::recovery::corrupt;
+use super::{StorageError, corrupt};
+
 use super::segment::{SEGMENT_HEADER, SegmentHeader};
 use crate::zoo::{self, Bug};
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use super::frame::{Encoder, SEAL_FRAME, Salt};
 use super::pool::{Fresh, Pool};
 use super::record::{Compaction, Frame, State};
-use super::recovery::Closed;
+use super::replay::Closed;
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader};
 use super::{WalOptions, contract, io_error, read_back};
 use crate::error::StorageError;

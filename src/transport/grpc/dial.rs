@@ -1,16 +1,20 @@
 //! Resolves addresses and connects to other nodes.
 
+use std::future::{Ready, ready};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use hyper_util::rt::TokioIo;
 use tokio::time::{sleep, timeout};
-use tonic::transport::{Channel, Endpoint};
+use tonic::ConnectError;
+use tonic::codegen::Service;
+use tonic::transport::{Channel, Endpoint, Uri};
 
-use super::socket::Once;
 use super::state::{Observed, State};
 use super::status::chain;
 use super::{GrpcOptions, names};
@@ -18,6 +22,7 @@ use crate::config::LONGEST_TIMEOUT;
 use crate::lock::lock;
 use crate::pb::raft_client::RaftClient;
 use crate::tasks;
+use crate::transport::{Peer, TransportError};
 use crate::types::NodeId;
 
 /// How often a name is resolved again while an attempt to connect is pending.
@@ -162,7 +167,7 @@ async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<D
     let endpoint = endpoint(at, o, to.traffic)?;
     let (io, state) = Observed::new(o.security.dial(at, to.addr, to.node).await?);
     // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
-    let made = Channel::connect(Once::new(io), endpoint).await;
+    let made = Channel::connect(Once(Some(io)), endpoint).await;
     let reason = |error| state.failure().map_or_else(|| chain(&error), str::to_owned);
     Ok(Dialled { channel: made.map_err(reason)?, at, state })
 }
@@ -172,6 +177,21 @@ pub(super) fn client(channel: Channel, options: &GrpcOptions) -> RaftClient<Chan
     RaftClient::new(channel)
         .max_decoding_message_size(options.message_size)
         .max_encoding_message_size(options.message_size)
+}
+
+/// Opens a connection for one snapshot call.
+///
+/// # Errors
+/// `Unreachable`.
+pub(super) async fn bulk_client(
+    peer: &Peer,
+    options: &GrpcOptions,
+) -> Result<RaftClient<Channel>, TransportError> {
+    let addr = &peer.addr;
+    let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
+    let dialled = connect(to, options).await;
+    let dialled = dialled.map_err(|reason| TransportError::unreachable(addr, reason))?;
+    Ok(client(dialled.channel, options))
 }
 
 fn endpoint(target: SocketAddr, o: &GrpcOptions, traffic: Traffic) -> Result<Endpoint, String> {
@@ -195,6 +215,27 @@ struct Nearby;
 impl hyper::rt::Executor<tasks::Task> for Nearby {
     fn execute(&self, task: tasks::Task) {
         tasks::spawn(task);
+    }
+}
+
+/// A connector that returns its connection once, and fails afterwards. Otherwise the HTTP stack
+/// would reconnect in the middle of a request, and it would be unknown whether the request was
+/// sent.
+struct Once(Option<Observed>);
+
+impl Service<Uri> for Once {
+    type Response = TokioIo<Observed>;
+    /// The caller concludes from this type that its request was not sent.
+    type Error = ConnectError;
+    type Future = Ready<Result<Self::Response, ConnectError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        let lost = || ConnectError("the connection was lost before the request was sent".into());
+        ready(self.0.take().map(TokioIo::new).ok_or_else(lost))
     }
 }
 

@@ -16,10 +16,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tonic::{Code, Status};
 
+use super::socket::Duplex;
 use super::status::{describe, refuse};
 use crate::config::LONGEST_TIMEOUT;
 use crate::transport::Refusal;
@@ -44,11 +45,6 @@ const MAX_HANDSHAKE_FRAME: usize = 64 << 10;
 const MAX_KEPT_BUFFER: usize = 2 << 20;
 /// How long `close` may take to write the last frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
-
-/// A socket, with or without TLS.
-pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// One end of a connection of bare frames.
 pub(super) struct Frames {

@@ -13,15 +13,12 @@ use futures::{Stream, StreamExt, TryStreamExt, stream};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
 use tonic::Status;
-use tonic::transport::Channel;
 
-use super::dial::{self, Target, Traffic};
-use super::{GrpcOptions, snapshot_resume, status};
+use super::{GrpcOptions, dial, snapshot_resume, status};
 use crate::pb;
 use crate::transport::{Peer, SnapshotStream, TransportError, convert};
 use crate::types::Message;
 use pb::chunk::Part;
-use pb::raft_client::RaftClient;
 
 /// Size of a chunk in bytes. It is small because a ping waits for the current chunk, and because
 /// progress is measured in chunks.
@@ -39,7 +36,7 @@ pub(super) async fn send(
     options: &GrpcOptions,
 ) -> Result<(), TransportError> {
     let addr = &peer.addr;
-    let mut client = connect(peer, options).await?;
+    let mut client = dial::bulk_client(peer, options).await?;
     let resume = message.resume;
     let start = pb::SnapshotStart { hello: Some(hello), message: Some(convert::to_wire(message)) };
     let (broken, failure) = oneshot::channel();
@@ -65,21 +62,6 @@ pub(super) async fn send(
             Err(TransportError::lost(addr, "the transfer stalled"))
         }
     }
-}
-
-/// Opens a connection for one snapshot call.
-///
-/// # Errors
-/// `Unreachable`.
-pub(super) async fn connect(
-    peer: &Peer,
-    options: &GrpcOptions,
-) -> Result<RaftClient<Channel>, TransportError> {
-    let addr = &peer.addr;
-    let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
-    let dialled = dial::connect(to, options).await;
-    let dialled = dialled.map_err(|reason| TransportError::unreachable(addr, reason))?;
-    Ok(dial::client(dialled.channel, options))
 }
 
 /// Returns when the transfer has stalled, or the response to the last chunk is overdue.

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response};
 
-use super::{GrpcOptions, snapshot, status};
+use super::{GrpcOptions, dial, status};
 use crate::pb;
 use crate::transport::{Held, Peer, Refusal, TransportError};
 use crate::types::Resume;
@@ -33,7 +33,7 @@ pub(super) async fn ask(
     file: u64,
     options: &GrpcOptions,
 ) -> Result<Held, TransportError> {
-    let mut client = snapshot::connect(peer, options).await?;
+    let mut client = dial::bulk_client(peer, options).await?;
     let start = pb::SnapshotStart { hello: Some(hello), message: None };
     let chunks = stream::iter([pb::Chunk { part: Some(pb::chunk::Part::Start(start)) }]);
     let asked = client.snapshot(request(chunks, Resume { file, offset: 0 }));

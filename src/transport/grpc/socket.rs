@@ -1,21 +1,12 @@
-//! The sockets of outgoing connections.
-//!
-//! A socket is connected first, and then passed to the HTTP stack exactly once. Otherwise the stack
-//! would reconnect in the middle of a request, and it would be unknown whether the request was
-//! sent.
+//! Sockets and their errors.
 
-use std::future::{Ready, ready};
+use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
-use std::task::{Context, Poll};
 
-use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tonic::ConnectError;
-use tonic::codegen::Service;
-use tonic::transport::Uri;
 
-use super::state::Observed;
 use crate::vfs::is_out_of_files;
 
 /// Limit of unsent bytes in the kernel's send buffer. A ping waits behind them, and on a slow link
@@ -67,27 +58,20 @@ async fn open(target: SocketAddr) -> io::Result<TcpStream> {
     Ok(socket)
 }
 
-/// A connector that returns its connection once, and fails afterwards.
-pub(super) struct Once(Option<Observed>);
+/// A socket, with or without TLS.
+pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl Once {
-    pub(super) fn new(io: Observed) -> Self {
-        Self(Some(io))
-    }
-}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
-impl Service<Uri> for Once {
-    type Response = TokioIo<Observed>;
-    /// The caller concludes from this type that its request was not sent.
-    type Error = ConnectError;
-    type Future = Ready<Result<Self::Response, ConnectError>>;
+/// The peer refused this node's certificate, so it has read nothing from the connection.
+#[derive(Debug, thiserror::Error)]
+#[error("the other node refuses this node's certificate: {0}")]
+#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only TLS constructs it"))]
+pub(super) struct CertificateRefused(pub(super) &'static str);
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectError>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, _: Uri) -> Self::Future {
-        let lost = || ConnectError("the connection was lost before the request was sent".into());
-        ready(self.0.take().map(TokioIo::new).ok_or_else(lost))
-    }
+/// An error, its source, the source of that, and so on.
+pub(super) fn causes<'a>(
+    first: Option<&'a (dyn Error + 'static)>,
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(first, |&error| error.source())
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until};
 
-use super::socket::is_closed_by_peer;
+use super::socket::{CertificateRefused, is_closed_by_peer};
 use super::tls::{self, Io};
 use crate::lock::lock;
 use crate::transport::TransportError;
@@ -24,12 +24,6 @@ const RETIRE_MIN: Duration = Duration::from_secs(1);
 /// Maximum random extra time in milliseconds, so that a node does not replace all its connections
 /// at once.
 const RETIRE_JITTER_MS: u32 = 3000;
-
-/// The peer refused this node's certificate, so it has read nothing from the connection.
-#[derive(Debug, thiserror::Error)]
-#[error("the other node refuses this node's certificate: {0}")]
-#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only TLS constructs it"))]
-pub(super) struct CertificateRefused(pub(super) &'static str);
 
 /// The observed state of one outgoing connection.
 #[derive(Debug)]

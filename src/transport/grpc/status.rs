@@ -8,6 +8,7 @@ use std::error::Error;
 use prost::Message as _;
 use tonic::{Code, Status};
 
+use super::socket::causes;
 use super::tls;
 use crate::pb;
 use crate::transport::convert::{self, clip};
@@ -71,13 +72,6 @@ fn is_refusal_of_a_stream(error: &(dyn Error + 'static)) -> bool {
     error.downcast_ref().is_some_and(|e: &h2::Error| {
         e.is_remote() && e.is_reset() && e.reason() == Some(h2::Reason::REFUSED_STREAM)
     })
-}
-
-/// An error, its source, the source of that, and so on.
-pub(super) fn causes<'a>(
-    first: Option<&'a (dyn Error + 'static)>,
-) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    std::iter::successors(first, |&error| error.source())
 }
 
 /// Describes a status for an error message.
@@ -161,7 +155,7 @@ mod tests {
 
     #[test]
     fn the_text_of_a_status_never_decides_the_outcome() {
-        let text = super::super::state::CertificateRefused("it has expired").to_string();
+        let text = super::super::socket::CertificateRefused("it has expired").to_string();
         assert!(matches!(failure("h:1", &Status::internal(text)), TransportError::Lost { .. }));
         assert!(describe(&Status::unimplemented("")).starts_with("not a raftline node"));
     }

@@ -1,5 +1,7 @@
 //! The system calls of Linux, macOS and other Unix systems.
 
+mod removal;
+
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
@@ -8,7 +10,7 @@ use std::path::Path;
 use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 
-pub(super) use super::removal::remove;
+pub(super) use removal::{prevent_truncation, remove};
 pub(super) use std::fs::{remove_dir, rename};
 
 pub(super) const NULL_DEVICE: &str = "/dev/null";

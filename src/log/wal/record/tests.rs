@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::super::frame::{Encoder, FrameHeader, SEAL_FRAME, Salt};
+use super::super::frame::{Encoder, FRAME_HEADER, FrameHeader, SEAL_FRAME, Salt};
 use super::*;
 use crate::types::Incarnation;
 

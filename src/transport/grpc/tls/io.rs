@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::messages;
 use super::open::Grant;
-use crate::transport::grpc::frames::Duplex;
+use crate::transport::grpc::socket::Duplex;
 
 /// An established connection. With TLS, it fails once its certificates no longer verify.
 pub(in crate::transport::grpc) struct Io {

@@ -6,9 +6,7 @@ use std::io;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 use super::names::Names;
-use crate::transport::grpc::socket::is_closed_by_peer;
-use crate::transport::grpc::state::CertificateRefused;
-use crate::transport::grpc::status::causes;
+use crate::transport::grpc::socket::{CertificateRefused, causes, is_closed_by_peer};
 
 /// The algorithms of the crypto provider.
 pub(super) const ALGORITHMS: &str = "use ECDSA on P-256 or P-384 with SHA-256 or SHA-384, Ed25519, or \

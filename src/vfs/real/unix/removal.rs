@@ -11,7 +11,7 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 
-use super::unix::{sync_all, sync_data};
+use super::{sync_all, sync_data};
 
 /// A file up to this size is removed at once, in bytes.
 const SMALL: u64 = 64 << 20;
@@ -20,12 +20,12 @@ const SMALL: u64 = 64 << 20;
 const STEP: u64 = 2 << 20;
 
 /// Keeps [`remove`] from truncating a file as long as this handle is open.
-pub(super) fn prevent_truncation(file: &File) {
+pub(in crate::vfs::real) fn prevent_truncation(file: &File) {
     // If the file system has no locks, `remove` cannot lock the file either, and does not truncate.
     let _ = flock(file, FlockOperation::NonBlockingLockShared);
 }
 
-pub(super) fn remove(path: &Path) -> io::Result<()> {
+pub(in crate::vfs::real) fn remove(path: &Path) -> io::Result<()> {
     let is_large = fs::symlink_metadata(path).is_ok_and(|file| file.len() > SMALL);
     let held = is_large.then(|| File::options().write(true).open(path));
     fs::remove_file(path)?;
