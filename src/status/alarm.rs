@@ -1,10 +1,15 @@
 //! Health problems for which [`Status`](super::Status) has no field.
 //!
-//! Programs build `Status` by literal, so it cannot get new fields. An alarm is therefore stored in
-//! the field `health`, as the problem `[code node] detail (remedy)`, and parsed from there.
+//! Programs build `Status` by literal, so it cannot get new fields, and the public `Status::health`
+//! must compute the alarms from the fields alone. An alarm is therefore stored in the field
+//! `health`, as the problem `[code node] detail (remedy)`, and parsed from there. Only the code and
+//! this punctuation are matched, so summaries and remedies can be reworded freely. Code that has
+//! the alarms at hand passes them to `Status::health_with` instead.
 //!
-//! Invariant: no other text of a `Health` contains [`START`], so a message of a Store or of a peer
-//! never becomes an alarm.
+//! Invariants:
+//! - No other text of a `Health` contains [`START`], so a message of a Store or of a peer never
+//!   becomes an alarm.
+//! - Alarms are the last problems, and their remedies contain no parenthesis.
 
 use super::{Audience, Health, Level, Problem};
 use crate::types::NodeId;
@@ -131,8 +136,7 @@ pub(super) fn parse(health: &str) -> Vec<Alarm> {
         let (code, node) = head.split_once(' ')?;
         let kind =
             Kind::ALL.into_iter().find(|kind| kind.wording(Audience::Program).code == code)?;
-        let (detail, _) =
-            rest.split_once(&format!(" ({})", kind.wording(Audience::Program).remedy))?;
+        let (detail, _remedy) = rest.rsplit_once(" (")?;
         Some(Alarm { kind, node: node.parse().ok()?, detail: detail.to_owned() })
     };
     health.split(START).skip(1).filter_map(alarm).collect()
@@ -187,6 +191,12 @@ mod tests {
             status.set_alarms(&[]);
             assert_eq!(status.alarms(), []);
         }
+    }
+
+    #[test]
+    fn an_alarm_is_recognised_by_its_code_whatever_the_remedy() {
+        let alarm = Alarm { kind: Kind::ClockSkew, node: 3, detail: "a (b)".to_owned() };
+        assert_eq!(parse("degraded: x; [clock-skew 3] a (b) (other words)"), [alarm]);
     }
 
     #[test]
