@@ -420,7 +420,8 @@ impl Mailbox {
         match read {
             Ok(_) => self.group.calls.succeeded(Path::Read),
             Err(Error::Timeout)
-                if self.timeout >= failure_period(&self.group) && self.group.leader().is_some() =>
+                if self.timeout >= failure_period(&self.group.host)
+                    && self.group.leader().is_some() =>
             {
                 let now = Instant::now();
                 let began = now.checked_sub(self.timeout).unwrap_or(now);

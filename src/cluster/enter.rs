@@ -19,9 +19,9 @@ use crate::cluster::{join, restored};
 use crate::driver::data_dir::{Opened, blocking};
 use crate::driver::group::Group;
 use crate::error::{Error, Result};
-use crate::host::Phase;
 use crate::host::caller::Caller;
 use crate::host::peer_reports::Foreign;
+use crate::host::{Host, Phase};
 use crate::pb::InfoAnswer;
 use crate::retry::Retry;
 use crate::tasks;
@@ -86,10 +86,10 @@ pub(crate) async fn enter(
         // node.
         (_, Some(record)) if record.members.len() > 1 => commit_record(opened, record).await?,
         (StartMode::Lead, interrupted) => {
-            lead(group, caller, opened, addr, all, interrupted).await?
+            lead(&group.host, caller, opened, addr, all, interrupted).await?
         }
         (StartMode::Start { .. }, Some(record)) => {
-            lead(group, caller, opened, addr, all, Some(record)).await?
+            lead(&group.host, caller, opened, addr, all, Some(record)).await?
         }
         (StartMode::Start { given }, None) => {
             return start(group, caller, opened, addr, &given, all).await;
@@ -141,15 +141,15 @@ async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()
 
 /// Waits briefly for a connection from a cluster in which this node is a member that has lost its
 /// directory. A cluster that only knew another node at this address does not count.
-async fn wait_for_old_cluster(group: &Group, caller: &Caller) -> Option<Foreign> {
+async fn wait_for_old_cluster(host: &Host, caller: &Caller) -> Option<Foreign> {
     let mut retry = Retry::every(RECONNECT_INTERVAL / 30).within(RECONNECT_INTERVAL);
-    let identity = group.host.view().identity?;
+    let identity = host.view().identity?;
     let is_member = |info: &InfoAnswer| {
         let members = info.membership.iter().flat_map(|m| &m.members);
         members.into_iter().any(|m| m.node_id == identity.node_id)
     };
-    while group.host.view().is_known && retry.wait().await {
-        let foreign = group.host.reports().callers(&group.host.view()).cloned();
+    while host.view().is_known && retry.wait().await {
+        let foreign = host.reports().callers(&host.view()).cloned();
         if let Some(foreign) = foreign {
             let answers =
                 caller.infos(std::slice::from_ref(&foreign.addr), RECONNECT_INTERVAL).await;
@@ -182,7 +182,7 @@ async fn resume(
     }
     if opened.membership()?.is_none() {
         let membership = join::find_membership(group, caller, &known, cluster).await;
-        announce_peers(group, caller, &opened, membership);
+        announce_peers(&group.host, caller, &opened, membership);
     }
     restored::guard(group, caller, known, opened.recovered.hard_state.term).await;
     Ok(opened)
@@ -190,7 +190,7 @@ async fn resume(
 
 /// Bootstraps a cluster of one, unless a cluster is found.
 async fn lead(
-    group: &Arc<Group>,
+    host: &Host,
     caller: &Caller,
     opened: Opened,
     addr: &str,
@@ -198,40 +198,40 @@ async fn lead(
     interrupted: Option<Membership>,
 ) -> Result<Opened> {
     check_no_agreement(&opened)?;
-    if let Some(Foreign { addr, cluster, .. }) = wait_for_old_cluster(group, caller).await {
+    if let Some(Foreign { addr, cluster, .. }) = wait_for_old_cluster(host, caller).await {
         return Err(Error::ClusterExists { addr, cluster });
     }
-    let probe = join::find_cluster(caller, &known, group.host.config.request_timeout).await;
+    let probe = join::find_cluster(caller, &known, host.config.request_timeout).await;
     if let Some((addr, cluster)) = probe.cluster {
         return Err(Error::ClusterExists { addr, cluster });
     }
-    if group.host.config.min_members > 1 {
-        return Err(bootstrap::too_few(1, group.host.config.min_members));
+    if host.config.min_members > 1 {
+        return Err(bootstrap::too_few(1, host.config.min_members));
     }
-    warn_of_unseen(group, &probe);
+    warn_of_unseen(host, &probe);
     let initial = match interrupted {
         Some(record) => record,
         None => {
             let cluster = ClusterId::random()
                 .map_err(|e| Error::Internal { part: "random generator", reason: e.to_string() })?;
             let own = (opened.identity.node_id, opened.identity.incarnation, addr);
-            record(cluster, group.host.config.newest_protocol(), [own].into_iter())
+            record(cluster, host.config.newest_protocol(), [own].into_iter())
         }
     };
     commit_record(opened, initial).await
 }
 
 /// Warns about addresses that may end up in a second cluster.
-fn warn_of_unseen(group: &Group, probe: &Probe) {
+fn warn_of_unseen(host: &Host, probe: &Probe) {
     let Probe { cluster: _, empty, silent } = probe;
     if !silent.is_empty() {
-        warn!(group.host.logger, "bootstrapping a cluster of one although not every address answered: \
+        warn!(host.logger, "bootstrapping a cluster of one although not every address answered: \
             if one of them belongs to a cluster, also one of another library, there are two now. \
             Raft::start waits for them instead";
             "silent" => silent.join(" "));
     }
     if !empty.is_empty() {
-        warn!(group.host.logger, "bootstrapping a cluster of one although other nodes are starting: \
+        warn!(host.logger, "bootstrapping a cluster of one although other nodes are starting: \
             each that does the same creates another cluster. Raft::start bootstraps one with all \
             of them";
             "others" => empty.join(" "));
@@ -261,7 +261,7 @@ async fn join(
     let (cluster, raft_id) = (joined.cluster_id, joined.raft_id);
     let opened = blocking(move || opened.belong(cluster, raft_id).map(|()| opened)).await?;
     // The transport can answer the others before the first snapshot has come.
-    announce_peers(group, caller, &opened, joined.membership);
+    announce_peers(&group.host, caller, &opened, joined.membership);
     Ok(opened)
 }
 
@@ -276,7 +276,7 @@ async fn start(
 ) -> Result<Opened> {
     check_alone(caller, addr, given).await?;
     if given.iter().all(|given| given == addr)
-        && let Some(foreign) = wait_for_old_cluster(group, caller).await
+        && let Some(foreign) = wait_for_old_cluster(&group.host, caller).await
     {
         warn!(group.host.logger, "this node is a member of an existing cluster and has lost its data \
             directory: joining instead of bootstrapping"; "called_by" => &foreign.addr, "cluster" => %foreign.cluster);
@@ -319,13 +319,13 @@ fn refuse(opened: Opened, reason: &str) -> Error {
 
 /// Makes the others known, so that the transport can answer them before the first snapshot.
 pub(crate) fn announce_peers(
-    group: &Arc<Group>,
+    host: &Arc<Host>,
     caller: &Caller,
     opened: &Opened,
     membership: Membership,
 ) {
-    group.host.set_identity(opened.identity, Some(membership));
-    group.host.set_peers(&caller);
+    host.set_identity(opened.identity, Some(membership));
+    host.set_peers(caller);
 }
 
 /// While this node is the only member, checks whether its own address also resolves to another

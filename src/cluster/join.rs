@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::driver::group::Group;
 use crate::error::{Error, Result};
+use crate::host::Host;
 use crate::host::caller::Caller;
 use crate::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
 use crate::protocol;
@@ -202,7 +203,7 @@ pub(crate) async fn join(
             if !silent.insert(first.clone()) {
                 continue;
             }
-            asked.push(follow(group, caller, first, request.clone()));
+            asked.push(follow(&group.host, caller, first, request.clone()));
             if let Ok(Some(finished)) = timeout(NEXT_ADDR_DELAY, asked.next()).await {
                 silent.remove(&finished.0);
                 if let Some(joined) = attempts.record(finished)? {
@@ -226,11 +227,11 @@ pub(crate) async fn join(
 }
 
 /// Asks one address, and follows its leader hints.
-async fn follow(group: &Group, caller: &Caller, first: String, request: Request) -> Finished {
+async fn follow(host: &Host, caller: &Caller, first: String, request: Request) -> Finished {
     let mut target = first.clone();
     for _ in 0..MAX_HOPS {
-        match attempt(group, caller, &target, request.clone()).await {
-            Ok(Attempt::Hint(next)) if next == group.host.view().addr => {
+        match attempt(host, caller, &target, request.clone()).await {
+            Ok(Attempt::Hint(next)) if next == host.view().addr => {
                 let reason =
                     "its leader ran at the address of this node: wait until it has elected another";
                 return (first, target, Ok(Attempt::Later(reason.to_owned())));
@@ -287,18 +288,13 @@ impl Attempts<'_> {
     }
 }
 
-async fn attempt(
-    group: &Group,
-    caller: &Caller,
-    target: &str,
-    request: Request,
-) -> Result<Attempt> {
-    let timeout = group.host.config.request_timeout;
+async fn attempt(host: &Host, caller: &Caller, target: &str, request: Request) -> Result<Attempt> {
+    let timeout = host.config.request_timeout;
     let (cluster, kind) = request;
     match caller.call(target, cluster, kind, timeout).await {
         Ok(Some(Answer::Joined(joined))) => read(joined).map(Attempt::Joined),
         Ok(Some(Answer::Refused(refused))) if names_no_leader(&refused) => {
-            let reason = advice::no_leader(group, caller, target).await;
+            let reason = advice::no_leader(host, caller, target).await;
             Ok(reason.unwrap_or_else(|| Attempt::Later("that node knows no leader".to_owned())))
         }
         Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
@@ -316,7 +312,7 @@ async fn attempt(
         Err(e) => {
             // A leader that loses its quorum holds the request until it times out.
             let reason = match e {
-                TransportError::Lost { .. } => advice::no_leader(group, caller, target).await,
+                TransportError::Lost { .. } => advice::no_leader(host, caller, target).await,
                 _ => None,
             };
             Ok(reason.unwrap_or_else(|| Attempt::Later(format!("{e}. {CHECK_PEER}"))))

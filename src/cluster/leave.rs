@@ -18,9 +18,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::driver::applier::reentry;
 use crate::driver::group::Group;
 use crate::error::{Error, Result};
-use crate::host::Phase;
 use crate::host::addresses::KnownAddresses;
 use crate::host::caller::Caller;
+use crate::host::{Host, Phase};
 use crate::node::event::{Change, Event};
 use crate::retry::Retry;
 use crate::types::{Identity, Member, Membership, NodeId, RaftId};
@@ -37,7 +37,7 @@ pub(crate) async fn leave(group: &Arc<Group>, timeout: Duration) -> Result<()> {
         return Err(e);
     }
     let until = deadline.max(Instant::now() + group.host.config.election_timeout() * 4);
-    if timeout_at(until, linger(group)).await.is_err() {
+    if timeout_at(until, linger(&group.host)).await.is_err() {
         return Err(Error::unknown(
             "this node was removed, but no quorum of the voters knows that yet; it keeps running \
              until one does",
@@ -55,7 +55,7 @@ pub(crate) async fn leave(group: &Arc<Group>, timeout: Duration) -> Result<()> {
 /// that has not applied the removal may need this node's vote to elect a leader.
 pub(crate) async fn end_when_removed(group: Arc<Group>) {
     group.host.departure.notified().await;
-    linger(&group).await;
+    linger(&group.host).await;
     // A shutdown that began meanwhile is not reported as a failure.
     if group.host.phase() < Phase::Stopping {
         group.end_removed();
@@ -91,7 +91,7 @@ async fn remove_self(group: &Arc<Group>, deadline: Instant) -> Result<()> {
             Ok(false) => continue,
             Err(_) if group.host.was_removed() => return Ok(()),
             Err(e) if e.outcome_unknown() => {
-                if timeout_at(deadline, is_removed_elsewhere(group)).await == Ok(true) {
+                if timeout_at(deadline, is_removed_elsewhere(&group.host)).await == Ok(true) {
                     return Ok(());
                 }
                 lost = Some(e);
@@ -137,31 +137,31 @@ async fn step(
 }
 
 /// Whether any other member reports that this node was removed.
-async fn is_removed_elsewhere(group: &Arc<Group>) -> bool {
-    awareness(group).await.members > 0
+async fn is_removed_elsewhere(host: &Host) -> bool {
+    awareness(host).await.members > 0
 }
 
 /// Waits until all other members know of the removal, or after two election timeouts a quorum of
 /// the voters. Without that it keeps waiting, because a voter with the old configuration may need
 /// this node's vote. For example, if one of two voters is removed, the other could never elect
 /// itself alone.
-async fn linger(group: &Arc<Group>) {
-    let until = Instant::now() + group.host.config.election_timeout() * 2;
+async fn linger(host: &Host) {
+    let until = Instant::now() + host.config.election_timeout() * 2;
     let mut told = false;
-    while group.host.phase() < Phase::Stopping {
-        let awareness = awareness(group).await;
+    while host.phase() < Phase::Stopping {
+        let awareness = awareness(host).await;
         let late = Instant::now() >= until;
         if awareness.is_enough(late) {
             return;
         }
         if late && !told {
             told = true;
-            info!(group.host.logger, "this node was removed, and keeps running until a quorum knows \
+            info!(host.logger, "this node was removed, and keeps running until a quorum knows \
                 that";
                 "members_that_know" => awareness.members, "of" => awareness.of_members);
         }
-        let pause = group.host.config.heartbeat;
-        sleep(if late { group.host.config.election_timeout() } else { pause }).await;
+        let pause = host.config.heartbeat;
+        sleep(if late { host.config.election_timeout() } else { pause }).await;
     }
 }
 
@@ -235,15 +235,15 @@ impl Inquiry {
     }
 }
 
-async fn awareness(group: &Arc<Group>) -> Awareness {
-    let view = group.host.view();
+async fn awareness(host: &Host) -> Awareness {
+    let view = host.view();
     let (Some(caller), Some((_, me)), Some(membership)) =
-        (group.host.caller(), view.cluster(), view.membership.clone())
+        (host.caller(), view.cluster(), view.membership.clone())
     else {
         return Awareness::default();
     };
     let inquiry = Inquiry::new(me, membership, view.addresses.clone());
-    inquiry.run(&caller, &[], group.host.config.election_timeout()).await.end()
+    inquiry.run(&caller, &[], host.config.election_timeout()).await.end()
 }
 
 impl Awareness {

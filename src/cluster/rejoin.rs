@@ -67,7 +67,7 @@ async fn rejoin(
     let joined = join::join(group, caller, &new, &addr, through).await?;
     new.cluster = Some((joined.cluster_id, joined.raft_id));
     let opened = blocking(move || reopen(opened, new)).await?;
-    announce_peers(group, caller, &opened, joined.membership);
+    announce_peers(&group.host, caller, &opened, joined.membership);
     group.host.update_view(|view| view.may_rejoin = false);
     Ok(opened)
 }

@@ -114,7 +114,7 @@ pub(crate) async fn run<S: Store>(start: Start<S>, thread: HostThread) -> Result
         Ok(()) => drain(&group).await,
         Err(_) => group.abort(),
     }
-    join_parts(&group, ended, applying).await;
+    join_parts(&group.host, ended, applying).await;
     // Also report a failure during the shutdown.
     let result = result.and_then(|()| group.host.fatal.wait().now_or_never().map_or(Ok(()), Err));
     match result {
@@ -261,7 +261,7 @@ async fn monitor(
 /// flight finish.
 async fn drain(group: &Arc<Group>) {
     group.inbox.refuse_requests();
-    if group.leads() && has_other_voters(group) {
+    if group.leads() && has_other_voters(&group.host) {
         let (reply, waiter) = reply(None);
         group.inbox.complete(Event::HandOver { reply });
         if let Err(e) = waiter.wait(group.host.config.election_timeout() * 2).await {
@@ -271,8 +271,8 @@ async fn drain(group: &Arc<Group>) {
     group.inbox.stop(Stop::Drain);
 }
 
-fn has_other_voters(group: &Group) -> bool {
-    group.host.view().membership.as_ref().is_some_and(|m| m.conf_state.voters.len() > 1)
+fn has_other_voters(host: &Host) -> bool {
+    host.view().membership.as_ref().is_some_and(|m| m.conf_state.voters.len() > 1)
 }
 
 /// How long the shutdown waits for each component.
@@ -281,15 +281,15 @@ fn shutdown_timeout(host: &Host) -> Duration {
 }
 
 /// Waits for the components to stop. One that hangs is abandoned with a warning.
-async fn join_parts(group: &Arc<Group>, ended: oneshot::Receiver<()>, applying: JoinHandle<()>) {
-    let limit = shutdown_timeout(&group.host);
+async fn join_parts(host: &Host, ended: oneshot::Receiver<()>, applying: JoinHandle<()>) {
+    let limit = shutdown_timeout(host);
     if timeout(limit, ended).await.is_err() {
         warn!(
-            group.host.logger,
+            host.logger,
             "shutting down without the node's threads, which are blocked on the disk"
         );
     }
     if timeout(limit, applying).await.is_err() {
-        warn!(group.host.logger, "shutting down without the Store, which is blocked");
+        warn!(host.logger, "shutting down without the Store, which is blocked");
     }
 }

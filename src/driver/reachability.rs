@@ -11,6 +11,7 @@ use tokio::time::{Instant, Interval};
 use super::group::Group;
 use super::group::outcomes::Path;
 use crate::error::Leader;
+use crate::host::Host;
 use crate::node::event::{Event, Freshness, Links, Read};
 use crate::pb;
 use crate::pb::response::Kind as Answer;
@@ -25,13 +26,8 @@ const QUIET_TIMEOUTS: u32 = 3;
 const MAX_FAILURE_PERIOD: Duration = Duration::from_secs(10);
 
 /// For how long calls must fail before health reports it: about as long as a caller waits.
-pub(crate) fn failure_period(group: &Group) -> Duration {
-    group
-        .host
-        .config
-        .request_timeout
-        .min(MAX_FAILURE_PERIOD)
-        .max(2 * group.host.config.election_timeout())
+pub(crate) fn failure_period(host: &Host) -> Duration {
+    host.config.request_timeout.min(MAX_FAILURE_PERIOD).max(2 * host.config.election_timeout())
 }
 
 /// Probes periodically, and raises or clears the alarm. Never returns.
@@ -43,7 +39,7 @@ pub(super) async fn watch(group: &Group, mut pace: Interval) {
         if rounds == 0 || group.calls.has_failures() {
             probe(group).await;
         }
-        let (now, period) = (Instant::now(), failure_period(group));
+        let (now, period) = (Instant::now(), failure_period(&group.host));
         group.set_alarm(Kind::CallsFail, group.calls.failure(now, period));
         let calls_fail = group.calls.probe_fails(Path::Forward, period);
         let found = Links { calls_fail, unreached: group.host.reports().unreached() };
@@ -61,13 +57,13 @@ async fn probe(group: &Group) {
         let now = status.borrow();
         (now.id, now.leader_id, now.term)
     };
-    group.calls.follow(term, leader_id == own, failure_period(group));
+    group.calls.follow(term, leader_id == own, failure_period(&group.host));
     let Some(leader) = group.leader() else { return };
     let paths = async {
         tokio::join!(
             async {
                 if leader.id != own {
-                    try_path(group, Path::Forward, forward(group, &leader)).await;
+                    try_path(group, Path::Forward, forward(&group.host, &leader)).await;
                 }
             },
             async {
@@ -97,11 +93,11 @@ async fn try_path(group: &Group, path: Path, call: impl Future<Output = Result<(
 }
 
 /// Forwards an empty proposal request, on the same connection as real ones.
-async fn forward(group: &Group, Leader { id, addr }: &Leader) -> Result<(), String> {
-    let Some(caller) = group.host.caller() else { return Ok(()) };
-    let cluster = group.host.view().cluster().map(|(cluster, _)| cluster);
+async fn forward(host: &Host, Leader { id, addr }: &Leader) -> Result<(), String> {
+    let Some(caller) = host.caller() else { return Ok(()) };
+    let cluster = host.view().cluster().map(|(cluster, _)| cluster);
     let request = pb::request::Kind::Propose(pb::Propose::default());
-    let reason = match caller.call(addr, cluster, request, failure_period(group)).await {
+    let reason = match caller.call(addr, cluster, request, failure_period(host)).await {
         Ok(Some(Answer::Proposed(_))) => return Ok(()),
         Ok(Some(Answer::Refused(refused))) => format!("{addr} refuses: {}", refused.message),
         Ok(_) => format!("{addr} sent an unexpected response"),
@@ -118,7 +114,7 @@ async fn read(group: &Group) -> Result<(), String> {
         freshness: Freshness::Linearizable,
         reply,
     }));
-    match waiter.wait(failure_period(group)).await {
+    match waiter.wait(failure_period(&group.host)).await {
         Ok(_) => Ok(()),
         Err(error) => Err(format!("linearizable reads fail: {error}")),
     }

@@ -18,6 +18,7 @@ use crate::driver::applier::notes::Notes;
 use crate::driver::data_dir::{Opened, Storage};
 use crate::driver::group::{Group, Lifetime};
 use crate::error::{Error, Result};
+use crate::host::Host;
 use crate::log::LogStorage;
 use crate::log::memory::MemoryLog;
 use crate::log::wal::{WalOptions, rejoin};
@@ -108,13 +109,13 @@ pub(super) struct Given {
 /// Opens log and snapshots as configured. Everything is checked before anything is
 /// written.
 pub(super) fn open(
-    group: &Group,
+    host: &Host,
     log: Option<Box<dyn LogStorage>>,
     vfs: Arc<dyn Vfs>,
     given: Given,
     lifetime: Option<&Arc<Lifetime>>,
 ) -> Result<Opened> {
-    let (config, id) = (&group.host.config, given.id);
+    let (config, id) = (&host.config, given.id);
     let dir = config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("raftline-{id}")));
     if config.rejoin && log.is_some() {
         let reason = "only the default log can be handed to a new member: turn it off, or do not \
@@ -135,7 +136,7 @@ pub(super) fn open(
     opened.lifetime = lifetime.cloned();
     opened.first = rejoin::first(&*vfs, &dir)?;
     if let Some(lost) = opened.check(given.store_applied)? {
-        warn!(group.host.logger, "a snapshot is damaged or missing: the node starts from what is \
+        warn!(host.logger, "a snapshot is damaged or missing: the node starts from what is \
             intact, loses nothing, and takes a new snapshot now. If this happens again, check the \
             disk";
             "damage" => %lost.damage, "starts_from" => %lost.instead);
@@ -152,7 +153,7 @@ pub(super) fn open(
     }
     opened.count()?;
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
-    group.host.override_addresses(membership.as_ref(), moved);
+    host.override_addresses(membership.as_ref(), moved);
     Ok(opened)
 }
 
@@ -168,7 +169,13 @@ pub(super) fn reopen(
         // Releases the lock of the directory.
         drop(opened);
         rejoin::begin(&RealVfs, &dir, &old, new)?;
-        open(&group, None, Arc::new(RealVfs), Given { others: true, ..given }, lifetime.as_ref())
+        open(
+            &group.host,
+            None,
+            Arc::new(RealVfs),
+            Given { others: true, ..given },
+            lifetime.as_ref(),
+        )
     }
 }
 

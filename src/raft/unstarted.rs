@@ -229,7 +229,7 @@ impl Unstarted {
         let (log, vfs) = log.unzip();
         let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
         let vfs = opening::file_layer(&group.host.config, vfs);
-        let (opening, files, lifetime) = (group.clone(), vfs.clone(), core.lifetime.clone());
+        let (opening, files, lifetime) = (group.host.clone(), vfs.clone(), core.lifetime.clone());
         let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
         group.status.send_modify(|s| s.id = id);
         group.host.update_view(|view| {

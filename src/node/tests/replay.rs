@@ -63,7 +63,7 @@ fn r23_the_sessions_of_an_earlier_entry_do_not_stand_in_for_those_where_the_log_
     let mut c = restarted(3, 2);
     let node = c.node(1);
     let members = node.core.membership.as_ref().expect("members");
-    let record = sessions::record(members, [(5, node.core.sessions.current)]);
-    assert_eq!(sessions::recorded(record.clone(), 5).as_ref(), Ok(node.core.sessions.current));
+    let record = sessions::record(members, [(5, &node.core.sessions.current)]);
+    assert_eq!(sessions::recorded(record.clone(), 5).as_ref(), Ok(&node.core.sessions.current));
     assert!(sessions::recorded(record, 6).is_err_and(|e| e.contains("as of entry 5")));
 }
