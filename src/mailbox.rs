@@ -446,8 +446,8 @@ impl Mailbox {
             Role::Starting => Error::NotReady { reason: status.waiting.clone() },
             Role::Stopped => Error::Timeout,
             _ if status.leader_id == 0 => Error::NoLeader,
-            _ => match status.alarms().into_iter().find(|alarm| alarm.kind == Kind::CallsFail) {
-                Some(alarm) => Error::NotReady { reason: alarm.detail },
+            _ => match self.group.alarm(Kind::CallsFail) {
+                Some(reason) => Error::NotReady { reason },
                 None => Error::Timeout,
             },
         })

@@ -69,9 +69,11 @@ impl Group {
         if !self.alarms.refuses_calls.load(Ordering::Acquire) {
             return Ok(());
         }
-        match lock(&self.alarms.raised).get(&Kind::RestoredAlone) {
-            Some(reason) => Err(Error::NotReady { reason: reason.clone() }),
-            None => Ok(()),
-        }
+        self.alarm(Kind::RestoredAlone).map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
+    }
+
+    /// The detail of this alarm, if the driver has raised it.
+    pub(crate) fn alarm(&self, kind: Kind) -> Option<String> {
+        lock(&self.alarms.raised).get(&kind).cloned()
     }
 }
