@@ -90,7 +90,7 @@ struct Bootstrap<'a> {
     me: BootstrapPeer,
     /// Addresses to ask in addition to those of the [`BootstrapConfig`].
     extra_addrs: Vec<String>,
-    /// Whether it agreed to anything since the round began.
+    /// Whether this node has changed its agreement to a bootstrap record since the round began.
     agreed_since: bool,
     /// The peers that answered in the last round.
     present: BTreeSet<Incarnation>,
@@ -245,7 +245,7 @@ impl Bootstrap<'_> {
         })
     }
 
-    /// Waits instead of bootstrapping while there is such a reason.
+    /// Turns a proposal or a commit into a wait while `reason_to_wait` returns a reason.
     fn defer_if_unsafe(&self, step: Step) -> Step {
         let Some(reason_to_wait) = self.reason_to_wait() else { return step };
         match step {
@@ -293,7 +293,7 @@ impl Bootstrap<'_> {
         }
     }
 
-    /// Answers a peer, which may propose something.
+    /// Answers a peer's bootstrap request, which may propose a record.
     async fn answer(mut self, ask: BootstrapRequest) -> Result<Self> {
         let BootstrapRequest { found, reply } = ask;
         let mut reason = String::new();
@@ -340,7 +340,7 @@ impl Bootstrap<'_> {
         check(me, &answers).err()
     }
 
-    /// Agrees to a record, or to none; durable when it returns.
+    /// Durably agrees to a bootstrap record. None withdraws the agreement.
     async fn agree(self, record: Option<Membership>) -> Result<Self> {
         let Self { mut opened, group, mut me, .. } = self;
         me.agreed.clone_from(&record);

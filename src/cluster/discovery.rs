@@ -59,7 +59,8 @@ impl Search {
     }
 }
 
-/// Whether this node needs members that it does not hear.
+/// Whether this node has lost contact with a member that it needs: any member if it leads,
+/// otherwise the leader.
 fn misses(status: &Status) -> bool {
     // A member that has not joined yet cannot be found.
     let silent = |m: &MemberStatus| m.reachable == Some(false) && !m.incarnation.is_empty();
@@ -108,7 +109,7 @@ async fn run_at(group: &Arc<Group>, addr: &str, mut pace: Interval) {
                 announced = announce(group, identity, addr, &answers, &mut last_error).await;
             }
         }
-        // A round that took long is followed by a whole pause.
+        // After a slow round, wait a full period before the next one.
         if begun.elapsed() > pace.period() / 4 {
             pace.reset();
         }
@@ -192,7 +193,7 @@ fn answering_peer(at: &str, info: &InfoAnswer) -> Option<Peer> {
     })
 }
 
-/// The members of this cluster that answer there.
+/// Sends `Info` to these addresses, and returns the answers from members of `cluster`.
 async fn ask(
     caller: &Caller,
     cluster: ClusterId,

@@ -41,7 +41,7 @@ pub(crate) enum StartMode {
 }
 
 impl StartMode {
-    /// The same with other addresses.
+    /// Applies `change` to each address of this mode.
     pub(crate) fn map(self, change: impl Fn(String) -> String) -> Self {
         let all = |addrs: Vec<String>| addrs.into_iter().map(&change).collect();
         match self {
@@ -51,7 +51,7 @@ impl StartMode {
         }
     }
 
-    /// The addresses that the call was given.
+    /// The addresses that were passed to `start` or `join`.
     pub(crate) fn given(&self) -> &[String] {
         match self {
             Self::Lead => &[],
@@ -260,7 +260,8 @@ async fn join(
     let joined = join::join(group, caller, &opened.identity, addr, known).await?;
     let (cluster, raft_id) = (joined.cluster_id, joined.raft_id);
     let opened = blocking(move || opened.belong(cluster, raft_id).map(|()| opened)).await?;
-    // The transport can answer the others before the first snapshot has come.
+    // Register the peers now, so that the transport can answer them before the first snapshot
+    // arrives.
     announce_peers(&group.host, caller, &opened, joined.membership);
     Ok(opened)
 }
@@ -317,7 +318,8 @@ fn refuse(opened: Opened, reason: &str) -> Error {
     Error::DataDir { dir: opened.storage.dir, reason: reason.to_owned() }
 }
 
-/// Makes the others known, so that the transport can answer them before the first snapshot.
+/// Passes the members to the host and the transport, so that the transport can answer them before
+/// the first snapshot.
 pub(crate) fn announce_peers(
     host: &Arc<Host>,
     caller: &Caller,

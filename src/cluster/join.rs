@@ -45,10 +45,10 @@ pub(crate) const INFO_TIMEOUT: Duration = Duration::from_secs(2).saturating_add(
 pub(super) const RECONNECT_INTERVAL: Duration =
     Duration::from_millis(1500).saturating_add(REFUSAL_DELAY);
 
-/// The number of election timeouts after which a refusal is final.
+/// The number of election timeouts for which the cluster must refuse a join before the join fails.
 const FINAL_REFUSAL: u32 = 4;
 
-/// What a cluster gave to a new member.
+/// The cluster's answer to a successful join.
 #[derive(Debug)]
 pub(crate) struct Joined {
     pub(crate) cluster_id: ClusterId,
@@ -61,9 +61,9 @@ pub(crate) struct Joined {
 pub(crate) struct Probe {
     /// The first address that belongs to a cluster, and that cluster.
     pub(crate) cluster: Option<(String, ClusterId)>,
-    /// Those that answered, and belong to none yet.
+    /// The addresses that answered, and belong to no cluster yet.
     pub(crate) empty: Vec<String>,
-    /// Those that did not answer.
+    /// The addresses that did not answer.
     pub(crate) silent: Vec<String>,
 }
 
@@ -81,7 +81,7 @@ pub(crate) async fn find_cluster(caller: &Caller, addrs: &[String], timeout: Dur
     probe
 }
 
-/// Whether a place is the address, or one of the machines behind it.
+/// Whether `place` is `addr` itself, or one of the machines that `addr` resolves to.
 fn is_behind(place: &str, addr: &str) -> bool {
     let host = |addr: &str| addr.rsplit_once(':').map(|(host, _)| host.to_owned());
     place == addr || place.split_once('@').map(|(name, _)| name.to_owned()) == host(addr)
@@ -154,7 +154,7 @@ pub(crate) async fn find_membership(
 
 enum Attempt {
     Joined(Joined),
-    /// Ask this one instead.
+    /// A leader hint: send the join request to this address instead.
     Hint(String),
     /// The node that was asked may be outside the cluster. Retry; the text has the reason.
     Later(String),

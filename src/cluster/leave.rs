@@ -44,7 +44,7 @@ pub(crate) async fn leave(group: &Arc<Group>, timeout: Duration) -> Result<()> {
         ));
     }
     group.host.enter(Phase::Stopping);
-    // The node ends only after its Store has.
+    // The node ends only after its Store has, so a call from the Store must not wait for the end.
     if !reentry::is_store(&group.inbox) {
         group.host.reached(Phase::Ended).await;
     }
@@ -107,7 +107,7 @@ async fn remove_self(group: &Arc<Group>, deadline: Instant) -> Result<()> {
     Err(lost.unwrap_or(last))
 }
 
-/// One attempt. Returns true once this node is no longer a member.
+/// Makes one attempt to leave the cluster. Returns true once this node is no longer a member.
 async fn step(
     group: &Arc<Group>,
     identity: &Identity,
@@ -121,8 +121,8 @@ async fn step(
     let left = deadline.saturating_duration_since(Instant::now());
     if group.leads() {
         let handed = group.ask(left, |reply| Event::HandOver { reply }).await;
-        // The removal was not requested yet, so its outcome is known even if that of the transfer
-        // is not.
+        // The removal was not requested yet, so its outcome is known even if that of the leadership
+        // transfer is not.
         handed.map_err(|e| if e.outcome_unknown() { Error::Timeout } else { e })?;
         let mut watch = group.status.subscribe();
         let handed = watch.wait_for(|s| s.leader_id != 0 && s.leader_id != identity.node_id);

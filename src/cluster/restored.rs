@@ -1,5 +1,5 @@
-//! Keeps a restored or recovered node out of service while it is alone and its list names another
-//! cluster.
+//! Keeps a restored or recovered node out of service while it is alone and its address list names
+//! another cluster.
 //!
 //! A backup that is restored on every machine gives each its own cluster, and they would
 //! acknowledge different writes. Invariants:
@@ -24,15 +24,16 @@ use crate::status::alarm::Kind;
 use crate::tasks;
 use crate::types::{ClusterId, Term};
 
-/// The alarm ends after this many rounds in a row without another cluster. So one lost answer does
-/// not end it.
+/// The `RestoredAlone` alarm is cleared after this many rounds in a row that find no other cluster,
+/// so that one lost answer does not clear it.
 const QUIET_ROUNDS: u32 = 3;
 
 const WAITING: &str =
     "this node was restored, and does not start while another cluster is on its list";
 
-/// Returns when the node may start, and keeps checking until another member has joined. `term` is
-/// that of its log.
+/// Blocks the start of a restored node while it is alone and one of `addrs` belongs to another
+/// cluster. Then keeps checking in the background until another member has joined. `term` is the
+/// term of the node's log.
 pub(super) async fn guard(group: &Arc<Group>, caller: &Caller, addrs: Vec<String>, term: Term) {
     if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&group.host.view()) {
         return;
@@ -66,12 +67,14 @@ struct Guard {
     group: Arc<Group>,
     caller: Caller,
     addrs: Vec<String>,
-    /// Quiet rounds until the alarm ends. 0: it is not set.
+    /// How many more rounds must find no other cluster until `RestoredAlone` is cleared. 0: that
+    /// alarm is not set.
     rounds_left: u32,
 }
 
 impl Guard {
-    /// Asks every address once. Returns whether the alarm is set.
+    /// Asks each listed address for its cluster id. Returns whether the `RestoredAlone` alarm is
+    /// set.
     async fn round(&mut self) -> bool {
         let Self { group, caller, addrs, rounds_left } = self;
         let Some((own, _)) = group.host.view().cluster() else { return false };

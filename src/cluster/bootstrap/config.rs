@@ -95,7 +95,7 @@ impl BootstrapConfig {
         }
     }
 
-    /// Whether nodes at these addresses, the one at `own`among them, may bootstrap.
+    /// Whether the nodes at `addrs` may bootstrap together. `own` is this node's address.
     pub(crate) fn allow(&self, own: &str, addrs: &BTreeSet<&str>) -> bool {
         let Some(expect) = self.expect else {
             return addrs.len() == self.addrs.len()

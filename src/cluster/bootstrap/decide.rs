@@ -28,15 +28,16 @@ pub(crate) enum Step {
     Adopt(Membership),
     /// A cluster exists behind this address: join it.
     Join(String),
-    /// Agree to this record of its own, then have the others agree.
+    /// Agree to this node's own record, then ask the other initial members to agree to it.
     Propose(Membership),
-    /// All have agreed: the cluster exists once this node has written it.
+    /// All initial members have agreed to this record. The cluster exists once this node has
+    /// written it.
     Commit(Membership),
-    /// What was agreed to can never take effect: forget it.
+    /// The record that this node agreed to can never take effect: withdraw the agreement.
     Withdraw,
-    /// Wait; the text describes for what.
+    /// Wait for the next round. The text describes what this node is waiting for.
     Wait(String),
-    /// Waiting would not help.
+    /// Fail with this error, because waiting would not help.
     Refuse(Error),
 }
 
@@ -52,7 +53,7 @@ pub(crate) fn is_conclusive(answers: &Answers, silent: &BTreeSet<String>) -> boo
     })
 }
 
-/// What a node does after a round. `fresh` names the cluster that it would bootstrap.
+/// What a node does after a round. `fresh` is the cluster id to use in a new record.
 pub(crate) fn decide(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) -> Step {
     if let Some(step) = enter(me, answers) {
         return step;
@@ -200,7 +201,7 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
 /// its disk.
 fn is_withdrawn(agreed: &Membership, answers: &Answers) -> Option<bool> {
     let proposer = proposer(agreed)?;
-    // It may have been started again at another address.
+    // The proposer may have been restarted at another address.
     let is_proposer =
         |a: &&Answer| matches!(a, Answer::Empty(c) if c.incarnation == proposer.incarnation);
     match answers.values().find(is_proposer).or(answers.get(&proposer.addr)) {
@@ -399,7 +400,8 @@ fn all_seeds<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> BTreeSet<&'a st
     theirs.chain([me]).flat_map(|c| c.config.addrs.iter().map(String::as_str)).collect()
 }
 
-/// This node has the lowest id of the initial members: it collects their agreement, then commits.
+/// The step of the proposer, the initial member with the lowest id: it collects the agreement of
+/// the others, then commits.
 fn propose(me: &BootstrapPeer, group: &[&BootstrapPeer], fresh: ClusterId) -> Step {
     let protocol = group.iter().map(|c| c.protocol).min().unwrap_or(protocol::OLDEST);
     let members = |cluster| {

@@ -48,7 +48,8 @@ pub(super) fn with_failures(waiting: String, failures: &Failures) -> String {
     format!("{waiting}; {}. {CHECK_PEER}", causes.collect::<Vec<_>>().join("; "))
 }
 
-/// Two nodes were started with different lists, or numbers of initial members.
+/// The error text for two nodes that were started with different address lists, or different
+/// numbers of initial members.
 pub(super) fn config_mismatch(me: &BootstrapPeer, other: &BootstrapPeer) -> String {
     let config = |c: &BootstrapPeer| {
         let addrs = list(c.config.addrs.iter());
@@ -103,13 +104,13 @@ pub(super) fn two_clusters(a: (&String, ClusterId), b: (&String, ClusterId)) -> 
     ))
 }
 
-/// A node has agreed to one record, and is asked for another.
+/// The reason to refuse a proposed record after agreeing to another one.
 pub(super) fn agreed_elsewhere(agreed: &Membership) -> String {
     let members = agreed.members.iter().map(|m| &m.addr);
     format!("it has agreed to bootstrap a cluster with [{}]", list(members))
 }
 
-/// A node has agreed to a record, and was given another list since.
+/// The status text of a node that agreed to a record, and was then given another address list.
 pub(super) fn agreed_before(agreed: &Membership) -> String {
     let elsewhere = agreed_elsewhere(agreed);
     format!(
@@ -118,7 +119,8 @@ pub(super) fn agreed_before(agreed: &Membership) -> String {
     )
 }
 
-/// A cluster exists, but the one that this node agreed to may exist too.
+/// The status text of a node that has found a cluster, while the record that it agreed to may have
+/// taken effect too.
 pub(super) fn may_be_founded(agreed: &Membership, addr: &str) -> String {
     let (id, at) = proposer(agreed).map_or((0, ""), |p| (p.node_id, p.addr.as_str()));
     format!(
@@ -127,7 +129,7 @@ pub(super) fn may_be_founded(agreed: &Membership, addr: &str) -> String {
     )
 }
 
-/// Initial members are missing.
+/// The status text while initial members are missing.
 pub(super) fn missing<'a>(
     count: usize,
     here: usize,
@@ -161,7 +163,8 @@ pub(super) fn missing<'a>(
     )
 }
 
-/// Initial members are missing, and the only seed may be a name that leads to all nodes.
+/// The status text while initial members are missing, if the only seed may be a name that resolves
+/// to all nodes.
 pub(super) fn missing_ids(me: &BootstrapPeer, answers: &Answers) -> String {
     let count = me.config.count();
     let awaited = |id| match peers(answers).find(|c| c.node_id == id) {

@@ -10,25 +10,25 @@ use crate::types::{ClusterId, Incarnation, Member, Membership, NodeId};
 pub(crate) struct BootstrapPeer {
     pub(crate) node_id: NodeId,
     pub(crate) incarnation: Incarnation,
-    /// The address that it advertises.
+    /// The address that the node advertises.
     pub(crate) addr: String,
     pub(crate) config: BootstrapConfig,
-    /// The highest protocol version that it allows for the new cluster.
+    /// The highest protocol version that the node allows for the new cluster.
     pub(crate) protocol: u32,
-    /// The record that it has agreed to, on its disk.
+    /// The bootstrap record that the node has durably agreed to.
     pub(crate) agreed: Option<Membership>,
-    /// Further addresses that it knows of.
+    /// Addresses of further peers that the node has learned of.
     pub(crate) heard: Vec<String>,
 }
 
 /// What one address answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// It belongs to a cluster.
+    /// The node belongs to a cluster.
     Member { node_id: NodeId, cluster: ClusterId, membership: Option<Membership> },
-    /// It is empty, and takes part in a bootstrap.
+    /// The node has no data, and takes part in a bootstrap.
     Empty(BootstrapPeer),
-    /// It belongs to no cluster, and takes no part in a bootstrap.
+    /// The node belongs to no cluster, and takes no part in a bootstrap.
     Other,
 }
 
