@@ -40,11 +40,11 @@ pub(crate) use view::View;
 pub(crate) enum Phase {
     /// None of `start`, `lead` and `join` has been called.
     Idle,
-    /// It runs, or is about to.
+    /// The node is running, or is about to.
     Running,
     /// A shutdown has begun.
     Stopping,
-    /// All of its threads have ended, and its listener and directory lock are released.
+    /// All of the node's threads have ended, and its listener and directory lock are released.
     Ended,
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct Host {
     elsewhere: Mutex<String>,
     /// See [`Status::certificate`] and [`Status::plain_unneeded`].
     tls: Mutex<(String, bool)>,
-    /// Calls of `leave` whose removal is under way, or may still happen.
+    /// The number of calls of `leave` whose removal is under way, or may still happen.
     leaving: AtomicUsize,
     removed: AtomicBool,
     /// Notified when this node learns that it was removed. It stops once its peers know that too.
@@ -92,7 +92,7 @@ impl Host {
         })
     }
 
-    /// The current view.
+    /// The current identity, membership and peer addresses of this node.
     pub(crate) fn view(&self) -> Arc<View> {
         self.view.read().unwrap_or_else(PoisonError::into_inner).clone()
     }

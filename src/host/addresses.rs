@@ -30,7 +30,7 @@ const MAX_UNKNOWN: usize = 8;
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Found {
     at: String,
-    /// The address in the membership at that time.
+    /// The member's address in the membership when discovery found it.
     recorded: String,
 }
 
@@ -108,7 +108,7 @@ impl KnownAddresses {
         m.members.iter().map(|member| member.addr.as_str()).chain(self.beside())
     }
 
-    /// The addresses that are not in the membership.
+    /// The addresses from hints and from discovery, as opposed to those in the membership.
     pub(crate) fn beside(&self) -> impl Iterator<Item = &str> {
         let said = self.by_raft.values().map(|peer| &peer.addr);
         said.chain(self.found.values().map(|found| &found.at)).map(String::as_str)

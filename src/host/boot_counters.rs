@@ -17,8 +17,8 @@ pub(crate) struct BootCounters {
 }
 
 impl BootCounters {
-    /// Records the counter and address of a hello. Returns whether they are new; None if the hello
-    /// has no address and one is already known for this start.
+    /// Records the boot counter and address of a hello. Returns whether they are new; None if the
+    /// hello has no address and one is already known for this start.
     ///
     /// # Errors
     /// `Sender` if the directory is a copy; `Busy` if [`MAX_SENDERS`] is reached.

@@ -10,20 +10,20 @@ use crate::pb;
 /// The queue limit. Above it, a peer gets a plain `Info` answer, and retries.
 const MAX_WAITING: usize = 64;
 
-/// A request, and the channel for its answer.
+/// A peer's bootstrap request, and the channel for its answer.
 #[derive(Debug)]
 pub(crate) struct BootstrapRequest {
     pub(crate) found: pb::Found,
     pub(crate) reply: oneshot::Sender<pb::InfoAnswer>,
 }
 
-/// The sending side; cheap to clone.
+/// The sending side of the queue of bootstrap requests; cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BootstrapInbox {
     open: Arc<RwLock<Option<mpsc::Sender<BootstrapRequest>>>>,
 }
 
-/// The receiving side. Dropping it closes the inbox.
+/// The receiving side of the queue of bootstrap requests. Dropping it closes the inbox.
 #[derive(Debug)]
 pub(crate) struct BootstrapRequests {
     inbox: BootstrapInbox,
@@ -38,7 +38,8 @@ impl BootstrapInbox {
         BootstrapRequests { inbox: self.clone(), receiver }
     }
 
-    /// Waits for the answer. None if the inbox is closed or full.
+    /// Passes a peer's request to the bootstrap task, and waits for its answer. None if the inbox
+    /// is closed or full.
     pub(crate) async fn ask(&self, found: pb::Found) -> Option<pb::InfoAnswer> {
         let sender = self.open.read().unwrap_or_else(PoisonError::into_inner).clone()?;
         let (reply, answer) = oneshot::channel();

@@ -83,7 +83,7 @@ impl Caller {
         });
     }
 
-    /// Asks one node.
+    /// Sends a request to one node, and returns its answer.
     pub(crate) async fn call(
         &self,
         addr: &str,
@@ -126,8 +126,8 @@ impl Caller {
         }
     }
 
-    /// Sends `Info` to all of these concurrently. Returns the answers in order of arrival, and
-    /// omits nodes that did not answer.
+    /// Sends `Info` to all of these addresses concurrently. Returns the answers in order of
+    /// arrival, and omits nodes that did not answer.
     pub(crate) async fn infos(
         &self,
         addrs: &[String],

@@ -40,7 +40,7 @@ impl FatalSink {
     }
 
     #[cfg(test)]
-    /// Whether anything was reported.
+    /// Whether a fatal error was reported.
     pub(crate) fn is_reported(&self) -> bool {
         lock(&self.slot.state).reported
     }

@@ -51,7 +51,7 @@ struct RefusalRecord {
     /// The address that refused.
     addr: String,
     reason: String,
-    /// Whether trying again may help.
+    /// Whether another attempt to connect may succeed.
     transient: bool,
     /// Since when the peer has been refusing, for any reason.
     since: Instant,
@@ -147,7 +147,7 @@ impl PeerReports {
     }
 }
 
-/// Whether both are the same data directory.
+/// Whether `status` and `member` describe the same node id and data directory.
 fn is_same_member(status: &MemberStatus, member: &Member) -> bool {
     status.id == member.node_id && status.incarnation == member.incarnation.to_string()
 }
