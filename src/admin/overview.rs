@@ -33,12 +33,13 @@ impl Mailbox {
         )
     }
 
-    /// The same if this node leads, otherwise null.
+    /// This node's view as JSON if it is the leader, otherwise null.
     pub(super) fn view_as_leader(&self) -> String {
         if self.group.leads() { self.own_view(true) } else { NULL.to_owned() }
     }
 
-    /// The same if this node has a problem that its leader may not know of, otherwise null.
+    /// This node's view as JSON if it has a problem that its leader may not know of, otherwise
+    /// null.
     pub(super) fn trouble(&self) -> String {
         let is_well = self.group.status.borrow().health().problems.is_empty();
         if is_well { NULL.to_owned() } else { self.own_view(false) }

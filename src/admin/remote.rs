@@ -37,7 +37,8 @@ pub(crate) struct Remote {
 }
 
 impl Remote {
-    /// `own_listener`: the library accepts the connections, so that it knows whether they use TLS.
+    /// Creates the handler. `own_listener` means that the library accepts the connections, so that
+    /// it knows whether they use TLS.
     pub(crate) fn new(mailbox: Mailbox, own_listener: bool) -> Self {
         let config = &mailbox.group.host.config;
         let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
@@ -76,7 +77,8 @@ impl Remote {
         }
     }
 
-    /// Returns the index of a snapshot, the id of a download or an upload, or 0.
+    /// Executes a `raftctl` action. Returns the index of a snapshot, the id of a download or an
+    /// upload, or 0.
     async fn act(&self, action: &[&str], seconds: u64) -> Result<u64> {
         info!(self.mailbox.group.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?action.join(" "));
         let mailbox = self.mailbox.with_timeout(Duration::from_secs(seconds));

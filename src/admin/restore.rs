@@ -106,7 +106,7 @@ impl Mailbox {
                  same program, use Mailbox::restore_foreign, or raftctl restore --foreign"
             )));
         }
-        // So that this node knows the current members.
+        // Read linearizably first, so that this node knows the current members.
         self.read_index().await?;
         let waits = Arc::new(());
         let watched = Arc::downgrade(&waits);

@@ -54,8 +54,8 @@ impl Restore {
         Ok(Self { group, caller, membership, number, lacks_space: AtomicBool::new(false) })
     }
 
-    /// Returns the index of the entry when that is committed. If `given_up` returns true before the
-    /// leader is asked, nothing is replaced.
+    /// Sends the backup to every member, and returns the index of the restore entry once it is
+    /// committed. If `given_up` returns true before the leader is asked, nothing is replaced.
     ///
     /// # Errors
     /// `Unknown` if the entry may be committed; after any other error it is not.
@@ -70,7 +70,7 @@ impl Restore {
         };
         let replaced = steps.await;
         if replaced.is_err() {
-            // A member that misses this removes its part of the file later.
+            // A member that misses the cancellation removes its part of the file later.
             join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
             // The file of an earlier attempt may be what fills the disk.
             if finishes || self.lacks_space.load(Ordering::Relaxed) {

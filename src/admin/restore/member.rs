@@ -107,7 +107,7 @@ fn check_space(group: &Group, dir: &SnapshotDir, size: u64) -> Result<()> {
     }
 }
 
-/// Appends the entry, if this node leads.
+/// Appends the log entry that restores this backup, if this node is the leader.
 async fn commit(group: &Arc<Group>, backup: BackupId) -> Result<Index> {
     let timeout = group.host.config.request_timeout;
     if backup.names_a_file() {

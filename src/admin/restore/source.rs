@@ -14,13 +14,13 @@ use crate::snapshot::sequential::BackupReader;
 use crate::tasks;
 use crate::types::SnapshotMeta;
 
-/// The most chunks that are read ahead. Then the thread waits.
+/// The maximum number of chunks that the thread reads ahead before it waits.
 const AHEAD: usize = 4;
 
 /// A backup whose head has been read. If it is dropped, the thread ends after its current read.
 pub(crate) struct Source {
     pub(crate) meta: SnapshotMeta,
-    /// The body. Its errors are `Invalid`.
+    /// The body of the backup, in chunks. Read errors arrive as `Invalid`.
     pub(super) chunks: chunks::Receiver,
 }
 
