@@ -53,7 +53,7 @@ pub enum Consistency {
 /// An answer of the Store, and the log index that it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The bytes.
+    /// The bytes that the Store returned.
     pub data: Vec<u8>,
     /// Of a proposal: the index of its entry; many proposals can share one. Of a query: every
     /// write up to this index is in the answer.
@@ -228,8 +228,9 @@ impl Mailbox {
         Ok(self.read(Some(query), freshness).await?.into())
     }
 
-    /// The barrier of a linearizable read alone: once it returns, the local Store holds every
-    /// write acknowledged before the call, for callers that read their own shared state.
+    /// Performs only the barrier of a linearizable read, without a query: once it returns, the
+    /// local Store holds every write acknowledged before the call, for callers that read their own
+    /// shared state.
     ///
     /// # Errors
     /// `NoLeader`, `NotReady` or `Timeout` if the read could not be confirmed.
@@ -238,7 +239,7 @@ impl Mailbox {
         Ok(self.read(None, Freshness::Linearizable).await?.index)
     }
 
-    /// What this node knows, right now.
+    /// Returns the current status of this node.
     ///
     /// # Errors
     /// `ShuttingDown` or `Timeout`; before the node starts, its status is that of
@@ -253,7 +254,7 @@ impl Mailbox {
         Ok(status)
     }
 
-    /// The status as it changes; the newest is always there.
+    /// Subscribes to the status of this node. The receiver always holds the newest one.
     #[doc(alias = "metrics")]
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.group.status.subscribe()

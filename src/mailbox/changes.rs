@@ -1,4 +1,4 @@
-//! The feed of applied commands, and the check that its startis a valid index.
+//! The feed of applied commands, and the check that its start is a valid index.
 
 use futures::stream::{self, Stream, StreamExt};
 

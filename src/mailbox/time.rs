@@ -22,7 +22,8 @@ impl Mailbox {
     /// agree. After any other error, call it again.
     pub async fn reset_time(&self) -> Result<()> {
         let left = self.await_versions(VITALS, 0).await?;
-        // So that the leader is known, and has applied the stamps of earlier leaders.
+        // Read linearizably first, so that the leader is known and has applied the timestamps of
+        // earlier leaders.
         self.read_index().await?;
         if self.group.leads() {
             return self.ask(|reply| Event::ResetTime { reply }).await.map(drop);
