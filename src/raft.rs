@@ -49,7 +49,7 @@ impl Raft<()> {
     /// gRPC, like [`Raft::new`]; over another transport, pass `()` as the Store to
     /// [`Raft::with_transport`].
     ///
-    /// It is started, stopped and replaced as any other. [`Mailbox::leader_changes`]reports the
+    /// It is started, stopped and replaced as any other. [`Mailbox::leader_changes`] reports the
     /// leader, [`Mailbox::resign`] hands leadership over, [`Config::min_members`] delays the first
     /// election until there are enough members.
     ///
@@ -151,7 +151,7 @@ impl<S: Store> Raft<S> {
         self.node.find_leader(peers).await
     }
 
-    /// Runs this node until it is shut down, leaves or fails. Use this call forevery start, with
+    /// Runs this node until it is shut down, leaves or fails. Use this call for every start, with
     /// the same list of addresses on every node.
     ///
     /// - A directory with data resumes, whatever the addresses are.

@@ -41,7 +41,7 @@ pub(super) struct Start {
     directory: Incarnation,
     /// The log begins at the bootstrap index, and there is no snapshot.
     is_first: bool,
-    /// Whether the directory holds the whole state.
+    /// Whether the data directory holds enough to rebuild the whole state in an empty Store.
     fills_a_store: bool,
     /// The initial membership, if nothing was ever applied.
     is_new: Option<Membership>,
@@ -71,9 +71,8 @@ impl Start {
 /// Checks that the Store belongs to this directory. If it reports no applied index, resets it to
 /// its initial state.
 ///
-/// # Errors
-/// `DataDir` when it belongs to another one; `StoreFailed` when the Store cannot restore its
-/// initial snapshot, or does not implement snapshots.
+/// # Errors `DataDir` when the Store belongs to another directory; `StoreFailed` when the Store
+/// cannot restore its initial snapshot, or does not implement snapshots.
 pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()> {
     let asked = AssertUnwindSafe(async { store.belongs_to(start.directory).await }).catch_unwind();
     let refused = match asked.await {

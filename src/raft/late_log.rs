@@ -55,7 +55,7 @@ impl LateLog {
             // Release the lock before taking it again. The identity check below detects a process
             // that came in between.
             self.lock = None;
-            // Reopen it, because a volume may have been mounted here since.
+            // Reopen the log, because a volume may have been mounted here since.
             self.empty = None;
             let mut wal = Wal::open(self.vfs.clone(), &self.dir, self.options)?;
             if wal.identity() != self.seen {

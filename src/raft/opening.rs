@@ -96,7 +96,7 @@ pub(super) fn has_data(config: &Config) -> bool {
     dir.is_some_and(|dir| RealVfs.list(dir).is_ok_and(|names| !names.is_empty()))
 }
 
-/// What is known of a start before its directory is read.
+/// The inputs of a start that are known before the data directory is read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Given {
     pub(super) id: NodeId,

@@ -43,7 +43,7 @@ use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
 use crate::types::{Index, NodeId};
 use crate::vfs::Vfs;
 
-/// What a program brings to a node, whichever transport it uses.
+/// The parts of a node that the user's program supplies, whichever transport it uses.
 pub(super) struct Program {
     store: Box<dyn Store>,
     check: fn(&[u8]) -> Result<()>,
@@ -74,10 +74,11 @@ pub(super) struct Unstarted {
     core: Core,
     /// The default address of this node; None if unknown.
     pub(super) listen: Option<String>,
-    /// Whether others may know its address from an earlier run.
+    /// Whether peers may know this node's address from an earlier run.
     is_known: bool,
     pub(super) log: Option<(SyncLog, Arc<dyn Vfs>)>,
-    /// What `find_leader_info` was given; `lead` asks them again before it bootstraps a cluster.
+    /// The addresses that were passed to `find_leader_info`; `lead` asks them again before it
+    /// bootstraps a cluster.
     asked: Mutex<Vec<String>>,
 }
 
@@ -264,7 +265,8 @@ impl Unstarted {
 type Ready = (Boot, Storage, (Notes, Vec<Note>), IdempotentStore<dyn Store>);
 
 impl Core {
-    /// Runs a node that has entered its cluster. `Ok(None)`: it was shut down before that.
+    /// Runs a node that has entered its cluster. `entered` is `Ok(None)` if the node
+    /// was shut down before that.
     async fn run(&self, entered: Result<Option<Ready>>, addr: &str) -> Result<()> {
         let group = &self.group;
         let Some(thread) = lock(&self.thread).take() else { return Err(Error::ShuttingDown) };
