@@ -86,7 +86,7 @@ pub(crate) struct Origin {
     /// The last index of the log.
     pub(crate) last: Index,
     pub(crate) notes: Notes,
-    /// The notes of earlier runs.
+    /// The notes (skipped entries and Store failures) that earlier runs left in the data directory.
     pub(crate) found: Vec<Note>,
     pub(crate) check_snapshot: SnapshotCheck,
 }

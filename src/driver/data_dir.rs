@@ -37,7 +37,7 @@ pub(crate) const BOOTSTRAP: Position = Position { index: 1, term: 1 };
 pub(crate) struct Storage {
     pub(crate) log: Box<dyn LogStorage>,
     pub(crate) snapshots: SnapshotDir,
-    /// For error messages.
+    /// The path of the data directory, for error messages.
     pub(crate) dir: PathBuf,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct Storage {
 pub(crate) struct Opened {
     pub(crate) storage: Storage,
     pub(crate) recovered: Recovered,
-    /// Its boot counter includes this start.
+    /// The identity of the directory. Its boot counter includes this start.
     pub(crate) identity: Identity,
     /// The incarnation that the directory had before it first came back as a new member (R25).
     pub(crate) first: Option<Incarnation>,
@@ -198,8 +198,7 @@ impl Opened {
 
     /// The record of a bootstrap that was interrupted before the identity was written.
     ///
-    /// # Errors
-    /// `DataDir` when it does not decode.
+    /// # Errors `DataDir` when the record does not decode.
     pub(crate) fn interrupted_bootstrap(&self) -> Result<Option<Membership>> {
         if self.identity.cluster.is_some() {
             return Ok(None);
@@ -209,8 +208,7 @@ impl Opened {
 
     /// The bootstrap record that this directory has agreed to, if it is not in effect here.
     ///
-    /// # Errors
-    /// `DataDir` when it does not decode.
+    /// # Errors `DataDir` when the record does not decode.
     pub(crate) fn agreed(&self) -> Result<Option<Membership>> {
         let agreed = self.record()?.filter(|m| m.index < BOOTSTRAP.index);
         Ok(agreed.map(|m| Membership { index: BOOTSTRAP.index, ..m }))
@@ -242,7 +240,7 @@ impl Opened {
         Ok(())
     }
 
-    /// The newest membership that it holds.
+    /// The newest membership that this directory holds.
     ///
     /// # Errors
     /// `DataDir` when the record does not decode.
@@ -328,7 +326,8 @@ pub(crate) struct Lost<'a> {
     pub(crate) instead: Fallback,
 }
 
-/// Why a Store that has applied more than the log holds does not belong to it.
+/// The error text for a Store that has applied more than the log holds, and so does not belong to
+/// this directory.
 fn ahead(held: Index, last: Index, in_store: bool) -> String {
     let (what, back) = match last {
         0 => (

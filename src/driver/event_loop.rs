@@ -74,7 +74,7 @@ pub(crate) struct EventLoop {
     jobs: Vec<Job>,
     /// The loop wrote the log inline in the last turn.
     wrote_log: bool,
-    /// The last turn began without reading the sockets.
+    /// The last turn skipped its wait, so it began without reading the sockets.
     hurried: bool,
     /// Other tasks on this thread have been given work, and run when the loop yields.
     sent: bool,
@@ -106,7 +106,7 @@ impl EventLoop {
         // Snapshot transfers must end before the directory lock is released.
         self.ports.snapshotter.close().await;
         let group = self.group.clone();
-        // If this fails, the next start removes the partial backup.
+        // If closing the staging area fails, the next start removes the partial backup.
         let _ = tasks::blocking(move || group.staging.close()).await;
         if end == Ok(Stop::Drain) {
             self.ports.log.close(Close::Seal);
@@ -245,7 +245,8 @@ impl EventLoop {
                 ports.forwarder.forward(&leader, work);
             }
             Effect::SetPeers(membership) => self.set_peers(membership),
-            // Completed under the lock, so that concurrent updates by other tasks are not lost.
+            // The status is completed under the lock, so that concurrent updates by other tasks are
+            // not lost.
             Effect::Publish(status) => self.group.status.send_modify(|s| {
                 *s = *status;
                 self.group.complete(s);

@@ -53,10 +53,10 @@ pub(crate) struct Group {
     /// Which component remembers the replies to commands with an idempotency key.
     pub(crate) key_tracking: KeyTracking,
     pub(crate) status: watch::Sender<Status>,
-    /// None until the node runs.
+    /// The snapshot directory. None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
     pub(crate) staging: Staging,
-    /// None until the node knows its id.
+    /// The metric handles. None until the node knows its id.
     pub(crate) metrics: OnceLock<Metrics>,
 }
 

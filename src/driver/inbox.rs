@@ -54,7 +54,7 @@ impl Inbox {
         }
     }
 
-    /// The node has replayed its log.
+    /// Records that the node has replayed its log, so a new applied index no longer wakes the loop.
     pub(crate) fn end_replay(&self) {
         if !self.replayed.load(Ordering::Relaxed) {
             self.replayed.store(true, Ordering::Relaxed);
@@ -68,7 +68,7 @@ impl Inbox {
 
     /// Posts a caller's request. After [`Inbox::close`] it is dropped, which answers its caller.
     pub(crate) fn request(&self, event: Event) {
-        // Dropped outside of the lock.
+        // A refused request is dropped outside of the lock.
         drop(self.post(|c| match c.refuses_requests {
             true => Some(event),
             false => {

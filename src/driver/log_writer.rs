@@ -207,7 +207,7 @@ impl LogQueue {
 
     /// Declares that batches queued from now on may need this protocol version.
     pub(crate) fn use_protocol(&self, version: u32) {
-        // It begins a new file, which the event loop must not wait for.
+        // A new protocol version begins a new file, which the event loop must not wait for.
         self.push(Job::UseProtocol(version), MAX_INLINE_BYTES);
     }
 
@@ -307,7 +307,7 @@ impl LogQueue {
                 state.gauge.postpone();
                 return Ok(());
             }
-            // The event loop must not wait for this.
+            // The event loop must not wait for this poll, so it counts as a write in progress.
             state.writing = true;
             state.gauge.taken();
         }
@@ -340,7 +340,7 @@ impl LogQueue {
         let Some(room) = room else { return };
         self.inbox.complete(Event::FreeSpace(room));
         if room.is_low() {
-            // The log thread polls more often from now on.
+            // Space is low: wake the log thread, so that it polls more often from now on.
             self.wake.notify_one();
         }
     }

@@ -1,9 +1,9 @@
 //! Names the metrics of a node, and counts the calls of its mailbox. `docs/monitoring.md` explains
 //! each.
 //!
-//! All go to the recorder of the crate `metrics`. Invariant: a handle is registered once, so a call
-//! costs one atomic addition and no lookup. Durations are recorded for each batch, not for each
-//! call.
+//! All metrics go to the recorder of the crate `metrics`. Invariant: a handle is registered once,
+//! so a call costs one atomic addition and no lookup. Durations are recorded for each batch, not
+//! for each call.
 
 pub(crate) mod gauges;
 mod history;

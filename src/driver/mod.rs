@@ -250,7 +250,7 @@ async fn monitor(
             reported = hangs;
             group.set_disk_stalled(hangs);
         }
-        // A copy, so that the event loop never waits for the recorder.
+        // Copy the status, so that the event loop never waits for the recorder.
         let status = group.status.borrow().clone();
         gauges.show(&status, group.admission.in_flight());
         gauges.show_key_age(oldest_key.age(SystemTime::now()));

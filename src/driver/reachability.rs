@@ -30,7 +30,7 @@ pub(crate) fn failure_period(host: &Host) -> Duration {
     host.config.request_timeout.min(MAX_FAILURE_PERIOD).max(2 * host.config.election_timeout())
 }
 
-/// Probes periodically, and raises or clears the alarm. Never returns.
+/// Probes periodically, and raises or clears the `CallsFail` alarm. Never returns.
 pub(super) async fn watch(group: &Group, mut pace: Interval) {
     let (mut links, mut rounds) = (Links::default(), 0);
     loop {
@@ -50,7 +50,7 @@ pub(super) async fn watch(group: &Group, mut pace: Interval) {
     }
 }
 
-/// Tries both paths once, unless the leader changes meanwhile.
+/// Probes forwarding and reads once each, unless the leader changes meanwhile.
 async fn probe(group: &Group) {
     let mut status = group.status.subscribe();
     let (own, leader_id, term) = {

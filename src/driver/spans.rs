@@ -20,7 +20,7 @@ pub(crate) fn propose(group: &Group) -> Span {
     trace_span!(target: TARGET, "propose", node = own_id(group), leader = leader())
 }
 
-/// On the leader, from the arrival of a follower's commands to their answers.
+/// On the leader, covers the time from the arrival of a follower's commands to their answers.
 pub(crate) fn lead(group: &Group, origin: RaftId) -> Span {
     if !enabled!(target: TARGET, Level::TRACE) {
         return Span::none();

@@ -49,8 +49,8 @@ pub(crate) struct State {
 pub(crate) struct Finished {
     pub(crate) backup: BackupId,
     pub(crate) trial: Trial,
-    /// The minimum term of its entry. For a backup of another cluster, it lies above the terms of
-    /// that one.
+    /// The minimum term of the entry that restores the backup. For a backup of another cluster, it
+    /// lies above that cluster's terms.
     pub(crate) term: Term,
 }
 

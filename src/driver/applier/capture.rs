@@ -183,7 +183,7 @@ impl SlotGuard {
         }
     }
 
-    /// Has the Store verify the file before it is finished.
+    /// Has the Store verify the snapshot file before it is finished.
     fn check(
         &self,
         writer: &SnapshotWriter,

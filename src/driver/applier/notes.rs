@@ -51,7 +51,7 @@ impl Notes {
         Self { vfs, dir }
     }
 
-    /// All notes.
+    /// Reads all notes from the data directory.
     ///
     /// # Errors
     /// `Io`.

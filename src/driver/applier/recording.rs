@@ -72,7 +72,8 @@ impl<S: Store> Task<S> {
         remedy
     }
 
-    /// A failure is only logged, because these notes merely improve an error message.
+    /// Replaces the notes in the data directory by `wanted`. A failure is only logged, because
+    /// these notes merely improve an error message.
     async fn replace_notes(&mut self, wanted: Vec<Note>) {
         let old = std::mem::replace(&mut self.suspects.notes, wanted.clone());
         let written = self.on_disk(move |notes| {

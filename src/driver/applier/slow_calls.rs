@@ -19,7 +19,7 @@ const MIN_THRESHOLD: Duration = Duration::from_millis(1);
 #[derive(Clone, Copy, Debug)]
 struct Call {
     name: &'static str,
-    /// The index of its first entry, or of the snapshot.
+    /// The index of the call's first entry, or of its snapshot.
     index: u64,
     proposals: usize,
     started: Instant,

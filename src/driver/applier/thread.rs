@@ -38,7 +38,7 @@ pub(super) fn spawn<S: Store>(
         drop((holds, gone));
     });
     match thread {
-        // The thread is waiting for this, so the send cannot fail.
+        // The thread is waiting for the task, so the send cannot fail.
         Ok(_) => drop(give.send(task)),
         Err(e) => {
             fatal.report(Error::Internal { part: "thread of the Store", reason: e.to_string() });
@@ -72,7 +72,8 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
     let lent = async move {
         let (holds, mut store) = (holds, store);
         let result = calls(&mut store).await;
-        // This is the drop order if the caller has gone away.
+        // If the caller has gone away, the tuple is dropped in this order: the Store before
+        // `holds`.
         (store, result, holds)
     }
     .boxed();

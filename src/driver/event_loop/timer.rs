@@ -91,7 +91,7 @@ mod kernel {
                     timerfd_settime(&self.fd, TimerfdTimerFlags::empty(), &once)?;
                     self.set = Some(deadline);
                 }
-                // It may have fired for an earlier deadline, so check the clock again.
+                // The timerfd may have fired for an earlier deadline, so check the clock again.
                 self.fd.readable().await?.clear_ready();
                 self.set = None;
             }

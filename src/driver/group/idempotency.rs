@@ -8,9 +8,10 @@ use crate::error::{Error, Result};
 /// Which component remembers the replies to commands with a key.
 #[derive(Clone, Debug)]
 pub(crate) enum KeyTracking {
-    /// The library, as long as the flag shows that the Store's state is in memory.
+    /// The library remembers the replies, as long as the flag shows that the Store's state is in
+    /// memory.
     Library(Arc<AtomicBool>),
-    /// A durable Store for which `Store::remembers_answers` is true.
+    /// The Store remembers the replies: it is durable, and `Store::remembers_answers` is true.
     Store,
     Unsupported,
 }

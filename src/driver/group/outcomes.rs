@@ -26,12 +26,12 @@ pub(crate) enum Path {
     Read,
 }
 
-/// Failures in a row.
+/// Consecutive failures on one path.
 #[derive(Debug)]
 struct Streak {
-    /// When the first of them began.
+    /// When the first failed call began.
     since: Instant,
-    /// When the last of them ended.
+    /// When the last failed call ended.
     until: Instant,
     count: u32,
     reason: String,
@@ -47,7 +47,7 @@ struct Streaks {
 struct Record {
     /// A real call has succeeded since the last probe was due. Set without a lock.
     succeeded: AtomicBool,
-    /// Whether there is a streak, so that a success has to take the lock.
+    /// Whether there is a streak of failures, so that a success has to take the lock.
     failed: AtomicBool,
     streaks: Mutex<Streaks>,
 }
@@ -89,7 +89,7 @@ impl Outcomes {
         }
     }
 
-    /// A real call has succeeded.
+    /// Records that a call on this path has succeeded.
     pub(crate) fn succeeded(&self, path: Path) {
         let record = self.record(path);
         if !record.succeeded.load(Relaxed) {
@@ -100,7 +100,7 @@ impl Outcomes {
         }
     }
 
-    /// A real call has failed.
+    /// Records that a real call, as opposed to a probe, has failed.
     pub(crate) fn failed(&self, path: Path, began: Instant, reason: String) {
         self.record(path).succeeded.store(false, Relaxed);
         self.record(path).change(|streaks| extend(&mut streaks.calls, began, reason));

@@ -26,7 +26,7 @@ pub(super) struct Gauge {
     /// The bytes of the write in progress, which the next poll will include.
     taken: u64,
     reported: FreeSpace,
-    /// Whether a Store writes to the disk, too.
+    /// Whether a Store writes to the log's disk, too.
     shared: bool,
     out_of_files: bool,
 }
@@ -36,7 +36,8 @@ impl Gauge {
         Self { reserve, ..Self::default() }
     }
 
-    /// A Store has no preallocated space, so an idle log is polled as often as a busy one.
+    /// Records that a Store shares the log's disk. A Store has no preallocated space, so an idle
+    /// log is polled as often as a busy one.
     pub(super) fn share_with_store(&mut self) {
         self.shared = true;
     }

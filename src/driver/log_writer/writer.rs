@@ -62,7 +62,7 @@ impl Writer {
         Ok(wrote.then(|| start.elapsed()))
     }
 
-    /// Reads on another thread, so that no write waits for it.
+    /// Reads entries back on another thread, so that no write waits for the read.
     fn read(&mut self, from: Index) {
         let (read, inbox) = (self.log.read_back(from), self.inbox.clone());
         let work = move || {

@@ -30,7 +30,7 @@ pub(crate) struct History {
 pub(crate) struct Sample {
     seconds_ago: u64,
     writes_per_second: f32,
-    /// The mean. None: this node has committed nothing as the leader.
+    /// The mean commit latency. None: this node has committed nothing as the leader.
     commit_ms: Option<f32>,
     /// The largest lag of any member, in entries. None: this node was not the leader.
     lag: Option<u64>,
@@ -67,7 +67,7 @@ impl History {
         }
     }
 
-    /// Oldest first.
+    /// The recent samples, oldest first.
     pub(crate) fn samples(&self) -> Vec<Sample> {
         let aged = |(at, sample): &(Instant, Sample)| Sample {
             seconds_ago: at.elapsed().as_secs(),

@@ -91,7 +91,7 @@ impl Forwarder {
         // Nearly all responses come sooner, so their tasks need not wake at each new status.
         tokio::time::sleep(self.group.host.config.heartbeat).await;
         let mut status = self.group.status.subscribe();
-        // The sender lives in `shared`, so the wait cannot fail.
+        // The sender of the status lives in `group`, so the wait cannot fail.
         let _ = status.wait_for(|status| forward::is_replaced(leader, status.leader_id)).await;
     }
 

@@ -39,7 +39,7 @@ impl Trial {
         Ok(Self(result))
     }
 
-    /// Waits for the result.
+    /// Waits for the result of the check.
     ///
     /// # Errors
     /// `Invalid` if the Store cannot read the backup; `Overloaded` if the check is still running
