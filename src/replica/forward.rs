@@ -50,7 +50,7 @@ pub(crate) enum Next {
     Done,
     /// Connect again, and send the next request.
     Send(Forwarding),
-    /// Add this to the input of the replica.
+    /// Add these requests to the input of the replica.
     Retry(Retry),
 }
 

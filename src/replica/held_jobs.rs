@@ -22,7 +22,7 @@ const MAX_BYTES: usize = 4 << 10;
 #[derive(Debug)]
 pub(super) struct HeldJobs {
     jobs: Vec<Job>,
-    /// The sum of their weights.
+    /// The total weight of the held jobs, in bytes.
     weight: usize,
     deadline: Option<Uptime>,
     /// The Store has not been given any job since the start.

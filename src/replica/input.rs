@@ -10,9 +10,9 @@ use crate::types::{Message, RaftId};
 /// How a replica stops. The more urgent way is the greater one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stop {
-    /// When no request is in flight, or after `Config::request_timeout`.
+    /// Stop once no request is in flight, or after `Config::request_timeout`.
     Drain,
-    /// At once, without another step.
+    /// Stop at once, without another step.
     Now,
 }
 

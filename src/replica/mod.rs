@@ -157,7 +157,7 @@ impl Replica {
     }
 
     fn tick(&mut self, out: &mut Vec<Effect>) {
-        // Before the tick, which removes the requests whose callers have given up.
+        // Retry before the tick, which removes the requests whose callers have given up.
         self.retry(|_| true);
         self.node.handle(Event::Tick);
         self.poll(out);

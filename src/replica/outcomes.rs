@@ -156,8 +156,8 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
     }
 }
 
-/// The leader has answered, or no answer came: answers the caller of a proposal, or returns the
-/// proposal if it is to be sent again.
+/// Handles the leader's answer, or the lack of one: answers the caller of a proposal, or returns
+/// the proposal if it is to be sent again.
 pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Proposal> {
     let reply = &proposal.reply;
     let comes_again = matches!(proposal.again, Again::Of(..));
@@ -169,7 +169,7 @@ pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Pro
             return None;
         }
         Err(e) if comes_again && e.outcome_unknown() => reply.doubt(),
-        // This copy did nothing, but an earlier one may have.
+        // This copy of the command had no effect, but an earlier one may have.
         Err(e) if reply.is_in_doubt() && e.outcome() == Outcome::NotApplied => {}
         _ => {
             proposal.reply.send(answer);

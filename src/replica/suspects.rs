@@ -55,7 +55,7 @@ pub(crate) enum Cause {
 /// A failed call of the Store.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Failure {
-    /// It failed at one of the entries from `first` to `last`.
+    /// The Store failed at one of the entries from `first` to `last`.
     pub(crate) first: Index,
     pub(crate) last: Index,
     pub(crate) cause: Cause,

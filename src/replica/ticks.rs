@@ -28,7 +28,7 @@ impl Ticks {
         Self { period, next: now + period, silence: true }
     }
 
-    /// When the timer wakes a node that nothing else has woken.
+    /// The time at which the timer wakes a node that nothing else has woken.
     pub(super) fn timer(&self, leads: bool) -> Uptime {
         if leads || self.silence { self.next } else { self.next + self.period * 3 / 2 }
     }
@@ -58,7 +58,7 @@ impl Ticks {
         true
     }
 
-    /// The next time in phase that is at least a quarter period away.
+    /// The next time on this node's tick schedule that is at least a quarter period away.
     fn on_time(&self, now: Uptime) -> Uptime {
         let late = now.saturating_sub(self.next).as_nanos() % self.period.as_nanos();
         let left = self.period - Duration::from_nanos(u64::try_from(late).unwrap_or(0));
