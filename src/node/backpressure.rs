@@ -19,7 +19,8 @@ pub(super) fn on_resources_measured(core: &mut Core, resources: Resources) {
     update(core);
 }
 
-/// Call before a log compaction: the last measurement of the Store may not include these entries.
+/// Counts the bytes that a log compaction is about to drop, because the last measurement of the
+/// Store's disk may not include these entries. Call it before the compaction.
 pub(super) fn count_compaction(core: &mut Core, through: Index) {
     core.disk.compacted += core.cache().bytes_between(core.disk.applied, through);
 }

@@ -92,7 +92,8 @@ fn quorum_time(core: &Core) -> Option<(u64, RaftId)> {
     }
 }
 
-/// Runs for every batch of commands, so it counts instead of sorting, which would allocate.
+/// The latest time that the clocks of a majority of `voters` have reached. Runs for every batch of
+/// commands, so it counts instead of sorting, which would allocate.
 fn majority_time(core: &Core, voters: &[RaftId]) -> Option<(u64, RaftId)> {
     let clocks = || voters.iter().filter_map(|id| Some((clock_of(core, *id)?, *id)));
     let reached = |time| clocks().filter(|(other, _)| *other >= time).count();

@@ -75,7 +75,8 @@ pub(super) struct StoreQueue {
     pub(super) installing: Option<Index>,
     /// Whether the Store is durable and has not declined a checkpoint (R26).
     pub(super) syncs: bool,
-    /// The number of a batch. Effects wait in `held` until that batch is durable (R7).
+    /// The number of the log batch that must be durable before the effects in `held` go to the
+    /// Store (R7).
     pub(super) apply_barrier: u64,
     pub(super) held: Vec<Effect>,
     /// The effects that the next poll returns.
@@ -98,13 +99,13 @@ pub(super) struct Replacements {
 }
 
 impl Replacements {
-    /// The index of the last such entry up to `limit`; 0 if there is none.
+    /// The index of the last entry that names a backup, up to `limit`; 0 if there is none.
     pub(super) fn last(&self, limit: Index) -> Index {
         self.entries.keys().copied().rfind(|index| *index <= limit).unwrap_or(0)
     }
 }
 
-/// Queries.
+/// Read-only accessors.
 impl Core {
     pub(super) fn raft_id(&self) -> RaftId {
         self.raw.raft.id

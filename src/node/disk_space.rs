@@ -21,7 +21,7 @@ pub(crate) struct Resources {
     pub(crate) out_of_files: bool,
 }
 
-/// The latest measurements.
+/// The latest measurements of free disk space and file descriptors.
 #[derive(Debug, Default)]
 pub(super) struct DiskSpace {
     /// The free space of the log or of the Store, whichever is less.
@@ -30,7 +30,7 @@ pub(super) struct DiskSpace {
     pub(super) resources: Resources,
     /// The index that the Store had applied when its disk was measured.
     pub(super) applied: Index,
-    /// The size of the entries above that index that have been compacted since, in bytes.
+    /// The size of the entries above `applied` that have been compacted since, in bytes.
     pub(super) compacted: u64,
     /// The size of the largest command that was recently refused for lack of space; 0 if none was.
     pub(super) refused_size: u64,

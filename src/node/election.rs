@@ -20,7 +20,7 @@ pub(super) struct Election {
     seen: (Term, StateRole, RaftId),
     /// The tick at which this node last became leader.
     pub(super) led_since: u64,
-    /// The last index of its log before it became leader.
+    /// The last index of this node's log before it became leader.
     pub(super) inherited: Index,
     /// The tick at which the current leader became known, or the last one was lost.
     pub(super) known_since: u64,

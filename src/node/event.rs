@@ -38,7 +38,7 @@ pub(crate) enum Event {
     HandOver { reply: Reply<()> },
     /// Set the agreed time back to the clocks of the quorum. Only a leader does it.
     ResetTime { reply: Reply<Applied> },
-    /// The links of this node have changed.
+    /// The connectivity problems of this node have changed.
     Links(Links),
     /// Every batch up to this number is durable.
     Persisted { number: u64 },
@@ -62,7 +62,8 @@ pub(crate) enum Event {
     LogRead(Index, Result<Vec<Entry>, String>),
     /// The free space on the log's disk.
     FreeSpace(FreeSpace),
-    /// The other resources were measured.
+    /// The driver has measured the disks of the Store and of the snapshots, and the file
+    /// descriptors.
     Resources(super::disk_space::Resources),
     /// A transfer of a snapshot ended.
     SnapshotSent { to: RaftId, how: Transferred },
@@ -88,7 +89,7 @@ pub(crate) enum Event {
 pub(crate) struct Links {
     /// Requests to the leader have been failing for about one request timeout.
     pub(crate) calls_fail: bool,
-    /// The members to which it cannot connect.
+    /// The members to which this node cannot connect.
     pub(crate) unreached: Vec<RaftId>,
 }
 
@@ -117,11 +118,11 @@ pub(crate) struct Proposal {
 /// Whether a command may be retried when its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Again {
-    /// It is sent once.
+    /// The command is sent once.
     Never,
-    /// It may be retried once the cluster's protocol version supports deduplication.
+    /// The command may be retried once the cluster's protocol version supports deduplication.
     Allowed,
-    /// Replicas deduplicate it by this sequence number in the session of this node.
+    /// Replicas deduplicate the command by this sequence number in the session of this node.
     Own(u64),
     /// A forwarded command, which replicas deduplicate by its sender's session and this number.
     Of(Arc<Sender>, u64),

@@ -20,7 +20,8 @@ pub(super) struct Watermarks {
 }
 
 impl Watermarks {
-    /// Compares the current state with these values, then replaces them by it.
+    /// Checks the current state against these watermarks, then advances them to it. A violation
+    /// stops the node.
     pub(super) fn check(&mut self, core: &mut Core) {
         let now = Self {
             term: core.term(),

@@ -17,7 +17,8 @@ use crate::types::{NodeId, RaftId};
 
 /// For how many election timeouts a leader tolerates a Store that hangs.
 const HANGING_TIMEOUTS: u64 = 3;
-/// The same for a Store that works but lags. Also the time between two attempts to step down.
+/// For how many election timeouts a leader tolerates a Store that works but lags. Also the time
+/// between two attempts to step down.
 const LAGGING_TIMEOUTS: u64 = 6;
 
 /// The running leadership transfer, and the requests for one.

@@ -31,7 +31,7 @@ pub(super) struct LogEviction {
 struct Reading {
     peer: RaftId,
     from: Index,
-    /// The tick of the first attempt.
+    /// The tick of the first attempt to read the entries.
     since: u64,
     /// Why the last attempt failed. None while it is running.
     failure: Option<String>,

@@ -50,7 +50,7 @@ impl Agreed {
         Some((m.term, end))
     }
 
-    /// Rejects a message that would overwrite an entry of this prefix.
+    /// Rejects a message that would overwrite an entry of the agreed prefix.
     fn keeps(self, message: &Message, ours: impl Fn(Index) -> Option<Term>) -> Result<(), Reject> {
         let m = &message.inner;
         let snapshot = m.get_snapshot().get_metadata();

@@ -25,31 +25,33 @@ use crate::types::{Index, RaftId, Term};
 /// What this node knows about one peer.
 #[derive(Debug, Default)]
 pub(super) struct Peer {
-    /// The tick at which its last valid message arrived.
+    /// The tick at which the peer's last valid message arrived.
     pub(super) heard: Option<u64>,
-    /// Its last report of its clock and its links.
+    /// The peer's last report of its clock and its links.
     pub(super) report: Option<Received>,
-    /// The index that its Store has applied, from its last heartbeat response.
+    /// The index that the peer's Store has applied, from its last heartbeat response.
     pub(super) applied: Option<Index>,
-    /// Whether it is low on disk space or out of file descriptors, from the same response.
+    /// Whether the peer is low on disk space or out of file descriptors, from its last heartbeat
+    /// response.
     pub(super) disk_low: bool,
-    /// The versions that it supports, from the same response.
+    /// The versions that the peer supports, from its last heartbeat response.
     pub(super) versions: Option<Versions>,
-    /// The last index that it has acknowledged, and the tick at which that index last grew.
+    /// The last index that the peer has acknowledged, and the tick at which that index last grew.
     pub(super) acknowledged: Option<(Index, u64)>,
-    /// The tick at which its data directory was admitted to the cluster.
+    /// The tick at which the peer's data directory was admitted to the cluster.
     pub(super) admitted: Option<u64>,
-    /// Its current catch-up round.
+    /// The peer's current catch-up round.
     pub(super) round: Option<Round>,
-    /// The tick since which it has been a fit successor with a higher weight than this leader.
+    /// The tick since which the peer has been a fit successor with a higher weight than this
+    /// leader.
     pub(super) preferred_since: Option<u64>,
-    /// The last large probe that was sent to it.
+    /// The last large probe that was sent to the peer.
     pub(super) probe: Option<Probe>,
-    /// The snapshot that is being sent to it.
+    /// The snapshot that is being sent to the peer.
     pub(super) transfer: Option<Transfer>,
-    /// The delay after snapshot transfers to it have failed.
+    /// The delay after snapshot transfers to the peer have failed.
     pub(super) backoff: Backoff,
-    /// The snapshot that is kept for it.
+    /// The snapshot that is kept for the peer.
     pub(super) pin: Option<Pin>,
 }
 
@@ -84,9 +86,9 @@ pub(super) struct Round {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Probe {
     pub(super) term: Term,
-    /// The index before its entries.
+    /// The index before the probe's first entry.
     pub(super) index: Index,
-    /// The tick at which it was sent.
+    /// The tick at which the probe was sent.
     pub(super) sent: u64,
     /// Ticks to wait before resending the entries, because a response may be for an earlier copy.
     pub(super) pause: u64,
@@ -133,9 +135,9 @@ pub(super) struct Pin {
 /// The versions that a member supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Versions {
-    /// The newest protocol version to which it allows the cluster to upgrade.
+    /// The newest protocol version to which the member allows the cluster to upgrade.
     pub(super) protocol: u32,
-    /// The version of the user's program that it runs.
+    /// The version of the user's program that the member runs.
     pub(super) program: u32,
 }
 
@@ -145,7 +147,7 @@ pub(super) const MAX_LISTED: usize = 128;
 /// The report of a member, in its wire format.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Report {
-    /// Its clock, in milliseconds since 1970.
+    /// The member's clock, in milliseconds since 1970.
     #[prost(uint64, tag = "1")]
     pub(super) clock: u64,
     /// See `Links::calls_fail`.
@@ -154,7 +156,7 @@ pub(super) struct Report {
     /// See `Links::unreached`.
     #[prost(uint64, repeated, tag = "3")]
     pub(super) unreached: Vec<RaftId>,
-    /// It has recently stepped down because its followers could not call it.
+    /// The member has recently stepped down because its followers could not call it.
     #[prost(bool, tag = "4")]
     pub(super) was_uncallable: bool,
 }
@@ -200,7 +202,7 @@ impl Peers {
         self.records.retain(|id, peer| keep(*id, peer));
     }
 
-    /// The term, the role or the leader has changed.
+    /// Resets the peer fields that a change of the term, the role or the leader invalidates.
     pub(super) fn on_role_change(&mut self, leader_changed: bool) {
         for (_, peer) in self.iter_mut() {
             (peer.admitted, peer.versions, peer.round) = (None, None, None);

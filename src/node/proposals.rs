@@ -212,7 +212,7 @@ impl Proposals {
         proposals
     }
 
-    /// An entry was not applied, and never will be.
+    /// Retries or fails the proposals of an entry that was not applied, and never will be.
     fn lose(&mut self, waiting: Waiting) {
         self.own.forget(waiting.first);
         for p in waiting.proposals {
@@ -406,8 +406,8 @@ impl Proposals {
         true
     }
 
-    /// Refuses the first queued proposal, because its `size` does not fit on the disk. If no
-    /// proposal would fit, refuses all of them.
+    /// Handles low disk space: refuses the first queued proposal, because its `size` does not fit
+    /// on the disk. If no proposal would fit, refuses all of them.
     fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
         let (node, FreeSpace { free, reserve }) = (core.identity.node_id, core.disk.space);
         let error = || Error::DiskFull { node, free, reserve };

@@ -14,7 +14,7 @@ pub(super) struct Replay {
     /// because until then the commit index may lag behind the log.
     target: Option<Index>,
     done: bool,
-    /// Bounded by the admission permits that the proposals carry.
+    /// The proposals that wait for the replay. Bounded by the admission permits that they carry.
     pub(super) held: Vec<Proposal>,
 }
 

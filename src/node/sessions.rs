@@ -47,7 +47,8 @@ impl SessionLog {
         log
     }
 
-    /// The entry at this index replaces the state, and the log will be compacted up to it.
+    /// Saves the sessions at an entry that replaces the state, because the log will be compacted up
+    /// to it.
     pub(super) fn on_replacement(&mut self, index: Index) {
         self.current.record_command(index);
         self.save(index);

@@ -38,7 +38,7 @@ const RETRY_TIMEOUTS: u64 = 5;
 pub(super) struct Snapshots {
     /// The index of the newest snapshot.
     newest: Index,
-    /// Its size in bytes.
+    /// The size of the newest snapshot, in bytes.
     newest_size: u64,
     /// Counts the snapshots that have been the newest. The position does not identify a snapshot,
     /// because the replacement for a lost one may have the same position.
@@ -100,7 +100,8 @@ impl Snapshots {
         if transfer::indices(core).next().is_some() {
             self.checkpoint.keep_file(core);
         } else if !core.cache().snapshot_is_lost() && core.store.installing.is_none() {
-            // A crash or a transfer may have delayed the compaction that drops such an entry.
+            // A crash or a transfer may have delayed the compaction that drops a skipped entry, or
+            // one that names a backup.
             self.compaction_due |= retention::last_to_drop(core, self.newest) > 0;
         }
         transfer::fail_abandoned(core);

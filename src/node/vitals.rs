@@ -44,7 +44,7 @@ pub(super) struct Vitals {
     leader_health: Option<(Term, Level)>,
     /// How often this node has stepped down because its followers could not call it.
     uncallable_count: u32,
-    /// The tick until which it reports that.
+    /// The tick until which this node reports that its followers could not call it.
     uncallable_until: u64,
 }
 

@@ -24,7 +24,7 @@ const MAX_ROUNDS: usize = 2;
 /// The answers that are known but may not be sent yet.
 #[derive(Debug, Default)]
 pub(in crate::node) struct Answers {
-    /// Those that wait for the next ReadIndex round.
+    /// The answers that wait for the next ReadIndex round.
     unconfirmed: Vec<Unconfirmed>,
     rounds: Vec<Round>,
     applied: Vec<AppliedChange>,

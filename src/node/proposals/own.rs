@@ -152,7 +152,8 @@ impl Own {
         Some(first)
     }
 
-    /// An entry is decided.
+    /// Stops tracking an appended entry, because it is decided. `first` is its first sequence
+    /// number.
     pub(super) fn forget(&mut self, first: Option<u64>) {
         if let Some(first) = first {
             self.appended.remove(&first);
@@ -174,7 +175,8 @@ impl Own {
         self.number_of(proposal).into_iter().for_each(|number| drop(self.open.remove(&number)));
     }
 
-    /// The commands of an entry that this node has appended are being applied.
+    /// Stops tracking the commands of an entry that this node has appended, because they are being
+    /// applied.
     pub(super) fn close_all(&mut self, proposals: &[Proposal]) {
         if !self.open.is_empty() {
             proposals.iter().for_each(|p| self.close(p));

@@ -25,7 +25,8 @@ pub(super) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// A peer or a caller uses the file of the newest snapshot, or is about to.
+    /// Keeps the file of the newest snapshot for longer, because a peer or a caller uses it, or is
+    /// about to.
     pub(super) fn keep_file(&mut self, core: &Core) {
         self.keep_until = core.after_timeouts(KEEP_TIMEOUTS);
     }

@@ -19,13 +19,16 @@ const STAGGER: u64 = 5;
 /// The earliest tick for each reason to take a snapshot.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
-    /// After a failure, for any reason but a caller's request.
+    /// The earliest tick for a snapshot after a failure, unless a caller requests one.
     pub(super) retry_after: u64,
-    /// To replace a lost snapshot. A disk that loses every snapshot would keep the Store busy.
+    /// The earliest tick to replace a lost snapshot. A disk that loses every snapshot would keep
+    /// the Store busy.
     replace_after: u64,
-    /// To free disk space. It may not help, and it keeps the Store busy.
+    /// The earliest tick for a snapshot to free disk space. Such a snapshot may not help, and it
+    /// keeps the Store busy.
     pub(super) pressure_after: u64,
-    /// For a periodic snapshot. It is delayed while a peer is about to be sent the newest (R24).
+    /// The earliest tick for a periodic snapshot. It is delayed while a peer is about to be sent
+    /// the newest (R24).
     pub(super) periodic_after: u64,
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct Obsolete {
     pub(crate) below: Index,
     /// These files are kept, because peers need them.
     pub(crate) kept: Vec<Index>,
-    /// Whether the newest file below the index is kept too, as a fallback.
+    /// Whether the newest file below the index `below` is kept too, as a fallback.
     pub(crate) spare: bool,
 }
 

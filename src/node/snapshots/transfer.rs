@@ -25,7 +25,8 @@ impl Snapshots {
         }
         let peer = core.peers.entry(to);
         if peer.transfer.is_some() {
-            // The running transfer reports the outcome for both.
+            // A transfer to this peer is already running, and its outcome is reported for this
+            // message too.
             return;
         }
         if core.tick < peer.backoff.until {
@@ -38,7 +39,7 @@ impl Snapshots {
         core.out.push(Effect::SendSnapshot { to, message });
     }
 
-    /// A transfer has ended.
+    /// Records how a snapshot transfer to a peer ended, and reports that to the engine.
     pub(in crate::node) fn on_sent(&mut self, core: &mut Core, to: RaftId, how: Transferred) {
         if zoo::has(Bug::TransferUnreported) {
             return;
