@@ -20,8 +20,9 @@ use crate::transport::{Handler, Peers, TransportError};
 use crate::types::eraftpb;
 
 /// What the fake transport does with a snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Wire {
+    #[default]
     Takes,
     Refuses,
     Panics,
@@ -29,7 +30,7 @@ enum Wire {
 }
 
 /// Records what was sent.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct FakeTransport {
     wire: Wire,
     got: Mutex<Vec<(Message, io::Result<Vec<u8>>)>>,
@@ -113,14 +114,7 @@ impl Rig {
     fn with(wire: Wire, waits: bool, adjust: impl FnOnce(Snapshotter) -> Snapshotter) -> Self {
         let disk = FakeDisk::with_short_reads();
         let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
-        let transport = Arc::new(FakeTransport {
-            wire,
-            got: Mutex::default(),
-            chunks: Mutex::default(),
-            begun: Mutex::default(),
-            proceed: Notify::new(),
-            waits,
-        });
+        let transport = Arc::new(FakeTransport { wire, waits, ..FakeTransport::default() });
         let inbox = Arc::new(Inbox::default());
         let logger = Logger::root(Discard, o!());
         let snapshotter =
@@ -171,12 +165,6 @@ impl Rig {
         let metas = self.snapshots.metas().unwrap();
         metas.into_iter().map(|m| m.unwrap().position.index).collect()
     }
-
-    /// Removes the snapshots below `keep`, and waits until `left` files remain.
-    async fn retain(&self, keep: Index, left: usize) {
-        self.snapshotter.retain(keep);
-        self.files(left).await;
-    }
 }
 
 fn body(parts: &[&'static [u8]]) -> SnapshotStream {
@@ -218,6 +206,10 @@ async fn every_transfer_ends_with_exactly_one_outcome() {
     assert_eq!(rig.outcome().await, (3, Transferred::Unreadable(at(9))), "no such file");
     rig.snapshotter.send(4, Message::new(eraftpb::Message::default()));
     assert_eq!(rig.outcome().await, (4, Transferred::Broken), "no meta");
+    let meta = rig.write(9, b"state");
+    rig.disk.fail(Some(Failing::Descriptor));
+    rig.snapshotter.send(3, message(meta));
+    assert_eq!(rig.outcome().await, (3, Transferred::Broken), "no file descriptors");
 }
 
 #[tokio::test(start_paused = true)]
@@ -284,12 +276,14 @@ async fn a_file_that_is_being_sent_is_kept() {
         rig.write(index, b"state");
     }
     rig.snapshotter.send(3, message(meta));
-    rig.retain(9, 2).await;
+    rig.snapshotter.retain(9);
+    rig.files(2).await;
     assert_eq!(rig.indices(), [9, 5], "kept from the moment of the send");
     rig.begun(1).await;
     rig.transport.proceed.notify_one();
     assert_eq!(rig.outcome().await, (3, Transferred::Arrived));
-    rig.retain(9, 1).await;
+    rig.snapshotter.retain(9);
+    rig.files(1).await;
     assert_eq!(rig.indices(), [9]);
 }
 
@@ -308,8 +302,7 @@ async fn a_received_snapshot_is_durable_before_the_node_hears_of_it() {
         Event::SnapshotReceiving { from: 2, percent } => Some(*percent),
         _ => None,
     });
-    let reported: Vec<Option<u8>> = reported.collect();
-    assert_eq!(reported, [Some(40), Some(50), Some(100), None]);
+    assert_eq!(Vec::from_iter(reported), [Some(40), Some(50), Some(100), None]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -369,15 +362,6 @@ async fn a_sender_has_one_transfer_at_a_time_and_a_stalled_one_ends() {
     rig.files(0).await;
     let again = message(meta_of(9, b"some state"));
     rig.snapshotter.receive(2, again, body(&[b"some state"])).await.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_lack_of_file_descriptors_does_not_make_a_snapshot_unreadable() {
-    let mut rig = Rig::new(Wire::Takes, false);
-    let meta = rig.write(9, b"state");
-    rig.disk.fail(Some(Failing::Descriptor));
-    rig.snapshotter.send(3, message(meta));
-    assert_eq!(rig.outcome().await, (3, Transferred::Broken));
 }
 
 #[tokio::test]

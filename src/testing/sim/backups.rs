@@ -15,8 +15,8 @@ use crate::store::stream::Snapshot;
 use crate::types::{BackupId, Index, Membership, NodeId, Position};
 
 impl World {
-    /// Takes a backup and gives it to every member. Asks for its entry twice, each time a while
-    /// later, so that the state goes back.
+    /// Takes a backup and stages it on every member. Requests its entry twice, after random delays,
+    /// so that the restore discards writes.
     pub(super) fn send_backup(&mut self, number: u64) {
         let Some(members) = self.churn.newest().filter(|_| self.subject.mixed) else { return };
         let Some(id) = self.any_up() else { return };
