@@ -91,6 +91,8 @@ impl Leadership {
                 Ok(to) => self.request(core, to.map_or(Target::Best, Target::Voter), reply),
                 Err(error) => reply.send(Err(error)),
             },
+            // A stopping replica retries at once, so it would call a dead leader in a tight loop.
+            Some(_) if core.stopping => reply.send(Err(Error::ShuttingDown)),
             Some(leader) => {
                 core.out.push(Effect::Forward { leader, work: Forward::Transfer { to, reply } });
             }

@@ -64,7 +64,11 @@ fn a_request_whose_caller_has_given_up_is_not_retried() {
 #[test]
 fn a_graceful_stop_answers_the_callers_of_retries_at_once() {
     let (mut follower, mut waiter) = with_retry();
+    let (reply, mut transfer) = reply(None);
+    follower.push(Event::Transfer { to: None, reply });
+    assert_eq!(tried(&mut follower, Machine::step), [2]);
     follower.push(Event::Stop);
     assert_eq!(tried(&mut follower, Machine::step), [0; 0]);
     assert!(matches!(waiter.answer(), Some(Err(Error::ShuttingDown))));
+    assert!(matches!(transfer.answer(), Some(Err(Error::ShuttingDown))));
 }
