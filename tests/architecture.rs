@@ -1,6 +1,8 @@
 //! The shape of the source, asserted: who imports whom, what the pure part may name, how long
 //! things may be. ARCHITECTURE.md says why; this file says when it stops being true.
 
+#[path = "architecture/cycles.rs"]
+mod cycles;
 #[path = "architecture/rules.rs"]
 mod rules;
 #[path = "architecture/scan.rs"]
