@@ -1,6 +1,6 @@
 //! A web page that shows the cluster, for the HTTP server of the program.
 //!
-//! Invariant: the page is the same forevery cluster. It fetches JSON from its own URL, and shows
+//! Invariant: the page is the same for every cluster. It fetches JSON from its own URL, and shows
 //! every text as text.
 
 use std::convert::Infallible;

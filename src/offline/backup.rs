@@ -115,7 +115,7 @@ pub(super) fn restore<R: Read>(
     let reader = open()?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let found = wal.load()?;
-    let mut identity = begun(dir, &found, node_id)?;
+    let mut identity = restored_identity(dir, &found, node_id)?;
     let backup = Backup::of(reader.meta());
     let cluster = written(&found, &identity).map_or_else(ClusterId::random, Ok).map_err(random)?;
     let known = backup.position.index.max(found.compacted.index);
@@ -151,8 +151,9 @@ fn write_log(wal: &mut Wal, position: Position, term: Term, membership: &Members
 /// The raft id of the only member.
 const RAFT_ID: u64 = 1;
 
-/// The identity of an empty directory, or of one in which an earlier call was interrupted.
-fn begun(dir: &Path, found: &Recovered, node_id: NodeId) -> Result<Identity> {
+/// The identity for the restored node: a new one, or the one that an interrupted restore has left.
+/// Refuses any other directory.
+fn restored_identity(dir: &Path, found: &Recovered, node_id: NodeId) -> Result<Identity> {
     match found.identity {
         Some(identity) if identity.cluster.is_none() && identity.node_id == node_id => Ok(identity),
         Some(identity) => Err(refuse(

@@ -96,6 +96,12 @@ impl Slot {
         let mut body = pin!(body);
         let stalled = |_| Refusal::Busy(format!("no progress within {STALL:?}"));
         while let Some(chunk) = timeout(STALL, body.next()).await.map_err(stalled)? {
+            // Unless the file must be deleted, free the slot at once: the sender is about to retry.
+            if let Some(error) =
+                chunk.as_ref().err().filter(|e| e.kind() != io::ErrorKind::InvalidData)
+            {
+                return Err(self.transfer.interrupt(error));
+            }
             let write = move |mut this: Self| match chunk {
                 Ok(chunk) => this.transfer.write(|file| file.write(&chunk)).map(|()| this),
                 Err(error) => Err(this.transfer.interrupt(&error)),

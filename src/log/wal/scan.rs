@@ -22,7 +22,7 @@ const UNKNOWN: &str = "holds a record of a kind that this release does not know:
 pub(super) struct Listed {
     pub(super) path: PathBuf,
     pub(super) length: u64,
-    /// Its header with the checksum of the header. None if the header is invalid.
+    /// Its header. None if the header is invalid.
     pub(super) header: Option<SegmentHeader>,
     /// Whether the file is still needed if the last write was never synced.
     pub(super) held: bool,

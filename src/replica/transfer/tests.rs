@@ -74,6 +74,17 @@ fn two_peers_send_at_a_time_and_only_a_numbered_file_of_a_running_node_is_kept()
 }
 
 #[test]
+fn r24_an_interrupted_transfer_may_be_retried_and_keeps_its_file_unless_that_is_corrupt() {
+    for (kind, is_kept) in [(ErrorKind::ConnectionReset, true), (ErrorKind::InvalidData, false)] {
+        let mut receiver = Receiver::default();
+        let mut transfer = begin(&mut receiver, 2, 7);
+        let refusal = transfer.interrupt(&io::Error::new(kind, "the cause"));
+        assert!(matches!(refusal, Refusal::Busy(reason) if reason.ends_with("the cause")));
+        assert_eq!(receiver.release(&mut transfer), is_kept, "{kind}");
+    }
+}
+
+#[test]
 fn r24_a_peer_that_holds_nothing_or_too_much_gets_the_whole_file() {
     for (bytes, offset) in [(0, 0), (1, 1), (10, 10), (11, 0)] {
         let mut offer = part(9, 7, 0);
