@@ -198,7 +198,8 @@ impl Opened {
 
     /// The record of a bootstrap that was interrupted before the identity was written.
     ///
-    /// # Errors `DataDir` when the record does not decode.
+    /// # Errors
+    /// `DataDir` when the record does not decode.
     pub(crate) fn interrupted_bootstrap(&self) -> Result<Option<Membership>> {
         if self.identity.cluster.is_some() {
             return Ok(None);
@@ -208,7 +209,8 @@ impl Opened {
 
     /// The bootstrap record that this directory has agreed to, if it is not in effect here.
     ///
-    /// # Errors `DataDir` when the record does not decode.
+    /// # Errors
+    /// `DataDir` when the record does not decode.
     pub(crate) fn agreed(&self) -> Result<Option<Membership>> {
         let agreed = self.record()?.filter(|m| m.index < BOOTSTRAP.index);
         Ok(agreed.map(|m| Membership { index: BOOTSTRAP.index, ..m }))

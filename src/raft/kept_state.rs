@@ -71,7 +71,8 @@ impl Start {
 /// Checks that the Store belongs to this directory. If it reports no applied index, resets it to
 /// its initial state.
 ///
-/// # Errors `DataDir` when the Store belongs to another directory; `StoreFailed` when the Store
+/// # Errors
+/// `DataDir` when the Store belongs to another directory; `StoreFailed` when the Store
 /// cannot restore its initial snapshot, or does not implement snapshots.
 pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()> {
     let asked = AssertUnwindSafe(async { store.belongs_to(start.directory).await }).catch_unwind();

@@ -66,7 +66,7 @@ impl Gauge {
         self.taken = self.since;
     }
 
-    /// Whether to poll the log after the current write.
+    /// Whether to measure the free space of the log after the current write.
     pub(super) fn is_due(&self) -> bool {
         // Other programs may fill the disk, too, so the reserve must last for several polls.
         let much = MAX_WRITE_BYTES.min(self.reserve / 4);

@@ -167,8 +167,8 @@ impl Pool {
         self.take_part(need, 2, true)
     }
 
-    /// Like [`Pool::take`], but takes all of the remaining space, because the log itself has just
-    /// freed it.
+    /// Like [`Pool::take`], but on a nearly full disk takes all free space instead of a part,
+    /// because the log itself has just freed it.
     pub(super) fn take_all(&mut self, need: u64) -> Result<Fresh, StorageError> {
         self.take_part(need, 1, false)
     }

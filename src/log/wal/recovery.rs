@@ -287,6 +287,7 @@ impl Recovery<'_> {
             found.next_write = scan.frames.last().map_or(damaged, |last| last.frame.write);
             found.next_write += u64::from(zoo::has(Bug::TakeOverAnew));
             let rest = self.require_no_later(&scan.path, &bytes, scan.end, &scan, damaged)?;
+            // Truncate the log at a torn write, which was never acknowledged.
             if scan.is_torn(&bytes) || rest.generation != 0 {
                 found.drop_tail(&scan.path, scan.end as u64);
             }

@@ -5,7 +5,7 @@
 //! power loss leaves of the old copy. The header of the new segment records where the previous one
 //! ends, so anything that recovery dropped can never come back.
 //!
-//! If the disk is full, the segment is_surplus into a file that the log does not need, or into
+//! If the disk is full, the segment goes into a file that the log does not need, or into
 //! space that other files do not use. Invariant: a start frees as much space as it uses, so that
 //! the next start succeeds, too.
 
