@@ -29,7 +29,7 @@ pub(crate) enum Effect {
     /// Drop the log up to `through`, and all snapshots older than `keep_snapshot`.
     Compact { through: Position, keep_snapshot: Index },
     /// Remove these snapshot files, before any later `Capture` writes one.
-    DropSnapshots(super::snapshots::Obsolete),
+    DropSnapshots(Obsolete),
     /// Forward this request to the node that leads.
     Forward { leader: Leader, work: Forward },
     /// The membership changed and its record is durable: connect to these members.
@@ -84,4 +84,15 @@ pub(crate) enum Forward {
     Propose(Vec<Proposal>),
     Change { change: Change, reply: Reply<Changed> },
     Transfer { to: Option<NodeId>, reply: Reply<()> },
+}
+
+/// The snapshot files to delete.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Obsolete {
+    /// Files below this index are deleted.
+    pub(crate) below: Index,
+    /// These files are kept, because peers need them.
+    pub(crate) kept: Vec<Index>,
+    /// Whether the newest file below the index `below` is kept too, as a fallback.
+    pub(crate) spare: bool,
 }

@@ -19,14 +19,13 @@ mod retention;
 mod transfer;
 
 use super::core::Core;
-use super::effect::Effect;
+use super::effect::{Effect, Obsolete};
 use crate::error::Error;
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::reply::Reply;
 use crate::types::{Index, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
 pub(crate) use pins::RESUME_WITHIN;
-pub(crate) use retention::Obsolete;
 pub(super) use transfer::on_send_progress;
 
 /// The delay before a failed or lost snapshot is taken again, in election timeouts. Also the

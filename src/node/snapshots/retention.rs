@@ -14,20 +14,9 @@ use super::{Snapshots, pins, readable, transfer};
 use crate::log::LogBatch;
 use crate::node::backpressure;
 use crate::node::core::Core;
-use crate::node::effect::Effect;
+use crate::node::effect::{Effect, Obsolete};
 use crate::types::Index;
 use crate::zoo::{self, Bug};
-
-/// The snapshot files to delete.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Obsolete {
-    /// Files below this index are deleted.
-    pub(crate) below: Index,
-    /// These files are kept, because peers need them.
-    pub(crate) kept: Vec<Index>,
-    /// Whether the newest file below the index `below` is kept too, as a fallback.
-    pub(crate) spare: bool,
-}
 
 impl Snapshots {
     /// Compacts the log below the newest snapshot, if a compaction is due.

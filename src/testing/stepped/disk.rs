@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::node::Boot;
-use crate::node::snapshots::Obsolete;
+use crate::node::effect::Obsolete;
 use crate::types::{
     ClusterId, ConfState, Entry, HardState, Identity, Incarnation, Index, Member, Membership,
     NodeId, Position, RaftId, SnapshotMeta, Term, sessions,
