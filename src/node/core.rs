@@ -99,7 +99,7 @@ pub(super) struct Replacements {
 }
 
 impl Replacements {
-    /// The index of the last entry that names a backup, up to `limit`; 0 if there is none.
+    /// The index of the last restore entry at or below `limit`, or 0 if the log has no such entry.
     pub(super) fn last(&self, limit: Index) -> Index {
         self.entries.keys().copied().rfind(|index| *index <= limit).unwrap_or(0)
     }

@@ -49,7 +49,7 @@ impl Setup {
 pub struct View {
     /// Its own id.
     pub id: u64,
-    /// The leader's id. 0 if there is none or it is unknown.
+    /// The node id of the leader, or 0 if this node knows no leader.
     pub leader: u64,
     /// The current term. Always 0 for variants that do not expose it.
     pub term: u64,

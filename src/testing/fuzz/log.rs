@@ -170,7 +170,7 @@ pub fn identity(data: &[u8]) {
         (Err(e), Ok(_)) => panic!("opened in spite of {e}"),
     }
     let (Ok(Some(found)), Ok(mut wal)) = (peeked, opened) else { return };
-    // An identity that records an existing log is refused, because there is none.
+    // `load` fails if the identity file records a log, because this directory has no segments.
     if wal.load().is_err() {
         return;
     }
