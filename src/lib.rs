@@ -69,6 +69,7 @@ mod retry;
 mod rng;
 mod status;
 mod store;
+mod system;
 mod tasks;
 mod types;
 

@@ -145,7 +145,7 @@ pub fn recover_as(
     recover_named(&real(), dir.as_ref(), node_id, options).inspect(|_| numbering::pause())
 }
 
-fn recover_named(
+pub(crate) fn recover_named(
     vfs: &Arc<dyn Vfs>,
     dir: &Path,
     node_id: NodeId,

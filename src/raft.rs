@@ -124,7 +124,14 @@ impl<S: Store> Raft<S> {
     /// directory of this file layer.
     #[must_use]
     pub fn with_log(mut self, log: Box<dyn LogStorage>, vfs: Arc<dyn Vfs>) -> Self {
-        self.node.log = Some((log.into(), vfs));
+        (self.node.log, self.node.vfs) = (Some(log.into()), vfs);
+        self
+    }
+
+    /// For the simulator: the default log on this disk, at an address that is the same at each start.
+    #[cfg(any(test, feature = "internal"))]
+    pub(crate) fn on_disk(mut self, vfs: Arc<dyn Vfs>) -> Self {
+        (self.node.vfs, self.node.is_known) = (vfs, true);
         self
     }
 

@@ -8,6 +8,7 @@ use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use tokio::time::{Instant, sleep};
 
 use crate::reply::clock::{self, Time};
+use crate::system;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
@@ -49,6 +50,7 @@ impl Retry {
             .with_min_delay(MIN_BACKOFF)
             .with_max_delay(MAX_BACKOFF)
             .with_jitter()
+            .with_jitter_seed(system::random().unwrap_or_default())
             .without_max_times();
         Self { backoff: Some(builder.build()), ..Self::every(MAX_BACKOFF) }
     }

@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::JoinHandle;
+use std::time::Duration;
 use std::{fmt, io, mem};
 
 use futures::FutureExt;
@@ -27,14 +28,19 @@ use futures::future::{AbortHandle, BoxFuture, abortable};
 use futures::task::AtomicWaker;
 use slab::Slab;
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 use tokio::task::coop::{has_budget_remaining, unconstrained};
 
 use crate::lock::lock;
+use crate::system;
 
 /// Maximum number of polling rounds before a [`TaskSet`] yields to the runtime.
 const ROUNDS: usize = 16;
 /// Maximum number of tasks that are polled in one round.
 const TASKS_PER_ROUND: usize = 64;
+
+/// How long blocking work takes in the simulator.
+const SIMULATED_DISK: Duration = Duration::from_millis(2);
 
 // The bits of `State::due`.
 const POLLING: u8 = 1;
@@ -76,7 +82,7 @@ pub(crate) fn boxed<T>(work: impl FnOnce() -> T + Send + 'static) -> Box<dyn FnO
     Box::new(work)
 }
 
-/// Starts a thread with this name.
+/// Starts a thread for work that ends by itself. The simulator waits for that end.
 ///
 /// # Errors
 /// If the operating system cannot create the thread. The work is dropped then.
@@ -84,7 +90,27 @@ pub(crate) fn thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<JoinHandle<T>> {
+    let thread = service_thread(name, work)?;
+    while system::is_simulated() && !thread.is_finished() {
+        std::thread::yield_now();
+    }
+    Ok(thread)
+}
+
+/// As [`thread`], for work that runs until it is stopped.
+pub(crate) fn service_thread<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<JoinHandle<T>> {
     std::thread::Builder::new().name(name.to_owned()).spawn(boxed(work))
+}
+
+/// Starts work on a blocking thread, as a task of this set.
+pub(crate) fn spawn_blocking(set: &mut JoinSet<()>, work: impl FnOnce() + Send + 'static) {
+    match system::is_simulated() {
+        true => work(),
+        false => drop(set.spawn_blocking(boxed(work))),
+    }
 }
 
 /// Starts work on a blocking thread. It continues if the returned future is dropped.
@@ -96,7 +122,11 @@ pub(crate) fn blocking<T: Send + 'static>(
 ) -> impl Future<Output = Result<T, String>> {
     let result = Arc::new(Mutex::new(None));
     let place = result.clone();
-    let ended = tokio::task::spawn_blocking(boxed(move || *lock(&place) = Some(work())));
+    let work = boxed(move || *lock(&place) = Some(work()));
+    let ended = match system::is_simulated() {
+        true => tokio::spawn(tokio::time::sleep(SIMULATED_DISK).map(|()| work()).boxed()),
+        false => tokio::task::spawn_blocking(work),
+    };
     async move {
         ended.await.map_err(|error| error.to_string())?;
         lock(&result).take().ok_or_else(|| "the work has left no result".to_owned())
@@ -262,6 +292,10 @@ impl TaskSet {
 
     fn poll_tasks(&mut self) {
         for _ in (0..TASKS_PER_ROUND).take_while(|_| has_budget_remaining()) {
+            // tokio's `watch` wakes its receivers in a random order, which no seed controls.
+            if system::is_simulated() {
+                lock(&self.spawner.0.woken).make_contiguous().sort_unstable();
+            }
             let Some(key) = lock(&self.spawner.0.woken).pop_front() else { return };
             let Some((task, task_waker, waker)) = self.tasks.get_mut(key) else { continue };
             task_waker.is_queued.swap(false, Ordering::AcqRel);

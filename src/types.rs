@@ -40,10 +40,8 @@ macro_rules! random_id {
             /// # Errors
             /// If the random generator of the operating system fails.
             pub fn random() -> std::io::Result<Self> {
-                let mut bytes = [0u8; 16];
-                getrandom::fill(&mut bytes)
-                    .map_err(|e| std::io::Error::other(format!("random generator: {e}")))?;
-                Ok(Self(u128::from_be_bytes(bytes)))
+                let (high, low) = (crate::system::random()?, crate::system::random()?);
+                Ok(Self(u128::from(high) << 64 | u128::from(low)))
             }
 
             /// The id with these 128 bits.

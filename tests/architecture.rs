@@ -16,7 +16,7 @@ use scan::{Source, sources};
 
 /// A unit imports only from units of lower rows; units of one row never import each other.
 const LAYERS: &[&[&str]] = &[
-    &["pb", "lock", "logger", "protocol", "rng", "vfs", "zoo"],
+    &["pb", "lock", "logger", "protocol", "rng", "system", "vfs", "zoo"],
     &["tasks", "types"],
     &["error"],
     &["config", "status", "reply"],

@@ -154,6 +154,7 @@ impl Bootstrap<'_> {
                 round::ask(self.caller.clone(), self.me.clone(), self.asked(), timeout).boxed();
             let Round { answers, failures, name_resolves } = loop {
                 tokio::select! {
+                    biased;
                     round = &mut round => break round,
                     Some(ask) = requests.next() => self = self.answer(ask).await?,
                 }
@@ -211,6 +212,7 @@ impl Bootstrap<'_> {
         let mut over = pin!(retry.wait());
         loop {
             tokio::select! {
+                biased;
                 _ = &mut over => return Ok(self),
                 Some(ask) = requests.next() => {
                     let from = ask.found.from.as_ref();

@@ -355,6 +355,7 @@ async fn warn_of_other_cluster(
     let mut known = None;
     loop {
         let found = tokio::select! {
+            biased;
             () = group.host.reached(Phase::Stopping) => return,
             found = join::find_cluster(&caller, &addrs, group.host.config.request_timeout) => found,
         };

@@ -214,6 +214,7 @@ pub(crate) async fn join(
         let mut pause = pin!(retry.wait());
         loop {
             tokio::select! {
+                biased;
                 _ = &mut pause => break,
                 Some(finished) = asked.next() => {
                     silent.remove(&finished.0);

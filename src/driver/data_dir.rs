@@ -385,8 +385,7 @@ pub(crate) fn random_failed(e: std::io::Error) -> Error {
 /// # Errors
 /// When the operating system's random generator fails.
 pub(crate) fn random_number() -> Result<u64> {
-    let bytes = Incarnation::random().map_err(random_failed)?.to_bytes();
-    Ok(bytes.into_iter().take(8).fold(0, |seed, b| seed << 8 | u64::from(b)))
+    crate::system::random().map_err(random_failed)
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@
 mod timer;
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use slog::warn;
 use tokio::time::Instant;
@@ -25,6 +24,7 @@ use crate::node::Node;
 use crate::node::effect::{Effect, Job};
 use crate::replica::input::{Input, Stop};
 use crate::replica::{Now, Replica};
+use crate::system;
 use crate::tasks;
 use crate::transport::Transport;
 use crate::types::Membership;
@@ -275,8 +275,7 @@ impl EventLoop {
 
 /// The wall clock, in milliseconds since the Unix epoch.
 fn now_in_millis() -> u64 {
-    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(0)
+    u64::try_from(system::wall_clock().as_millis()).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use crate::error::{Error, Result};
 use crate::host::caller::Caller;
 use crate::host::{Host, Phase};
 use crate::store::panic_text;
+use crate::system;
 use crate::tasks::{self, TaskSet};
 use crate::transport::{Handler, Transport};
 
@@ -118,7 +119,8 @@ impl HostState {
             drop((failed, inside));
             runtime.block_on(task_set.run(self.run().boxed()));
             runtime.shutdown_timeout(CLOSE_TIMEOUT);
-            self.wait_for_parts();
+            let limit = super::shutdown_timeout(&self.host);
+            self.wait_for_parts(limit);
         };
         tasks::thread(name, run).map_err(internal)?;
         failure.recv().map_or(Ok(()), Err)
@@ -170,8 +172,8 @@ impl HostState {
         contain(&self.host, "transport", close.boxed()).await;
     }
 
-    /// Blocks until the log thread and the Store are gone.
-    fn wait_for_parts(mut self) {
+    /// Blocks until the log thread is gone, and then up to `limit` until the Store is.
+    fn wait_for_parts(mut self, limit: Duration) {
         // The user's runtime may have shut down before the `Launch` was received.
         let untaken =
             self.launches.try_recv().ok().map(|launch| (launch.log_thread, launch.store_gone));
@@ -181,7 +183,7 @@ impl HostState {
         let _ = log_thread.join();
         drop(self.end);
         // Nothing is ever sent. A Store that hangs is abandoned after the timeout.
-        let _ = store_gone.recv_timeout(super::shutdown_timeout(&self.host));
+        let _ = store_gone.recv_timeout(limit);
     }
 }
 
@@ -206,7 +208,10 @@ impl Drop for HostGuard {
             host.set_caller(None);
             host.fatal.report(needs_runtime("it was shut down"));
         }
-        if let Err(error) = tasks::thread("raftline-end", move || state.wait_for_parts()) {
+        // The simulator would wait in vain, because the Store's task needs this thread.
+        let limit =
+            if system::is_simulated() { Duration::ZERO } else { super::shutdown_timeout(&host) };
+        if let Err(error) = tasks::thread("raftline-end", move || state.wait_for_parts(limit)) {
             host.fatal.report(internal(error));
         }
     }

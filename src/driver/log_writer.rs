@@ -36,6 +36,7 @@ use crate::lock::lock;
 use crate::log::{FreeSpace, LogBatch, LogStorage};
 use crate::node::event::Event;
 use crate::store::panic_text;
+use crate::system;
 use crate::tasks;
 use crate::types::{Index, Position};
 use crate::vfs;
@@ -134,6 +135,8 @@ pub(crate) struct LogQueue {
     wake: Condvar,
     /// Whether the event loop may ever write. See [`LogStorage::is_local`].
     local: bool,
+    /// In the simulator the event loop does every write, and the log thread only closes the log.
+    inline_only: bool,
     timing: Histogram,
     inbox: Arc<Inbox>,
     monitor: Option<Monitor>,
@@ -163,6 +166,7 @@ impl LogQueue {
             state: Mutex::new(state),
             wake: Condvar::new(),
             local,
+            inline_only: system::is_simulated(),
             timing: Histogram::noop(),
             inbox,
             monitor: None,
@@ -241,7 +245,8 @@ impl LogQueue {
     pub(crate) fn write_inline(&self, idle: bool) -> Result<bool, Error> {
         let jobs = {
             let mut state = self.lock();
-            if !self.local || !state.can_write_inline(idle) {
+            let must = self.inline_only && !state.jobs.is_empty() && state.close.is_none();
+            if !(must || self.local && state.can_write_inline(idle)) {
                 return Ok(false);
             }
             state.inline_since = Some(Instant::now());
@@ -365,7 +370,8 @@ impl LogQueue {
     /// with the last jobs.
     fn wait(&self) -> Result<(Vec<Job>, Option<Close>), Error> {
         let mut state = self.lock();
-        while state.jobs.is_empty() && state.close.is_none() && !state.retries {
+        while (state.jobs.is_empty() || self.inline_only) && state.close.is_none() && !state.retries
+        {
             let Some(pause) = state.gauge.pause() else {
                 state = self.wake.wait(state).unwrap_or_else(PoisonError::into_inner);
                 continue;
@@ -412,7 +418,7 @@ fn volume(batch: &LogBatch, cost: usize) -> u64 {
 /// # Errors
 /// If the thread cannot be spawned.
 pub(crate) fn spawn(queue: Arc<LogQueue>, fatal: FatalSink) -> std::io::Result<JoinHandle<()>> {
-    tasks::thread("raftline-log", move || {
+    tasks::service_thread("raftline-log", move || {
         let ran = run(&queue);
         // Dropping the log releases the directory lock.
         let gone = contained(|| {

@@ -172,13 +172,13 @@ impl Snapshotter {
         let logger = self.logger.clone();
         let mut tasks = lock(&self.tasks);
         while tasks.try_join_next().is_some() {}
-        tasks.spawn_blocking(tasks::boxed(move || {
+        tasks::spawn_blocking(&mut tasks, move || {
             let needed = |index| kept.contains(&index) || lock(&in_use).contains(&index);
             if let Err(error) = removal.run(keep, spare, needed) {
                 warn!(logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
             }
-        }));
+        });
     }
 
     /// Cancels all transfers and waits for their disk operations to finish.

@@ -9,7 +9,7 @@
 mod trial;
 
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::error::{Error, Result};
 use crate::host::Host;
@@ -21,6 +21,7 @@ use crate::store::SnapshotCheck;
 use crate::store::stream::BoxError;
 use crate::tasks;
 use crate::types::{BackupId, SnapshotMeta, Term};
+use tokio::time::Instant;
 use trial::Trial;
 
 const SILENCE: Duration = Duration::from_secs(60);
@@ -123,7 +124,7 @@ impl State {
 fn least_term(host: &Host, backup: &SnapshotMeta) -> Term {
     match host.view().cluster() {
         Some((own, _)) if own == backup.membership.cluster_id => 0,
-        _ => numbering::term_above(backup.position.term, numbering::now()),
+        _ => numbering::term_above(backup.position.term, crate::system::wall_clock()),
     }
 }
 

@@ -119,12 +119,15 @@ pub(super) fn restore<R: Read>(
     let backup = Backup::of(reader.meta());
     let cluster = written(&found, &identity).map_or_else(ClusterId::random, Ok).map_err(random)?;
     let known = backup.position.index.max(found.compacted.index);
-    let index = numbering::index_above(known, numbering::now());
+    let index = numbering::index_above(known, crate::system::wall_clock());
     let position = Position { index, term: backup.position.term };
     let membership = alone(reader.meta(), &identity, addr, cluster, index);
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     wal.identify(&identity)?;
-    let term = numbering::term_above(position.term.max(found.hard_state.term), numbering::now());
+    let term = numbering::term_above(
+        position.term.max(found.hard_state.term),
+        crate::system::wall_clock(),
+    );
     write_log(&mut wal, position, term, &membership)?;
     copy(&snapshots, reader, position, membership)?.finish()?;
     // An interrupted call may have left a snapshot.

@@ -6,7 +6,7 @@
 //! microsecond, or holds an election every second.
 
 use std::ops::Range;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use crate::types::{Index, Term};
 
@@ -26,11 +26,6 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// Waits for [`PAUSE`].
 pub(super) fn pause() {
     std::thread::sleep(PAUSE);
-}
-
-/// The time since 1970.
-pub(crate) fn now() -> Duration {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
 /// A term above all terms of a cluster that is known to have reached `known`.

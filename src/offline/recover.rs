@@ -257,7 +257,8 @@ fn write_new_cluster(
     let begin = log.compacted.index;
     let sessions = sessions::recorded(log.membership.clone().unwrap_or_default(), begin)
         .map_err(|reason| refuse(dir, reason))?;
-    let term = numbering::term_above(log.hard_state.term.max(last.term), numbering::now());
+    let term =
+        numbering::term_above(log.hard_state.term.max(last.term), crate::system::wall_clock());
     wal.append(&[LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),
         membership: Some(sessions::record(&membership, [(begin, &sessions)])),

@@ -91,9 +91,9 @@ async fn own_name(listen: &str, given: &[String]) -> Option<String> {
 
 /// Whether the configured directory holds anything. False if that is unknown: the node's id
 /// is part of the default directory, and not known before it starts.
-pub(super) fn has_data(config: &Config) -> bool {
+pub(super) fn has_data(config: &Config, vfs: &dyn Vfs) -> bool {
     let dir = config.data_dir.as_ref().filter(|_| config.durability == Durability::Fsync);
-    dir.is_some_and(|dir| RealVfs.list(dir).is_ok_and(|names| !names.is_empty()))
+    dir.is_some_and(|dir| vfs.list(dir).is_ok_and(|names| !names.is_empty()))
 }
 
 /// The inputs of a start that are known before the data directory is read.
@@ -126,7 +126,7 @@ pub(super) fn open(
         (Some(log), _) => log,
         (None, Durability::Volatile) => Box::new(MemoryLog::new()),
         (None, Durability::Fsync) => {
-            rejoin::finish(&RealVfs, &dir, &dir.join(SNAPSHOTS), id)?;
+            rejoin::finish(&*vfs, &dir, &dir.join(SNAPSHOTS), id)?;
             durable(vfs.clone(), &dir, config, id)
         }
     };
@@ -161,6 +161,7 @@ pub(super) fn open(
 /// it again (R25).
 pub(super) fn reopen(
     group: Arc<Group>,
+    vfs: Arc<dyn Vfs>,
     given: Given,
 ) -> impl FnOnce(Opened, Identity) -> Result<Opened> {
     move |opened, new| {
@@ -168,23 +169,16 @@ pub(super) fn reopen(
         let lifetime = opened.lifetime.clone();
         // Releases the lock of the directory.
         drop(opened);
-        rejoin::begin(&RealVfs, &dir, &old, new)?;
-        open(
-            &group.host,
-            None,
-            Arc::new(RealVfs),
-            Given { others: true, ..given },
-            lifetime.as_ref(),
-        )
+        rejoin::begin(&*vfs, &dir, &old, new)?;
+        open(&group.host, None, vfs, Given { others: true, ..given }, lifetime.as_ref())
     }
 }
 
-/// The file layer of the data directory: that of the program's own log, or the default.
-pub(super) fn file_layer(config: &Config, own: Option<Arc<dyn Vfs>>) -> Arc<dyn Vfs> {
-    match (own, config.durability) {
-        (Some(vfs), _) => vfs,
-        (None, Durability::Volatile) => Arc::new(MemVfs::default()),
-        (None, Durability::Fsync) => Arc::new(RealVfs),
+/// The default file layer of the data directory.
+pub(super) fn file_layer(config: &Config) -> Arc<dyn Vfs> {
+    match config.durability {
+        Durability::Volatile => Arc::new(MemVfs::default()),
+        Durability::Fsync => Arc::new(RealVfs),
     }
 }
 

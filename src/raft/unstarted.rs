@@ -75,8 +75,11 @@ pub(super) struct Unstarted {
     /// The default address of this node; None if unknown.
     pub(super) listen: Option<String>,
     /// Whether peers may know this node's address from an earlier run.
-    is_known: bool,
-    pub(super) log: Option<(SyncLog, Arc<dyn Vfs>)>,
+    pub(super) is_known: bool,
+    /// None: the default log.
+    pub(super) log: Option<SyncLog>,
+    /// The file layer of the data directory.
+    pub(super) vfs: Arc<dyn Vfs>,
     /// The addresses that were passed to `find_leader_info`; `lead` asks them again before it
     /// bootstraps a cluster.
     asked: Mutex<Vec<String>>,
@@ -155,6 +158,7 @@ impl Unstarted {
         let group = Arc::new(group);
         let mut handler = PeerHandler::new(group.clone());
         handler.orders = Some(Box::new(Remote::new(Mailbox::new(group.clone()), own_listener)));
+        let vfs = opening::file_layer(&group.host.config);
         let core = Core {
             transport,
             handler: Arc::new(handler),
@@ -162,7 +166,7 @@ impl Unstarted {
             thread: Mutex::default(),
             group,
         };
-        Self { store, core, listen, is_known: false, log: None, asked: Mutex::default() }
+        Self { store, core, listen, is_known: false, log: None, vfs, asked: Mutex::default() }
     }
 
     pub(super) fn mailbox(&self) -> Mailbox {
@@ -173,13 +177,14 @@ impl Unstarted {
         &self,
         peers: Vec<String>,
     ) -> BoxFuture<'_, Result<Option<(u64, String)>>> {
-        let Self { core, asked, .. } = self;
+        let Self { core, asked, vfs, .. } = self;
         Box::pin(async move {
             let caller = core.serve("raftline".to_owned())?;
             lock(asked).extend(peers.iter().cloned());
             let config = &core.group.host.config;
             let (timeout, pause) = (config.request_timeout, config.heartbeat);
-            let asked = join::find_leader(&caller, &peers, timeout, pause, has_data(config));
+            let asked =
+                join::find_leader(&caller, &peers, timeout, pause, has_data(config, &**vfs));
             clock::with_timers(asked).await
         })
     }
@@ -207,7 +212,7 @@ impl Unstarted {
     }
 
     async fn run_to_end(self, id: NodeId, addr: Option<String>, mode: StartMode) -> Result<()> {
-        let Self { store, core, listen, is_known, log, asked } = self;
+        let Self { store, core, listen, is_known, log, vfs, asked } = self;
         let group = core.group.clone();
         let _abort = AbortOnDrop(group.clone());
         if group.host.phase() >= Phase::Stopping {
@@ -227,9 +232,7 @@ impl Unstarted {
         let all = mode.given().iter().chain(&known).cloned();
         let store_applied = store.applied();
         let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
-        let (log, vfs) = log.unzip();
         let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
-        let vfs = opening::file_layer(&group.host.config, vfs);
         let (opening, files, lifetime) = (group.host.clone(), vfs.clone(), core.lifetime.clone());
         let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
         group.status.send_modify(|s| s.id = id);
@@ -244,7 +247,7 @@ impl Unstarted {
         let entering = async {
             let opened = match group.host.config.rejoin {
                 true => {
-                    let reopen = opening::reopen(group.clone(), given);
+                    let reopen = opening::reopen(group.clone(), vfs.clone(), given);
                     rejoin::enter_again(&group, &caller, opened, mode, known, reopen).await?
                 }
                 false => enter(&group, &caller, opened, &addr, mode, known).await?,

@@ -9,7 +9,7 @@
 //! - If the system cannot start the thread, a wait ends at once, because every call must end.
 
 use crate::lock::lock;
-use crate::tasks;
+use crate::{system, tasks};
 use std::future::{Future, pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -21,22 +21,27 @@ use slab::Slab;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::Notify;
 
-#[cfg(not(test))]
+#[cfg(not(any(test, feature = "internal")))]
 pub(crate) use std::time::Instant as Time;
-/// The unit tests pause tokio's clock.
-#[cfg(test)]
+/// The unit tests and the simulator pause tokio's clock.
+#[cfg(any(test, feature = "internal"))]
 pub(crate) use tokio::time::Instant as Time;
 
 /// The longest wait. Longer ones are shortened to this.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 86_400);
+
+/// Whether a unit test or the simulator controls the time, through tokio's clock.
+fn is_paused() -> bool {
+    cfg!(test) && Handle::try_current().is_ok() || system::is_simulated()
+}
 
 /// The output of the future, or None if this time passes first.
 ///
 /// # Cancel safety
 /// The same as for the future.
 pub(crate) async fn timeout<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
-    #[cfg(test)]
-    if Handle::try_current().is_ok() {
+    #[cfg(any(test, feature = "internal"))]
+    if is_paused() {
         return tokio::time::timeout(limit, future).await.ok();
     }
     within(limit, future).await
@@ -52,8 +57,7 @@ pub(crate) async fn sleep(time: Duration) {
 /// # Cancel safety
 /// The same as for the future.
 pub(crate) async fn with_timers<F: Future>(future: F) -> F::Output {
-    #[cfg(test)]
-    if Handle::try_current().is_ok() {
+    if is_paused() {
         return future.await;
     }
     let Some(clock) = clock() else { return future.await };

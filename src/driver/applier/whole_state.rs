@@ -50,7 +50,7 @@ impl<S: Store> Task<S> {
         };
         let (dir, check) = (parts.snapshots.clone(), self.check_snapshot);
         let write = move || guard.write(&dir, membership, capture, check);
-        self.writes.spawn_blocking(tasks::boxed(write));
+        tasks::spawn_blocking(&mut self.writes, write);
     }
 
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
@@ -96,7 +96,7 @@ impl<S: Store> Task<S> {
     fn in_background(&mut self, work: impl FnOnce(&SnapshotDir) + Send + 'static) {
         while self.writes.try_join_next().is_some() {}
         let dir = self.parts.snapshots.clone();
-        self.writes.spawn_blocking(tasks::boxed(move || work(&dir)));
+        tasks::spawn_blocking(&mut self.writes, move || work(&dir));
     }
 
     pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {

@@ -42,7 +42,7 @@ impl SnapshotDir {
         let mut numbers = lock(&self.shared.numbers.0);
         let reader = self.open_snapshot(position)?;
         let number = numbers.entry((position.index, position.term));
-        Ok((reader, *number.or_insert_with(|| getrandom::u64().unwrap_or(0))))
+        Ok((reader, *number.or_insert_with(|| crate::system::random().unwrap_or(0))))
     }
 
     /// Makes the next transfer of this snapshot begin at the first byte.

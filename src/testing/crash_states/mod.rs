@@ -30,7 +30,7 @@ pub use self::io_faults::io_faults;
 pub use self::report::{Counts, Failure, Report};
 
 use self::explore::{Effort, Explorer};
-use self::report::{Outcome, run_cases};
+pub(crate) use self::report::{Outcome, run_cases};
 use super::vfs::FaultyVfs;
 
 /// The options of a check.

@@ -15,7 +15,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    pub(super) fn add(&mut self, name: &'static str, n: u64) {
+    pub(crate) fn add(&mut self, name: &'static str, n: u64) {
         *self.numbers.entry(name).or_default() += n;
     }
 
@@ -64,10 +64,10 @@ pub struct Report {
 
 /// The result of one case.
 #[derive(Debug, Default)]
-pub(super) struct Outcome {
-    pub(super) counts: Counts,
-    pub(super) images: HashSet<u64>,
-    pub(super) failure: Option<String>,
+pub(crate) struct Outcome {
+    pub(crate) counts: Counts,
+    pub(crate) images: HashSet<u64>,
+    pub(crate) failure: Option<String>,
 }
 
 /// The text of a panic.
@@ -79,7 +79,7 @@ pub(super) fn panic_text(panic: &(dyn Any + Send)) -> String {
 
 /// Runs cases on `jobs` threads until all have run, enough different disks were recovered, or one
 /// has failed.
-pub(super) fn run_cases(
+pub(crate) fn run_cases(
     jobs: usize,
     cases: std::ops::Range<u64>,
     distinct: u64,

@@ -102,6 +102,7 @@ impl Shared {
                 None => self.wake.notified().await,
                 Some(at) if at <= Instant::now() => break,
                 Some(at) => tokio::select! {
+                    biased;
                     () = sleep_until(at) => {}
                     () = self.wake.notified() => {}
                 },

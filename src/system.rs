@@ -1,0 +1,66 @@
+//! Random numbers and the wall clock. The simulator replaces both on its own thread, so that a seed
+//! determines the run of whole nodes.
+
+#[cfg(any(test, feature = "internal"))]
+pub(crate) use simulated::Simulation;
+#[cfg(any(test, feature = "internal"))]
+use simulated::with;
+use std::io;
+use std::time::{Duration, SystemTime};
+
+/// Whether the simulator runs on this thread. Then no work may run concurrently on another thread.
+/// Always false without the feature `internal`.
+pub(crate) fn is_simulated() -> bool {
+    #[cfg(any(test, feature = "internal"))]
+    return with(|_| ()).is_some();
+    #[cfg(not(any(test, feature = "internal")))]
+    false
+}
+
+/// A number from the random generator of the operating system.
+///
+/// # Errors
+/// If the generator fails.
+pub(crate) fn random() -> io::Result<u64> {
+    #[cfg(any(test, feature = "internal"))]
+    if let Some(number) = with(|simulation| (simulation.random)()) {
+        return Ok(number);
+    }
+    getrandom::u64().map_err(|e| io::Error::other(format!("random generator: {e}")))
+}
+
+/// The time since 1970.
+pub(crate) fn wall_clock() -> Duration {
+    #[cfg(any(test, feature = "internal"))]
+    if let Some(time) = with(|simulation| (simulation.wall_clock)()) {
+        return time;
+    }
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+#[cfg(any(test, feature = "internal"))]
+mod simulated {
+    use std::cell::RefCell;
+    use std::time::Duration;
+
+    thread_local! {
+        static CURRENT: RefCell<Option<Simulation>> = const { RefCell::new(None) };
+    }
+
+    /// The simulator's replacements.
+    pub(crate) struct Simulation {
+        pub(crate) random: Box<dyn FnMut() -> u64>,
+        pub(crate) wall_clock: Box<dyn Fn() -> Duration>,
+    }
+
+    impl Simulation {
+        /// Applies to this thread, until it ends.
+        pub(crate) fn install(self) {
+            CURRENT.set(Some(self));
+        }
+    }
+
+    pub(super) fn with<T>(call: impl FnOnce(&mut Simulation) -> T) -> Option<T> {
+        CURRENT.try_with(|current| current.borrow_mut().as_mut().map(call)).ok()?
+    }
+}
