@@ -28,7 +28,7 @@ macro_rules! bugs {
 }
 
 #[cfg(any(test, feature = "internal"))]
-use Layer::{CrashStates, Flips, IoFaults, Lean, Sim};
+use Layer::{CrashStates, Flips, IoFaults, Lean, Lifecycle, Sim};
 
 bugs! {
     // What leaves, and when.
@@ -52,6 +52,13 @@ bugs! {
     TickAlways "tick-always" "R11" Lean(1500, "nodes=3 stall=3000 kill_leader=3000 snapshot_entries=4 trailing=0 cut=4000 disk_us=30000 join=3000 remove=4000 spares=3"), "a node campaigns while its disk holds up what it knows";
 
     ClockUnchecked "clock-unchecked" "R29" Lean(200, "wrong_clock=1 old=0"), "a leader stamps its own clock, however wrong";
+
+    // The life of a cluster.
+    BootstrapWithoutAll "bootstrap-without-all" "L1" Lifecycle(300), "nodes bootstrap a cluster without those that do not answer";
+    EndsAtRemoval "ends-at-removal" "R17" Lifecycle(3000), "a removed node ends before the others know of its removal";
+    MoveUnannounced "move-unannounced" "L3" Lifecycle(100), "a node does not announce its new address";
+    CopyAnnounces "copy-announces" "R18" Lifecycle(300), "an old copy of a directory may change the address of its member";
+    RecoveredServes "recovered-serves" "L5" Lifecycle(300), "a recovered node serves although its list names another cluster";
 
     // Reads.
     ReadContextReused "read-context-reused" "H3" Sim(1000), "all ReadIndex rounds share a context";
@@ -160,6 +167,8 @@ pub enum Layer {
     Sim(u64),
     /// Likewise, with these knobs of every plan turned: what breaks is rare.
     Lean(u64, &'static str),
+    /// The simulation of whole nodes, within so many seeds.
+    Lifecycle(u64),
     /// Crash states of the files, within so many.
     CrashStates(u64),
     /// Every failing call of the file layer.

@@ -28,6 +28,7 @@ use crate::replica::{changes, outcomes};
 use crate::status::{MemberStatus, Role, Status};
 use crate::transport::Peer;
 use crate::types::{ClusterId, Identity, Incarnation, Membership, RaftId};
+use crate::zoo::{self, Bug};
 
 /// The maximum number of new addresses from one answer that are probed in a round.
 const MAX_NAMED: usize = 32;
@@ -92,7 +93,7 @@ pub(crate) async fn run(group: &Arc<Group>, addr: &str) {
 async fn run_at(group: &Arc<Group>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
     // Announce only once, so that an address that an operator sets later is not overwritten.
-    let mut announced = false;
+    let mut announced = zoo::has(Bug::MoveUnannounced);
     let mut last_error = String::new();
     loop {
         let begun = Instant::now();

@@ -24,6 +24,7 @@ use crate::host::{Host, Phase};
 use crate::node::event::{Change, Event};
 use crate::retry::Retry;
 use crate::types::{Identity, Member, Membership, NodeId, RaftId};
+use crate::zoo::{self, Bug};
 
 /// Leaves the cluster and ends the node.
 pub(crate) async fn leave(group: &Arc<Group>, timeout: Duration) -> Result<()> {
@@ -151,7 +152,7 @@ async fn linger(host: &Host) {
     while host.phase() < Phase::Stopping {
         let awareness = awareness(host).await;
         let late = Instant::now() >= until;
-        if awareness.is_enough(late) {
+        if awareness.is_enough(late) || zoo::has(Bug::EndsAtRemoval) {
             return;
         }
         if late && !told {

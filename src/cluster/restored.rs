@@ -23,6 +23,7 @@ use crate::status::Role;
 use crate::status::alarm::Kind;
 use crate::tasks;
 use crate::types::{ClusterId, Term};
+use crate::zoo::{self, Bug};
 
 /// The `RestoredAlone` alarm is cleared after this many rounds in a row that find no other cluster,
 /// so that one lost answer does not clear it.
@@ -40,7 +41,7 @@ pub(super) async fn guard(group: &Arc<Group>, caller: &Caller, addrs: Vec<String
     }
     let mut guard = Guard { group: group.clone(), caller: caller.clone(), addrs, rounds_left: 0 };
     let period = group.host.config.election_timeout();
-    while guard.round().await {
+    while guard.round().await && !zoo::has(Bug::RecoveredServes) {
         group.set_waiting(WAITING);
         sleep(period).await;
     }

@@ -2,6 +2,7 @@
 //!
 //! ```sh
 //! cargo test --release --test prove -- sim --seeds 3000
+//! cargo test --release --test prove -- lifecycle --seeds 1000
 //! cargo test --release --test prove -- crash-states --states 1000000 --jobs 2
 //! cargo test --release --test prove -- flips
 //! cargo test --release --test prove -- io-faults
@@ -16,6 +17,7 @@
 mod crash_states;
 mod flips;
 mod io_faults;
+mod lifecycle;
 mod outcome;
 mod sim;
 mod survey;
@@ -33,6 +35,9 @@ Examples:
     cargo test --release --test prove -- sim --replay 7
     cargo test --release --test prove -- sim --replay 'seed=7 nodes=3 kill_leader=2000'
     cargo test --release --test prove -- sim --replay 7 --minimise
+  whole nodes that bootstrap, join, move and leave; and one seed with its trace:
+    cargo test --release --test prove -- lifecycle --seeds 1000
+    cargo test --release --test prove -- lifecycle --only 7
   the files:
     cargo test --release --test prove -- crash-states --states 100000
     cargo test --release --test prove -- flips --stride 10
@@ -60,6 +65,8 @@ struct Args {
 enum Check {
     /// Runs the cluster simulator with many seeds.
     Sim(sim::Args),
+    /// Simulates whole nodes from their bootstrap on, with many seeds.
+    Lifecycle(lifecycle::Args),
     /// Simulates power losses after every disk operation, and checks recovery.
     CrashStates(crash_states::Args),
     /// Flips each bit of the log, identity and snapshot files, and checks recovery.
@@ -73,6 +80,7 @@ enum Check {
 fn main() -> ExitCode {
     match Args::parse().check {
         Check::Sim(args) => sim::run(&args),
+        Check::Lifecycle(args) => lifecycle::run(&args),
         Check::CrashStates(args) => crash_states::run(&args),
         Check::Flips(args) => flips::run(&args),
         Check::IoFaults(args) => io_faults::run(&args),

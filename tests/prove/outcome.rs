@@ -10,6 +10,11 @@ pub(crate) fn default_jobs() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
+/// A seed from the clock, so that every run tries new seeds.
+pub(crate) fn fresh_seed() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |d| d.as_nanos() as u64) >> 8
+}
+
 /// Options of a check that enumerates a fixed set of cases.
 #[derive(clap::Args)]
 pub(crate) struct Exhaustive {

@@ -111,8 +111,7 @@ fn fail(failure: &Failure) -> ExitCode {
 }
 
 fn many(args: &Args) -> ExitCode {
-    let clock = || std::time::UNIX_EPOCH.elapsed().map_or(0, |d| d.as_nanos() as u64) >> 8;
-    let first = args.first.unwrap_or_else(clock);
+    let first = args.first.unwrap_or_else(crate::outcome::fresh_seed);
     println!("seeds from {first}, {} threads", args.jobs);
     let begin = Instant::now();
     let limit = args.for_seconds.map(Duration::from_secs);

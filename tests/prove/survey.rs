@@ -69,7 +69,11 @@ pub(crate) fn child(name: &str, first: u64, seeds: u64) -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let knobs = match entry.layer {
         Layer::Lean(_, knobs) => knobs,
-        Layer::Sim(_) | Layer::CrashStates(_) | Layer::IoFaults | Layer::Flips => "",
+        Layer::Sim(_)
+        | Layer::Lifecycle(_)
+        | Layer::CrashStates(_)
+        | Layer::IoFaults
+        | Layer::Flips => "",
     };
     let mut failures = 0;
     for seed in first..first + seeds {

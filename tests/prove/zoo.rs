@@ -93,6 +93,7 @@ fn budget(layer: Layer) -> String {
     match layer {
         Layer::Sim(seeds) => format!("sim, {seeds} seeds"),
         Layer::Lean(seeds, _) => format!("sim leaning, {seeds} seeds"),
+        Layer::Lifecycle(seeds) => format!("lifecycle, {seeds} seeds"),
         Layer::CrashStates(states) => format!("crash-states, {states}"),
         Layer::IoFaults => "io-faults, all".to_owned(),
         Layer::Flips => "flips, all".to_owned(),
@@ -119,7 +120,7 @@ fn choose(args: &Args) -> Result<Vec<&'static Entry>, String> {
 
 fn weight(layer: Layer) -> u64 {
     match layer {
-        Layer::Sim(seeds) | Layer::Lean(seeds, _) => seeds * 100,
+        Layer::Sim(seeds) | Layer::Lean(seeds, _) | Layer::Lifecycle(seeds) => seeds * 100,
         Layer::CrashStates(states) => states,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
@@ -228,6 +229,10 @@ fn child(name: &str, first: u64) -> ExitCode {
     let (cases, found) = match entry.layer {
         Layer::Sim(seeds) => simulate(first, seeds, ""),
         Layer::Lean(seeds, knobs) => simulate(first, seeds, knobs),
+        Layer::Lifecycle(seeds) => {
+            let report = sim::lifecycle::check(first..first + seeds, 1, false);
+            (report.cases, first_line(report))
+        }
         Layer::CrashStates(states) => {
             let report = crash_states::crash_states(&Options { states, ..options });
             (report.distinct, first_line(report))

@@ -20,6 +20,7 @@ use crate::driver::data_dir::BOOTSTRAP;
 use crate::error::Error;
 use crate::protocol;
 use crate::types::{ClusterId, ConfState, Incarnation, Member, Membership, NodeId, RaftId};
+use crate::zoo::{self, Bug};
 
 /// What to do next.
 #[derive(Debug)]
@@ -337,7 +338,7 @@ fn group<'a>(
         },
     };
     let mut group: Vec<&BootstrapPeer> = required.iter().filter_map(|addr| at(addr)).collect();
-    if group.len() < required.len() {
+    if group.len() < required.len() && !zoo::has(Bug::BootstrapWithoutAll) {
         let absent = required.iter().filter(|addr| at(addr).is_none());
         return Err(messages::missing(required.len(), group.len(), absent, answers));
     }

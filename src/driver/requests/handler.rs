@@ -181,7 +181,7 @@ impl PeerHandler {
         let view = self.group.host.view();
         let member =
             view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
-        match member.filter(|_| boot != 0) {
+        match member.filter(|_| boot != 0 && !zoo::has(Bug::CopyAnnounces)) {
             Some(m) => self
                 .group
                 .host

@@ -93,6 +93,9 @@ mod disk_model;
 mod disk_space;
 mod ledger;
 mod life;
+#[cfg(any(test, feature = "internal"))]
+#[doc(hidden)]
+pub mod lifecycle;
 mod machine;
 mod marks;
 mod minimise;

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use std::sync::{Arc, Mutex};
 
 use slog::{Drain, Logger};
+use tokio::time::Instant;
 
 use super::schedule::Time;
 use crate::lock::lock;
@@ -18,11 +19,19 @@ const MAX_BYTES: usize = 64 << 20;
 pub(super) struct Trace {
     lines: Option<Arc<Mutex<String>>>,
     now: Arc<Mutex<Time>>,
+    /// When the run began, if it follows the clock of a runtime.
+    began: Option<Instant>,
 }
 
 impl Trace {
     pub(super) fn recording() -> Self {
-        Self { lines: Some(Arc::default()), now: Arc::default() }
+        Self { lines: Some(Arc::default()), ..Self::default() }
+    }
+
+    /// Takes the time from the clock of the current runtime.
+    #[cfg(any(test, feature = "internal"))]
+    pub(super) fn since(self, began: Instant) -> Self {
+        Self { began: Some(began), ..self }
     }
 
     pub(super) fn line(&self, now: Time, text: impl FnOnce() -> String) {
@@ -35,9 +44,9 @@ impl Trace {
         }
     }
 
-    /// The time of the last line.
+    /// The time of the runtime, or else of the last line.
     pub(super) fn now(&self) -> Time {
-        *lock(&self.now)
+        self.began.map_or(*lock(&self.now), |began| began.elapsed().as_micros() as Time)
     }
 
     pub(super) fn text(&self) -> String {

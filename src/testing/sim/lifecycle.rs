@@ -1,0 +1,86 @@
+//! Deterministic simulation of whole nodes, through the life of a cluster: bootstrap, joining,
+//! leaving, new addresses, restores, a recovery, and an operator's mistakes.
+//!
+//! The main simulator steps replicas and models their driver. This one calls `Raft::start` and the
+//! `Mailbox`, so everything except threads, sockets and real files is the code that users run. All
+//! nodes share one tokio runtime with a paused clock, and [`crate::system`] gives them random
+//! numbers from the seed.
+//!
+//! A run is a series of operations. Most of them begin under faults, which end after a few seconds.
+//!
+//! | | what must hold |
+//! | --- | --- |
+//! | L1 | only one cluster ever has a leader, until a recovery replaces it |
+//! | L2 | a node ends only if it was asked to, was removed, or its disk failed; nothing panics |
+//! | L3 | after the faults, each operation completes, and all members vote at their current addresses |
+//! | L4 | every member holds each acknowledged write once and no refused one, in the same order |
+//! | L5 | a mistake of the operator is refused, and leaves the cluster as it was |
+
+mod machine;
+mod mistakes;
+mod network;
+mod operations;
+mod world;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use futures::FutureExt;
+use tokio::runtime::Builder;
+use tokio::time::Instant;
+
+use super::trace::Trace;
+use crate::rng::Rng;
+use crate::system::Simulation;
+use crate::tasks::TaskSet;
+use crate::testing::contain::contained;
+use crate::testing::crash_states::{Outcome, Report, run_cases};
+use world::World;
+
+/// The wall clock at the start of a run: in 2027.
+const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+
+/// Runs these seeds on `jobs` threads, until one fails. With `twice`, it also checks that a second
+/// run of each seed sends the same messages at the same times.
+pub fn check(seeds: Range<u64>, jobs: usize, twice: bool) -> Report {
+    run_cases(jobs, seeds, u64::MAX, |seed| {
+        let (mut outcome, digest) = run(seed, Trace::default());
+        if twice && outcome.failure.is_none() && run(seed, Trace::default()).1 != digest {
+            outcome.failure = Some("the same seed gave two different runs".to_owned());
+        }
+        outcome
+    })
+}
+
+/// The faults, operations and log lines of one seed.
+pub fn trace(seed: u64) -> String {
+    let trace = Trace::recording();
+    run(seed, trace.clone());
+    trace.text()
+}
+
+/// Runs a seed on a thread of its own. Also returns a digest of all messages.
+fn run(seed: u64, trace: Trace) -> (Outcome, u64) {
+    let thread = std::thread::spawn(move || {
+        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+        let runtime = runtime.expect("a runtime without IO needs nothing of the system");
+        let mut world = runtime.block_on(async {
+            let (mut rng, began) = (Rng::new(!seed), Instant::now());
+            let random = Box::new(move || rng.next_u64());
+            Simulation { random, wall_clock: Box::new(move || EPOCH + began.elapsed()) }.install();
+            World::new(seed, trace.since(began))
+        });
+        let ran = contained(|| runtime.block_on(TaskSet::new().run(world.run().boxed())));
+        let failure = ran.err().map(|panicked| panicked.text);
+        let digest = world.network.digest();
+        (Outcome { counts: world.counts, failure, ..Outcome::default() }, digest)
+    });
+    thread.join().expect("the panics of a run are contained")
+}
+
+#[test]
+fn whole_nodes_keep_their_promises_and_a_seed_repeats_its_run() {
+    let report = check(0..4, 1, true);
+    assert!(report.failure.is_none(), "{:?}", report.failure);
+    assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("kills") > 0);
+}

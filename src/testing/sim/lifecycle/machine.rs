@@ -1,0 +1,122 @@
+//! One machine: its disk, its settings, and the node that runs on it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::FutureExt;
+use futures::future::AbortHandle;
+use slog::Logger;
+use tokio::sync::oneshot;
+
+use super::network::Network;
+use crate::config::Config;
+use crate::error::Result;
+use crate::mailbox::Mailbox;
+use crate::raft::Raft;
+use crate::status::{Role, Status};
+use crate::store::Store;
+use crate::tasks;
+use crate::testing::vfs::FaultyVfs;
+use crate::types::NodeId;
+
+/// The call with which a machine starts its node.
+#[derive(Clone, Debug)]
+pub(super) enum Call {
+    Start(Vec<String>),
+    Lead,
+    /// `find_leader_info`, then `join`.
+    Join(Vec<String>),
+}
+
+pub(super) struct Machine {
+    pub(super) id: NodeId,
+    pub(super) addr: String,
+    pub(super) disk: FaultyVfs,
+    pub(super) config: Config,
+    pub(super) call: Call,
+    pub(super) process: Option<Process>,
+    /// Whether the node was asked to leave, or its removal was requested.
+    pub(super) is_leaving: bool,
+    /// Whether a call of the disk was planned to fail since the last start.
+    pub(super) disk_fails: bool,
+}
+
+pub(super) struct Process {
+    pub(super) mailbox: Mailbox,
+    pub(super) result: oneshot::Receiver<Result<()>>,
+    /// Whether a shutdown was requested.
+    pub(super) is_stopping: bool,
+    task: AbortHandle,
+}
+
+impl Machine {
+    pub(super) fn new(id: NodeId, addr: String, config: Config, call: Call) -> Self {
+        let disk = FaultyVfs::new();
+        Self { id, addr, disk, config, call, process: None, is_leaving: false, disk_fails: false }
+    }
+
+    pub(super) fn start(&mut self, network: &Network, logger: Logger) {
+        let (id, addr, call) = (self.id, self.addr.clone(), self.call.clone());
+        let (transport, config) = (network.endpoint(&addr), self.config.clone());
+        let raft = Raft::with_transport(transport, &addr, Writes::default(), logger, config);
+        let raft = raft.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
+        let mailbox = raft.mailbox();
+        let (task, result) = tasks::with_result(async move {
+            match call {
+                Call::Start(list) => raft.start(id, list).await,
+                Call::Lead => raft.lead(id).await,
+                Call::Join(list) => {
+                    let leader = raft.find_leader_info(list.clone()).await?;
+                    let through = leader.map_or_else(|| list[0].clone(), |(_, addr)| addr);
+                    raft.join(id, addr, None, through).await
+                }
+            }
+        });
+        let task = tasks::spawn(task);
+        self.process = Some(Process { mailbox, result, is_stopping: false, task });
+    }
+
+    /// Ends the node without a clean shutdown, and waits until its address is free.
+    pub(super) async fn kill(&mut self) {
+        if let Some(Process { mailbox, task, .. }) = self.process.take() {
+            task.abort();
+            mailbox.watch().wait_for(|status| status.role == Role::Stopped).map(drop).await;
+        }
+        self.disk = self.disk.duplicate();
+        self.disk_fails = false;
+    }
+
+    pub(super) fn mailbox(&self) -> Option<Mailbox> {
+        self.process.as_ref().map(|process| process.mailbox.clone())
+    }
+
+    /// The status of the node. The default if it does not run.
+    pub(super) fn status(&self) -> Status {
+        self.mailbox().map(|mailbox| mailbox.watch().borrow().clone()).unwrap_or_default()
+    }
+}
+
+/// A Store that keeps its commands, one after the other.
+#[derive(Default)]
+struct Writes(Vec<u8>);
+
+#[async_trait]
+impl Store for Writes {
+    async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
+        self.0.extend(command);
+        Ok(Vec::new())
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(self.0.clone())
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(self.0.clone())
+    }
+
+    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
+        self.0 = snapshot.to_vec();
+        Ok(())
+    }
+}

@@ -1,0 +1,103 @@
+//! The network in memory, with a name that resolves to all machines, and a digest of the traffic.
+
+use std::hash::{Hash, Hasher};
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use prost::Message as _;
+
+use crate::lock::lock;
+use crate::pb;
+use crate::system;
+use crate::transport::memory::{MemoryNetwork, MemoryTransport};
+use crate::transport::{Handler, Held, Peers, SnapshotStream, Transport, TransportError};
+use crate::types::{Message, RaftId};
+
+/// The name that resolves to all machines.
+pub(super) const NAME: &str = "all:1";
+
+#[derive(Clone, Debug)]
+pub(super) struct Network {
+    pub(super) links: MemoryNetwork,
+    /// The addresses behind [`NAME`].
+    pub(super) records: Arc<Mutex<Vec<String>>>,
+    digest: Arc<Mutex<u64>>,
+}
+
+impl Network {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { links: MemoryNetwork::new(seed), records: Arc::default(), digest: Arc::default() }
+    }
+
+    pub(super) fn endpoint(&self, addr: &str) -> Arc<dyn Transport> {
+        Arc::new(Endpoint { inner: self.links.endpoint(addr), network: self.clone() })
+    }
+
+    pub(super) fn digest(&self) -> u64 {
+        *lock(&self.digest)
+    }
+
+    fn record(&self, traffic: impl Hash) {
+        let mut digest = lock(&self.digest);
+        let mut hasher = fnv::FnvHasher::with_key(*digest);
+        (system::wall_clock(), traffic).hash(&mut hasher);
+        *digest = hasher.finish();
+    }
+}
+
+#[derive(Debug)]
+struct Endpoint {
+    inner: MemoryTransport,
+    network: Network,
+}
+
+#[async_trait]
+impl Transport for Endpoint {
+    fn start(&self, handler: Arc<dyn Handler>) -> io::Result<()> {
+        self.inner.start(handler)
+    }
+
+    fn set_peers(&self, peers: Peers) {
+        self.inner.set_peers(peers);
+    }
+
+    fn send(&self, messages: Vec<Message>) {
+        for Message { inner: m, .. } in &messages {
+            self.network.record((m.from, m.to, m.term, m.index, m.commit, m.entries.len()));
+        }
+        self.inner.send(messages);
+    }
+
+    async fn send_snapshot(&self, m: Message, body: SnapshotStream) -> Result<(), TransportError> {
+        self.inner.send_snapshot(m, body).await
+    }
+
+    async fn snapshot_held(&self, to: RaftId, file: u64) -> Result<Held, TransportError> {
+        self.inner.snapshot_held(to, file).await
+    }
+
+    async fn places(&self, addr: &str) -> Vec<String> {
+        let records = lock(&self.network.records).clone();
+        if addr == NAME && !records.is_empty() { records } else { vec![addr.to_owned()] }
+    }
+
+    fn has_common_names(&self) -> bool {
+        true
+    }
+
+    async fn call(
+        &self,
+        addr: &str,
+        request: pb::Request,
+        timeout: Duration,
+    ) -> Result<pb::Response, TransportError> {
+        self.network.record((addr, request.encode_to_vec()));
+        self.inner.call(addr, request, timeout).await
+    }
+
+    async fn close(&self) {
+        self.inner.close().await;
+    }
+}
