@@ -1,20 +1,15 @@
 //! Snapshots and backups of a running node.
 
 use std::io::{self, Write};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Weak};
 
-use tokio::sync::oneshot;
-
+use super::chunks::on_thread;
 use crate::config::LONGEST_TIMEOUT;
-use crate::error::{Error, Result, StorageError};
-use crate::lock::lock;
+use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::node::event::Event;
 use crate::offline::Backup;
 use crate::snapshot::SnapshotReader;
-use crate::store::panic_text;
-use crate::tasks;
 use crate::types::{Index, SnapshotMeta};
 
 /// How many snapshots a backup tries to read. One may be damaged, or replaced in that moment.
@@ -63,14 +58,12 @@ impl Mailbox {
         &self,
         open: impl FnOnce(u64) -> W,
     ) -> Result<Backup> {
-        self.read_index().await?;
-        let reader = self.open_snapshot().await?;
-        let writer = open(reader.file_len());
-        let meta = on_thread(move |caller| {
-            let mut writer = Waited { writer, caller };
-            reader.copy_to(&mut writer)
-        });
-        Ok(Backup::of(&meta.await?))
+        let (reader, caller) = (self.open_backup().await?, Arc::new(()));
+        let backup = Backup::of(reader.meta());
+        let mut writer =
+            Waited { writer: open(reader.file_len()), caller: Arc::downgrade(&caller) };
+        on_thread("write", move || reader.copy_to(&mut writer)).await??;
+        Ok(backup)
     }
 
     async fn take_snapshot(&self) -> Result<SnapshotMeta> {
@@ -78,23 +71,18 @@ impl Mailbox {
         self.ask(|reply| Event::Snapshot { reply }).await
     }
 
-    /// The newest snapshot, verified. If it is damaged or gone, the node takes another one.
-    async fn open_snapshot(&self) -> Result<SnapshotReader> {
+    /// A verified snapshot that holds every acknowledged write. If the newest one is damaged or
+    /// gone, the node takes another one.
+    pub(super) async fn open_backup(&self) -> Result<SnapshotReader> {
+        self.read_index().await?;
         let patient = self.with_timeout(LONGEST_TIMEOUT);
         let mut attempts = 1;
         loop {
             let position = patient.take_snapshot().await?.position;
             let snapshots = self.group.snapshots.get().ok_or(Error::ShuttingDown)?.clone();
-            let verified = on_thread(move |_| {
-                let mut reader = snapshots.open_snapshot(position)?;
-                reader.verify()?;
-                Ok(reader)
-            });
-            match verified.await {
-                Err(Error::Storage(e)) if attempts < MAX_ATTEMPTS && !e.is_out_of_files() => {
-                    attempts += 1
-                }
-                end => return end,
+            match on_thread("read", move || snapshots.open_snapshot(position)?.verified()).await? {
+                Err(e) if attempts < MAX_ATTEMPTS && !e.is_out_of_files() => attempts += 1,
+                end => return Ok(end?),
             }
             // NB: the node ignores it if it has a newer snapshot by now.
             self.group.inbox.complete(Event::SnapshotUnreadable { position });
@@ -102,49 +90,15 @@ impl Mailbox {
     }
 }
 
-/// Runs work that waits for the disk on a thread of its own, because a mailbox works on any
-/// executor. The work can see whether its caller still waits.
-async fn on_thread<T: Send + 'static>(
-    work: impl FnOnce(Caller<T>) -> Result<T, StorageError> + Send + 'static,
-) -> Result<T> {
-    let (sender, done) = oneshot::channel();
-    let sender = Arc::new(Mutex::new(Some(sender)));
-    let caller = Caller(sender.clone());
-    let run = move || {
-        let ended = catch_unwind(AssertUnwindSafe(|| work(caller))).unwrap_or_else(|panic| {
-            let source = io::Error::other(panic_text(&*panic));
-            Err(StorageError::Io { op: "write", path: "the backup".into(), source })
-        });
-        if let Some(sender) = lock(&sender).take() {
-            // NB: the send fails only if the caller was dropped.
-            let _ = sender.send(ended);
-        }
-    };
-    tasks::thread("raftline-backup", run)
-        .map_err(|e| Error::Internal { part: "backup", reason: e.to_string() })?;
-    Ok(done.await.map_err(|_| Error::ShuttingDown)??)
-}
-
-type Slot<T> = Arc<Mutex<Option<oneshot::Sender<Result<T, StorageError>>>>>;
-
-/// A handle to the future that waits for the work.
-struct Caller<T>(Slot<T>);
-
-impl<T> Caller<T> {
-    fn has_gone(&self) -> bool {
-        lock(&self.0).as_ref().is_none_or(oneshot::Sender::is_closed)
-    }
-}
-
 /// Stops writing when the caller has gone: a second backup may write to the same file by then.
-struct Waited<W, T> {
+struct Waited<W> {
     writer: W,
-    caller: Caller<T>,
+    caller: Weak<()>,
 }
 
-impl<W: Write, T> Write for Waited<W, T> {
+impl<W: Write> Write for Waited<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.caller.has_gone() {
+        if self.caller.strong_count() == 0 {
             return Err(io::Error::other("the caller has given up"));
         }
         self.writer.write(bytes)

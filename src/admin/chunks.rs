@@ -1,73 +1,78 @@
-//! A bounded pipe that carries a backup in chunks, between a task and a thread that may block.
+//! Carries a backup in chunks between a task and a thread that may block.
+//!
+//! The threads belong to no runtime, because a mailbox works on any executor, and a pipe or an
+//! upload may block for any time.
 //!
 //! Invariant: only an empty chunk ends the stream. If the sender is dropped before that, the
 //! receiver gets an error, so an interrupted transfer never looks complete.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
+use std::iter;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use bytes::{Buf, Bytes};
-use tokio::sync::mpsc;
+use bytes::Bytes;
+use tokio::sync::{mpsc, oneshot};
 
-use crate::error::{Error, Result};
-use crate::snapshot::CHUNK;
+use crate::error::{Error, Result, StorageError};
+use crate::store::panic_text;
+use crate::{snapshot, tasks};
 
-/// A pipe in which the sender waits while `capacity` chunks are unread.
-pub(crate) fn pipe(capacity: usize) -> (Sender, Receiver) {
-    let (sender, chunks) = mpsc::channel(capacity);
-    (Sender(sender), Receiver { chunks, unread: Bytes::new(), has_ended: false })
-}
+/// The maximum number of chunks that a thread reads ahead before it waits.
+const READ_AHEAD: usize = 4;
 
-#[derive(Clone)]
-pub(crate) struct Sender(mpsc::Sender<Result<Bytes>>);
+/// The receiving end of a stream of chunks.
+pub(super) struct Chunks(pub(super) mpsc::Receiver<Result<Bytes>>);
 
-impl Sender {
-    /// Sends a chunk, or the error that ends the stream. Returns false if the receiver is gone.
-    pub(crate) async fn send(&self, chunk: Result<Bytes>) -> bool {
-        self.0.send(chunk).await.is_ok()
+impl Chunks {
+    /// Reads the chunks on a thread of its own. It ends after an error, or after its current read
+    /// if the result is dropped.
+    pub(super) fn read_ahead(
+        chunks: impl Iterator<Item = Result<Bytes>> + Send + 'static,
+    ) -> Result<Self> {
+        let (sender, receiver) = mpsc::channel(READ_AHEAD);
+        spawn(move || {
+            for chunk in chunks.chain([Ok(Bytes::new())]) {
+                let failed = chunk.is_err();
+                if sender.blocking_send(chunk).is_err() || failed {
+                    return;
+                }
+            }
+        })?;
+        Ok(Self(receiver))
     }
 
-    /// As [`Sender::send`], on a thread outside the runtime.
-    pub(crate) fn blocking_send(&self, chunk: Result<Bytes>) -> bool {
-        self.0.blocking_send(chunk).is_ok()
-    }
-}
-
-impl Write for Sender {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let Some(chunk) = bytes.chunks(CHUNK).next() else { return Ok(0) };
-        let sent = self.blocking_send(Ok(Bytes::copy_from_slice(chunk)));
-        sent.then_some(chunk.len()).ok_or(io::ErrorKind::BrokenPipe.into())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-pub(crate) struct Receiver {
-    chunks: mpsc::Receiver<Result<Bytes>>,
-    unread: Bytes,
-    has_ended: bool,
-}
-
-impl Receiver {
     /// The next chunk; empty at the end.
-    pub(crate) async fn next(&mut self) -> Result<Bytes> {
-        self.chunks.recv().await.unwrap_or_else(interrupted)
+    pub(super) async fn next(&mut self) -> Result<Bytes> {
+        self.0.recv().await.unwrap_or_else(interrupted)
     }
-}
 
-impl Read for Receiver {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.unread.is_empty() && !self.has_ended {
-            let chunk = self.chunks.blocking_recv().unwrap_or_else(interrupted);
-            self.unread = chunk.map_err(io::Error::other)?;
-            self.has_ended = self.unread.is_empty();
-        }
-        (&mut self.unread).reader().read(buffer)
+    /// The chunks as a reader, for a thread that may block.
+    pub(super) fn into_reader(mut self) -> impl Read {
+        let chunks = iter::repeat_with(move || self.0.blocking_recv().unwrap_or_else(interrupted));
+        snapshot::concat(chunks.take_while(|chunk| !chunk.as_ref().is_ok_and(Bytes::is_empty)))
     }
 }
 
 fn interrupted() -> Result<Bytes> {
     Err(Error::Invalid("the transfer of the backup was interrupted".to_owned()))
+}
+
+/// Runs work on a thread of its own. A panic becomes an IO error of the operation `op`.
+pub(super) async fn on_thread<T: Send + 'static>(
+    op: &'static str,
+    work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
+) -> Result<Result<T, StorageError>> {
+    let (sender, done) = oneshot::channel();
+    // The send fails only if the caller was dropped.
+    spawn(move || drop(sender.send(catch_unwind(AssertUnwindSafe(work)))))?;
+    Ok(done.await.map_err(|_| Error::ShuttingDown)?.unwrap_or_else(|panic| {
+        let source = io::Error::other(panic_text(&*panic));
+        Err(StorageError::Io { op, path: "the backup".into(), source })
+    }))
+}
+
+fn spawn(work: impl FnOnce() + Send + 'static) -> Result<()> {
+    tasks::thread("raftline-backup", work).map(drop).map_err(|error| Error::NotReady {
+        reason: format!("no thread can be started for the backup: {error}"),
+    })
 }

@@ -2,14 +2,14 @@
 
 mod coordinator;
 pub(super) mod member;
-mod source;
 
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::chunks::{Chunks, on_thread};
 use crate::config::LONGEST_TIMEOUT;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, StorageError};
 use crate::mailbox::Mailbox;
 use crate::node::envelope::V2;
 use crate::node::event::Freshness;
@@ -17,7 +17,6 @@ use crate::offline::STREAM;
 use crate::snapshot::sequential::BackupReader;
 use crate::types::Index;
 use coordinator::Restore;
-use source::Source;
 
 impl Mailbox {
     /// Replaces the state of every member by a [backup](Mailbox::backup) of this cluster. **Every
@@ -79,9 +78,8 @@ impl Mailbox {
     }
 
     async fn restore_file(&self, path: &Path, foreign: bool) -> Result<Index> {
-        self.check_caller()?;
         let path = path.to_owned();
-        self.replace_state(Source::open(move || BackupReader::open(&path)).await?, foreign).await
+        self.replace_state(move || BackupReader::open(&path), foreign).await
     }
 
     pub(super) async fn restore_stream(
@@ -89,16 +87,23 @@ impl Mailbox {
         backup: impl Read + Send + 'static,
         foreign: bool,
     ) -> Result<Index> {
-        self.check_caller()?;
-        let source = Source::open(move || BackupReader::new(backup, Path::new(STREAM))).await?;
-        self.replace_state(source, foreign).await
+        self.replace_state(move || BackupReader::new(backup, Path::new(STREAM)), foreign).await
     }
 
-    async fn replace_state(&self, source: Source, foreign: bool) -> Result<Index> {
+    async fn replace_state<R: Read + Send + 'static>(
+        &self,
+        open: impl FnOnce() -> Result<BackupReader<R>, StorageError> + Send + 'static,
+        foreign: bool,
+    ) -> Result<Index> {
+        self.check_caller()?;
+        let unreadable = |error| Error::Invalid(format!("the backup cannot be read: {error}"));
+        let reader = on_thread("read", open).await?.map_err(unreadable)?;
+        let meta = reader.meta().clone();
+        let body = Chunks::read_ahead(reader.chunks().map(move |chunk| chunk.map_err(unreadable)))?;
         // A member of an earlier release would take a newer file, and stop at it.
-        self.await_versions(V2.max(source.meta.membership.protocol), 0).await?;
+        self.await_versions(V2.max(meta.membership.protocol), 0).await?;
         let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
-        let theirs = source.meta.membership.cluster_id;
+        let theirs = meta.membership.cluster_id;
         let ours = self.group.host.view().cluster().ok_or(Error::NoLeader)?.0;
         if theirs != ours && !foreign {
             return Err(Error::Invalid(format!(
@@ -111,7 +116,7 @@ impl Mailbox {
         let waits = Arc::new(());
         let watched = Arc::downgrade(&waits);
         let restore = Restore::new(self.group.clone(), caller.clone())?;
-        let ended = caller.run(restore.run(source, move || watched.strong_count() == 0)).await;
+        let ended = caller.run(restore.run(meta, body, move || watched.strong_count() == 0)).await;
         let index = ended.ok_or_else(|| Error::unknown("this node has ended"))??;
         let restored = async {
             self.wait_for(|status| status.commit >= index).await?;

@@ -88,10 +88,7 @@ impl State {
             (Step::Begin(header), None) => dir.receive(SnapshotMeta::from_pb(header)?)?,
             (Step::Piece(_), Some(_)) if is_late() => return Err(LATE.into()),
             (Step::Piece(piece), Some(mut writer)) => {
-                // If a piece is missing, the file ends early, and is not kept.
-                if piece.offset == writer.written().0 {
-                    writer.write(&piece.data)?;
-                }
+                writer.write_chunk(piece.offset, &piece.data)?;
                 writer
             }
             (Step::Finish(_), Some(writer)) => {

@@ -214,15 +214,15 @@ fn alone(
 /// name yet.
 fn copy(
     snapshots: &SnapshotDir,
-    mut reader: BackupReader<impl Read>,
+    reader: BackupReader<impl Read>,
     position: Position,
     membership: Membership,
 ) -> Result<SnapshotWriter> {
     snapshots.prepare()?;
     let mut writer = snapshots.create(position, membership)?;
     writer.require_space(reader.meta().size)?;
-    while let Some(chunk) = reader.next_chunk()? {
-        writer.write(&chunk)?;
+    for chunk in reader.chunks() {
+        writer.write(&chunk?)?;
     }
     Ok(writer)
 }

@@ -156,7 +156,7 @@ impl<F: PartialFile> Receiver<F> {
 #[derive(Debug)]
 pub(crate) struct Receiving<F> {
     pub(crate) from: RaftId,
-    resume: Resume,
+    pub(crate) resume: Resume,
     pub(crate) meta: SnapshotMeta,
     message: Message,
     /// None until the file is created, and after it was finished or deleted.

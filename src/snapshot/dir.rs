@@ -15,7 +15,6 @@
 mod backups;
 mod file_numbers;
 mod in_store;
-mod read_back;
 pub(crate) mod recovery_point;
 mod removal;
 
@@ -24,7 +23,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{SnapshotReader, encode_head, head_len, io_error, page_cache};
+use super::cursor::Cursor;
+use super::file::OpenFile;
+use super::reader::Input;
+use super::{REMEDY, SnapshotReader, encode_head, head_len, page_cache};
 use crate::error::StorageError;
 use crate::types::{Membership, Position, SnapshotMeta};
 use crate::vfs::{OpenMode, Vfs, VfsFile};
@@ -114,7 +116,7 @@ impl SnapshotDir {
     /// `Io`.
     pub(crate) fn prepare(&self) -> Result<(), StorageError> {
         let Shared { vfs, dir, .. } = &*self.shared;
-        vfs.create_dir_all(dir).map_err(|e| io_error("create directory", dir, e))?;
+        vfs.create_dir_all(dir).map_err(StorageError::io("create directory", dir))?;
         // This is not synced. If a crash brings a file back, the next start removes it again.
         for name in self.names()?.iter().filter(|n| n.ends_with(TEMP_SUFFIX)) {
             self.shared.remove(&dir.join(name))?;
@@ -131,8 +133,7 @@ impl SnapshotDir {
         position: Position,
         membership: Membership,
     ) -> Result<SnapshotWriter, StorageError> {
-        let meta = SnapshotMeta { position, membership, size: 0, crc32: 0 };
-        self.writer(meta, false)
+        self.writer(SnapshotMeta { position, membership, size: 0, crc32: 0 }, false)
     }
 
     /// Begins a snapshot that a peer sends. Its body must match the length and checksum in `meta`.
@@ -160,10 +161,9 @@ impl SnapshotDir {
             meta,
             received,
             head_len,
-            size: 0,
+            cursor: Cursor::default(),
             unsynced: 0,
             keep: 0,
-            hasher: crc32fast::Hasher::new(),
         };
         writer.require_space(0)?;
         Ok(writer)
@@ -176,17 +176,13 @@ impl SnapshotDir {
     /// `Io`, also if there is no such snapshot; `Corrupt`; `Foreign`.
     pub(crate) fn open_snapshot(&self, position: Position) -> Result<SnapshotReader, StorageError> {
         let path = self.path(position);
-        let file = self.shared.open(&path, OpenMode::Read, "open")?;
-        let reader = SnapshotReader::new(file, path.clone())?;
-        let found = reader.meta().position;
+        let reader = SnapshotReader::of_file(&*self.shared.vfs, &path, REMEDY)?;
+        let found @ Position { index, term } = reader.meta().position;
         if found != position {
-            return Err(StorageError::Foreign {
-                path,
-                reason: format!(
-                    "it holds the snapshot at index {} of term {}; rename it accordingly",
-                    found.index, found.term
-                ),
-            });
+            let reason = format!(
+                "it holds the snapshot at index {index} of term {term}; rename it accordingly"
+            );
+            return Err(StorageError::Foreign { path, reason });
         }
         Ok(reader)
     }
@@ -223,16 +219,6 @@ impl SnapshotDir {
         Ok(metas)
     }
 
-    #[cfg(test)]
-    /// The newest snapshot with a valid head and length. The record in the log decides whether a
-    /// node may start from it.
-    ///
-    /// # Errors
-    /// `Io` if the directory cannot be read.
-    pub(crate) fn latest(&self) -> Result<Option<SnapshotMeta>, StorageError> {
-        Ok(self.metas()?.into_iter().find_map(Result::ok))
-    }
-
     /// The positions of all snapshots, newest first.
     ///
     /// # Errors
@@ -245,7 +231,7 @@ impl SnapshotDir {
 
     fn names(&self) -> Result<Vec<String>, StorageError> {
         let dir = &self.shared.dir;
-        self.shared.vfs.list(dir).map_err(|e| io_error("list", dir, e))
+        self.shared.vfs.list(dir).map_err(StorageError::io("list", dir))
     }
 }
 
@@ -256,13 +242,13 @@ impl Shared {
         mode: OpenMode,
         op: &'static str,
     ) -> Result<Box<dyn VfsFile>, StorageError> {
-        self.vfs.open(path, mode).map_err(|e| io_error(op, path, e))
+        self.vfs.open(path, mode).map_err(StorageError::io(op, path))
     }
 
     /// Removes a file. It may already be gone, because two callers can clean up at the same time.
     fn remove(&self, path: &Path) -> Result<(), StorageError> {
         match self.vfs.remove(path) {
-            Err(e) if e.kind() != ErrorKind::NotFound => Err(io_error("remove", path, e)),
+            Err(e) if e.kind() != ErrorKind::NotFound => Err(StorageError::io("remove", path)(e)),
             _ => Ok(()),
         }
     }
@@ -278,12 +264,12 @@ impl Shared {
     }
 
     fn sync_dir(&self) -> Result<(), StorageError> {
-        self.vfs.sync_dir(&self.dir).map_err(|e| io_error("sync directory", &self.dir, e))
+        self.vfs.sync_dir(&self.dir).map_err(StorageError::io("sync directory", &self.dir))
     }
 }
 
 fn full(path: &Path, reason: String) -> StorageError {
-    io_error("write", path, io::Error::new(ErrorKind::StorageFull, reason))
+    StorageError::io("write", path)(io::Error::new(ErrorKind::StorageFull, reason))
 }
 
 /// A snapshot that is being written. If it is dropped before [`SnapshotWriter::finish`], its file
@@ -298,12 +284,11 @@ pub(crate) struct SnapshotWriter {
     /// Whether the body must have the length and the checksum in `meta`.
     received: bool,
     head_len: usize,
-    size: u64,
+    cursor: Cursor,
     /// How many bytes of the body were written since the last sync.
     unsynced: usize,
     /// How many bytes stay free on the disk.
     keep: u64,
-    hasher: crc32fast::Hasher,
 }
 
 impl SnapshotWriter {
@@ -335,7 +320,8 @@ impl SnapshotWriter {
         let reason = format!(
             "after {} bytes of the snapshot, the disk has {free} bytes free, of which the log \
              keeps {} (Config::disk_reserve): free some space",
-            self.size, self.keep
+            self.cursor.offset(),
+            self.keep
         );
         Err(full(&self.temp, reason))
     }
@@ -346,23 +332,51 @@ impl SnapshotWriter {
     /// `Io`; `Corrupt` if a received body is longer than its metadata says. After an error, nothing
     /// more can be written.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
-        if self.received && self.size + bytes.len() as u64 > self.meta.size {
-            self.file = None;
-            return Err(
-                self.mismatch(format!("it is longer than the {} announced", self.meta.size))
-            );
+        if self.received {
+            self.cursor.check_fits(&self.meta, bytes.len()).map_err(|why| self.mismatch(why))?;
         }
         for part in bytes.chunks(SYNC_EVERY) {
             if self.unsynced + part.len() > SYNC_EVERY {
                 self.sync()?;
             }
             self.check_space(part.len())?;
-            self.write_at(part, self.head_len as u64 + self.size)?;
-            self.hasher.update(part);
-            self.size += part.len() as u64;
+            self.write_at(part, self.end())?;
+            self.cursor.advance(part);
             self.unsynced += part.len();
         }
         Ok(())
+    }
+
+    /// The writing side of every transfer: appends the chunk that begins at `offset` of the body.
+    /// A chunk at any other offset is ignored. It is a duplicate, or it follows a gap, and then
+    /// [`SnapshotWriter::finish`] fails.
+    ///
+    /// # Errors
+    /// As [`SnapshotWriter::write`].
+    pub(crate) fn write_chunk(&mut self, offset: u64, chunk: &[u8]) -> Result<(), StorageError> {
+        if offset == self.cursor.offset() { self.write(chunk) } else { Ok(()) }
+    }
+
+    /// The length and the checksum of the body so far.
+    pub(crate) fn written(&self) -> (u64, u32) {
+        (self.cursor.offset(), self.cursor.crc32())
+    }
+
+    /// A reader of the body so far, with which the Store checks it before it is finished.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn read_back(&self) -> Result<SnapshotReader, StorageError> {
+        let (file, (size, crc32)) =
+            (self.shared.open(&self.temp, OpenMode::Read, "open")?, self.written());
+        let source = OpenFile { file, len: self.end() };
+        let input = Input { source, path: self.temp.clone(), remedy: REMEDY };
+        Ok(input.into_reader(SnapshotMeta { size, crc32, ..self.meta.clone() }, self.head_len))
+    }
+
+    /// The offset in the file at which the body ends so far.
+    fn end(&self) -> u64 {
+        self.head_len as u64 + self.cursor.offset()
     }
 
     fn sync(&mut self) -> Result<(), StorageError> {
@@ -383,17 +397,10 @@ impl SnapshotWriter {
     }
 
     fn finish_as(mut self, path: Option<PathBuf>) -> Result<SnapshotMeta, StorageError> {
-        let crc32 = self.hasher.clone().finalize();
-        if self.received && self.size != self.meta.size {
-            let reason = format!("it ends after {} of {} bytes", self.size, self.meta.size);
-            return Err(self.mismatch(reason));
+        if self.received {
+            self.cursor.check_end(&self.meta).map_err(|why| self.mismatch(why))?;
         }
-        if self.received && crc32 != self.meta.crc32 {
-            let reason = format!("its checksum is {crc32:08x}, not {:08x}", self.meta.crc32);
-            return Err(self.mismatch(reason));
-        }
-        self.meta.size = self.size;
-        self.meta.crc32 = crc32;
+        (self.meta.size, self.meta.crc32) = self.written();
         let head = encode_head(&self.meta, self.head_len);
         self.write_at(&head, 0)?;
         if !zoo::has(Bug::SnapshotUnsynced) {
@@ -402,15 +409,15 @@ impl SnapshotWriter {
         // The file is closed before the rename, so that no handle refers to the temporary name.
         self.file = None;
         let path = path.unwrap_or_else(|| self.shared.dir.join(file_name(self.meta.position)));
+        let failed = StorageError::io("rename to", &path);
         let rename = || self.shared.vfs.rename(&self.temp, &path);
         match self.shared.numbers.replace(self.meta.position, rename) {
             Ok(()) => self.temp = PathBuf::new(),
             // Windows may refuse to replace a file that is being read.
             Err(e) if e.kind() == ErrorKind::PermissionDenied => {
-                self.meta =
-                    self.equivalent(&path).ok_or_else(|| io_error("rename to", &path, e))?;
+                self.meta = self.equivalent(&path).ok_or_else(|| failed(e))?;
             }
-            Err(e) => return Err(io_error("rename to", &path, e)),
+            Err(e) => return Err(failed(e)),
         }
         self.shared.sync_dir()?;
         Ok(self.meta.clone())
@@ -418,7 +425,7 @@ impl SnapshotWriter {
 
     /// The metadata of the file at `path`, if that is an intact snapshot of the same state.
     fn equivalent(&self, path: &Path) -> Option<SnapshotMeta> {
-        let found = SnapshotReader::of_backup(&*self.shared.vfs, path).ok()?.meta;
+        let found = SnapshotReader::of_file(&*self.shared.vfs, path, REMEDY).ok()?.verify().ok()?;
         let SnapshotMeta { position, membership, .. } = &self.meta;
         (found.position == *position && found.membership == *membership).then_some(found)
     }
@@ -439,16 +446,14 @@ impl SnapshotWriter {
     }
 
     fn check(&mut self, op: &'static str, result: io::Result<()>) -> Result<(), StorageError> {
-        result.map_err(|e| {
-            self.file = None;
-            io_error(op, &self.temp, e)
-        })
+        result.inspect_err(|_| self.file = None).map_err(StorageError::io(op, &self.temp))
     }
 
-    fn mismatch(&self, reason: String) -> StorageError {
+    fn mismatch(&mut self, reason: String) -> StorageError {
+        self.file = None;
         StorageError::Corrupt {
             path: self.temp.clone(),
-            offset: self.head_len as u64 + self.size,
+            offset: self.end(),
             reason: format!("a received snapshot is not what was announced: {reason}"),
             remedy: RECEIVED_REMEDY,
         }

@@ -49,6 +49,10 @@ fn write(dir: &SnapshotDir, index: Index, body: &[u8]) -> SnapshotMeta {
     writer.finish().unwrap()
 }
 
+fn latest(dir: &SnapshotDir) -> Option<SnapshotMeta> {
+    dir.metas().unwrap().into_iter().find_map(Result::ok)
+}
+
 const NAME_9: &str = "snapshot-00000000000000000009-3.snap";
 
 #[test]
@@ -67,7 +71,7 @@ fn what_is_written_is_read_back_in_chunks_and_whole() {
 
     let dir = open(&disk);
     assert_eq!(dir.meta(at(9)).unwrap(), meta);
-    assert_eq!(dir.latest().unwrap(), Some(meta.clone()));
+    assert_eq!(latest(&dir), Some(meta.clone()));
     let mut reader = dir.open_snapshot(at(9)).unwrap();
     assert_eq!(reader.meta(), &meta);
     reader.verify().unwrap();
@@ -202,7 +206,7 @@ fn snapshots_are_listed_newest_first_and_damage_is_told() {
     let found: Vec<_> =
         metas.iter().map(|m| m.as_ref().map(|m| m.position.index).map_err(drop)).collect();
     assert_eq!(found, [Err(()), Ok(9), Ok(5), Err(())]);
-    assert_eq!(dir.latest().unwrap().map(|m| m.position), Some(at(9)));
+    assert_eq!(latest(&dir).map(|m| m.position), Some(at(9)));
     let error = dir.open_snapshot(at(20)).unwrap_err();
     assert!(error.to_string().contains("snapshot-00000000000000000020-3.snap"), "{error}");
 }
@@ -299,7 +303,7 @@ fn a_failing_disk_leaves_nothing_and_says_where() {
         assert!(matches!(error, StorageError::Io { .. }), "{failing:?}: {error}");
         assert!(error.to_string().contains("snapshot-00000000000000000009-3"), "{error}");
         disk.fail(None);
-        assert_eq!(dir.latest().unwrap().map(|m| m.position), Some(at(5)), "{failing:?}");
+        assert_eq!(latest(&dir).map(|m| m.position), Some(at(5)), "{failing:?}");
         assert_eq!(disk.names().len(), 1, "{failing:?} left something: {:?}", disk.names());
     }
     let disk = FakeDisk::with_short_reads();

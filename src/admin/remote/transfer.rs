@@ -13,16 +13,13 @@ use futures::FutureExt;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::admin::chunks;
+use crate::admin::chunks::Chunks;
 use crate::driver::data_dir::random_number;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
-use crate::tasks;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Chunks that a download reads ahead.
-const READ_AHEAD: usize = 4;
 
 /// What `raftctl` has sent, and the channel for the reply.
 type Request = (Bytes, oneshot::Sender<Result<Bytes>>);
@@ -56,33 +53,36 @@ impl Transfer {
 
 /// Replies to each request with the next chunk of a new backup. The last one is empty.
 pub(super) async fn download(mailbox: Mailbox, mut requests: mpsc::Receiver<Request>) {
-    let (sender, mut receiver) = chunks::pipe(READ_AHEAD);
-    let writing = tasks::spawn(async move {
-        sender.send(mailbox.backup(sender.clone()).await.map(|_| Bytes::new())).await;
-    });
+    let mut opened = None;
     while let Ok(Some((_, mut reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
+        let next = async {
+            if let Some(chunks) = &mut opened {
+                return Chunks::next(chunks).await;
+            }
+            let file = mailbox.open_backup().await?.file_chunks();
+            opened.insert(Chunks::read_ahead(file.map(|chunk| Ok(chunk?)))?).next().await
+        };
         let chunk = tokio::select! {
-            chunk = receiver.next() => chunk,
+            chunk = next => chunk,
             () = reply.closed() => break,
         };
         if reply.send(chunk).is_err() {
             break;
         }
     }
-    writing.abort();
 }
 
 /// Restores the chunks of the requests. Replies with 0, and to the last one with the log index of
 /// the restore.
 pub(super) async fn upload(mailbox: Mailbox, mut requests: mpsc::Receiver<Request>, foreign: bool) {
-    let (sender, receiver) = chunks::pipe(1);
-    let mut restore = mailbox.restore_stream(receiver, foreign).boxed();
+    let (sender, receiver) = mpsc::channel(1);
+    let mut restore = mailbox.restore_stream(Chunks(receiver).into_reader(), foreign).boxed();
     // The restore is polled only during a request, so that its error can be returned.
     while let Ok(Some((chunk, reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
         let is_last = chunk.is_empty();
         let result = tokio::select! {
             ended = &mut restore => ended,
-            sent = sender.send(Ok(chunk)) => match sent && !is_last {
+            sent = sender.send(Ok(chunk)) => match sent.is_ok() && !is_last {
                 true => Ok(0),
                 false => (&mut restore).await,
             },

@@ -13,7 +13,7 @@ use futures::future::join_all;
 use slog::{info, warn};
 
 use super::member;
-use super::source::Source;
+use crate::admin::chunks::Chunks;
 use crate::driver::data_dir::random_number;
 use crate::driver::group::Group;
 use crate::error::{Error, Leader, Result, legacy};
@@ -23,7 +23,7 @@ use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::outcomes;
 use crate::retry::Retry;
 use crate::transport::TransportError;
-use crate::types::{Index, Member, Membership};
+use crate::types::{Index, Member, Membership, SnapshotMeta};
 
 /// Election timeouts that the leader gets beyond `Config::request_timeout`. Before it appends the
 /// entry for a backup of another cluster, it raises the term, which takes an election.
@@ -59,11 +59,17 @@ impl Restore {
     ///
     /// # Errors
     /// `Unknown` if the entry may be committed; after any other error it is not.
-    pub(crate) async fn run(self, source: Source, given_up: impl Fn() -> bool) -> Result<Index> {
-        info!(self.group.host.logger, "sending a backup to all members"; "bytes" => source.meta.size);
+    pub(super) async fn run(
+        self,
+        meta: SnapshotMeta,
+        body: Chunks,
+        given_up: impl Fn() -> bool,
+    ) -> Result<Index> {
+        info!(self.group.host.logger, "sending a backup to all members"; "bytes" => meta.size);
         let mut finishes = false;
         let steps = async {
-            self.send(source, &given_up).await?;
+            self.ask_all(Step::Begin(meta.to_pb()), &given_up).await?;
+            self.send(body, &given_up).await?;
             finishes = true;
             self.ask_all(Step::Finish(true), &given_up).await?;
             self.ask_leader(self.number, &given_up).await
@@ -92,11 +98,10 @@ impl Restore {
         }
     }
 
-    async fn send(&self, mut source: Source, given_up: impl Fn() -> bool) -> Result<()> {
-        self.ask_all(Step::Begin(source.meta.to_pb()), &given_up).await?;
+    async fn send(&self, mut body: Chunks, given_up: impl Fn() -> bool) -> Result<()> {
         let mut offset = 0;
         while !given_up() {
-            let data = source.chunks.next().await?;
+            let data = body.next().await?;
             if data.is_empty() {
                 return Ok(());
             }

@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use crate::error::StorageError;
 pub(crate) use crate::replica::suspects::Note;
-use crate::snapshot::io_error;
 use crate::types::Index;
 use crate::vfs::{self, OpenMode, Vfs};
 
@@ -59,7 +58,7 @@ impl Notes {
         match self.vfs.list(&self.dir) {
             Ok(names) => Ok(names.iter().filter_map(|name| Note::parse(name)).collect()),
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-            Err(e) => Err(io_error("list", &self.dir, e)),
+            Err(e) => Err(StorageError::io("list", &self.dir)(e)),
         }
     }
 
@@ -69,14 +68,14 @@ impl Notes {
     /// `Io`.
     pub(crate) fn clear(&self) -> Result<(), StorageError> {
         vfs::remove_all(&*self.vfs, &self.dir, |name| Note::parse(name).is_some())
-            .map_err(|e| io_error("remove notes in", &self.dir, e))
+            .map_err(StorageError::io("remove notes in", &self.dir))
     }
 
     /// Adds a note. It survives a process crash, and after [`Notes::sync`] also a power loss.
     pub(super) fn add(&self, note: Note) -> Result<(), StorageError> {
         let path = self.dir.join(note.name());
         let created = self.vfs.open(&path, OpenMode::Create).map(drop);
-        unless(created, ErrorKind::AlreadyExists).map_err(|e| io_error("create", &path, e))
+        unless(created, ErrorKind::AlreadyExists).map_err(StorageError::io("create", &path))
     }
 
     /// # Errors
@@ -84,13 +83,13 @@ impl Notes {
     pub(super) fn remove(&self, note: Note) -> Result<(), StorageError> {
         let path = self.dir.join(note.name());
         unless(self.vfs.remove(&path), ErrorKind::NotFound)
-            .map_err(|e| io_error("remove", &path, e))
+            .map_err(StorageError::io("remove", &path))
     }
 
     /// # Errors
     /// `Io`.
     pub(super) fn sync(&self) -> Result<(), StorageError> {
-        self.vfs.sync_dir(&self.dir).map_err(|e| io_error("sync directory", &self.dir, e))
+        self.vfs.sync_dir(&self.dir).map_err(StorageError::io("sync directory", &self.dir))
     }
 
     /// The free space of the disk in bytes, if it is known.

@@ -101,10 +101,7 @@ impl<S: Store> Task<S> {
 
     pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
         let position = meta.position;
-        let open = move |dir: &SnapshotDir| {
-            let mut reader = dir.open_snapshot(position)?;
-            reader.verify().map(|()| reader)
-        };
+        let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
         let index = position.index;
         match self.restore(index, open).await? {
             Restored::Whole(size) => {

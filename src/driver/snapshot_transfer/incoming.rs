@@ -93,20 +93,26 @@ impl Slot {
             this.transfer.open(|meta| snapshots.receive(meta)).map(|()| this)
         };
         self = self.on_disk(open).await?;
-        let mut body = pin!(body);
+        let (mut body, mut offset) = (pin!(body), self.transfer.resume.offset);
         let stalled = |_| Refusal::Busy(format!("no progress within {STALL:?}"));
         while let Some(chunk) = timeout(STALL, body.next()).await.map_err(stalled)? {
-            // Unless the file must be deleted, free the slot at once: the sender is about to retry.
-            if let Some(error) =
-                chunk.as_ref().err().filter(|e| e.kind() != io::ErrorKind::InvalidData)
-            {
-                return Err(self.transfer.interrupt(error));
-            }
-            let write = move |mut this: Self| match chunk {
-                Ok(chunk) => this.transfer.write(|file| file.write(&chunk)).map(|()| this),
-                Err(error) => Err(this.transfer.interrupt(&error)),
+            let chunk = match chunk {
+                Ok(chunk) => chunk,
+                // The file is deleted, which may block.
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                    return self
+                        .on_disk(move |mut this| Err(this.transfer.interrupt(&error)))
+                        .await;
+                }
+                // Free the slot without waiting for a blocking thread: the sender is about to retry.
+                Err(error) => return Err(self.transfer.interrupt(&error)),
+            };
+            let len = chunk.len() as u64;
+            let write = move |mut this: Self| {
+                this.transfer.write(|file| file.write_chunk(offset, &chunk)).map(|()| this)
             };
             self = self.on_disk(write).await?;
+            offset += len;
         }
         self.on_disk(|mut this| this.transfer.finish(SnapshotWriter::finish)).await
     }

@@ -37,8 +37,8 @@ impl SnapshotDir {
     /// # Errors
     /// `Corrupt`, also if it is missing; `Io`; `Foreign`.
     pub(crate) fn open_backup(&self, backup: BackupId) -> Result<SnapshotReader, StorageError> {
-        let verified = SnapshotReader::of_backup(&*self.shared.vfs, &self.backup_path(backup));
-        verified.map_err(|error| match &error {
+        let opened = SnapshotReader::of_file(&*self.shared.vfs, &self.backup_path(backup), REMEDY);
+        opened.and_then(SnapshotReader::verified).map_err(|error| match &error {
             StorageError::Io { source, .. } if source.kind() != ErrorKind::NotFound => error,
             _ => recovery_point::with_remedy(error, REMEDY),
         })

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use litemap::LiteMap;
 
-use super::{SnapshotDir, SnapshotWriter};
+use super::SnapshotDir;
 use crate::error::StorageError;
 use crate::lock::lock;
 use crate::snapshot::SnapshotReader;
@@ -48,12 +48,5 @@ impl SnapshotDir {
     /// Makes the next transfer of this snapshot begin at the first byte.
     pub(crate) fn forget_number(&self, position: Position) {
         self.shared.numbers.replace(position, || ());
-    }
-}
-
-impl SnapshotWriter {
-    /// The length and the checksum of the body so far.
-    pub(crate) fn written(&self) -> (u64, u32) {
-        (self.size, self.hasher.clone().finalize())
     }
 }

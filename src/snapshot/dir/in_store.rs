@@ -7,7 +7,6 @@
 use super::SnapshotDir;
 use crate::error::StorageError;
 use crate::log::SnapshotRecord;
-use crate::snapshot::io_error;
 use crate::vfs::OpenMode;
 use crate::zoo::{self, Bug};
 
@@ -23,7 +22,7 @@ impl SnapshotDir {
         let path = self.shared.dir.join(Self::IN_STORE);
         if !self.names()?.iter().any(|name| name == Self::IN_STORE) {
             let mut file = self.shared.open(&path, OpenMode::Create, "create")?;
-            file.sync_data().map_err(|e| io_error("sync", &path, e))?;
+            file.sync_data().map_err(StorageError::io("sync", &path))?;
         }
         if zoo::has(Bug::NoteUnlisted) {
             return Ok(());

@@ -171,10 +171,7 @@ fn checked_meta(
     restored: bool,
 ) -> Result<SnapshotMeta, StorageError> {
     let mut reader = snapshots.open_snapshot(position)?;
-    if restored {
-        reader.verify()?;
-    }
-    Ok(reader.meta().clone())
+    if restored { reader.verify() } else { Ok(reader.meta().clone()) }
 }
 
 /// The newest intact snapshot from which the log continues.

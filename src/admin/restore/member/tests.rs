@@ -78,9 +78,9 @@ async fn a_step_that_comes_twice_counts_once_and_another_backup_waits() {
 #[tokio::test]
 async fn a_backup_that_is_not_whole_leaves_no_file_and_gets_no_entry() {
     for (step, why) in [
-        (piece(3, b"def"), "ends after 0"),
+        (piece(3, b"def"), "6 bytes expected, 0 found"),
         (piece(0, b"abcdeX"), "checksum"),
-        (piece(0, b"abcdefg"), "longer"),
+        (piece(0, b"abcdefg"), "more found"),
         (Step::Cancel(true), "lost the beginning"),
     ] {
         let rig = Rig::new();
