@@ -35,7 +35,7 @@ impl Mailbox {
         match caller.send(&addr, cluster, request, left).await {
             Ok(Some(Answer::Done(_))) => Ok(()),
             Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
-            Ok(_) => Err(Error::unknown("the leader's answer does not fit")),
+            Ok(_) => Err(Error::unknown("the leader sent an unexpected response")),
             Err(error @ TransportError::Lost { .. }) => Err(Error::unknown(error.to_string())),
             Err(error) => Err(Error::Unreachable { addr, reason: error.to_string() }),
         }

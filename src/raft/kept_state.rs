@@ -28,11 +28,12 @@ use crate::store::Store;
 use crate::store::stream::{Capture, Missing, Snapshot};
 use crate::types::{Incarnation, Membership};
 
-const REMEDY: &str = "Store::applied returned None, so the whole log is replayed, and the Store \
-    must first be reset to its initial state. Implement Store::applied if the Store keeps its \
-    state on disk; else let restore read the snapshots of earlier versions of the program";
+const REMEDY: &str = "Before it replays the log, the node resets the Store with a snapshot that it \
+    took at its first start, and that reset has failed. If the Store keeps its state on disk, \
+    implement Store::applied, which makes the reset unnecessary. Otherwise make Store::restore \
+    accept the snapshots of earlier versions of your program. Then restart the node";
 
-const MISSING_REMEDY: &str = "Then start the node again";
+const MISSING_REMEDY: &str = "Restart the node when the Store can take snapshots";
 
 /// What a node is about to start from, as far as it concerns the Store.
 #[derive(Debug)]
@@ -85,13 +86,15 @@ pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
     if let Some(reason) = refused {
         let if_lost = match start.fills_a_store {
             true => "empty the Store: the node then fills it from this directory",
-            false => "and other members run, empty both the Store and this directory",
+            false => {
+                "empty both the Store and this directory, but only if other members are running"
+            }
         };
         return Err(Error::DataDir {
             dir: start.dir,
             reason: format!(
-                "{reason}. Put the files back that belong together. If those of the Store are \
-                 lost, {if_lost}"
+                "{reason}. Put back the Store and the data directory that belong together. If the \
+                 files of the Store are lost, {if_lost}"
             ),
         });
     }
@@ -125,9 +128,9 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     if let Err(error) = restore(store, reader).await {
         // The Store is unchanged: it is a newer program, in its own initial state.
         if fingerprint_of(store).await? == Some(now) {
-            warn!(logger, "the Store cannot read the snapshot of its initial state, as after a \
-                change of its format: the log is applied to what it holds now. If it keeps its \
-                state on disk, implement Store::applied: otherwise commands are applied twice"; "error" => %error);
+            warn!(logger, "the Store cannot restore the snapshot of its initial state, perhaps \
+                because its format has changed, so the log is replayed without resetting it. If the \
+                Store keeps its state on disk, implement Store::applied, or commands are applied twice"; "error" => %error);
             return Ok(());
         }
         return Err(error);
@@ -136,9 +139,9 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     if fingerprint_of(store).await? == Some(first) {
         warn!(
             logger,
-            "the Store holds a state of an earlier run, but Store::applied returned None: it was \
-             emptied, and the whole log is applied again at every start. If it keeps its state on \
-             disk, implement Store::applied"
+            "the Store holds a state of an earlier run, but Store::applied returned None, so the \
+             Store was reset and the whole log is replayed. To avoid that at every start, \
+             implement Store::applied"
         );
     }
     Ok(())

@@ -12,8 +12,9 @@ const INSTALL_REMEDY: &str =
 const REPLACE_REMEDY: &str = "This entry restores a backup. Fix the Store and restart. Only if the \
     backup itself is the cause, and no replica has restored it: list this index in \
     Config::skip_apply on every node, and the old state stays";
-const INDEX_REMEDY: &str =
-    "Let the Store take its index from Snapshot::index, empty it, and restart";
+const INDEX_REMEDY: &str = "Fix Store::restore_from so that it saves Snapshot::index as the applied \
+    index, and ignores any index inside the backup. Then delete the data of the Store on this node, \
+    and restart the node";
 
 /// Whether the Store is durable up to `index`, given the results of `Store::sync_through` and
 /// then `Store::applied`. False: it declines to sync.
@@ -26,7 +27,9 @@ pub(crate) fn check_sync(
 ) -> Result<bool> {
     let reason = match result {
         Ok(Ok((synced, applied))) if !synced || applied == Some(index) => return Ok(synced),
-        Ok(Ok(_)) => "sync_through returned true, but has not written its mark or index".to_owned(),
+        Ok(Ok(_)) => {
+            format!("sync_through returned true, but Store::applied does not return {index}")
+        }
         Ok(Err(error)) => format!("sync_through failed: {}", reason_of(error)),
         Err(panic) => panicked("sync_through", &*panic),
     };
@@ -80,6 +83,9 @@ pub(crate) fn check_restore(
 /// `StoreFailed` if the Store has kept the index that the backup holds.
 pub(crate) fn check_backup_index(index: Index, applied: Option<Index>) -> Result<()> {
     let Some(applied) = applied.filter(|applied| *applied != index) else { return Ok(()) };
-    let reason = format!("after the restore of a backup, Store::applied returned {applied}");
+    let reason = format!(
+        "the Store has restored a backup at this log index, so Store::applied must return \
+         {index}, but it returned {applied}"
+    );
     Err(Error::StoreFailed { index, reason, remedy: INDEX_REMEDY })
 }

@@ -188,7 +188,7 @@ impl Restore {
                 self.lacks_space.fetch_or(legacy::is_no_space(&refused), Ordering::Relaxed);
                 Err(outcomes::error(&refused, 0, 0))
             }
-            Ok(_) => Err(Error::unknown("the answer is of another kind")),
+            Ok(_) => Err(Error::unknown("the member sent an unexpected response")),
             Err(e @ TransportError::Lost { .. }) => Err(Error::unknown(e.to_string())),
             Err(TransportError::Unreachable { addr, reason }) => {
                 Err(Error::Unreachable { addr, reason })

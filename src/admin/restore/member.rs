@@ -56,7 +56,9 @@ pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<In
     if group.host.view().cluster().is_none_or(|(_, me)| me != to) {
         return refuse("another member answers at its address");
     }
-    let Some(step) = step else { return refuse("a step of an unknown kind") };
+    let Some(step) = step else {
+        return refuse("it does not know this step of a restore: upgrade it");
+    };
     if let Step::Commit(number) = step {
         return commit(group, BackupId { membership, number }).await;
     }
@@ -65,7 +67,7 @@ pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<In
         && group.key_tracking.check().is_err();
     if !group.staging.store_takes_it || has_turned {
         return refuse(
-            "its Store would take its applied index from the backup: see \
+            "its Store does not support restoring a backup into a running cluster: see \
              Store::restores_at_any_index",
         );
     }
@@ -77,7 +79,7 @@ pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<In
     let finished = blocking(move || {
         let mut state = held.staging.lock();
         if held.host.phase() >= Phase::Stopping {
-            return Err(Error::Membership("it shuts down".to_owned()));
+            return Err(Error::Membership("it is shutting down".to_owned()));
         }
         if let Step::Begin(header) = &step
             && state.make_way(backup, takeover(&held.host.config))?

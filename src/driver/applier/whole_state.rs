@@ -119,8 +119,8 @@ impl<S: Store> Task<S> {
         self.note_call(index, index).await?;
         if self.skip.contains(&index) {
             warn!(self.parts.logger, "Config::skip_apply skips the restore of a backup, so the \
-                old state stays: empty every node that has restored the \
-                backup"; "index" => index);
+                old state stays. If another node has restored the backup, its state differs: \
+                delete its data directory and its Store"; "index" => index);
         } else {
             let open = move |dir: &SnapshotDir| dir.open_backup(backup);
             let size = match self.restore(index, open).await? {

@@ -315,7 +315,9 @@ impl Handler for PeerHandler {
             return orders.restore(*step).await;
         }
         let Some(kind) = request.kind else {
-            let e = Error::Membership("a request of an unknown kind".to_owned());
+            let e = Error::Membership(
+                "this node does not know this kind of request: upgrade it".to_owned(),
+            );
             return outcomes::refused(&e, None);
         };
         if !matches!(kind, Kind::Info(_) | Kind::Found(_)) && !self.group.leads() {
