@@ -29,7 +29,7 @@ use crate::driver::spans;
 use crate::error::{Error, Result, legacy};
 use crate::host::Phase;
 use crate::node::envelope::{self, V2};
-use crate::node::event::{Again, Applied, Event, Freshness, Proposal, Read};
+use crate::node::event::{Again, Applied, Event, Freshness, Proposal};
 use crate::reply::clock::{self, Time};
 use crate::reply::{Reply, Waiter};
 use crate::status::alarm::Kind;
@@ -169,12 +169,9 @@ impl Mailbox {
         let begin = Time::now();
         let known = self.explain(self.wait_for(knows).await);
         let status = self.group.status.borrow();
+        let waited = Time::now().saturating_duration_since(begin);
         let reason = match known {
-            Ok(_) => {
-                return Ok(self
-                    .timeout
-                    .saturating_sub(Time::now().saturating_duration_since(begin)));
-            }
+            Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
             Err(Error::Timeout) if status.protocol < protocol => format!(
                 "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
                  cluster back: this call needs release 0.{protocol} on every node",
@@ -263,27 +260,14 @@ impl Mailbox {
     /// A stream of the current leader and of every later change. Changes that come faster than they
     /// are read are merged; the newest is never lost. The stream ends with the node.
     pub fn leader_changes(&self) -> impl Stream<Item = LeaderChange> + Send + Unpin + use<> {
-        let state = (self.watch(), None);
-        Box::pin(stream::unfold(state, |(mut watch, last)| async move {
-            loop {
-                let (change, stopped) = {
-                    let status = watch.borrow_and_update();
-                    (change_of(&status), status.role == Role::Stopped)
-                };
-                let news = match &last {
-                    Some(last) => *last != change,
-                    None => change.leader_id != 0,
-                };
-                if stopped {
-                    return None;
-                }
-                if news {
-                    return Some((change.clone(), (watch, Some(change))));
-                }
-                if watch.changed().await.is_err() {
-                    return None;
-                }
-            }
+        Box::pin(stream::unfold((self.watch(), None), |(mut watch, last)| async move {
+            let is_new = |s: &Status| match &last {
+                Some(last) => *last != change_of(s),
+                None => s.leader_id != 0,
+            };
+            let status = watch.wait_for(|s| s.role == Role::Stopped || is_new(s)).await.ok();
+            let change = change_of(&*status.filter(|s| s.role != Role::Stopped)?);
+            Some((change.clone(), (watch, Some(change))))
         }))
     }
 
@@ -370,22 +354,14 @@ impl Mailbox {
         let admitted = self.admit(&data);
         let (reply, waiter) =
             admitted.inspect_err(|e| self.group.metrics().proposal_ended(Some(e)))?;
-        self.group.inbox.request(Event::Propose(Proposal {
-            data,
-            keyed,
-            reply,
-            again: Again::Allowed,
-        }));
+        let proposal = Proposal { data, keyed, reply, again: Again::Allowed };
+        self.group.inbox.request(Event::Propose(proposal));
         Ok(waiter)
     }
 
     fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         self.check_caller()?;
-        let (size, limit) = (data.len() as u64, self.group.host.config.max_entry_size);
-        if size > limit {
-            return Err(Error::TooLarge { size, limit });
-        }
-        self.group.admit(size)
+        self.group.admit_command(data)
     }
 
     /// Waits for the result of a proposal, and records it in the metrics.
@@ -403,10 +379,8 @@ impl Mailbox {
         freshness: Freshness,
     ) -> Result<Applied> {
         self.check_caller()?;
-        let size = query.as_ref().map_or(0, Vec::len) as u64;
         let needs_leader = freshness == Freshness::Linearizable;
-        let read = self.group.post(size, |reply| Event::Read(Read { query, freshness, reply }));
-        let read = async { read?.wait(self.timeout).await }.await;
+        let read = async { self.group.read(query, freshness)?.wait(self.timeout).await }.await;
         self.group.metrics().read_ended(read.as_ref().err());
         if !needs_leader {
             return read;
@@ -426,11 +400,8 @@ impl Mailbox {
             {
                 let now = Instant::now();
                 let began = now.checked_sub(self.timeout).unwrap_or(now);
-                self.group.calls.failed(
-                    Path::Read,
-                    began,
-                    "linearizable reads time out".to_owned(),
-                );
+                let reason = "linearizable reads time out".to_owned();
+                self.group.calls.failed(Path::Read, began, reason);
             }
             Err(_) => {}
         }

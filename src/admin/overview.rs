@@ -57,9 +57,8 @@ impl Mailbox {
         let others = members.filter(|m| m.has_joined() && is_other(m.node_id));
         let others = others.map(|m| view.reach(Leader { id: m.node_id, addr: m.addr.clone() }));
         let others =
-            join_all(others.map(|other| self.view_of(other.addr, "trouble")).collect::<Vec<_>>());
-        let leader =
-            async { self.view_of(leader.clone().filter(|l| l.id != own)?.addr, "view").await };
+            join_all(others.map(|other| self.view_of(other, "trouble")).collect::<Vec<_>>());
+        let leader = async { self.view_of(leader.clone().filter(|l| l.id != own)?, "view").await };
         let (leader, others) = tokio::join!(leader, others);
         let leader = leader.unwrap_or_else(|| self.view_as_leader());
         let others = others.into_iter().flatten().collect::<Vec<_>>().join(",");
@@ -67,12 +66,10 @@ impl Mailbox {
         format!(r#"{{"leader":{leader},"others":[{others}],"node":{node},"words":{words}}}"#)
     }
 
-    async fn view_of(&self, addr: String, order: &'static str) -> Option<String> {
-        let cluster = self.group.host.view().cluster()?.0;
+    async fn view_of(&self, peer: Leader, order: &'static str) -> Option<String> {
         let request = pb::Request { order: order.into(), ..pb::Request::default() };
-        let answer =
-            self.group.host.caller()?.send(&addr, Some(cluster), request, PEER_TIMEOUT).await;
-        let response::Kind::Proposed(mut answer) = answer.ok()?? else { return None };
+        let answer = self.group.send(&peer, request, PEER_TIMEOUT).await.ok()?;
+        let response::Kind::Proposed(mut answer) = answer else { return None };
         let outcome::Kind::Reply(view) = answer.outcomes.pop()?.kind? else { return None };
         String::from_utf8(view.into()).ok().filter(|view| view != NULL)
     }
@@ -82,10 +79,7 @@ fn json(value: &impl Serialize) -> String {
     let mut buffer = vec![0; 4096];
     loop {
         match serde_json_core::to_slice(value, &mut buffer) {
-            Ok(length) => {
-                buffer.truncate(length);
-                return String::from_utf8_lossy(&buffer).into_owned();
-            }
+            Ok(length) => return String::from_utf8_lossy(&buffer[..length]).into_owned(),
             // Its only error: the buffer is full.
             Err(_) => buffer.resize(buffer.len() * 4, 0),
         }

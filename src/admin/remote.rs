@@ -17,7 +17,6 @@ use crate::error::{Error, Result};
 use crate::logger::ALWAYS;
 use crate::mailbox::Mailbox;
 use crate::pb::{self, outcome, refused::Code, response};
-use crate::replica::outcomes;
 use crate::types::NodeId;
 use transfer::{Transfer, download, upload};
 
@@ -121,12 +120,12 @@ fn unknown() -> Error {
 
 #[async_trait]
 impl Orders for Remote {
-    async fn restore(&self, step: pb::Restore) -> pb::Response {
+    async fn restore(&self, step: pb::Restore) -> response::Kind {
         super::restore::member::respond(&self.mailbox.group, step).await
     }
 
-    async fn carry_out(&self, order: &[u8]) -> pb::Response {
-        outcomes::respond(match self.execute(order).await {
+    async fn carry_out(&self, order: &[u8]) -> response::Kind {
+        match self.execute(order).await {
             Ok(reply) => {
                 let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply)) };
                 response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] })
@@ -134,13 +133,9 @@ impl Orders for Remote {
             Err(error) => {
                 let code =
                     if error.outcome_unknown() { Code::UnknownOutcome } else { Code::Invalid };
-                let message = error.to_string();
-                response::Kind::Refused(pb::Refused {
-                    code: code.into(),
-                    message,
-                    ..pb::Refused::default()
-                })
+                let (code, message) = (code.into(), error.to_string());
+                response::Kind::Refused(pb::Refused { code, message, ..pb::Refused::default() })
             }
-        })
+        }
     }
 }

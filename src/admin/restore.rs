@@ -115,7 +115,7 @@ impl Mailbox {
         self.read_index().await?;
         let waits = Arc::new(());
         let watched = Arc::downgrade(&waits);
-        let restore = Restore::new(self.group.clone(), caller.clone())?;
+        let restore = Restore::new(self.group.clone())?;
         let ended = caller.run(restore.run(meta, body, move || watched.strong_count() == 0)).await;
         let index = ended.ok_or_else(|| Error::unknown("this node has ended"))??;
         let restored = async {

@@ -34,19 +34,15 @@ use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, mpsc};
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures::FutureExt;
-use slog::{Logger, warn};
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::inbox::Inbox;
-use super::metrics::Metrics;
+use super::group::Group;
 use super::resources::StoreDisk;
-use crate::config::Config;
 use crate::error::{Error, Result};
-use crate::host::fatal::FatalSink;
 use crate::logger::Throttle;
 use crate::node::effect::{Committed, Job};
 use crate::node::event::{Applied, Read};
@@ -55,7 +51,7 @@ use crate::replica::job_queue::skip_covered;
 use crate::replica::suspects::Suspects;
 use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
-use crate::store::{SnapshotCheck, Store};
+use crate::store::Store;
 use crate::types::Index;
 use capture::SnapshotSlot;
 use notes::{Note, Notes};
@@ -64,19 +60,6 @@ use slow_calls::SlowCallMonitor;
 
 /// The task yields to its runtime after this many proposals and queries.
 const WORK_PER_TURN: usize = 4096;
-
-/// The dependencies of the apply task.
-#[derive(Clone, Debug)]
-pub(crate) struct Parts {
-    pub(crate) inbox: Arc<Inbox>,
-    pub(crate) snapshots: SnapshotDir,
-    pub(crate) disk: StoreDisk,
-    pub(crate) fatal: FatalSink,
-    pub(crate) logger: Logger,
-    /// Dropped after a blocking Store, which signals that the Store is gone.
-    pub(crate) holds: mpsc::Sender<()>,
-    pub(crate) metrics: Metrics,
-}
 
 /// The initial state of the apply task.
 #[derive(Debug)]
@@ -88,60 +71,44 @@ pub(crate) struct Origin {
     pub(crate) notes: Notes,
     /// The notes (skipped entries and Store failures) that earlier runs left in the data directory.
     pub(crate) found: Vec<Note>,
-    pub(crate) check_snapshot: SnapshotCheck,
 }
 
-/// A handle to the apply task. Cheap to clone, and independent of the Store's type.
-#[derive(Clone, Debug)]
+/// What the apply task shares with the event loop. It is independent of the Store's type.
+#[derive(Debug)]
 pub(crate) struct Applier {
-    queue: Arc<StoreQueue>,
+    group: Arc<Group>,
+    snapshots: SnapshotDir,
+    disk: StoreDisk,
+    queue: StoreQueue,
     slow_calls: SlowCallMonitor,
     slot: Arc<SnapshotSlot>,
-    inbox: Arc<Inbox>,
 }
 
 impl Applier {
-    /// [`Applier::start`] in a new directory, with a Store that holds everything up to `applied`.
-    #[cfg(test)]
-    pub(crate) fn spawn<S: Store>(
-        runtime: &Handle,
-        store: S,
-        applied: Index,
-        config: &Config,
-        parts: Parts,
-    ) -> (Self, JoinHandle<Option<S>>) {
-        Self::start(runtime, store, tests::origin(applied, &tests::new_notes()), config, parts)
+    pub(crate) fn new(group: Arc<Group>, snapshots: SnapshotDir, disk: StoreDisk) -> Arc<Self> {
+        let config = &group.host.config;
+        let slow_calls = SlowCallMonitor::new(config.slow_apply, group.host.logger.clone());
+        let slot = Arc::new(SnapshotSlot::new(config.capture_rate));
+        Arc::new(Self { group, snapshots, disk, queue: StoreQueue::default(), slow_calls, slot })
     }
 
-    /// Starts the task in this runtime.
+    /// Starts the task in the current runtime. `holds` is dropped after the Store.
     ///
     /// The task returns the Store after [`Applier::finish`], or None after a failure, which it
     /// reports to the fatal sink. A blocking Store is dropped on its own thread and never returned.
     pub(crate) fn start<S: Store>(
-        runtime: &Handle,
+        self: &Arc<Self>,
         store: S,
         origin: Origin,
-        config: &Config,
-        parts: Parts,
-    ) -> (Self, JoinHandle<Option<S>>) {
-        let Origin { applied, last, notes, found, check_snapshot } = origin;
+        holds: mpsc::Sender<()>,
+    ) -> JoinHandle<Option<S>> {
+        let (Origin { applied, last, notes, found }, host) = (origin, &self.group.host);
         let recorded = notes::skipped(&found);
-        let skip: BTreeSet<Index> = config.skip_apply.iter().chain(&recorded).copied().collect();
-        let applier = Self {
-            queue: Arc::default(),
-            slow_calls: SlowCallMonitor::new(config.slow_apply, parts.logger.clone()),
-            slot: Arc::new(SnapshotSlot::new(config.capture_rate)),
-            inbox: parts.inbox.clone(),
-        };
+        let skip: BTreeSet<Index> =
+            host.config.skip_apply.iter().chain(&recorded).copied().collect();
         // Created outside the task, so that it also reports a runtime that never polls the task.
-        let exit = ExitGuard {
-            queue: applier.queue.clone(),
-            slot: applier.slot.clone(),
-            fatal: parts.fatal.clone(),
-            finished: false,
-        };
+        let exit = ExitGuard { applier: self.clone(), finished: false };
         let blocks = store.blocks();
-        let (fatal, holds) = (parts.fatal.clone(), parts.holds.clone());
         let task = Task {
             is_durable: store.applied().is_some(),
             store: Arc::new(store),
@@ -152,31 +119,20 @@ impl Applier {
             suspects: Suspects::new(&found, last),
             notes,
             note_warnings: Throttle::default(),
-            low_space: config.disk_reserve.max(recording::LOW_SPACE),
-            check_snapshot,
-            request_timeout: config.request_timeout,
             queries: JoinSet::new(),
             writes: JoinSet::new(),
-            slot: applier.slot.clone(),
-            slow_calls: applier.slow_calls.clone(),
-            cancelled: Throttle::default(),
             work: 0,
-            queue: applier.queue.clone(),
-            parts,
+            shared: self.clone(),
+            _holds: holds.clone(),
         };
-        let task = supervise(task, exit);
-        let task = reentry::scope(applier.inbox.clone(), task).boxed();
-        let handle = match blocks {
-            true => thread::spawn(runtime, task, &fatal, holds),
-            false => runtime.spawn(task),
-        };
-        (applier, handle)
+        let task = reentry::scope(self.group.inbox.clone(), supervise(task, exit)).boxed();
+        if blocks { thread::spawn(task, &host.fatal, holds) } else { tokio::spawn(task) }
     }
 
     /// Queues jobs. After the task has ended they are dropped, which fails their callers. If a job
     /// supersedes a restore, returns the index below which snapshot files can be deleted.
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Option<Index> {
-        self.queue.push(jobs).finish(|event| self.inbox.complete(event))
+        self.queue.push(jobs).finish(|event| self.group.inbox.complete(event))
     }
 
     /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
@@ -196,14 +152,13 @@ impl Applier {
 /// user's runtime was shut down, and it reports a fatal error.
 #[derive(Debug)]
 struct ExitGuard {
-    queue: Arc<StoreQueue>,
-    slot: Arc<SnapshotSlot>,
-    fatal: FatalSink,
+    applier: Arc<Applier>,
     finished: bool,
 }
 
 impl Drop for ExitGuard {
     fn drop(&mut self) {
+        let Applier { group, queue, slot, .. } = &*self.applier;
         if !self.finished {
             let reason = if std::thread::panicking() {
                 "it panicked"
@@ -211,31 +166,25 @@ impl Drop for ExitGuard {
                 "the runtime that the node was started in was shut down while the node was \
                  running; shut the node down first"
             };
-            self.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
+            group.host.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
         }
-        drop(self.queue.close_and_clear());
-        self.slot.cancel("the node has ended");
+        drop(queue.close_and_clear());
+        slot.cancel("the node has ended");
     }
 }
 
 async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
-    let result = task.run().await;
-    if let Err(error) = result {
-        exit.fatal.report(error);
-        exit.finished = true;
-        task.end_writes().await;
-        return None;
+    let fatal = exit.applier.group.host.fatal.clone();
+    let ran = task.run().await.map_err(|error| fatal.report(error));
+    if ran.is_ok() {
+        task.drain_queries().await;
     }
-    match task.finish().await {
-        Ok(store) => {
-            exit.finished = true;
-            Some(store)
-        }
-        Err(error) => {
-            exit.fatal.report(error);
-            None
-        }
-    }
+    // The writes must not outlive the directory lock.
+    task.shared.slot.cancel("the node ends");
+    while task.writes.join_next().await.is_some() {}
+    exit.finished = true;
+    ran.ok()?;
+    Arc::try_unwrap(task.store).map_err(|_| fatal.report(still_shared())).ok()
 }
 
 struct Task<S> {
@@ -252,27 +201,21 @@ struct Task<S> {
     notes: Notes,
     /// Limits the warnings about notes that cannot be written.
     note_warnings: Throttle,
-    /// With less free space than this, a failure of the Store is attributed to the disk.
-    low_space: u64,
-    check_snapshot: SnapshotCheck,
-    request_timeout: Duration,
-    /// Queries that did not complete on their first poll. Each returns whether it timed out.
-    queries: JoinSet<bool>,
+    /// Queries that did not complete on their first poll.
+    queries: JoinSet<()>,
     /// Background file operations, such as writing a snapshot.
     writes: JoinSet<()>,
-    slot: Arc<SnapshotSlot>,
-    slow_calls: SlowCallMonitor,
-    cancelled: Throttle,
     /// Proposals and queries since the task last yielded.
     work: usize,
-    queue: Arc<StoreQueue>,
-    parts: Parts,
+    shared: Arc<Applier>,
+    /// The last field, so that it is dropped after the Store.
+    _holds: mpsc::Sender<()>,
 }
 
 impl<S: Store> Task<S> {
     async fn run(&mut self) -> Result<()> {
         self.report_interrupted();
-        while let Some(job) = self.queue.next().await {
+        while let Some(job) = self.shared.queue.next().await {
             match job {
                 Job::Apply(entries) => self.apply(entries).await?,
                 Job::Query(reads) => self.query(reads).await,
@@ -286,26 +229,12 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    /// Waits for running queries and writes, and returns the Store.
-    async fn finish(mut self) -> Result<S> {
-        self.drain_queries().await;
-        self.end_writes().await;
-        Arc::try_unwrap(self.store).map_err(|_| still_shared())
-    }
-
-    /// Cancels the snapshot in progress and waits for all writes, which must not outlive the
-    /// directory lock.
-    async fn end_writes(&mut self) {
-        self.slot.cancel("the node ends");
-        while self.writes.join_next().await.is_some() {}
-    }
-
     async fn apply(&mut self, mut entries: Vec<Committed>) -> Result<()> {
         self.drain_queries().await;
         let mut done = 0;
         while let Some(first) = entries.get(done) {
             // A snapshot that arrived meanwhile covers the remaining entries.
-            if self.queue.covers(first.index) {
+            if self.shared.queue.covers(first.index) {
                 skip_covered(entries.drain(done..));
                 break;
             }
@@ -319,23 +248,21 @@ impl<S: Store> Task<S> {
 
     /// Applies one batch from the front of `entries`, and returns how many entries it held.
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
-        let batch = Batch::new(entries, &self.skip, self.applied)?;
-        let Batch { proposals, counts, last, bytes } = batch;
+        let Batch { proposals, counts, last, bytes } =
+            Batch::new(entries, &self.skip, self.applied)?;
         self.note_call(entries.first().map_or(last, |first| first.index), last).await?;
         let answers = match proposals.first() {
             None => Ok(Vec::new()),
             Some(first) => {
-                self.parts.disk.wait_to_apply(bytes, || self.queue.is_closed()).await?;
+                self.shared.disk.wait_to_apply(bytes, || self.shared.queue.is_closed()).await?;
                 let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
                 let call = async { store.apply_commands(&proposals).await };
                 let call = AssertUnwindSafe(call).catch_unwind();
-                let begin = Instant::now();
-                let answers = self
-                    .slow_calls
-                    .watch("apply", first.context.index, proposals.len(), call)
-                    .await;
-                self.parts.metrics.apply.record(begin.elapsed());
-                self.parts.metrics.history.applied(proposals.len());
+                let (Applier { group, slow_calls, .. }, begin) = (&*self.shared, Instant::now());
+                let answers =
+                    slow_calls.watch("apply", first.context.index, proposals.len(), call).await;
+                group.metrics().apply.record(begin.elapsed());
+                group.metrics().history.applied(proposals.len());
                 answers
             }
         };
@@ -349,15 +276,13 @@ impl<S: Store> Task<S> {
             return Err(failed.into_error(remedy));
         }
         self.applied = last;
-        self.parts.inbox.applied(last);
+        self.shared.group.inbox.applied(last);
         self.yield_if_busy().await;
         Ok(counts.len())
     }
 
     async fn query(&mut self, reads: Vec<Read>) {
-        while let Some(ended) = self.queries.try_join_next() {
-            self.note_query(ended.unwrap_or(false));
-        }
+        while self.queries.try_join_next().is_some() {}
         for read in reads {
             if !read.reply.is_closed() {
                 self.start_query(read);
@@ -371,28 +296,24 @@ impl<S: Store> Task<S> {
     fn start_query(&mut self, Read { query, reply, .. }: Read) {
         let index = self.applied;
         let Some(query) = query else {
-            reply.send(Ok(Applied { index, data: Vec::new() }));
-            return;
+            return reply.send(Ok(Applied { index, data: Vec::new() }));
         };
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
-        let mut call = Box::pin(reentry::scope(self.parts.inbox.clone(), call));
+        let mut call = Box::pin(reentry::scope(self.shared.group.inbox.clone(), call));
         // A no-op waker is enough: the next poll registers the real one.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
-            send_query_answer(reply, index, answer);
-            return;
+            return send_query_answer(reply, index, answer);
         }
-        let limit = self.request_timeout;
+        let shared = self.shared.clone();
         let query = async move {
+            let limit = shared.group.host.config.request_timeout;
             match tokio::time::timeout(limit, call).await {
-                Ok(answer) => {
-                    send_query_answer(reply, index, answer);
-                    false
-                }
+                Ok(answer) => send_query_answer(reply, index, answer),
                 Err(_) => {
+                    shared.slow_calls.query_cancelled(limit, index);
                     reply.send(Err(Error::Timeout));
-                    true
                 }
             }
         };
@@ -405,24 +326,10 @@ impl<S: Store> Task<S> {
     }
 
     async fn drain_queries(&mut self) {
-        if self.queries.is_empty() {
-            return;
-        }
-        let (slow_calls, index, count) =
-            (self.slow_calls.clone(), self.applied, self.queries.len());
-        let drained = async {
-            while let Some(ended) = self.queries.join_next().await {
-                self.note_query(ended.unwrap_or(false));
-            }
-        };
-        slow_calls.watch("query", index, count, drained).await;
-    }
-
-    fn note_query(&mut self, cancelled: bool) {
-        if cancelled && let Some(suppressed) = self.cancelled.admit() {
-            warn!(self.parts.logger, "query cancelled: it took longer than request_timeout";
-                "limit" => ?self.request_timeout, "applied" => self.applied,
-                "left_out_before" => suppressed);
+        let count = self.queries.len();
+        if count > 0 {
+            let drained = async { while self.queries.join_next().await.is_some() {} };
+            self.shared.slow_calls.watch("query", self.applied, count, drained).await;
         }
     }
 
@@ -447,4 +354,4 @@ fn still_shared() -> Error {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -13,8 +13,6 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use crate::driver::group::Lifetime;
 use crate::error::{Error, Result, StorageError};
 use crate::log::{LogBatch, LogStorage, Recovered};
@@ -22,7 +20,7 @@ use crate::node::Boot;
 use crate::offline;
 use crate::protocol;
 use crate::snapshot::dir::SnapshotDir;
-use crate::snapshot::dir::recovery_point::{self, Fallback, RecoveryPoint};
+use crate::snapshot::dir::recovery_point::{self, RecoveryPoint};
 use crate::tasks;
 use crate::types::sessions::{self, Sessions};
 use crate::types::{
@@ -39,6 +37,13 @@ pub(crate) struct Storage {
     pub(crate) snapshots: SnapshotDir,
     /// The path of the data directory, for error messages.
     pub(crate) dir: PathBuf,
+}
+
+impl Storage {
+    /// The error of a start that cannot use this directory.
+    pub(crate) fn refuse(&self, reason: impl Into<String>) -> Error {
+        Error::DataDir { dir: self.dir.clone(), reason: reason.into() }
+    }
 }
 
 /// A directory that was read.
@@ -78,10 +83,9 @@ impl Opened {
         let mut identity = match recovered.identity {
             Some(identity) => identity,
             None if holds_data(&recovered) => {
-                return Err(refuse(
-                    &storage,
-                    "the log has entries but no identity; it is not a directory of this program",
-                ));
+                let reason =
+                    "the log has entries but no identity; it is not a directory of this program";
+                return Err(storage.refuse(reason));
             }
             None => Identity {
                 node_id,
@@ -92,10 +96,9 @@ impl Opened {
         };
         if identity.node_id != node_id {
             let found = identity.node_id;
-            return Err(refuse(
-                &storage,
-                &format!("it belongs to node {found}, not {node_id}; correct the id or the path"),
-            ));
+            let reason =
+                format!("it belongs to node {found}, not {node_id}; correct the id or the path");
+            return Err(storage.refuse(reason));
         }
         identity.boot += 1;
         let mut opened =
@@ -105,13 +108,16 @@ impl Opened {
     }
 
     /// Checks, before anything is written, that a node can start here with a Store that has applied
-    /// this much. Returns the snapshot that is damaged or missing, if the node can start without
-    /// it.
+    /// this much. If a snapshot is damaged or missing and the node can start without it, returns its
+    /// error, and what the node starts from instead.
     ///
     /// # Errors
     /// `DataDir` when log and Store do not belong together; `Storage` when the state that the log
     /// continues from is damaged, and no other snapshot can replace it.
-    pub(crate) fn check(&mut self, store_applied: Option<Index>) -> Result<Option<Lost<'_>>> {
+    pub(crate) fn check(
+        &mut self,
+        store_applied: Option<Index>,
+    ) -> Result<Option<(&StorageError, String)>> {
         let held = self.held(store_applied)?.unwrap_or(0);
         let membership = self.membership()?;
         let r = &self.recovered;
@@ -119,9 +125,10 @@ impl Opened {
         if held > last {
             let in_store =
                 r.snapshot.is_some_and(|record| self.storage.snapshots.is_in_store(record));
-            return Err(refuse(&self.storage, &ahead(held, last, in_store)));
+            return Err(self.storage.refuse(ahead(held, last, in_store)));
         }
-        let remedy = recovery_point::remedy(membership.as_ref(), self.raft_id());
+        let raft_id = self.identity.cluster.map_or(0, |(_, raft_id)| raft_id);
+        let remedy = recovery_point::remedy(membership.as_ref(), raft_id);
         let known = r.hard_state.commit.max(membership.map_or(0, |m| m.index));
         if known > last || r.entries.last().is_some_and(|e| e.term > r.hard_state.term) {
             let reason = format!(
@@ -129,22 +136,17 @@ impl Opened {
                  term {}: a part of the log is missing. {remedy}",
                 r.hard_state.term
             );
-            return Err(refuse(&self.storage, &reason));
+            return Err(self.storage.refuse(reason));
         }
         let found = recovery_point::find(&self.storage.snapshots, r, held);
         let found =
             self.reach.insert(found.map_err(|damage| recovery_point::with_remedy(damage, remedy))?);
-        let instead = found.fallback(held);
-        Ok(found.lost.as_ref().map(|damage| Lost { damage, instead }))
+        Ok(found.lost.as_ref().map(|damage| (damage, found.fallback(held))))
     }
 
     /// The incarnation by which a durable Store knows this directory.
     pub(crate) fn known_as(&self) -> Incarnation {
         self.first.unwrap_or(self.identity.incarnation)
-    }
-
-    fn raft_id(&self) -> RaftId {
-        self.identity.cluster.map_or(0, |(_, raft_id)| raft_id)
     }
 
     /// Makes the new boot counter durable. Only then may the node send messages.
@@ -160,7 +162,7 @@ impl Opened {
     fn finish_recovery(&mut self) -> Result<()> {
         let membership = self.membership()?;
         let found = offline::unfinished(&self.identity, membership.as_ref());
-        if let Some(place) = found.map_err(|reason| refuse(&self.storage, &reason))? {
+        if let Some(place) = found.map_err(|reason| self.storage.refuse(reason))? {
             self.identity.cluster = Some(place);
         }
         Ok(())
@@ -174,8 +176,7 @@ impl Opened {
         let incarnation = self.identity.incarnation;
         let own = record.members.iter().find(|m| m.incarnation == incarnation);
         let Some(raft_id) = own.map(|m| m.raft_id) else {
-            return Err(refuse(
-                &self.storage,
+            return Err(self.storage.refuse(
                 "this directory was copied from another node (the bootstrap record does not name \
                  it); empty it",
             ));
@@ -221,11 +222,8 @@ impl Opened {
     /// # Errors
     /// Those of the log.
     pub(crate) fn agree(&mut self, record: Option<&Membership>) -> Result<()> {
-        let bytes = match record {
-            Some(record) => Membership { index: 0, ..record.clone() }.encode(),
-            None => Bytes::new(),
-        };
-        let membership = Some(bytes);
+        let agreed = record.map(|record| Membership { index: 0, ..record.clone() }.encode());
+        let membership = Some(agreed.unwrap_or_default());
         let batch = LogBatch { membership: membership.clone(), ..LogBatch::default() };
         self.storage.log.append(&[batch])?;
         self.recovered.membership = membership;
@@ -238,8 +236,7 @@ impl Opened {
     /// Those of the log.
     pub(crate) fn belong(&mut self, cluster: ClusterId, raft_id: RaftId) -> Result<()> {
         self.identity.cluster = Some((cluster, raft_id));
-        self.storage.log.identify(&self.identity)?;
-        Ok(())
+        self.count()
     }
 
     /// The newest membership that this directory holds.
@@ -268,22 +265,18 @@ impl Opened {
     fn sessions(&self) -> Result<Sessions> {
         let record = self.recovered.membership.clone().unwrap_or_default();
         sessions::recorded(record, self.recovered.compacted.index)
-            .map_err(|reason| refuse(&self.storage, &format!("its membership record: {reason}")))
+            .map_err(|reason| self.storage.refuse(format!("its membership record: {reason}")))
     }
 
     fn record(&self) -> Result<Option<Membership>> {
         let record = self.recovered.membership.clone().filter(|bytes| !bytes.is_empty());
         let Some(record) = record else { return Ok(None) };
-        match Membership::decode(record) {
-            Ok(membership) => Ok(Some(membership)),
-            Err(reason) => Err(refuse(
-                &self.storage,
-                &format!(
-                    "its membership record does not decode ({reason}); it was written by a newer \
+        Membership::decode(record).map(Some).map_err(|reason| {
+            self.storage.refuse(format!(
+                "its membership record does not decode ({reason}); it was written by a newer \
                  release: upgrade this node, or start it with an empty directory"
-                ),
-            )),
-        }
+            ))
+        })
     }
 
     /// The boot record, and the storage for the driver.
@@ -319,13 +312,6 @@ impl Opened {
         };
         Ok((boot, self.storage))
     }
-}
-
-/// A snapshot that cannot be used, and what is used instead.
-#[derive(Debug)]
-pub(crate) struct Lost<'a> {
-    pub(crate) damage: &'a StorageError,
-    pub(crate) instead: Fallback,
 }
 
 /// The error text for a Store that has applied more than the log holds, and so does not belong to
@@ -370,10 +356,6 @@ fn holds_data(recovered: &Recovered) -> bool {
         || recovered.membership.is_some()
         || recovered.snapshot.is_some()
         || recovered.hard_state != HardState::default()
-}
-
-fn refuse(storage: &Storage, reason: &str) -> Error {
-    Error::DataDir { dir: storage.dir.clone(), reason: reason.to_owned() }
 }
 
 pub(crate) fn random_failed(e: std::io::Error) -> Error {

@@ -34,23 +34,11 @@ use timer::Timer;
 /// Queued jobs are still applied, and the log stays unsealed unless it was sealed before.
 #[derive(Debug)]
 pub(crate) struct Ports {
-    transport: Arc<dyn Transport>,
-    log: Arc<LogQueue>,
-    apply: Applier,
-    forwarder: Forwarder,
-    snapshotter: Arc<Snapshotter>,
-}
-
-impl Ports {
-    pub(crate) fn new(
-        transport: Arc<dyn Transport>,
-        log: Arc<LogQueue>,
-        apply: Applier,
-        forwarder: Forwarder,
-        snapshotter: Arc<Snapshotter>,
-    ) -> Self {
-        Self { transport, log, apply, forwarder, snapshotter }
-    }
+    pub(super) transport: Arc<dyn Transport>,
+    pub(super) log: Arc<LogQueue>,
+    pub(super) apply: Arc<Applier>,
+    pub(super) forwarder: Forwarder,
+    pub(super) snapshotter: Arc<Snapshotter>,
 }
 
 impl Drop for Ports {
@@ -257,9 +245,7 @@ impl EventLoop {
     }
 
     fn set_peers(&mut self, membership: Membership) {
-        let identity = self.group.host.view().identity;
-        let me = identity.and_then(|i| i.cluster).map(|(_, me)| me);
-        if me.is_some_and(|me| membership.was_removed(me)) {
+        if self.group.host.view().cluster().is_some_and(|(_, me)| membership.was_removed(me)) {
             self.group.host.departure.notify_one();
         }
         self.group.host.update_view(|view| {

@@ -20,7 +20,9 @@ use super::staging::Staging;
 use crate::config::Durability;
 use crate::error::{Error, Leader, Result};
 use crate::host::{Host, Phase};
-use crate::node::event::Event;
+use crate::node::event::{Applied, Event, Freshness, Read};
+use crate::pb::{self, response::Kind as Answer};
+use crate::replica::forward;
 use crate::replica::input::Stop;
 use crate::reply::{Admission, Reply, Waiter, reply};
 use crate::snapshot::dir::SnapshotDir;
@@ -64,6 +66,8 @@ impl Group {
     pub(crate) fn new(host: Arc<Host>, check: Check) -> Self {
         let config = &host.config;
         let admission = Admission::new(config.max_pending_requests, config.max_uncommitted_size);
+        let mut status = Status { waiting: NOT_STARTED.to_owned(), ..Status::default() };
+        status.update_health();
         Self {
             host,
             inbox: Arc::default(),
@@ -74,7 +78,7 @@ impl Group {
             calls: Outcomes::default(),
             feed: Arc::default(),
             key_tracking: KeyTracking::Library(Arc::new(true.into())),
-            status: watch::Sender::new(initial_status(NOT_STARTED)),
+            status: watch::Sender::new(status),
             snapshots: OnceLock::new(),
             staging: Staging::default(),
             metrics: OnceLock::new(),
@@ -109,17 +113,14 @@ impl Group {
 
     /// Publishes what this node is waiting for before it belongs to a cluster.
     pub(crate) fn set_waiting(&self, reason: &str) {
-        self.status.send_modify(|s| {
-            reason.clone_into(&mut s.waiting);
-            s.update_health();
-        });
+        self.set_status(|status| reason.clone_into(&mut status.waiting));
     }
 
-    /// Publishes whether a stalled disk blocks the node.
-    pub(crate) fn set_disk_stalled(&self, stalled: bool) {
-        self.status.send_modify(|s| {
-            s.disk_stalled = stalled;
-            s.update_health();
+    /// Changes the published status, and its health accordingly.
+    pub(crate) fn set_status(&self, change: impl FnOnce(&mut Status)) {
+        self.status.send_modify(|status| {
+            change(status);
+            status.update_health();
         });
     }
 
@@ -152,27 +153,48 @@ impl Group {
         self.host.fatal.report(Error::Removed { node });
     }
 
-    /// Posts a proposal or a read of this size.
+    /// Posts a read. Without a query, it is only a barrier.
     ///
     /// # Errors
     /// `Overloaded` if an admission limit is reached; `NotReady` while the node refuses calls.
-    pub(crate) fn post<T>(
+    pub(crate) fn read(
         &self,
-        bytes: u64,
-        event: impl FnOnce(Reply<T>) -> Event,
-    ) -> Result<Waiter<T>> {
-        let (reply, waiter) = self.admit(bytes)?;
-        self.inbox.request(event(reply));
+        query: Option<Vec<u8>>,
+        freshness: Freshness,
+    ) -> Result<Waiter<Applied>> {
+        let (reply, waiter) = self.admit(query.as_ref().map_or(0, Vec::len) as u64)?;
+        self.inbox.request(Event::Read(Read { query, freshness, reply }));
         Ok(waiter)
     }
 
-    /// Admits a proposal or a read that the caller then posts itself.
+    /// Admits a command that the caller then posts itself.
     ///
     /// # Errors
-    /// As [`Group::post`].
-    pub(crate) fn admit<T>(&self, bytes: u64) -> Result<(Reply<T>, Waiter<T>)> {
+    /// `TooLarge`, or those of [`Group::read`].
+    pub(crate) fn admit_command(&self, data: &[u8]) -> Result<(Reply<Applied>, Waiter<Applied>)> {
+        let (size, limit) = (data.len() as u64, self.host.config.max_entry_size);
+        if size > limit { Err(Error::TooLarge { size, limit }) } else { self.admit(size) }
+    }
+
+    fn admit(&self, bytes: u64) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         self.check_serving()?;
         Ok(reply(Some(self.admission.admit(bytes)?)))
+    }
+
+    /// Sends a request to a member, and returns its answer.
+    ///
+    /// # Errors
+    /// `Unknown` if the request may have had an effect, otherwise `Unreachable` or `ShuttingDown`.
+    pub(crate) async fn send(
+        &self,
+        to: &Leader,
+        request: pb::Request,
+        timeout: Duration,
+    ) -> Result<Answer> {
+        let caller = self.host.caller().ok_or(Error::ShuttingDown)?;
+        let cluster = self.host.view().cluster().map(|(cluster, _)| cluster);
+        let answer = caller.send(&to.addr, cluster, request, timeout).await;
+        forward::response(to, answer.map(|kind| pb::Response { kind }))
     }
 
     /// Posts a request other than a proposal or a read, and waits for its reply.
@@ -197,13 +219,6 @@ impl Group {
     }
 }
 
-/// The status of a node that is not running yet.
-fn initial_status(reason: &str) -> Status {
-    let mut status = Status { waiting: reason.to_owned(), ..Status::default() };
-    status.update_health();
-    status
-}
-
 /// The leader in a status, if its id and address are known.
 pub(crate) fn leader_of(status: &Status) -> Option<Leader> {
     (status.leader_id != 0 && !status.leader_addr.is_empty())
@@ -222,20 +237,11 @@ pub(crate) struct Lifetime {
     pub(super) group: Arc<Group>,
 }
 
-impl Lifetime {
-    pub(crate) fn new(group: Arc<Group>) -> Arc<Self> {
-        Arc::new(Self { group })
-    }
-}
-
 impl Drop for Lifetime {
     fn drop(&mut self) {
         self.group.inbox.close();
-        self.group.status.send_modify(|s| {
-            s.role = Role::Stopped;
-            s.leader_id = 0;
-            s.leader_addr.clear();
-            s.update_health();
+        self.group.set_status(|s| {
+            (s.role, s.leader_id, s.leader_addr) = (Role::Stopped, 0, String::new())
         });
         self.group.host.enter(Phase::Ended);
     }

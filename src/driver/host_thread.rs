@@ -48,7 +48,7 @@ impl HostThread {
     /// # Errors
     /// If there is no thread or runtime, or the transport fails to start.
     pub(crate) fn start(
-        name: String,
+        name: &str,
         transport: Arc<dyn Transport>,
         handler: Arc<dyn Handler>,
         lifetime: Arc<Lifetime>,
@@ -59,7 +59,7 @@ impl HostThread {
         let state =
             HostState { host: host.clone(), transport, launches, parts: None, end, lifetime };
         match host.config.own_thread {
-            true => state.on_thread(&name, handler)?,
+            true => state.on_thread(name, handler)?,
             false => state.in_runtime(handler)?,
         }
         Ok(Self { launch, ended })
@@ -73,11 +73,10 @@ impl HostThread {
     }
 
     /// Stops a host that has no node, and waits for it.
-    pub(crate) async fn cancel(self) -> Result<()> {
+    pub(crate) async fn cancel(self) {
         drop(self.launch);
         // An error also means that the host has stopped.
         let _ = self.ended.await;
-        Ok(())
     }
 }
 

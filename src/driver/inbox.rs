@@ -2,8 +2,8 @@
 //! for all of it (R13). Posting never blocks.
 
 use std::mem;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -50,7 +50,7 @@ impl Inbox {
     /// after a start it does wake the loop, because commands wait for the replay.
     pub(crate) fn applied(&self, index: Index) {
         match self.replayed.load(Ordering::Relaxed) {
-            true => self.lock().input.completions.push(Event::Applied { index }),
+            true => lock(&self.state).input.completions.push(Event::Applied { index }),
             false => self.complete(Event::Applied { index }),
         }
     }
@@ -69,25 +69,15 @@ impl Inbox {
 
     /// Posts a caller's request. After [`Inbox::close`] it is dropped, which answers its caller.
     pub(crate) fn request(&self, event: Event) {
-        // A refused request is dropped outside of the lock.
-        drop(self.post(|c| match c.refuses_requests {
-            true => Some(event),
-            false => {
-                c.input.requests.push(event);
-                None
-            }
-        }));
+        // A refused request stays here, and is dropped outside of the lock.
+        let mut event = Some(event);
+        self.post(|c| c.input.requests.extend(event.take_if(|_| !c.refuses_requests)));
     }
 
     /// Posts requests that were forwarded without effect. After [`Inbox::close`] they are dropped.
     pub(crate) fn retry(&self, retry: Retry) {
-        drop(self.post(|c| match c.refuses_retries {
-            true => Some(retry),
-            false => {
-                c.input.retries.push(retry);
-                None
-            }
-        }));
+        let mut retry = Some(retry);
+        self.post(|c| c.input.retries.extend(retry.take_if(|_| !c.refuses_retries)));
     }
 
     /// Refuses further requests, and drops those that wait. Retries still reach the node, which
@@ -116,7 +106,7 @@ impl Inbox {
     /// Waits for input or the deadline. If there is input already, or the loop has work left
     /// (`busy`), it only yields once, so that every ready socket is read before the next turn.
     pub(crate) async fn turn(&self, deadline: impl Future<Output = ()>, busy: bool) {
-        if busy || self.lock().news {
+        if busy || lock(&self.state).news {
             tokio::task::yield_now().await;
             return;
         }
@@ -132,7 +122,7 @@ impl Inbox {
     pub(crate) async fn gather(&self) {
         let (mut seen, began) = (0, Instant::now());
         for _ in 0..GATHERINGS {
-            let count = self.lock().input.requests.len();
+            let count = lock(&self.state).input.requests.len();
             if mem::replace(&mut seen, count) == count || began.elapsed() > GATHER_FOR {
                 return;
             }
@@ -143,7 +133,7 @@ impl Inbox {
     async fn wait(&self) {
         loop {
             let woken = self.wake.notified();
-            if self.lock().news {
+            if lock(&self.state).news {
                 return;
             }
             woken.await;
@@ -152,13 +142,13 @@ impl Inbox {
 
     /// Exchanges everything that was posted for an empty input, whose vectors are reused.
     pub(crate) fn take(&self, empty: &mut Input) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         mem::swap(&mut state.input, empty);
         state.news = false;
     }
 
     fn post<R>(&self, put: impl FnOnce(&mut State) -> R) -> R {
-        let mut c = self.lock();
+        let mut c = lock(&self.state);
         let result = put(&mut c);
         let asleep = !mem::replace(&mut c.news, true);
         drop(c);
@@ -166,9 +156,5 @@ impl Inbox {
             self.wake.notify_one();
         }
         result
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
     }
 }

@@ -24,14 +24,12 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use metrics::Histogram;
-
 use self::gauge::Gauge;
 use self::writer::Writer;
-use super::inbox::Inbox;
+use super::group::Group;
 use super::resources::Monitor;
+use crate::config::Durability;
 use crate::error::{Error, StorageError};
-use crate::host::fatal::FatalSink;
 use crate::lock::lock;
 use crate::log::{FreeSpace, LogBatch, LogStorage};
 use crate::node::event::Event;
@@ -73,7 +71,7 @@ const MAX_INLINE_BYTES: usize = 64 << 10;
 /// The pause before a write that found no free file descriptor is retried.
 const RETRY: Duration = Duration::from_millis(200);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     jobs: Vec<Job>,
     close: Option<Close>,
@@ -137,67 +135,32 @@ pub(crate) struct LogQueue {
     local: bool,
     /// In the simulator the event loop does every write, and the log thread only closes the log.
     inline_only: bool,
-    timing: Histogram,
-    inbox: Arc<Inbox>,
+    group: Arc<Group>,
     monitor: Option<Monitor>,
     /// None once the log thread has ended.
     writer: Mutex<Option<Writer>>,
 }
 
 impl LogQueue {
-    pub(crate) fn new(log: Box<dyn LogStorage>, inbox: Arc<Inbox>) -> Self {
-        let state = State {
-            jobs: Vec::new(),
-            close: None,
-            asleep: false,
-            writing: false,
-            retries: false,
-            inline_since: None,
-            bytes: 0,
-            took: SLOW,
-            slow_until: None,
-            backoff: MIN_BACKOFF,
-            spare: Vec::new(),
-            gauge: Gauge::default(),
-        };
-        let local = log.is_local();
-        let writer = Writer::new(log, inbox.clone());
-        Self {
-            state: Mutex::new(state),
-            wake: Condvar::new(),
-            local,
-            inline_only: system::is_simulated(),
-            timing: Histogram::noop(),
-            inbox,
-            monitor: None,
-            writer: Mutex::new(Some(writer)),
+    /// `monitor` measures the other resources together with the log.
+    pub(crate) fn new(
+        mut log: Box<dyn LogStorage>,
+        group: Arc<Group>,
+        monitor: Option<Monitor>,
+    ) -> Self {
+        let config = &group.host.config;
+        let has_store = monitor.as_ref().is_some_and(Monitor::watches_store);
+        if has_store {
+            log.leave_free(config.disk_reserve);
         }
-    }
-
-    /// Enables reports of the log's free space against this reserve. 0 disables them.
-    pub(crate) fn with_reserve(self, reserve: u64) -> Self {
-        self.lock().gauge = Gauge::new(reserve);
-        self
-    }
-
-    /// Measures the other resources together with the log. Call it after
-    /// [`LogQueue::with_reserve`].
-    pub(crate) fn monitored(self, monitor: Monitor) -> Self {
-        if let Some(reserve) = monitor.store_reserve() {
-            self.lock().gauge.share_with_store();
-            self.writer().iter_mut().for_each(|writer| writer.log.leave_free(reserve));
-        }
-        Self { monitor: Some(monitor), ..self }
-    }
-
-    /// If `only` is true, leaves every write to the log thread, however quick the last one was.
-    pub(crate) fn on_its_thread(self, only: bool) -> Self {
-        Self { local: self.local && !only, ..self }
-    }
-
-    /// Records how long each write takes.
-    pub(crate) fn timed(self, timing: Histogram) -> Self {
-        Self { timing, ..self }
+        let gauge = Gauge::new(config.disk_reserve, has_store);
+        let state =
+            Mutex::new(State { took: SLOW, backoff: MIN_BACKOFF, gauge, ..State::default() });
+        // Even a quick disk can stall, and a thread of the caller's runtime must not wait for it.
+        let local = log.is_local() && (config.own_thread || config.durability != Durability::Fsync);
+        let writer = Mutex::new(Some(Writer::new(log, group.inbox.clone())));
+        let inline_only = system::is_simulated();
+        Self { state, wake: Condvar::new(), local, inline_only, group, monitor, writer }
     }
 
     /// Queues a batch. After [`LogQueue::wake`] and the sync, `Persisted` follows with its number
@@ -271,7 +234,8 @@ impl LogQueue {
             let mut writer = self.writer();
             let Some(writer) = writer.as_mut() else { return Ok(()) };
             contained(|| {
-                let took = writer.write(&mut jobs)?.inspect(|took| self.timing.record(*took));
+                let timing = &self.group.metrics().log_write;
+                let took = writer.write(&mut jobs)?.inspect(|took| timing.record(*took));
                 let found = if is_due { Some(writer.log.room()?) } else { None };
                 Ok((took, found))
             })
@@ -343,7 +307,7 @@ impl LogQueue {
 
     fn report(&self, room: Option<FreeSpace>) {
         let Some(room) = room else { return };
-        self.inbox.complete(Event::FreeSpace(room));
+        self.group.inbox.complete(Event::FreeSpace(room));
         if room.is_low() {
             // Space is low: wake the log thread, so that it polls more often from now on.
             self.wake.notify_one();
@@ -417,7 +381,7 @@ fn volume(batch: &LogBatch, cost: usize) -> u64 {
 ///
 /// # Errors
 /// If the thread cannot be spawned.
-pub(crate) fn spawn(queue: Arc<LogQueue>, fatal: FatalSink) -> std::io::Result<JoinHandle<()>> {
+pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
     tasks::service_thread("raftline-log", move || {
         let ran = run(&queue);
         // Dropping the log releases the directory lock.
@@ -426,7 +390,7 @@ pub(crate) fn spawn(queue: Arc<LogQueue>, fatal: FatalSink) -> std::io::Result<J
             Ok(())
         });
         if let Err(error) = ran.and(gone) {
-            fatal.report(error);
+            queue.group.host.fatal.report(error);
         }
     })
 }

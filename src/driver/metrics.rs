@@ -49,7 +49,14 @@ pub(crate) struct Metrics {
     proposals: [Counter; 3],
     reads: [Counter; 2],
     health: Gauge,
-    observed: observer::Handles,
+    commit: Histogram,
+    round_trip: Histogram,
+    snapshots: [Counter; 6],
+    elections: Counter,
+    leader_changes: Counter,
+    refused: Counter,
+    log_bytes: Gauge,
+    apply_lag: Gauge,
     pub(crate) log_write: Histogram,
     pub(crate) apply: Histogram,
     pub(crate) history: Arc<History>,
@@ -67,13 +74,24 @@ impl Metrics {
             l.and("outcome", outcome)
                 .counter("raftline_reads_total", "Reads of this node's callers")
         });
+        let snapshots =
+            ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
+                l.and("event", event).counter("raftline_snapshots_total", "Snapshot events by kind")
+            });
         let health = l.gauge("raftline_health", "0 healthy, 1 degraded, 2 at risk, 3 unavailable");
         health.set(gauges::UNAVAILABLE);
         Self {
             proposals,
             reads,
             health,
-            observed: observer::Handles::register(&l),
+            commit: l.seconds("raftline_commit_seconds", "From the leader's append to the commit"),
+            round_trip: l.seconds("raftline_round_trip_seconds", "From a heartbeat to its answer"),
+            snapshots,
+            elections: l.counter("raftline_elections_total", "New terms that this node has seen"),
+            leader_changes: l.counter("raftline_leader_changes_total", "Changes of the leader"),
+            refused: l.counter("raftline_refused_messages_total", "Invalid messages from peers"),
+            log_bytes: l.gauge("raftline_log_bytes", "Size of the entries in the log"),
+            apply_lag: l.gauge("raftline_apply_lag_bytes", "Size of the unapplied entries"),
             log_write: l.seconds("raftline_log_write_seconds", "One write and sync of the log"),
             apply: l.seconds("raftline_apply_seconds", "One batch of commands in the Store"),
             history: Arc::default(),

@@ -4,8 +4,10 @@
 //! as failed calls, and the health report gets the last error. It probes only while the leader is
 //! known and unchanged, because the status already covers the other cases.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
+use futures::future::join;
 use tokio::time::{Instant, Interval};
 
 use super::group::Group;
@@ -30,8 +32,8 @@ pub(crate) fn failure_period(host: &Host) -> Duration {
     host.config.request_timeout.min(MAX_FAILURE_PERIOD).max(2 * host.config.election_timeout())
 }
 
-/// Probes periodically, and raises or clears the `CallsFail` alarm. Never returns.
-pub(super) async fn watch(group: &Group, mut pace: Interval) {
+/// Probes periodically, and raises or clears the `CallsFail` alarm.
+pub(super) async fn watch(group: &Group, mut pace: Interval) -> Infallible {
     let (mut links, mut rounds) = (Links::default(), 0);
     loop {
         pace.tick().await;
@@ -59,29 +61,24 @@ async fn probe(group: &Group) {
     };
     group.calls.follow(term, leader_id == own, failure_period(&group.host));
     let Some(leader) = group.leader() else { return };
-    let paths = async {
-        tokio::join!(
-            async {
-                if leader.id != own {
-                    try_path(group, Path::Forward, forward(&group.host, &leader)).await;
-                }
-            },
-            async {
-                // A read would make a starting node restore a snapshot that is about to be
-                // replaced.
-                if group.status.borrow().store == StoreState::Current {
-                    try_path(group, Path::Read, read(group)).await;
-                } else {
-                    group.calls.succeeded(Path::Read);
-                }
-            }
-        )
+    let forwards = async {
+        if leader.id != own {
+            try_path(group, Path::Forward, forward(&group.host, &leader)).await;
+        }
+    };
+    let reads = async {
+        // A read would make a starting node restore a snapshot that is about to be replaced.
+        if group.status.borrow().store == StoreState::Current {
+            try_path(group, Path::Read, read(group)).await;
+        } else {
+            group.calls.succeeded(Path::Read);
+        }
     };
     let changed = |s: &Status| (s.leader_id, s.term) != (leader_id, term);
     tokio::select! {
         biased;
         () = async { drop(status.wait_for(changed).await) } => {}
-        _ = paths => {}
+        _ = join(forwards, reads) => {}
     }
 }
 
@@ -108,14 +105,8 @@ async fn forward(host: &Host, Leader { id, addr }: &Leader) -> Result<(), String
 
 /// Does a linearizable read without a query. It takes no permit, so it also works under overload.
 async fn read(group: &Group) -> Result<(), String> {
-    let (reply, waiter) = reply(None);
-    group.inbox.request(Event::Read(Read {
-        query: None,
-        freshness: Freshness::Linearizable,
-        reply,
-    }));
-    match waiter.wait(failure_period(&group.host)).await {
-        Ok(_) => Ok(()),
-        Err(error) => Err(format!("linearizable reads fail: {error}")),
-    }
+    let ((reply, waiter), freshness) = (reply(None), Freshness::Linearizable);
+    group.inbox.request(Event::Read(Read { query: None, freshness, reply }));
+    let read = waiter.wait(failure_period(&group.host)).await;
+    read.map(drop).map_err(|error| format!("linearizable reads fail: {error}"))
 }

@@ -116,13 +116,7 @@ pub(crate) struct Monitor {
     group: Arc<Group>,
     snapshots: SnapshotDir,
     store: StoreDisk,
-    reported: Mutex<Reported>,
-}
-
-#[derive(Debug, Default)]
-struct Reported {
-    resources: Resources,
-    store_lack: Option<String>,
+    reported: Mutex<Resources>,
 }
 
 impl Monitor {
@@ -130,9 +124,9 @@ impl Monitor {
         Self { group, snapshots, store, reported: Mutex::default() }
     }
 
-    /// The bytes that must stay free for the Store. None if it is in memory.
-    pub(super) fn store_reserve(&self) -> Option<u64> {
-        self.store.0.as_ref().map(|watched| watched.reserve)
+    /// Whether a Store needs disk space, too.
+    pub(super) fn watches_store(&self) -> bool {
+        self.store.0.is_some()
     }
 
     /// Measures the disks. `files` is the error of a call that found no free file descriptor.
@@ -141,7 +135,7 @@ impl Monitor {
         let mut reported = lock(&self.reported);
         let (disk_free, store) = (self.snapshots.free_space(), self.store.room());
         let resources = Resources { disk_free, store, out_of_files: files.is_some() };
-        let before = std::mem::replace(&mut reported.resources, resources);
+        let before = std::mem::replace(&mut *reported, resources);
         // For a Store, even an unchanged value is reported: it shows that the entries applied since
         // the last report used no space.
         if resources != before || store.is_some() {
@@ -157,10 +151,6 @@ impl Monitor {
             }
             self.group.set_alarm(Kind::OutOfFiles, files);
         }
-        let store_lack = self.store.lack();
-        if store_lack != reported.store_lack {
-            reported.store_lack.clone_from(&store_lack);
-            self.group.set_alarm(Kind::StoreDiskFull, store_lack);
-        }
+        self.group.set_alarm(Kind::StoreDiskFull, self.store.lack());
     }
 }

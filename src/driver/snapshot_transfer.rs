@@ -14,16 +14,16 @@ mod incoming;
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Once, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, stream};
-use slog::{Logger, info, warn};
+use slog::{info, warn};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::inbox::Inbox;
+use super::group::Group;
 use super::pace::Pace;
 use crate::error::StorageError;
 use crate::lock::lock;
@@ -45,13 +45,12 @@ const STALL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(crate) struct Snapshotter {
+    group: Arc<Group>,
     snapshots: SnapshotDir,
-    inbox: Arc<Inbox>,
     transport: Arc<dyn Transport>,
-    logger: Logger,
-    slots: Arc<Semaphore>,
+    slots: Semaphore,
     /// The snapshot index of each outgoing transfer.
-    in_use: Arc<Mutex<Vec<Index>>>,
+    in_use: Mutex<Vec<Index>>,
     pace: Pace,
     incoming: Arc<Incoming>,
     /// Starts the task that removes a partial file if it is not resumed.
@@ -61,54 +60,27 @@ pub(crate) struct Snapshotter {
 
 impl Snapshotter {
     pub(crate) fn new(
+        group: Arc<Group>,
         snapshots: SnapshotDir,
-        inbox: Arc<Inbox>,
         transport: Arc<dyn Transport>,
-        logger: Logger,
-    ) -> Self {
-        Self {
-            snapshots,
-            inbox,
-            transport,
-            logger,
-            slots: Arc::new(Semaphore::new(MAX_SENDING)),
-            in_use: Arc::default(),
-            pace: Pace::default(),
-            incoming: Arc::default(),
-            expiry: Once::new(),
-            tasks: Mutex::new(JoinSet::new()),
-        }
-    }
-
-    /// Limits the bytes per second to all peers together. 0: unlimited.
-    #[must_use]
-    pub(crate) fn with_rate(self, rate: u64) -> Self {
-        Self { pace: Pace::new(rate), ..self }
+    ) -> Arc<Self> {
+        let (slots, pace) =
+            (Semaphore::new(MAX_SENDING), Pace::new(group.host.config.snapshot_rate));
+        let ((in_use, incoming, tasks), expiry) = (Default::default(), Once::new());
+        Arc::new(Self { group, snapshots, transport, slots, in_use, pace, incoming, expiry, tasks })
     }
 
     /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotSent`. Never
     /// blocks; must be called in the node's runtime.
-    pub(crate) fn send(&self, to: RaftId, message: Message) {
+    pub(crate) fn send(self: &Arc<Self>, to: RaftId, message: Message) {
         let Some(meta) = message.snapshot.as_deref() else {
-            warn!(self.logger, "a snapshot message without a snapshot is not sent");
-            return self.inbox.complete(Event::SnapshotSent { to, how: Transferred::Broken });
+            warn!(self.group.host.logger, "a snapshot message without a snapshot is not sent");
+            return self.group.inbox.complete(Event::SnapshotSent { to, how: Transferred::Broken });
         };
         lock(&self.in_use).push(meta.position.index);
-        let sending = Sending {
-            to,
-            node: node_of(meta, to),
-            position: meta.position,
-            how: Transferred::Broken,
-            snapshots: self.snapshots.clone(),
-            inbox: self.inbox.clone(),
-            transport: self.transport.clone(),
-            logger: self.logger.clone(),
-            in_use: self.in_use.clone(),
-            pace: self.pace.clone(),
-        };
-        let mut tasks = lock(&self.tasks);
-        while tasks.try_join_next().is_some() {}
-        tasks.spawn(sending.run(self.slots.clone(), message).boxed());
+        let (snapshotter, node, position) = (self.clone(), node_of(meta, to), meta.position);
+        let sending = Sending { snapshotter, to, node, position, how: Transferred::Broken };
+        self.tasks().spawn(sending.run(message).boxed());
     }
 
     /// What this node has kept of a peer's file.
@@ -134,26 +106,26 @@ impl Snapshotter {
     ) -> Result<(), Refusal> {
         let offset = message.resume.offset;
         let (transfer, displaced) = lock(&self.incoming.receiver).accept(from, message)?;
-        let slot = Slot { incoming: self.incoming.clone(), inbox: self.inbox.clone(), transfer };
-        self.expiry
-            .call_once(|| drop(lock(&self.tasks).spawn(self.incoming.clone().expire().boxed())));
+        let slot =
+            Slot { incoming: self.incoming.clone(), inbox: self.group.inbox.clone(), transfer };
+        self.expiry.call_once(|| drop(self.tasks().spawn(self.incoming.clone().expire().boxed())));
         let SnapshotMeta { position, size, .. } = slot.transfer.meta;
         let sender = node_of(&slot.transfer.meta, from);
         let is_long = size >= 100 * CHUNK as u64;
         let body = with_progress(body, offset, size, |percent| {
             if is_long && percent.is_multiple_of(10) {
-                info!(self.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
+                info!(self.group.host.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
             }
-            self.inbox.complete(Event::SnapshotReceiving { from, percent: Some(percent) });
+            self.group.inbox.complete(Event::SnapshotReceiving { from, percent: Some(percent) });
         });
         let stored = slot.store(self.snapshots.clone(), displaced, body).await;
         let message = stored.inspect_err(|refusal| {
-            warn!(self.logger, "failed to receive a snapshot"; "from" => sender,
+            warn!(self.group.host.logger, "failed to receive a snapshot"; "from" => sender,
                 "index" => position.index, "error" => %refusal);
         })?;
-        info!(self.logger, "snapshot received"; "from" => sender,
+        info!(self.group.host.logger, "snapshot received"; "from" => sender,
             "index" => position.index, "term" => position.term, "bytes" => size);
-        if self.inbox.deliver(from, vec![message]) {
+        if self.group.inbox.deliver(from, vec![message]) {
             Ok(())
         } else {
             Err(Refusal::Busy("too many messages are waiting".to_owned()))
@@ -161,21 +133,17 @@ impl Snapshotter {
     }
 
     /// Removes the snapshots below `keep`. Those that are being sent are left for the next call.
-    pub(crate) fn retain(&self, keep: Index) {
+    pub(crate) fn retain(self: &Arc<Self>, keep: Index) {
         self.remove(Obsolete { below: keep, kept: Vec::new(), spare: false });
     }
 
     /// Removes these snapshots, except those that are being sent.
-    pub(crate) fn remove(&self, Obsolete { below: keep, kept, spare }: Obsolete) {
-        let removal = self.snapshots.schedule_removal();
-        let in_use = self.in_use.clone();
-        let logger = self.logger.clone();
-        let mut tasks = lock(&self.tasks);
-        while tasks.try_join_next().is_some() {}
-        tasks::spawn_blocking(&mut tasks, move || {
-            let needed = |index| kept.contains(&index) || lock(&in_use).contains(&index);
+    pub(crate) fn remove(self: &Arc<Self>, Obsolete { below: keep, kept, spare }: Obsolete) {
+        let (removal, this) = (self.snapshots.schedule_removal(), self.clone());
+        tasks::spawn_blocking(&mut self.tasks(), move || {
+            let needed = |index| kept.contains(&index) || lock(&this.in_use).contains(&index);
             if let Err(error) = removal.run(keep, spare, needed) {
-                warn!(logger, "old snapshots could not be removed; they will be tried again";
+                warn!(this.group.host.logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
             }
         });
@@ -186,6 +154,13 @@ impl Snapshotter {
         let mut tasks = std::mem::take(&mut *lock(&self.tasks));
         tasks.shutdown().await;
         self.incoming.close().await;
+    }
+
+    /// The tasks that are still running.
+    fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
+        let mut tasks = lock(&self.tasks);
+        while tasks.try_join_next().is_some() {}
+        tasks
     }
 }
 
@@ -211,42 +186,39 @@ fn node_of(meta: &SnapshotMeta, id: RaftId) -> NodeId {
 
 /// An outgoing transfer. Dropping it unpins its file and reports the outcome.
 struct Sending {
+    snapshotter: Arc<Snapshotter>,
     to: RaftId,
     node: NodeId,
     position: Position,
     how: Transferred,
-    snapshots: SnapshotDir,
-    inbox: Arc<Inbox>,
-    transport: Arc<dyn Transport>,
-    logger: Logger,
-    in_use: Arc<Mutex<Vec<Index>>>,
-    pace: Pace,
 }
 
 impl Drop for Sending {
     fn drop(&mut self) {
-        lock(&self.in_use).extract_if(.., |index| *index == self.position.index).next();
-        self.inbox.complete(Event::SnapshotSent { to: self.to, how: self.how });
+        let Snapshotter { group, in_use, .. } = &*self.snapshotter;
+        lock(in_use).extract_if(.., |index| *index == self.position.index).next();
+        group.inbox.complete(Event::SnapshotSent { to: self.to, how: self.how });
     }
 }
 
 impl Sending {
-    async fn run(mut self, slots: Arc<Semaphore>, message: Message) {
+    async fn run(mut self, message: Message) {
+        let Snapshotter { group, snapshots, slots, .. } = &*self.snapshotter;
         // Fails only if the semaphore is closed, which never happens.
         let Ok(_slot) = slots.acquire().await else { return };
         let reading = Arc::new(Reading::default());
         match self.send(message, &reading).await {
             Ok(bytes) => {
-                info!(self.logger, "snapshot sent"; "to" => self.node,
+                info!(group.host.logger, "snapshot sent"; "to" => self.node,
                     "index" => self.position.index, "term" => self.position.term, "bytes" => bytes);
                 self.how = Transferred::Arrived;
             }
             Err(reason) => {
-                warn!(self.logger, "snapshot not sent; it will be retried"; "to" => self.node,
+                warn!(group.host.logger, "snapshot not sent; it will be retried"; "to" => self.node,
                     "index" => self.position.index, "error" => reason);
                 self.how = reading.failure.get().copied().unwrap_or(self.how);
                 if let Transferred::Unreadable(position) = self.how {
-                    let snapshots = self.snapshots.clone();
+                    let snapshots = snapshots.clone();
                     let _ = blocking(move || snapshots.forget_number(position)).await;
                 }
             }
@@ -255,24 +227,25 @@ impl Sending {
 
     /// Returns how many bytes it has sent.
     async fn send(&self, mut message: Message, reading: &Arc<Reading>) -> Result<u64, String> {
-        let (snapshots, position, to) = (self.snapshots.clone(), self.position, self.to);
+        let Snapshotter { group, snapshots, transport, pace, .. } = &*self.snapshotter;
+        let (snapshots, position, to) = (snapshots.clone(), self.position, self.to);
         let opened = blocking(move || snapshots.open_numbered(position)).await?;
         let (mut reader, file) = opened.map_err(|e| reading.fail(position, &e))?;
-        let (size, chunk) = (reader.meta().size, self.pace.chunk(CHUNK));
+        let (size, chunk) = (reader.meta().size, pace.chunk(CHUNK));
         let send = async {
             if transfer::offer(&mut message, reader.meta(), file, chunk as u64) {
-                let held = self.transport.snapshot_held(to, file).await?;
+                let held = transport.snapshot_held(to, file).await?;
                 if transfer::resume(&mut message, held) {
-                    info!(self.logger, "resuming snapshot"; "to" => self.node,
+                    info!(group.host.logger, "resuming snapshot"; "to" => self.node,
                         "index" => position.index, "offset" => held.bytes);
                     reader.skip(held.bytes, held.crc32);
                 }
             }
-            let (offset, inbox) = (message.resume.offset, self.inbox.clone());
+            let (offset, inbox) = (message.resume.offset, group.inbox.clone());
             let report = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
-            let body = self.pace.limit(body_of(reader, chunk, reading.clone()));
+            let body = pace.limit(body_of(reader, chunk, reading.clone()));
             let body = with_progress(body, offset, size, report).boxed();
-            self.transport.send_snapshot(message, body).await.map(|()| size - offset)
+            transport.send_snapshot(message, body).await.map(|()| size - offset)
         };
         tokio::select! {
             biased;

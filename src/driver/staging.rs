@@ -11,6 +11,8 @@ mod trial;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::lock::lock;
@@ -21,7 +23,6 @@ use crate::store::SnapshotCheck;
 use crate::store::stream::BoxError;
 use crate::tasks;
 use crate::types::{BackupId, SnapshotMeta, Term};
-use tokio::time::Instant;
 use trial::Trial;
 
 const SILENCE: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use futures::stream::{self, Stream, StreamExt};
 
 use super::Mailbox;
 use crate::error::Result;
-use crate::node::event::{Applied, Event, Freshness, Read};
+use crate::node::event::{Applied, Freshness};
 use crate::reply::Waiter;
 use crate::retry::Retry;
 use crate::store::feed::{Change, Missed};
@@ -45,8 +45,7 @@ impl Mailbox {
     }
 
     fn post_barrier(&self) -> Result<Waiter<Applied>> {
-        let freshness = Freshness::Linearizable;
-        self.group.post(0, |reply| Event::Read(Read { query: None, freshness, reply }))
+        self.group.read(None, Freshness::Linearizable)
     }
 
     /// An index at or above all that the cluster had returned when `barrier` was posted. None: the

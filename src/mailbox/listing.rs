@@ -29,13 +29,8 @@ impl Mailbox {
     pub fn members(&self) -> Members<'_> {
         let list = Box::pin(async {
             self.read_index().await?;
-            Ok(self
-                .group
-                .host
-                .view()
-                .membership
-                .as_ref()
-                .map_or_else(Vec::new, |m| m.members.clone()))
+            let view = self.group.host.view();
+            Ok(view.membership.as_ref().map_or_else(Vec::new, |m| m.members.clone()))
         });
         Members { mailbox: self, list }
     }

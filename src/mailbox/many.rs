@@ -34,10 +34,7 @@ impl Mailbox {
             }
             for waiter in self.post_in_order(rest) {
                 let left = deadline.saturating_duration_since(Time::now());
-                let outcome = match waiter {
-                    Ok(waiter) => self.await_proposal(waiter, left).await.map(|a| a.data),
-                    Err(e) => Err(e),
-                };
+                let outcome = async { Ok(self.await_proposal(waiter?, left).await?.data) }.await;
                 in_doubt |= outcome.as_ref().is_err_and(Error::outcome_unknown);
                 outcomes.push(outcome);
             }

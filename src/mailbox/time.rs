@@ -7,7 +7,6 @@ use crate::node::event::Event;
 use crate::pb::{self, response::Kind as Answer};
 use crate::protocol::VITALS;
 use crate::replica::outcomes;
-use crate::transport::TransportError;
 
 impl Mailbox {
     /// Sets the [agreed time](crate::Context::time) back to the clocks of the quorum, if it is more
@@ -28,16 +27,12 @@ impl Mailbox {
         if self.group.leads() {
             return self.ask(|reply| Event::ResetTime { reply }).await.map(drop);
         }
-        let addr = self.group.leader().ok_or(Error::NoLeader)?.addr;
-        let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
-        let cluster = self.group.host.view().cluster().map(|(cluster, _)| cluster);
+        let leader = self.group.leader().ok_or(Error::NoLeader)?;
         let request = pb::Request { order: RESET_TIME.into(), ..pb::Request::default() };
-        match caller.send(&addr, cluster, request, left).await {
-            Ok(Some(Answer::Done(_))) => Ok(()),
-            Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
-            Ok(_) => Err(Error::unknown("the leader sent an unexpected response")),
-            Err(error @ TransportError::Lost { .. }) => Err(Error::unknown(error.to_string())),
-            Err(error) => Err(Error::Unreachable { addr, reason: error.to_string() }),
+        match self.group.send(&leader, request, left).await? {
+            Answer::Done(_) => Ok(()),
+            Answer::Refused(refused) => Err(outcomes::error(&refused, 0, 0)),
+            _ => Err(Error::unknown("the leader sent an unexpected response")),
         }
     }
 }

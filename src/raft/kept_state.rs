@@ -22,6 +22,7 @@ use crate::driver::data_dir::{BOOTSTRAP, Storage, blocking};
 use crate::error::{Error, Result};
 use crate::node::Boot;
 use crate::replica::batch::{panicked, reason_of};
+use crate::replica::whole_state::check_restore;
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;
@@ -90,13 +91,11 @@ pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
                 "empty both the Store and this directory, but only if other members are running"
             }
         };
-        return Err(Error::DataDir {
-            dir: start.dir,
-            reason: format!(
-                "{reason}. Put back the Store and the data directory that belong together. If the \
-                 files of the Store are lost, {if_lost}"
-            ),
-        });
+        let reason = format!(
+            "{reason}. Put back the Store and the data directory that belong together. If the \
+             files of the Store are lost, {if_lost}"
+        );
+        return Err(Error::DataDir { dir: start.dir, reason });
     }
     if store.applied().is_some() || !start.is_first {
         return Ok(());
@@ -118,7 +117,7 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         let mut hashing = Hashing::default();
         // Reading to the end verifies the checksum.
         io::copy(&mut snapshots.open_snapshot(BOOTSTRAP)?.into_body(), &mut hashing)?;
-        Ok((snapshots.open_snapshot(BOOTSTRAP)?, hashing.fingerprint()))
+        Ok((snapshots.open_snapshot(BOOTSTRAP)?, hashing.0.finish()))
     };
     let Some(now) = fingerprint_of(store).await? else { return Ok(()) };
     let Ok((reader, first)) = blocking(read).await else { return Ok(()) };
@@ -161,39 +160,23 @@ async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
 }
 
 /// Identifies a state without holding it in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Fingerprint {
-    size: u64,
-    hash: u64,
-}
-
-async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<Fingerprint>> {
+async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<u64>> {
     let Some(capture) = capture(store).await? else { return Ok(None) };
     let hashed = blocking(move || {
         let mut hashing = Hashing::default();
         capture.write_to(&mut hashing)?;
-        Ok(hashing.fingerprint())
+        Ok(hashing.0.finish())
     });
     Ok(hashed.await.ok())
 }
 
 /// NB: no CRC-32, which is the same for all states of a Store that ends its snapshots with one.
 #[derive(Default)]
-struct Hashing {
-    size: u64,
-    hasher: DefaultHasher,
-}
-
-impl Hashing {
-    fn fingerprint(&self) -> Fingerprint {
-        Fingerprint { size: self.size, hash: self.hasher.finish() }
-    }
-}
+struct Hashing(DefaultHasher);
 
 impl Write for Hashing {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.hasher.write(bytes);
-        self.size += bytes.len() as u64;
+        self.0.write(bytes);
         Ok(bytes.len())
     }
 
@@ -206,11 +189,5 @@ async fn restore<S: Store>(store: &mut S, first: SnapshotReader) -> Result<()> {
     let mut first = Snapshot::new(BOOTSTRAP.index, first.meta().size, first.into_body());
     let call = AssertUnwindSafe(async { store.restore_from(&mut first).await }).catch_unwind();
     let restored = call.await;
-    let reason = match (restored, first.failure()) {
-        (Ok(Ok(())), None) => return Ok(()),
-        (Ok(Ok(())), Some(reason)) => format!("restore returned Ok after a read error: {reason}"),
-        (Ok(Err(e)), _) => format!("restore failed: {}", reason_of(e)),
-        (Err(panic), _) => panicked("restore", &*panic),
-    };
-    Err(Error::StoreFailed { index: BOOTSTRAP.index, reason, remedy: REMEDY })
+    check_restore(&first, restored).map_err(|failed| failed.with_remedy(REMEDY))
 }

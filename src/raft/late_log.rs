@@ -16,7 +16,8 @@ use crate::error::StorageError;
 use crate::log::wal::{Wal, WalOptions, examine};
 use crate::log::{LogBatch, LogStorage, ReadBack, Recovered};
 use crate::protocol;
-use crate::snapshot::dir::{SnapshotDir, recovery_point};
+use crate::snapshot::dir::SnapshotDir;
+use crate::snapshot::dir::recovery_point::{self, Remedy};
 use crate::types::{Identity, Index, Membership, NodeId, Position};
 use crate::vfs::{Vfs, VfsLock};
 
@@ -145,10 +146,7 @@ impl LogStorage for LateLog {
     }
 
     fn close(&mut self) -> Result<(), StorageError> {
-        match &mut self.wal {
-            Some(wal) => wal.close(),
-            None => Ok(()),
-        }
+        self.wal.as_mut().map_or(Ok(()), LogStorage::close)
     }
 }
 
@@ -170,9 +168,7 @@ fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) 
             recovery_point::with_remedy(damage, remedy)
         }
         StorageError::Corrupt { .. } | StorageError::Foreign { .. }
-            if identity.is_none()
-                && member.is_some()
-                && !recovery_point::is_replaceable(remedy) =>
+            if identity.is_none() && member.is_some() && remedy != Remedy::Replaceable =>
         {
             lost_identity(dir, node_id)
         }

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::panic::catch_unwind;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,13 +26,11 @@ use crate::offline;
 use crate::snapshot::dir::SnapshotDir;
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport};
-use crate::types::{ClusterId, Identity, Index, NodeId};
+use crate::types::{Identity, Index, NodeId};
 use crate::vfs::{MemVfs, RealVfs, Vfs};
 
 /// How long a name may take to be looked up.
 const LOOKUP: Duration = Duration::from_secs(2);
-/// Where snapshots are kept, inside the data directory.
-const SNAPSHOTS: &str = SnapshotDir::NAME;
 
 /// The canonical form of the address; unchanged if it is invalid.
 pub(super) fn canonical(transport: &dyn Transport, addr: String) -> String {
@@ -51,21 +49,15 @@ pub(super) async fn own_addr(
     if let (None, Some(at)) = (&addr, &listen) {
         addr = own_name(at, given).await;
     }
-    let Some(addr) = addr.or(listen) else {
-        return Err(Error::Config {
-            field: "advertise_addr",
-            reason:
-                "the node listens on every interface; set the address at which its peers reach it"
-                    .to_owned(),
-        });
+    let reason = match addr.or(listen) {
+        Some(addr) if addr.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_unspecified()) => {
+            format!("{addr} cannot be reached by peers; name one of this machine's")
+        }
+        Some(addr) => return Ok(canonical(transport, addr)),
+        None => "the node listens on every interface; set the address at which its peers reach it"
+            .to_owned(),
     };
-    if is_wildcard(&addr) {
-        return Err(Error::Config {
-            field: "advertise_addr",
-            reason: format!("{addr} cannot be reached by peers; name one of this machine's"),
-        });
-    }
-    Ok(canonical(transport, addr))
+    Err(invalid("advertise_addr", reason))
 }
 
 /// The name among these addresses that resolves to this node's listener and to no other machine.
@@ -76,15 +68,11 @@ async fn own_name(listen: &str, given: &[String]) -> Option<String> {
     if given.len() < 2 {
         return None;
     }
-    let names = given.iter().filter(|addr| addr.parse::<SocketAddr>().is_err());
-    let leads_here = |name: &String| {
-        let name = name.clone();
-        async move {
-            let found: Vec<SocketAddr> =
-                timeout(LOOKUP, lookup_host(&name)).await.ok()?.ok()?.collect();
-            let here = |at: &SocketAddr| *at == listen || at.is_ipv4() != listen.is_ipv4();
-            (found.contains(&listen) && found.iter().all(here)).then_some(name)
-        }
+    let names = given.iter().filter(|addr| addr.parse::<SocketAddr>().is_err()).cloned();
+    let is_here = |at: &SocketAddr| *at == listen || at.is_ipv4() != listen.is_ipv4();
+    let leads_here = |name: String| async move {
+        let found: Vec<_> = timeout(LOOKUP, lookup_host(&name)).await.ok()?.ok()?.collect();
+        (found.contains(&listen) && found.iter().all(is_here)).then_some(name)
     };
     join_all(names.map(leads_here)).await.into_iter().flatten().next()
 }
@@ -120,32 +108,38 @@ pub(super) fn open(
     if config.rejoin && log.is_some() {
         let reason = "only the default log can be handed to a new member: turn it off, or do not \
             call Raft::with_log";
-        return Err(Error::Config { field: "rejoin", reason: reason.to_owned() });
+        return Err(invalid("rejoin", reason));
     }
     let log: Box<dyn LogStorage> = match (log, config.durability) {
         (Some(log), _) => log,
         (None, Durability::Volatile) => Box::new(MemoryLog::new()),
         (None, Durability::Fsync) => {
-            rejoin::finish(&*vfs, &dir, &dir.join(SNAPSHOTS), id)?;
-            durable(vfs.clone(), &dir, config, id)
+            rejoin::finish(&*vfs, &dir, &dir.join(SnapshotDir::NAME), id)?;
+            let options =
+                WalOptions { segment_size: config.log_segment_size, ..WalOptions::default() };
+            Box::new(LateLog::new(vfs.clone(), &dir, options, id))
         }
     };
-    let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SNAPSHOTS));
+    let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     let snapshots = snapshots.with_reserve(config.disk_reserve);
     let mut opened = Opened::read(Storage { log, snapshots, dir: dir.clone() }, id)?;
     opened.lifetime = lifetime.cloned();
     opened.first = rejoin::first(&*vfs, &dir)?;
-    if let Some(lost) = opened.check(given.store_applied)? {
+    if let Some((damage, instead)) = opened.check(given.store_applied)? {
         warn!(host.logger, "a snapshot is damaged or missing: the node starts from what is \
             intact, loses nothing, and takes a new snapshot now. If this happens again, check the \
             disk";
-            "damage" => %lost.damage, "starts_from" => %lost.instead);
+            "damage" => %damage, "starts_from" => instead);
     }
     let membership = opened.membership()?;
     if let Some((cluster, _)) = opened.identity.cluster.filter(|_| membership.is_none())
         && !given.others
     {
-        return Err(no_known_member(dir, cluster));
+        // It was stopped before its first snapshot came, and needs an address to get it from.
+        return Err(opened.storage.refuse(format!(
+            "it has joined cluster {cluster} but has received no data from it yet; start it with \
+             start or join and the address of a member, or name members in Config::peers"
+        )));
     }
     offline::check_addresses(&*vfs, &dir)?;
     if opened.identity.cluster.is_none() {
@@ -182,21 +176,6 @@ pub(super) fn file_layer(config: &Config) -> Arc<dyn Vfs> {
     }
 }
 
-/// A node that joined and was stopped before its first snapshot came needs an address to get the
-/// membership from.
-fn no_known_member(dir: PathBuf, cluster: ClusterId) -> Error {
-    let reason = format!(
-        "it has joined cluster {cluster} but has received no data from it yet; start it with \
-         start or join and the address of a member, or name members in Config::peers"
-    );
-    Error::DataDir { dir, reason }
-}
-
-fn durable(vfs: Arc<dyn Vfs>, dir: &Path, config: &Config, id: NodeId) -> Box<dyn LogStorage> {
-    let options = WalOptions { segment_size: config.log_segment_size, ..WalOptions::default() };
-    Box::new(LateLog::new(vfs, dir, options, id))
-}
-
 /// Whether this runtime can run a node. The only way to test for timers is to create one.
 pub(super) fn require_runtime() -> Result<()> {
     let fault = |what: &str| Error::Internal {
@@ -213,11 +192,8 @@ pub(super) fn require_runtime() -> Result<()> {
     timer.map_err(|_| fault("this one has none"))
 }
 
-pub(super) fn check_id(id: NodeId) -> Result<()> {
-    if id != 0 {
-        return Ok(());
-    }
-    Err(Error::Config { field: "id", reason: "a node id must not be 0".to_owned() })
+pub(super) fn invalid(field: &'static str, reason: impl Into<String>) -> Error {
+    Error::Config { field, reason: reason.into() }
 }
 
 /// Listens at the first of these addresses that can be bound. Also returns whether the port is the
@@ -247,8 +223,4 @@ pub(super) fn listen(
 
 fn is_elsewhere(e: &Error) -> bool {
     matches!(e, Error::Listen { source, .. } if source.kind() == io::ErrorKind::AddrNotAvailable)
-}
-
-fn is_wildcard(addr: &str) -> bool {
-    addr.parse::<SocketAddr>().is_ok_and(|a| a.ip().is_unspecified())
 }

@@ -12,35 +12,31 @@ use futures::future::BoxFuture;
 use slog::{Logger, error, info, warn};
 
 use super::kept_state::{Start, prepare};
-use super::opening::{self, Given, canonical, check_id, has_data, open, own_addr, require_runtime};
+use super::opening::{self, Given, canonical, has_data, open, own_addr, require_runtime};
 use crate::admin::remote::Remote;
 use crate::cluster::enter::{StartMode, enter, unique};
 use crate::cluster::{discovery, join, leave, rejoin};
 use crate::config::Config;
-use crate::driver::applier::notes::{Note, Notes};
-use crate::driver::applier::reentry;
+use crate::driver::applier::notes::Notes;
 use crate::driver::applier::thread::lend;
-use crate::driver::data_dir::{Opened, Storage, blocking};
-use crate::driver::group::{Group, KeyTracking, Lifetime};
-use crate::driver::host_thread::HostThread;
+use crate::driver::applier::{Origin, reentry};
+use crate::driver::data_dir::{Opened, blocking};
+use crate::driver::group::{Group, KeyTracking};
 use crate::driver::requests::handler::PeerHandler;
-use crate::driver::{self, AbortOnDrop};
+use crate::driver::{self, AbortOnDrop, Driver};
 use crate::error::{Error, Result};
-use crate::host::Host;
-use crate::host::Phase;
-use crate::host::caller::Caller;
+use crate::host::{Host, Phase};
 use crate::lock::lock;
 use crate::log::LogStorage;
 use crate::logger;
 use crate::mailbox::Mailbox;
-use crate::node::Boot;
 use crate::pb::raft_server::RaftServer;
 use crate::reply::clock;
 use crate::store::idempotency::{IdempotentStore, snapshot_check};
 use crate::store::{SnapshotCheck, Store};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
-use crate::types::{Index, NodeId};
+use crate::types::{Identity, Index, NodeId};
 use crate::vfs::Vfs;
 
 /// The parts of a node that the user's program supplies, whichever transport it uses.
@@ -71,7 +67,7 @@ type SyncLog = Mutex<Box<dyn LogStorage>>;
 /// A node before its start.
 pub(super) struct Unstarted {
     store: IdempotentStore<dyn Store>,
-    core: Core,
+    driver: Driver,
     /// The default address of this node; None if unknown.
     pub(super) listen: Option<String>,
     /// Whether peers may know this node's address from an earlier run.
@@ -85,21 +81,11 @@ pub(super) struct Unstarted {
     asked: Mutex<Vec<String>>,
 }
 
-/// The parts that serve peers, also before the start.
-struct Core {
-    group: Arc<Group>,
-    transport: Arc<dyn Transport>,
-    handler: Arc<PeerHandler>,
-    lifetime: Arc<Lifetime>,
-    thread: Mutex<Option<HostThread>>,
-}
-
 impl fmt::Debug for Unstarted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Raft")
-            .field("listen", &self.listen)
-            .field("transport", &self.core.transport)
-            .finish_non_exhaustive()
+        let Self { listen, driver: Driver { transport, .. }, .. } = self;
+        let mut raft = f.debug_struct("Raft");
+        raft.field("listen", listen).field("transport", transport).finish_non_exhaustive()
     }
 }
 
@@ -116,10 +102,8 @@ impl Unstarted {
     /// A node without a listener, and the service that the program's server carries.
     pub(super) fn mounted(program: Program) -> Result<(Self, RaftServer<RaftService>)> {
         let Some(addr) = program.config.advertise_addr.clone() else {
-            return Err(Error::Config {
-                field: "advertise_addr",
-                reason: "a mounted node needs the address at which its server listens".to_owned(),
-            });
+            let reason = "a mounted node needs the address at which its server listens";
+            return Err(opening::invalid("advertise_addr", reason));
         };
         program.config.validate()?;
         let transport = GrpcTransport::mounted(program.grpc_options());
@@ -159,29 +143,23 @@ impl Unstarted {
         let mut handler = PeerHandler::new(group.clone());
         handler.orders = Some(Box::new(Remote::new(Mailbox::new(group.clone()), own_listener)));
         let vfs = opening::file_layer(&group.host.config);
-        let core = Core {
-            transport,
-            handler: Arc::new(handler),
-            lifetime: Lifetime::new(group.clone()),
-            thread: Mutex::default(),
-            group,
-        };
-        Self { store, core, listen, is_known: false, log: None, vfs, asked: Mutex::default() }
+        let driver = Driver::new(group, transport, handler);
+        Self { store, driver, listen, is_known: false, log: None, vfs, asked: Mutex::default() }
     }
 
     pub(super) fn mailbox(&self) -> Mailbox {
-        Mailbox::new(self.core.group.clone())
+        Mailbox::new(self.driver.group.clone())
     }
 
     pub(super) fn find_leader(
         &self,
         peers: Vec<String>,
     ) -> BoxFuture<'_, Result<Option<(u64, String)>>> {
-        let Self { core, asked, vfs, .. } = self;
+        let Self { driver, asked, vfs, .. } = self;
         Box::pin(async move {
-            let caller = core.serve("raftline".to_owned())?;
+            let caller = driver.serve("raftline")?;
             lock(asked).extend(peers.iter().cloned());
-            let config = &core.group.host.config;
+            let config = &driver.group.host.config;
             let (timeout, pause) = (config.request_timeout, config.heartbeat);
             let asked =
                 join::find_leader(&caller, &peers, timeout, pause, has_data(config, &**vfs));
@@ -198,7 +176,7 @@ impl Unstarted {
         mode: StartMode,
     ) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
-            let logger = self.core.group.host.logger.clone();
+            let logger = self.driver.group.host.logger.clone();
             let ended = self.run_to_end(id, addr, mode).await;
             match &ended {
                 Ok(()) => info!(logger, "ended"; "node" => id),
@@ -212,28 +190,29 @@ impl Unstarted {
     }
 
     async fn run_to_end(self, id: NodeId, addr: Option<String>, mode: StartMode) -> Result<()> {
-        let Self { store, core, listen, is_known, log, vfs, asked } = self;
-        let group = core.group.clone();
+        let Self { store, driver, listen, is_known, log, vfs, asked } = self;
+        let group = driver.group.clone();
         let _abort = AbortOnDrop(group.clone());
         if group.host.phase() >= Phase::Stopping {
             return Ok(());
         }
         group.start();
         require_runtime()?;
-        check_id(id)?;
+        if id == 0 {
+            return Err(opening::invalid("id", "a node id must not be 0"));
+        }
         group.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
-        let transport = core.transport.clone();
+        let transport = driver.transport.clone();
         let mode = mode.map(|addr| canonical(&*transport, addr));
         let addr = own_addr(&*transport, &group.host.config, (addr, listen), mode.given()).await?;
-        let peers = group.host.config.peers.iter().map(|addr| canonical(&*transport, addr.clone()));
-        let peers: Vec<String> = peers.collect();
-        let asked = lock(&asked).iter().map(|addr| canonical(&*transport, addr.clone())).collect();
-        let known = [asked, peers.clone()].concat();
+        let spell = |addr: &String| canonical(&*transport, addr.clone());
+        let peers: Vec<String> = group.host.config.peers.iter().map(spell).collect();
+        let known: Vec<String> = lock(&asked).iter().map(spell).chain(peers.clone()).collect();
         let all = mode.given().iter().chain(&known).cloned();
         let store_applied = store.applied();
         let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
         let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
-        let (opening, files, lifetime) = (group.host.clone(), vfs.clone(), core.lifetime.clone());
+        let (opening, files, lifetime) = (group.host.clone(), vfs.clone(), driver.lifetime.clone());
         let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
         group.status.send_modify(|s| s.id = id);
         group.host.update_view(|view| {
@@ -243,7 +222,7 @@ impl Unstarted {
             view.seeds = [mode.given(), &peers].concat();
         });
         group.host.set_identity(opened.identity, opened.membership()?);
-        let caller = core.serve(format!("raftline-{id}"))?;
+        let caller = driver.serve(&format!("raftline-{id}"))?;
         let entering = async {
             let opened = match group.host.config.rejoin {
                 true => {
@@ -252,7 +231,7 @@ impl Unstarted {
                 }
                 false => enter(&group, &caller, opened, &addr, mode, known).await?,
             };
-            core.make_ready(opened, vfs, store, store_applied).await
+            make_ready(&driver, opened, vfs, store, store_applied).await
         };
         let entered = tokio::select! {
             biased;
@@ -260,74 +239,40 @@ impl Unstarted {
             entered = entering => entered.map(Some),
         };
         caller.detach(leave::end_when_removed(group.clone()));
-        core.run(entered, &addr).await
+        let Ok(Some(start)) = entered else {
+            return driver.cancel().map(|()| entered.map(drop)).await;
+        };
+        let Identity { cluster, boot, .. } = start.boot.identity;
+        info!(group.host.logger, "starts"; "node" => id, "addr" => &addr,
+            "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot);
+        tokio::join!(biased; driver.run(start), discovery::run(&group, &addr)).0
     }
 }
 
-/// Everything that the driver needs to start.
-type Ready = (Boot, Storage, (Notes, Vec<Note>), IdempotentStore<dyn Store>);
-
-impl Core {
-    /// Runs a node that has entered its cluster. `entered` is `Ok(None)` if the node
-    /// was shut down before that.
-    async fn run(&self, entered: Result<Option<Ready>>, addr: &str) -> Result<()> {
-        let group = &self.group;
-        let Some(thread) = lock(&self.thread).take() else { return Err(Error::ShuttingDown) };
-        let (boot, storage, notes, store) = match entered {
-            Ok(Some(entered)) => entered,
-            Ok(None) => return thread.cancel().await,
-            Err(e) => return thread.cancel().await.and(Err(e)),
-        };
-        info!(group.host.logger, "starts"; "node" => boot.identity.node_id, "addr" => addr,
-            "cluster" => boot.identity.cluster.map(|(c, _)| c.to_string()),
-            "boot" => boot.identity.boot);
-        let start = driver::Start {
-            group: group.clone(),
-            transport: self.transport.clone(),
-            handler: self.handler.clone(),
-            oldest_key: store.oldest.clone(),
-            store,
-            boot,
-            storage,
-            notes,
-        };
-        tokio::join!(biased; driver::run(start, thread), discovery::run(group, addr)).0
-    }
-
-    /// Prepares the directory and the Store of a node that belongs to a cluster.
-    async fn make_ready(
-        &self,
-        opened: Opened,
-        vfs: Arc<dyn Vfs>,
-        store: IdempotentStore<dyn Store>,
-        store_applied: Option<Index>,
-    ) -> Result<Ready> {
-        let (directory, lifetime) = (opened.known_as(), self.lifetime.clone());
-        let ready = move || {
-            let (boot, storage) = opened.into_boot(store_applied)?;
-            storage.snapshots.prepare()?;
-            let notes = Notes::new(vfs, storage.dir.clone());
-            let found = notes.read()?;
-            // NB: if the start was dropped, the directory lock must be released before the lifetime
-            // ends.
-            Ok((boot, storage, (notes, found), lifetime))
-        };
-        let (boot, storage, notes, lifetime) = blocking(ready).await?;
-        let start = Start::new(&boot, &storage, directory, &self.group.host.logger);
-        let inbox = self.group.inbox.clone();
-        let prepared =
-            lend(store, lifetime, |store| reentry::scope(inbox, prepare(store, start)).boxed());
-        let (store, prepared) = prepared.await?;
-        prepared.map(|()| (boot, storage, notes, store))
-    }
-
-    /// Starts the node's host, which serves peers, if it does not run yet.
-    fn serve(&self, name: String) -> Result<Caller> {
-        let mut thread = lock(&self.thread);
-        if thread.is_none() {
-            let (transport, handler) = (self.transport.clone(), self.handler.clone());
-            *thread = Some(HostThread::start(name, transport, handler, self.lifetime.clone())?);
-        }
-        self.group.host.caller().ok_or(Error::ShuttingDown)
-    }
+/// Prepares the directory and the Store of a node that belongs to a cluster.
+async fn make_ready(
+    driver: &Driver,
+    opened: Opened,
+    vfs: Arc<dyn Vfs>,
+    store: IdempotentStore<dyn Store>,
+    store_applied: Option<Index>,
+) -> Result<driver::Start> {
+    let (directory, lifetime) = (opened.known_as(), driver.lifetime.clone());
+    let ready = move || {
+        let (boot, storage) = opened.into_boot(store_applied)?;
+        storage.snapshots.prepare()?;
+        let notes = Notes::new(vfs, storage.dir.clone());
+        let (applied, found) = (boot.store_applied.unwrap_or(0), notes.read()?);
+        let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
+        // NB: if the start was dropped, the directory lock must be released before the lifetime
+        // ends.
+        Ok((boot, storage, Origin { applied, last, notes, found }, lifetime))
+    };
+    let (boot, storage, origin, lifetime) = blocking(ready).await?;
+    let start = Start::new(&boot, &storage, directory, &driver.group.host.logger);
+    let inbox = driver.group.inbox.clone();
+    let prepared =
+        lend(store, lifetime, |store| reentry::scope(inbox, prepare(store, start)).boxed());
+    let (store, prepared) = prepared.await?;
+    prepared.map(|()| driver::Start { store, boot, storage, origin })
 }

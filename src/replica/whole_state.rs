@@ -47,12 +47,15 @@ pub(crate) struct RestoreFailed {
 impl RestoreFailed {
     /// The error that stops the node, for a snapshot.
     pub(crate) fn of_snapshot(self) -> Error {
-        Error::StoreFailed { index: self.index, reason: self.reason, remedy: INSTALL_REMEDY }
+        self.with_remedy(INSTALL_REMEDY)
     }
 
     /// The error that stops the node, for a backup. Without a remedy, it advises to skip the entry.
     pub(crate) fn of_backup(self, remedy: Option<&'static str>) -> Error {
-        let remedy = remedy.unwrap_or(REPLACE_REMEDY);
+        self.with_remedy(remedy.unwrap_or(REPLACE_REMEDY))
+    }
+
+    pub(crate) fn with_remedy(self, remedy: &'static str) -> Error {
         Error::StoreFailed { index: self.index, reason: self.reason, remedy }
     }
 }
@@ -62,16 +65,13 @@ pub(crate) fn check_restore(
     snapshot: &Snapshot,
     result: Result<Result<()>, Panic>,
 ) -> Result<(), RestoreFailed> {
-    let (reason, cause) = match (result, snapshot.failure()) {
+    let (cause, reason) = match (result, snapshot.failure()) {
         (Ok(Ok(())), None) => return Ok(()),
-        (Ok(Ok(())), Some(reason)) => {
-            (format!("restore ignored a read error: {reason}"), Cause::Resource)
+        (Ok(Ok(())), Some(why)) => {
+            (Cause::Resource, format!("restore ignored a read error: {why}"))
         }
-        (Ok(Err(error)), _) => {
-            let cause = cause_of(&error);
-            (format!("restore failed: {}", reason_of(error)), cause)
-        }
-        (Err(panic), _) => (panicked("restore", &*panic), Cause::Bug),
+        (Ok(Err(e)), _) => (cause_of(&e), format!("restore failed: {}", reason_of(e))),
+        (Err(panic), _) => (Cause::Bug, panicked("restore", &*panic)),
     };
     let cause = if snapshot.failure().is_some() { Cause::Resource } else { cause };
     Err(RestoreFailed { index: snapshot.index(), reason, cause })

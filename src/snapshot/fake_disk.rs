@@ -1,16 +1,33 @@
 //! Shorthands for tests that keep a snapshot directory on the faulty file system.
+#![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::path::Path;
+use std::sync::Arc;
 
+use super::dir::SnapshotDir;
 pub(crate) use crate::testing::vfs::FaultyVfs as FakeDisk;
 pub(crate) use crate::testing::vfs::state::Failing;
+use crate::types::{Membership, Position, SnapshotMeta};
 
 impl FakeDisk {
-    /// An empty disk whose reads are short, so that no caller relies on long ones.
-    pub(crate) fn with_short_reads() -> Self {
+    /// An empty snapshot directory. Its reads are short, so that no caller relies on long ones.
+    pub(crate) fn with_snapshots() -> (Self, SnapshotDir) {
         let disk = Self::new();
         disk.state().max_read = Some(1000);
-        disk
+        (disk.clone(), disk.snapshots())
+    }
+
+    /// Opens the snapshot directory, as a start does.
+    pub(crate) fn snapshots(&self) -> SnapshotDir {
+        SnapshotDir::open(Arc::new(self.clone()), "/snap").unwrap()
+    }
+
+    /// Flips a bit of the byte at this offset, or of the last one.
+    pub(crate) fn damage(&self, path: &Path, offset: Option<usize>) {
+        let mut bytes = self.contents(path).unwrap();
+        let offset = offset.unwrap_or(bytes.len() - 1);
+        bytes[offset] ^= 1;
+        self.put(path, bytes);
     }
 
     /// Limits the size of all files together, in bytes.
@@ -42,5 +59,24 @@ impl FakeDisk {
 
     pub(crate) fn put(&self, path: impl AsRef<Path>, bytes: Vec<u8>) {
         self.set_contents(path.as_ref(), bytes);
+    }
+}
+
+impl SnapshotDir {
+    /// Writes a whole snapshot.
+    pub(crate) fn put(&self, at: Position, membership: Membership, body: &[u8]) -> SnapshotMeta {
+        let mut writer = self.create(at, membership).unwrap();
+        writer.write(body).unwrap();
+        writer.finish().unwrap()
+    }
+
+    /// The indices of all snapshots, newest first. Each must have a valid head.
+    pub(crate) fn indices(&self) -> Vec<u64> {
+        self.metas().unwrap().into_iter().map(|meta| meta.unwrap().position.index).collect()
+    }
+
+    /// The verified body of a snapshot.
+    pub(crate) fn body(&self, at: Position) -> Vec<u8> {
+        self.open_snapshot(at).unwrap().read_all().unwrap()
     }
 }

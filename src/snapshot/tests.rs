@@ -4,61 +4,43 @@
 mod crash;
 
 use std::path::Path;
-use std::sync::Arc;
-
-use bytes::Bytes;
 
 use super::dir::SnapshotDir;
 use super::fake_disk::{Failing, FakeDisk};
 use crate::error::StorageError;
 use crate::testing::vfs::disk::Op;
-use crate::types::{
-    ClusterId, ConfState, Incarnation, Index, Member, Membership, Position, SnapshotMeta,
-};
+use crate::types::{ClusterId, Incarnation, Index, Member, Membership, Position, SnapshotMeta};
 use crate::vfs::Vfs as _;
 
 fn membership(index: Index) -> Membership {
-    Membership {
-        cluster_id: ClusterId::from_u128(7),
-        index,
-        conf_state: ConfState { voters: vec![1], ..ConfState::default() },
-        members: vec![Member {
-            node_id: 1,
-            raft_id: 1,
-            incarnation: Incarnation::from_u128(8),
-            addr: "a:1".to_owned(),
-            metadata: Bytes::new(),
-            learner_only: false,
-        }],
-        next_raft_id: 2,
-        protocol: 1,
-    }
+    let (incarnation, cluster_id) = (Incarnation::from_u128(8), ClusterId::from_u128(7));
+    let members = vec![Member { incarnation, addr: "a:1".to_owned(), ..Member::numbered(1) }];
+    Membership { cluster_id, members, ..crate::driver::tests::membership(index, &[1]) }
 }
 
 fn at(index: Index) -> Position {
     Position { index, term: 3 }
 }
 
-fn open(disk: &FakeDisk) -> SnapshotDir {
-    SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap()
-}
-
 fn write(dir: &SnapshotDir, index: Index, body: &[u8]) -> SnapshotMeta {
-    let mut writer = dir.create(at(index), membership(1)).unwrap();
-    writer.write(body).unwrap();
-    writer.finish().unwrap()
+    dir.put(at(index), membership(1), body)
 }
 
 fn latest(dir: &SnapshotDir) -> Option<SnapshotMeta> {
     dir.metas().unwrap().into_iter().find_map(Result::ok)
 }
 
+/// The metadata of the snapshot at index 9 with this body.
+fn meta_of(body: &[u8]) -> SnapshotMeta {
+    let (size, crc32) = (body.len() as u64, crc32fast::hash(body));
+    SnapshotMeta { position: at(9), membership: membership(1), size, crc32 }
+}
+
 const NAME_9: &str = "snapshot-00000000000000000009-3.snap";
 
 #[test]
 fn what_is_written_is_read_back_in_chunks_and_whole() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
+    let (disk, dir) = FakeDisk::with_snapshots();
     let body: Vec<u8> = (0..10_000u32).map(|i| (i * 7) as u8).collect();
     let mut writer = dir.create(at(9), membership(5)).unwrap();
     for part in body.chunks(777) {
@@ -69,7 +51,7 @@ fn what_is_written_is_read_back_in_chunks_and_whole() {
     assert_eq!(meta.membership, membership(5));
     assert_eq!(disk.names(), [NAME_9]);
 
-    let dir = open(&disk);
+    let dir = disk.snapshots();
     assert_eq!(dir.meta(at(9)).unwrap(), meta);
     assert_eq!(latest(&dir), Some(meta.clone()));
     let mut reader = dir.open_snapshot(at(9)).unwrap();
@@ -82,7 +64,7 @@ fn what_is_written_is_read_back_in_chunks_and_whole() {
     }
     assert_eq!(found, body);
     assert_eq!(reader.next_chunk(1).unwrap(), None, "the end stays the end");
-    assert_eq!(dir.open_snapshot(at(9)).unwrap().read_all().unwrap(), body);
+    assert_eq!(dir.body(at(9)), body);
 }
 
 /// A single sync at the end of a large snapshot would block the log, which is on the same disk, for
@@ -92,7 +74,7 @@ fn a_large_state_is_synced_on_its_way() {
     let body = vec![7; 5 << 20];
     for part in [body.len(), 256 << 10, 3 << 20] {
         let disk = FakeDisk::recording(Default::default());
-        let mut writer = open(&disk).create(at(9), membership(5)).unwrap();
+        let mut writer = disk.snapshots().create(at(9), membership(5)).unwrap();
         for part in body.chunks(part) {
             writer.write(part).unwrap();
         }
@@ -104,18 +86,18 @@ fn a_large_state_is_synced_on_its_way() {
             let unsynced: usize = ops.iter().map(written).sum();
             assert!(unsynced <= (1 << 20) + head, "{unsynced} at once");
         }
-        open(&disk).open_snapshot(at(9)).unwrap().verify().unwrap();
+        disk.snapshots().open_snapshot(at(9)).unwrap().verify().unwrap();
     }
 }
 
 #[test]
 fn a_large_file_leaves_the_cache_behind_its_writer_and_its_reader() {
-    let (disk, piece) = (FakeDisk::with_short_reads(), vec![7; 1 << 20]);
-    let mut writer = open(&disk).create(at(9), membership(5)).unwrap();
+    let ((disk, _), piece) = (FakeDisk::with_snapshots(), vec![7; 1 << 20]);
+    let mut writer = disk.snapshots().create(at(9), membership(5)).unwrap();
     (0..265).for_each(|_| writer.write(&piece).unwrap());
     writer.finish().unwrap();
     assert_eq!(disk.state().evicted, 4 << 20);
-    let mut reader = open(&disk).open_snapshot(at(9)).unwrap();
+    let mut reader = disk.snapshots().open_snapshot(at(9)).unwrap();
     reader.skip(263 << 20, 0);
     reader.next_chunk(1 << 20).unwrap();
     assert_eq!(disk.state().evicted, 8 << 20);
@@ -123,18 +105,16 @@ fn a_large_file_leaves_the_cache_behind_its_writer_and_its_reader() {
 
 #[test]
 fn an_empty_state_is_a_snapshot_too() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
-    let meta = write(&dir, 2, b"");
-    assert_eq!(meta.size, 0);
-    assert!(dir.open_snapshot(at(2)).unwrap().read_all().unwrap().is_empty());
+    let (_, dir) = FakeDisk::with_snapshots();
+    assert_eq!(write(&dir, 2, b"").size, 0);
+    assert!(dir.body(at(2)).is_empty());
 }
 
 /// The format of release 1. These bytes must stay readable for ever.
 #[test]
 fn the_format_is_fixed() {
-    let disk = FakeDisk::with_short_reads();
-    write(&open(&disk), 9, b"hello");
+    let (disk, _) = FakeDisk::with_snapshots();
+    write(&disk.snapshots(), 9, b"hello");
     let mut expected = b"RAFTSNAP".to_vec();
     expected.extend_from_slice(&[1, 0, 0, 0, 103, 0, 0, 0, 70, 0, 0, 0]);
     expected.extend_from_slice(&[8, 9, 16, 3, 26, 56]);
@@ -152,8 +132,7 @@ fn the_format_is_fixed() {
 
 #[test]
 fn every_flipped_bit_every_cut_and_every_added_byte_is_detected() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
+    let (disk, dir) = FakeDisk::with_snapshots();
     write(&dir, 9, b"some state");
     let path = format!("/snap/{NAME_9}");
     let image = disk.bytes(NAME_9);
@@ -178,8 +157,7 @@ fn every_flipped_bit_every_cut_and_every_added_byte_is_detected() {
 
 #[test]
 fn a_newer_format_is_refused_in_words() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
+    let (disk, dir) = FakeDisk::with_snapshots();
     write(&dir, 9, b"some state");
     let mut image = disk.bytes(NAME_9);
     image[8] = 9;
@@ -194,8 +172,7 @@ fn a_newer_format_is_refused_in_words() {
 
 #[test]
 fn snapshots_are_listed_newest_first_and_damage_is_told() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
+    let (disk, dir) = FakeDisk::with_snapshots();
     for index in [5, 20, 9] {
         write(&dir, index, b"state");
     }
@@ -213,27 +190,17 @@ fn snapshots_are_listed_newest_first_and_damage_is_told() {
 
 #[test]
 fn a_file_under_another_ones_name_is_refused() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
+    let (disk, dir) = FakeDisk::with_snapshots();
     write(&dir, 9, b"state");
     disk.put("/snap/snapshot-00000000000000000010-3.snap", disk.bytes(NAME_9));
     assert!(matches!(dir.meta(at(10)).unwrap_err(), StorageError::Foreign { .. }));
-    assert!(
-        matches!(dir.open_snapshot(at(11)).unwrap_err(), StorageError::Io { .. }),
-        "none there"
-    );
+    assert!(matches!(dir.open_snapshot(at(11)), Err(StorageError::Io { .. })), "none there");
 }
 
 #[test]
 fn a_received_snapshot_must_be_what_was_announced() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
-    let meta = SnapshotMeta {
-        position: at(9),
-        membership: membership(5),
-        size: 5,
-        crc32: crc32fast::hash(b"hello"),
-    };
+    let (disk, dir) = FakeDisk::with_snapshots();
+    let meta = meta_of(b"hello");
     let mut long = dir.receive(meta.clone()).unwrap();
     long.write(b"hell").unwrap();
     assert!(matches!(long.write(b"oo").unwrap_err(), StorageError::Corrupt { .. }));
@@ -257,9 +224,9 @@ fn a_received_snapshot_must_be_what_was_announced() {
 #[test]
 fn a_snapshot_leaves_the_log_its_reserve_or_half_of_what_is_there() {
     for (reserve, left) in [(20_000, 20_000), (80_000, 50_000)] {
-        let disk = FakeDisk::with_short_reads();
+        let (disk, _) = FakeDisk::with_snapshots();
         disk.set_capacity(Some(100_000));
-        let dir = open(&disk).with_reserve(reserve);
+        let dir = disk.snapshots().with_reserve(reserve);
         let mut writer = dir.create(at(9), membership(1)).unwrap();
         let error = loop {
             if let Err(error) = writer.write(&[7; 1000]) {
@@ -279,9 +246,18 @@ fn a_snapshot_leaves_the_log_its_reserve_or_half_of_what_is_there() {
 }
 
 #[test]
+fn a_chunk_is_written_only_at_the_offset_where_the_body_ends() {
+    let mut writer = FakeDisk::with_snapshots().1.receive(meta_of(b"hello")).unwrap();
+    for (offset, chunk) in [(0, "he"), (0, "he"), (4, "o"), (2, "ll"), (4, "o")] {
+        writer.write_chunk(offset, chunk.as_bytes()).unwrap();
+    }
+    assert_eq!(writer.finish().unwrap(), meta_of(b"hello"));
+}
+
+#[test]
 fn a_membership_from_after_the_snapshot_is_refused() {
-    let disk = FakeDisk::with_short_reads();
-    let error = open(&disk).create(at(9), membership(10)).unwrap_err();
+    let (disk, _) = FakeDisk::with_snapshots();
+    let error = disk.snapshots().create(at(9), membership(10)).unwrap_err();
     assert!(matches!(error, StorageError::Contract(_)), "{error}");
     assert!(disk.names().is_empty());
 }
@@ -291,8 +267,7 @@ fn a_membership_from_after_the_snapshot_is_refused() {
 #[test]
 fn a_failing_disk_leaves_nothing_and_says_where() {
     for failing in [Failing::Open, Failing::Write, Failing::Sync, Failing::Rename] {
-        let disk = FakeDisk::with_short_reads();
-        let dir = open(&disk);
+        let (disk, dir) = FakeDisk::with_snapshots();
         write(&dir, 5, b"older");
         disk.fail(Some(failing));
         let result = dir.create(at(9), membership(1)).and_then(|mut w| {
@@ -306,8 +281,7 @@ fn a_failing_disk_leaves_nothing_and_says_where() {
         assert_eq!(latest(&dir).map(|m| m.position), Some(at(5)), "{failing:?}");
         assert_eq!(disk.names().len(), 1, "{failing:?} left something: {:?}", disk.names());
     }
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
+    let (disk, dir) = FakeDisk::with_snapshots();
     disk.fail(Some(Failing::SyncDir));
     let result = dir.create(at(9), membership(1)).and_then(super::dir::SnapshotWriter::finish);
     assert!(matches!(result.unwrap_err(), StorageError::Io { .. }));
@@ -315,8 +289,7 @@ fn a_failing_disk_leaves_nothing_and_says_where() {
 
 #[test]
 fn an_unfinished_file_is_removed_by_its_writer_or_at_the_next_open() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
+    let (disk, dir) = FakeDisk::with_snapshots();
     let mut writer = dir.create(at(9), membership(1)).unwrap();
     writer.write(b"half").unwrap();
     assert_eq!(disk.names().len(), 1);
@@ -324,21 +297,18 @@ fn an_unfinished_file_is_removed_by_its_writer_or_at_the_next_open() {
     assert!(disk.names().is_empty());
     disk.put("/snap/snapshot-00000000000000000009-3.snap.0.snap.tmp", b"crashed".to_vec());
     disk.put("/snap/notes.txt", b"kept".to_vec());
-    open(&disk);
+    disk.snapshots();
     assert_eq!(disk.names(), ["notes.txt"]);
 }
 
 #[test]
 fn retain_removes_older_ones_but_for_those_in_use() {
-    let disk = FakeDisk::with_short_reads();
-    let dir = open(&disk);
+    let (_, dir) = FakeDisk::with_snapshots();
     for index in [5, 9, 20, 30] {
         write(&dir, index, b"state");
     }
     assert_eq!(dir.retain(20, |index| index == 5).unwrap(), 1);
-    let left: Vec<_> =
-        dir.metas().unwrap().into_iter().map(|m| m.unwrap().position.index).collect();
-    assert_eq!(left, [30, 20, 5]);
+    assert_eq!(dir.indices(), [30, 20, 5]);
     assert_eq!(dir.retain(20, |_| false).unwrap(), 1);
     assert_eq!(dir.retain(20, |_| false).unwrap(), 0);
 }
@@ -346,15 +316,13 @@ fn retain_removes_older_ones_but_for_those_in_use() {
 #[test]
 fn on_windows_an_open_snapshot_is_kept_in_place_of_a_new_one_unless_it_is_damaged() {
     let disk = FakeDisk::windows();
-    let dir = open(&disk);
+    let dir = disk.snapshots();
     let first = write(&dir, 9, b"a, b");
     let reader = dir.open_snapshot(at(9)).unwrap();
     assert_eq!((write(&dir, 9, b"b, a"), disk.names()), (first, vec![NAME_9.to_owned()]));
     let finish = |index| dir.create(at(9), membership(index)).unwrap().finish().map(|m| m.size);
     assert!(matches!(finish(2), Err(StorageError::Io { op: "rename to", .. })), "another state");
-    let mut damaged = disk.bytes(NAME_9);
-    *damaged.last_mut().unwrap() ^= 1;
-    disk.put(dir.path(at(9)), damaged);
+    disk.damage(&dir.path(at(9)), None);
     assert!(matches!(finish(1), Err(StorageError::Io { op: "rename to", .. })));
     drop(reader);
     assert_eq!(finish(1).unwrap(), 0);
@@ -362,7 +330,7 @@ fn on_windows_an_open_snapshot_is_kept_in_place_of_a_new_one_unless_it_is_damage
 
 #[test]
 fn on_windows_a_removed_snapshot_that_is_still_open_does_not_keep_older_ones() {
-    let dir = open(&FakeDisk::windows());
+    let dir = FakeDisk::windows().snapshots();
     for index in [5, 9, 20] {
         write(&dir, index, b"state");
     }

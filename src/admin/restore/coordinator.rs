@@ -17,12 +17,10 @@ use crate::admin::chunks::Chunks;
 use crate::driver::data_dir::random_number;
 use crate::driver::group::Group;
 use crate::error::{Error, Leader, Result, legacy};
-use crate::host::caller::Caller;
 use crate::pb::restore::Step;
 use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::outcomes;
 use crate::retry::Retry;
-use crate::transport::TransportError;
 use crate::types::{Index, Member, Membership, SnapshotMeta};
 
 /// Election timeouts that the leader gets beyond `Config::request_timeout`. Before it appends the
@@ -32,7 +30,6 @@ const ELECTIONS: u32 = 10;
 /// One attempt to restore a backup. It runs in the node's runtime.
 pub(crate) struct Restore {
     group: Arc<Group>,
-    caller: Caller,
     membership: Membership,
     number: u64,
     /// Whether a member has refused a step for lack of disk space.
@@ -42,7 +39,7 @@ pub(crate) struct Restore {
 impl Restore {
     /// # Errors
     /// `Membership` if a member has no data directory yet.
-    pub(crate) fn new(group: Arc<Group>, caller: Caller) -> Result<Self> {
+    pub(crate) fn new(group: Arc<Group>) -> Result<Self> {
         let membership = group.host.view().membership.clone().ok_or(Error::NoLeader)?;
         if let Some(Member { node_id, .. }) = membership.members.iter().find(|m| !m.has_joined()) {
             return Err(Error::Membership(format!(
@@ -51,7 +48,7 @@ impl Restore {
             )));
         }
         let number = random_number()?.max(1);
-        Ok(Self { group, caller, membership, number, lacks_space: AtomicBool::new(false) })
+        Ok(Self { group, membership, number, lacks_space: AtomicBool::new(false) })
     }
 
     /// Sends the backup to every member, and returns the index of the restore entry once it is
@@ -175,27 +172,18 @@ impl Restore {
                 result => result,
             };
         }
-        let addr = view.reach(Leader { id: member.node_id, addr: member.addr.clone() }).addr;
+        let peer = view.reach(Leader { id: member.node_id, addr: member.addr.clone() });
         let request = pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
-        let (cluster, timeout) =
-            (self.membership.cluster_id, self.group.host.config.request_timeout);
-        match self.caller.send(&addr, Some(cluster), request, timeout).await {
-            Ok(Some(Answer::Done(done))) => Ok(done.index),
-            Ok(Some(Answer::Refused(refused))) if refused.code() == Code::Invalid => {
+        match self.group.send(&peer, request, self.group.host.config.request_timeout).await? {
+            Answer::Done(done) => Ok(done.index),
+            Answer::Refused(refused) if refused.code() == Code::Invalid => {
                 Err(Error::Invalid(refused.message))
             }
-            Ok(Some(Answer::Refused(refused))) => {
+            Answer::Refused(refused) => {
                 self.lacks_space.fetch_or(legacy::is_no_space(&refused), Ordering::Relaxed);
                 Err(outcomes::error(&refused, 0, 0))
             }
-            Ok(_) => Err(Error::unknown("the member sent an unexpected response")),
-            Err(e @ TransportError::Lost { .. }) => Err(Error::unknown(e.to_string())),
-            Err(TransportError::Unreachable { addr, reason }) => {
-                Err(Error::Unreachable { addr, reason })
-            }
-            Err(TransportError::Refused(r)) => {
-                Err(Error::Unreachable { addr, reason: r.to_string() })
-            }
+            _ => Err(Error::unknown("the member sent an unexpected response")),
         }
     }
 }

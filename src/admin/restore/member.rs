@@ -24,20 +24,17 @@ pub(crate) fn takeover(config: &Config) -> Duration {
 }
 
 /// Executes one step, and returns the response for the node that coordinates the restore.
-pub(crate) async fn respond(group: &Arc<Group>, request: pb::Restore) -> pb::Response {
+pub(crate) async fn respond(group: &Arc<Group>, request: pb::Restore) -> Answer {
     let begins = matches!(request.step, Some(Step::Begin(_)));
-    outcomes::respond(match serve(group, request).await {
+    match serve(group, request).await {
         Ok(index) => Answer::Done(pb::Done { index, waits: None }),
         // Release 0.2 expects this code and this text, and ignores `disk`.
         Err(Error::DiskFull { node, free, reserve }) if begins => {
-            let refused = outcomes::refuse(&no_space(reserve), None);
-            Answer::Refused(pb::Refused {
-                disk: Some(pb::DiskFull { node, free, reserve }),
-                ..refused
-            })
+            let disk = Some(pb::DiskFull { node, free, reserve });
+            Answer::Refused(pb::Refused { disk, ..outcomes::refuse(&no_space(reserve), None) })
         }
         Err(error) => Answer::Refused(outcomes::refuse(&error, group.leader())),
-    })
+    }
 }
 
 /// The refusal of a backup that needs this many free bytes.

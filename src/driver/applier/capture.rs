@@ -13,17 +13,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use slog::{Logger, info, warn};
+use slog::{info, warn};
 use tokio::time::Instant;
 
-use crate::driver::inbox::Inbox;
+use crate::driver::group::Group;
 use crate::driver::pace::Pace;
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::node::event::Event;
 use crate::replica::batch::{panicked, reason_of};
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
-use crate::store::SnapshotCheck;
 use crate::store::stream::{Capture, Snapshot};
 use crate::types::{Membership, Position, SnapshotMeta};
 use crate::zoo::{self, Bug};
@@ -37,33 +36,24 @@ const STALL: Duration = Duration::from_secs(600);
 
 /// A snapshot that the node waits for. Dropping it reports the result to the node.
 #[derive(Debug)]
-pub(crate) struct Pending {
+struct Pending {
     position: Position,
-    logger: Logger,
-    inbox: Arc<Inbox>,
+    group: Arc<Group>,
     /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
-}
-
-impl Pending {
-    pub(crate) fn new(position: Position, inbox: &Arc<Inbox>, logger: &Logger) -> Self {
-        let written = Err("it was interrupted".to_owned());
-        Self { position, logger: logger.clone(), inbox: inbox.clone(), written }
-    }
 }
 
 impl Drop for Pending {
     fn drop(&mut self) {
         let Position { index, term } = self.position;
-        let interrupted = Err(String::new());
-        self.inbox.complete(match std::mem::replace(&mut self.written, interrupted) {
+        self.group.inbox.complete(match self.written.clone() {
             Ok(meta) => {
-                info!(self.logger, "snapshot taken"; "index" => index, "term" => term,
+                info!(self.group.host.logger, "snapshot taken"; "index" => index, "term" => term,
                     "bytes" => meta.size);
                 Event::SnapshotBuilt { meta }
             }
             Err(reason) => {
-                warn!(self.logger, "the snapshot could not be written; it will be tried again";
+                warn!(self.group.host.logger, "the snapshot could not be written; it will be tried again";
                     "index" => index, "error" => &reason);
                 Event::SnapshotFailed { reason }
             }
@@ -97,18 +87,27 @@ impl SnapshotSlot {
     }
 
     /// Occupies the slot until the guard is dropped. If another snapshot is still being written,
-    /// fails `pending` and returns None.
-    pub(crate) fn acquire(self: &Arc<Self>, pending: Pending) -> Option<SlotGuard> {
+    /// reports a failure and returns None.
+    pub(crate) fn acquire(
+        self: &Arc<Self>,
+        position: Position,
+        group: &Arc<Group>,
+    ) -> Option<SlotGuard> {
+        let pending = |reason: &str| Pending {
+            position,
+            group: group.clone(),
+            written: Err(reason.to_owned()),
+        };
         let mut state = lock(&self.state);
         if state.taken {
             drop(state);
-            let mut pending = pending;
-            let reason =
-                "the previous snapshot is still being written, or the Store's view is blocked";
-            pending.written = Err(reason.to_owned());
+            drop(pending(
+                "the previous snapshot is still being written, or the Store's view is blocked",
+            ));
             return None;
         }
-        *state = State { taken: true, pending: Some(pending), last_progress: Some(Instant::now()) };
+        let pending = Some(pending("it was interrupted"));
+        *state = State { taken: true, pending, last_progress: Some(Instant::now()) };
         Some(SlotGuard(self.clone()))
     }
 
@@ -160,17 +159,18 @@ impl SlotGuard {
         dir: &SnapshotDir,
         membership: Membership,
         capture: Capture,
-        check: SnapshotCheck,
+        group: &Group,
     ) {
-        let pending = lock(&self.0.state).pending.as_ref().map(|p| (p.position, p.logger.clone()));
-        let Some((position, logger)) = pending else { return };
-        info!(logger, "writing a snapshot"; "index" => position.index);
-        let throttle = |bytes| self.0.throttle(bytes);
+        let Some(position) = lock(&self.0.state).pending.as_ref().map(|p| p.position) else {
+            return;
+        };
+        info!(group.host.logger, "writing a snapshot"; "index" => position.index);
         let write = || {
             let is_checked = capture.is_checked();
-            let writer = write_view(dir, position, membership, capture, throttle)?;
+            let writer =
+                write_view(dir, position, membership, capture, |len| self.0.throttle(len))?;
             if !is_checked {
-                self.check(&writer, position, check)?;
+                self.check(&writer, group)?;
             }
             Ok(writer.finish()?)
         };
@@ -184,16 +184,11 @@ impl SlotGuard {
     }
 
     /// Has the Store verify the snapshot file before it is finished.
-    fn check(
-        &self,
-        writer: &SnapshotWriter,
-        position: Position,
-        check: SnapshotCheck,
-    ) -> Result<()> {
+    fn check(&self, writer: &SnapshotWriter, group: &Group) -> Result<()> {
         let reader = writer.read_back()?;
-        let size = reader.meta().size;
+        let SnapshotMeta { position, size, .. } = *reader.meta();
         let body = Watched { body: reader.into_body(), slot: self.0.clone() };
-        check(&mut Snapshot::new(position.index, size, body)).map_err(|error| {
+        (group.check_snapshot)(&mut Snapshot::new(position.index, size, body)).map_err(|error| {
             Error::fatal(format!("the Store cannot read it back: {}", reason_of(error)))
         })
     }

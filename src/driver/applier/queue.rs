@@ -4,7 +4,7 @@
 //! [`StoreQueue::close`] are dropped; the task still takes the earlier ones.
 
 use std::mem;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -31,7 +31,7 @@ struct State {
 impl StoreQueue {
     /// See [`JobQueue::push`].
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Superseded {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         if state.closed {
             return Superseded::default();
         }
@@ -47,7 +47,7 @@ impl StoreQueue {
 
     /// See [`JobQueue::covers`].
     pub(crate) fn covers(&self, index: Index) -> bool {
-        self.lock().jobs.covers(index)
+        lock(&self.state).jobs.covers(index)
     }
 
     /// Waits for the next job. Returns None when the queue is closed and empty. Cancel safe.
@@ -55,7 +55,7 @@ impl StoreQueue {
         loop {
             let woken = self.wake.notified();
             {
-                let mut state = self.lock();
+                let mut state = lock(&self.state);
                 let job = state.jobs.pop();
                 state.since = (!state.jobs.is_empty()).then(Instant::now);
                 if job.is_some() || state.closed {
@@ -68,28 +68,24 @@ impl StoreQueue {
 
     /// When the queue last made progress. None if it is empty.
     pub(crate) fn waits_since(&self) -> Option<Instant> {
-        self.lock().since
+        lock(&self.state).since
     }
 
     /// Accepts no more jobs. Those in the queue are still taken.
     pub(crate) fn close(&self) {
-        self.lock().closed = true;
+        lock(&self.state).closed = true;
         self.wake.notify_one();
     }
 
     /// Closes the queue, and returns the jobs that will never be done.
     pub(crate) fn close_and_clear(&self) -> JobQueue {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         (state.closed, state.since) = (true, None);
         mem::take(&mut state.jobs)
     }
 
     /// Whether the node is stopping.
     pub(crate) fn is_closed(&self) -> bool {
-        self.lock().closed
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        lock(&self.state).closed
     }
 }

@@ -3,14 +3,14 @@
 //! It never cancels a call. The event loop checks the call in progress, because a Store that blocks
 //! its thread, or the user's whole runtime, cannot report that itself.
 
-use crate::lock::lock;
-use crate::logger::Throttle;
-use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use slog::{Logger, warn};
 use tokio::time::Instant;
+
+use crate::lock::lock;
+use crate::logger::Throttle;
 
 /// The lowest threshold. Below it, nearly every call would cause a warning.
 const MIN_THRESHOLD: Duration = Duration::from_millis(1);
@@ -27,12 +27,12 @@ struct Call {
     warn_after: Duration,
 }
 
-/// Tracks the current call of the Store. The apply task and the event loop each hold a clone.
-#[derive(Clone, Debug)]
+/// Tracks the current call of the Store.
+#[derive(Debug)]
 pub(crate) struct SlowCallMonitor {
     slow: Duration,
     logger: Logger,
-    state: Arc<Mutex<State>>,
+    state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
@@ -42,11 +42,12 @@ struct State {
     slow: Throttle,
     busy: Throttle,
     blocked: Throttle,
+    cancelled: Throttle,
 }
 
 impl SlowCallMonitor {
     pub(crate) fn new(slow: Duration, logger: Logger) -> Self {
-        Self { slow: slow.max(MIN_THRESHOLD), logger, state: Arc::default() }
+        Self { slow: slow.max(MIN_THRESHOLD), logger, state: Mutex::default() }
     }
 
     /// Runs a call of the Store to completion, and warns afterwards if it was slow.
@@ -58,16 +59,13 @@ impl SlowCallMonitor {
         future: F,
     ) -> F::Output {
         let call = Call { name, index, proposals, started: Instant::now(), warn_after: self.slow };
-        self.lock().call = Some(call);
+        lock(&self.state).call = Some(call);
         let output = future.await;
-        self.lock().call = None;
+        lock(&self.state).call = None;
         if call.started.elapsed() > self.slow {
-            let suppressed = self.lock().slow.admit();
-            self.warn(
-                "a call of the Store was slow, and nothing else was applied meanwhile",
-                call,
-                suppressed,
-            );
+            let what = "a call of the Store was slow, and nothing else was applied meanwhile";
+            let suppressed = lock(&self.state).slow.admit();
+            self.warn(what, call, suppressed);
         }
         output
     }
@@ -75,7 +73,7 @@ impl SlowCallMonitor {
     /// Warns if the current call is taking too long, or if jobs have been queued since
     /// `waits_since` without any call, which means that the user's runtime is blocked.
     pub(crate) fn check_progress(&self, waits_since: Option<Instant>) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let Some(call) = &mut state.call else {
             let late = waits_since.is_some_and(|since| since.elapsed() > self.slow);
             if late && let Some(suppressed) = state.blocked.admit() {
@@ -88,16 +86,18 @@ impl SlowCallMonitor {
         };
         if call.started.elapsed() > call.warn_after {
             call.warn_after *= 2;
-            let call = *call;
-            let suppressed = state.busy.admit();
+            let what = "the Store is still busy with one call, and nothing else is applied \
+                meanwhile: check what is blocking it";
+            let (call, suppressed) = (*call, state.busy.admit());
             drop(state);
-            self.warn(
-                "the Store is still busy with one call, and nothing else is applied \
-                 meanwhile: check what is blocking it",
-                call,
-                suppressed,
-            );
+            self.warn(what, call, suppressed);
         }
+    }
+
+    pub(crate) fn query_cancelled(&self, limit: Duration, applied: u64) {
+        let Some(suppressed) = lock(&self.state).cancelled.admit() else { return };
+        warn!(self.logger, "query cancelled: it took longer than request_timeout";
+            "limit" => ?limit, "applied" => applied, "left_out_before" => suppressed);
     }
 
     fn warn(&self, what: &'static str, call: Call, suppressed: Option<u64>) {
@@ -106,9 +106,5 @@ impl SlowCallMonitor {
                 "proposals" => call.proposals, "elapsed" => ?call.started.elapsed(),
                 "left_out_before" => suppressed);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
     }
 }

@@ -22,7 +22,6 @@ use crate::tasks;
 /// Runs the apply task on a new thread, which then drops the Store and `holds`, in that order. The
 /// returned handle resolves afterwards.
 pub(super) fn spawn<S: Store>(
-    runtime: &Handle,
     task: BoxFuture<'static, Option<S>>,
     fatal: &FatalSink,
     holds: mpsc::Sender<()>,
@@ -30,22 +29,20 @@ pub(super) fn spawn<S: Store>(
     let (gone, ended) = oneshot::channel::<()>();
     // The task is sent through a channel, so that it is not dropped if the thread fails to start.
     let (give, take) = oneshot::channel();
-    let within = runtime.clone();
+    let runtime = Handle::current();
     let thread = tasks::thread("raftline-store", move || {
         if let Ok(task) = take.blocking_recv() {
-            drop(wait_for(&within, task));
+            drop(wait_for(&runtime, task));
         }
         drop((holds, gone));
     });
     match thread {
         // The thread is waiting for the task, so the send cannot fail.
         Ok(_) => drop(give.send(task)),
-        Err(e) => {
-            fatal.report(Error::Internal { part: "thread of the Store", reason: e.to_string() });
-        }
+        Err(error) => fatal.report(internal(error)),
     }
     // Nothing is ever sent: `ended` resolves when the thread drops the sender.
-    runtime.spawn(ended.map(|_| None).boxed())
+    tokio::spawn(ended.map(|_| None).boxed())
 }
 
 /// Runs a future on this thread, with the timers and tasks of `runtime`. The future may block, and
@@ -79,13 +76,16 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
     .boxed();
     let (store, result, _) = if blocks {
         let (runtime, (give, done)) = (Handle::current(), oneshot::channel());
-        let internal = |reason: String| Error::Internal { part: "thread of the Store", reason };
         // If the caller has gone away, the Store is dropped on that thread.
         let call = move || drop(give.send(wait_for(&runtime, lent)));
-        tasks::thread("raftline-store", call).map_err(|e| internal(e.to_string()))?;
-        done.await.map_err(|_| internal("it panicked".to_owned()))?
+        tasks::thread("raftline-store", call).map_err(internal)?;
+        done.await.map_err(|_| internal("it panicked"))?
     } else {
         lent.await
     };
     Ok((store, result))
+}
+
+fn internal(reason: impl ToString) -> Error {
+    Error::Internal { part: "thread of the Store", reason: reason.to_string() }
 }

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use futures::FutureExt;
 use slog::{info, warn};
 
-use super::capture::Pending;
-use super::{Task, still_shared};
-use crate::driver::resources;
+use super::{Applier, Task, still_shared};
+use crate::driver::group::Group;
 use crate::error::{Error, Result, StorageError};
 use crate::node::event::Event;
 use crate::replica::batch::{panicked, reason_of};
@@ -33,31 +32,29 @@ enum Restored {
 impl<S: Store> Task<S> {
     pub(super) async fn capture(&mut self, position: Position, membership: Membership) {
         self.applied = self.applied.max(position.index);
-        while self.writes.try_join_next().is_some() {}
-        let parts = &self.parts;
-        let pending = Pending::new(position, &parts.inbox, &parts.logger);
-        let Some(guard) = self.slot.acquire(pending) else { return };
+        let Applier { group, disk, slot, slow_calls, .. } = &*self.shared;
+        let Some(guard) = slot.acquire(position, group) else { return };
         // A database may need disk space even to create a view.
-        if let Some(reason) = self.parts.disk.lack() {
-            return self.slot.cancel(&reason);
+        if let Some(reason) = disk.lack() {
+            return slot.cancel(&reason);
         }
-        let call = async { self.store.capture().await };
-        let call = AssertUnwindSafe(call).catch_unwind();
-        let capture = match self.slow_calls.watch("capture", position.index, 0, call).await {
-            Ok(Ok(capture)) => capture,
-            Ok(Err(error)) => return self.slot.cancel(&capture_failed(&reason_of(error))),
-            Err(panic) => return self.slot.cancel(&capture_failed(&panicked("capture", &*panic))),
+        let call = AssertUnwindSafe(async { self.store.capture().await }).catch_unwind();
+        let reason = match slow_calls.watch("capture", position.index, 0, call).await {
+            Ok(Ok(capture)) => {
+                return self
+                    .in_background(move |dir, group| guard.write(dir, membership, capture, group));
+            }
+            Ok(Err(error)) => reason_of(error),
+            Err(panic) => panicked("capture", &*panic),
         };
-        let (dir, check) = (parts.snapshots.clone(), self.check_snapshot);
-        let write = move || guard.write(&dir, membership, capture, check);
-        tasks::spawn_blocking(&mut self.writes, write);
+        slot.cancel(&format!("the Store failed to capture its state: {reason}"));
     }
 
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
         self.drain_queries().await;
         // Fail instead of waiting for disk space, which would block the queries behind this job.
-        if let Some(reason) = self.parts.disk.lack() {
-            self.parts.inbox.complete(Event::SnapshotFailed { reason });
+        if let Some(reason) = self.shared.disk.lack() {
+            self.shared.group.inbox.complete(Event::SnapshotFailed { reason });
             return Ok(());
         }
         let index = position.index;
@@ -65,49 +62,47 @@ impl<S: Store> Task<S> {
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = async { Ok((store.sync_through(index).await?, store.applied())) };
         let call = AssertUnwindSafe(call).catch_unwind();
-        match check_sync(index, self.slow_calls.watch("sync_through", index, 0, call).await)? {
+        match check_sync(index, self.shared.slow_calls.watch("sync_through", index, 0, call).await)?
+        {
             true => self.report_sync(position),
-            false => self.parts.inbox.complete(Event::SyncDeclined),
+            false => self.shared.group.inbox.complete(Event::SyncDeclined),
         }
         Ok(())
     }
 
     fn report_sync(&mut self, position: Position) {
-        let (inbox, logger) = (self.parts.inbox.clone(), self.parts.logger.clone());
-        self.in_background(move |dir| match dir.mark_in_store() {
-            Ok(()) => inbox.complete(Event::Synced { position }),
+        self.in_background(move |dir, group| match dir.mark_in_store() {
+            Ok(()) => group.inbox.complete(Event::Synced { position }),
             Err(error) => {
-                warn!(logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
-                inbox.complete(Event::SnapshotFailed { reason: error.to_string() });
+                warn!(group.host.logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
+                group.inbox.complete(Event::SnapshotFailed { reason: error.to_string() });
             }
         });
     }
 
     pub(super) fn drop_backups(&mut self, below: Index) {
-        let logger = self.parts.logger.clone();
-        self.in_background(move |dir| {
+        self.in_background(move |dir, group| {
             if let Err(error) = dir.drop_backups(below) {
-                warn!(logger, "old backups could not be removed; the next start tries again"; "error" => %error);
+                warn!(group.host.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
             }
         });
     }
 
     /// Runs a file operation on a blocking thread while the Store continues.
-    fn in_background(&mut self, work: impl FnOnce(&SnapshotDir) + Send + 'static) {
+    fn in_background(&mut self, work: impl FnOnce(&SnapshotDir, &Group) + Send + 'static) {
         while self.writes.try_join_next().is_some() {}
-        let dir = self.parts.snapshots.clone();
-        tasks::spawn_blocking(&mut self.writes, move || work(&dir));
+        let shared = self.shared.clone();
+        tasks::spawn_blocking(&mut self.writes, move || work(&shared.snapshots, &shared.group));
     }
 
     pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
-        let position = meta.position;
+        let position @ Position { index, term } = meta.position;
         let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
-        let index = position.index;
         match self.restore(index, open).await? {
             Restored::Whole(size) => {
-                info!(self.parts.logger, "snapshot restored"; "index" => index,
-                    "term" => position.term, "bytes" => size);
-                self.parts.inbox.complete(Event::Installed { index });
+                info!(self.shared.group.host.logger, "snapshot restored"; "index" => index,
+                    "term" => term, "bytes" => size);
+                self.shared.group.inbox.complete(Event::Installed { index });
             }
             Restored::Superseded => {}
             Restored::Failed(failed) => return Err(failed.of_snapshot()),
@@ -118,7 +113,7 @@ impl<S: Store> Task<S> {
     pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
         self.note_call(index, index).await?;
         if self.skip.contains(&index) {
-            warn!(self.parts.logger, "Config::skip_apply skips the restore of a backup, so the \
+            warn!(self.shared.group.host.logger, "Config::skip_apply skips the restore of a backup, so the \
                 old state stays. If another node has restored the backup, its state differs: \
                 delete its data directory and its Store"; "index" => index);
         } else {
@@ -132,10 +127,10 @@ impl<S: Store> Task<S> {
                 }
             };
             check_backup_index(index, self.store.applied())?;
-            info!(self.parts.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
+            info!(self.shared.group.host.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
         }
         self.applied = index;
-        self.parts.inbox.applied(index);
+        self.shared.group.inbox.applied(index);
         self.note_success().await;
         Ok(())
     }
@@ -147,37 +142,23 @@ impl<S: Store> Task<S> {
         open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,
     ) -> Result<Restored> {
         self.drain_queries().await;
-        let opened = loop {
-            let dir = self.parts.snapshots.clone();
-            match tasks::blocking(move || open(&dir)).await {
-                Ok(Err(error)) if error.is_out_of_files() && !self.queue.is_closed() => {}
-                opened => break opened,
+        let dir = self.shared.snapshots.clone();
+        let reader = match self.shared.on_disk_with_retry(move || open(&dir)).await {
+            Err(Error::Storage(_)) if self.shared.queue.covers(index) => {
+                return Ok(Restored::Superseded);
             }
-            tokio::time::sleep(resources::RETRY).await;
-        };
-        let reader = match opened {
-            Ok(Ok(reader)) => reader,
-            Ok(Err(_)) if self.queue.covers(index) => return Ok(Restored::Superseded),
-            Ok(Err(error)) => return Err(Error::Storage(error)),
-            Err(error) => {
-                let reason = format!("reading the snapshot at index {index}: {error}");
-                return Err(Error::Internal { part: "applier", reason });
-            }
+            opened => opened?,
         };
         let size = reader.meta().size;
-        self.parts.disk.wait_to_restore(size, || self.queue.is_closed()).await?;
+        self.shared.disk.wait_to_restore(size, || self.shared.queue.is_closed()).await?;
         let mut snapshot = Snapshot::new(index, size, reader.into_body());
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
-        let restored = self.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;
+        let restored = self.shared.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;
         if let Err(failed) = check_restore(&snapshot, restored) {
             return Ok(Restored::Failed(failed));
         }
         self.applied = index;
         Ok(Restored::Whole(size))
     }
-}
-
-fn capture_failed(reason: &str) -> String {
-    format!("the Store failed to capture its state: {reason}")
 }

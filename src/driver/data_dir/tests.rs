@@ -1,30 +1,19 @@
 //! What a directory holds, and whether a node may start on it.
 
-use std::sync::Arc;
-
 use super::*;
-use crate::cluster::bootstrap::decide::record;
+use crate::driver::tests::{bootstrap_record, membership, opened};
 use crate::log::SnapshotRecord;
 use crate::log::memory::MemoryLog;
 use crate::snapshot::fake_disk::FakeDisk;
-use crate::types::{Entry, EntryKind};
+use crate::types::Entry;
 
 /// What was agreed to is remembered, is no membership, and gives way to what is founded.
 #[test]
 fn an_agreement_is_durable_and_is_no_membership() {
-    let log = MemoryLog::new();
-    let opened = || {
-        let storage = Storage {
-            log: Box::new(log.clone()),
-            snapshots: SnapshotDir::open(Arc::new(FakeDisk::with_short_reads()), "/snap").unwrap(),
-            dir: PathBuf::from("/data"),
-        };
-        Opened::open(storage, 2).unwrap()
-    };
+    let (log, (_, snapshots)) = (MemoryLog::new(), FakeDisk::with_snapshots());
+    let opened = || opened(&log, &snapshots);
     let mut first = opened();
-    let others = [(1, Incarnation::from_u128(7), "a:1")];
-    let own = (2, first.identity.incarnation, "b:1");
-    let founding = record(ClusterId::from_u128(9), 2, others.into_iter().chain([own]));
+    let founding = bootstrap_record(&first, 2);
     first.agree(Some(&founding)).unwrap();
     let mut again = opened();
     assert_eq!(again.agreed().unwrap().as_ref(), Some(&founding));
@@ -36,13 +25,11 @@ fn an_agreement_is_durable_and_is_no_membership() {
     again.agree(Some(&founding)).unwrap();
     again.bootstrap(&founding).unwrap();
     let again = opened();
-    assert_eq!(again.identity.cluster, Some((founding.cluster_id, 2)));
+    assert_eq!(again.identity.cluster, Some((founding.cluster_id, 1)));
     assert_eq!(again.membership().unwrap().as_ref(), Some(&founding));
     assert_eq!(again.agreed().unwrap(), None);
 
-    let mut stranger = record(ClusterId::from_u128(9), 2, others.into_iter());
-    stranger.members[0].node_id = 2;
-    let error = opened().bootstrap(&stranger).unwrap_err().to_string();
+    let error = opened().bootstrap(&membership(1, &[1])).unwrap_err().to_string();
     assert!(error.contains("does not name it"), "{error}");
 }
 
@@ -56,35 +43,26 @@ struct World {
 impl World {
     /// So many voters, this node among them; entries 2 to 10.
     fn new(voters: u64) -> Self {
-        let disk = FakeDisk::with_short_reads();
-        let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
+        let (disk, snapshots) = FakeDisk::with_snapshots();
         let world = Self { log: MemoryLog::new(), disk, snapshots };
         let mut first = world.opened();
-        let own = (1, first.identity.incarnation, "a:1");
-        let others = (2..=voters).map(|id| (id, Incarnation::from_u128(id.into()), "b:1"));
-        let founding = record(ClusterId::from_u128(9), 2, [own].into_iter().chain(others));
+        let founding = bootstrap_record(&first, voters);
         first.bootstrap(&founding).unwrap();
-        let entries = (2..=10).map(|index| Entry {
-            term: 1,
-            index,
-            kind: EntryKind::Normal,
-            data: Bytes::new(),
-            context: Bytes::new(),
-        });
-        let entries = entries.collect();
-        first.storage.log.append(&[LogBatch { entries, ..LogBatch::default() }]).unwrap();
+        world.append(2..=10);
         for index in [4, 8] {
-            let mut writer = world.snapshots.create(at(index), founding.clone()).unwrap();
-            writer.write(b"state").unwrap();
-            writer.finish().unwrap();
+            world.snapshots.put(at(index), founding.clone(), b"state");
         }
         world.record(8, false);
         world
     }
 
     fn opened(&self) -> Opened {
-        let (log, snapshots) = (Box::new(self.log.clone()), self.snapshots.clone());
-        Opened::open(Storage { log, snapshots, dir: PathBuf::from("/data") }, 1).unwrap()
+        opened(&self.log, &self.snapshots)
+    }
+
+    fn append(&self, indices: std::ops::RangeInclusive<Index>) {
+        let entries = indices.map(|index| Entry { term: 1, index, ..Entry::default() }).collect();
+        self.log.clone().append(&[LogBatch { entries, ..LogBatch::default() }]).unwrap();
     }
 
     fn record(&self, index: Index, installing: bool) {
@@ -97,11 +75,7 @@ impl World {
 
     /// Flips a bit of the last byte: of the Store's own.
     fn damage(&self, index: Index) {
-        let path = self.snapshots.path(at(index));
-        let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-        let mut bytes = self.disk.bytes(&name);
-        *bytes.last_mut().unwrap() ^= 1;
-        self.disk.put(path, bytes);
+        self.disk.damage(&self.snapshots.path(at(index)), None);
     }
 
     /// The index of the snapshot that is used, and whether another is to be taken.
@@ -176,15 +150,7 @@ fn a_snapshot_that_was_being_installed_has_no_substitute_but_a_store_beyond_it()
     assert_eq!(world.start(Some(8)).unwrap(), (Some(8), false));
     world.damage(8);
     assert!(world.start(None).is_err() && world.start(Some(8)).is_err());
-    let entry = Entry {
-        term: 1,
-        index: 9,
-        kind: EntryKind::Normal,
-        data: Bytes::new(),
-        context: Bytes::new(),
-    };
-    let batch = LogBatch { entries: vec![entry], ..LogBatch::default() };
-    world.log.clone().append(&[batch]).unwrap();
+    world.append(9..=9);
     assert_eq!(world.start(Some(9)).unwrap(), (None, true));
 }
 

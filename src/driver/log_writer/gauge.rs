@@ -26,20 +26,15 @@ pub(super) struct Gauge {
     /// The bytes of the write in progress, which the next poll will include.
     taken: u64,
     reported: FreeSpace,
-    /// Whether a Store writes to the log's disk, too.
+    /// Whether a Store writes to the log's disk, too. A Store has no preallocated space, so an
+    /// idle log is then polled as often as a busy one.
     shared: bool,
     out_of_files: bool,
 }
 
 impl Gauge {
-    pub(super) fn new(reserve: u64) -> Self {
-        Self { reserve, ..Self::default() }
-    }
-
-    /// Records that a Store shares the log's disk. A Store has no preallocated space, so an idle
-    /// log is polled as often as a busy one.
-    pub(super) fn share_with_store(&mut self) {
-        self.shared = true;
+    pub(super) fn new(reserve: u64, shared: bool) -> Self {
+        Self { reserve, shared, ..Self::default() }
     }
 
     /// Returns whether the process has just run out of file descriptors.
@@ -56,9 +51,8 @@ impl Gauge {
     pub(super) fn queued(&mut self, bytes: u64) -> Option<FreeSpace> {
         self.since = self.since.saturating_add(bytes);
         let room = self.room()?;
-        let (was, is) = (self.reported, room);
-        let changed = (was.is_low(), was.is_critical()) != (is.is_low(), is.is_critical());
-        changed.then(|| self.report(room))
+        let level = |room: FreeSpace| (room.is_low(), room.is_critical());
+        (level(self.reported) != level(room)).then(|| self.report(room))
     }
 
     /// Records that all queued bytes are being written.
@@ -79,11 +73,8 @@ impl Gauge {
         if self.reserve == 0 {
             return None;
         }
-        let pause = if self.reported.is_low() || self.shared || self.out_of_files {
-            BUSY_INTERVAL
-        } else {
-            IDLE_INTERVAL
-        };
+        let is_urgent = self.reported.is_low() || self.shared || self.out_of_files;
+        let pause = if is_urgent { BUSY_INTERVAL } else { IDLE_INTERVAL };
         Some(self.polled_at.map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed())))
     }
 
@@ -123,7 +114,7 @@ mod tests {
     /// A leader at full speed must not run through its reserve between two polls.
     #[test]
     fn what_is_queued_counts_until_the_next_poll_has_counted_it() {
-        let mut gauge = Gauge::new(100);
+        let mut gauge = Gauge::new(100, false);
         assert!(gauge.is_due() && gauge.pause() == Some(Duration::ZERO));
         assert_eq!(gauge.queued(5), None, "not known");
         gauge.taken();
@@ -141,7 +132,7 @@ mod tests {
 
     #[test]
     fn without_a_reserve_nobody_asks() {
-        let gauge = Gauge::new(0);
+        let gauge = Gauge::new(0, false);
         assert!(!gauge.is_due() && gauge.pause().is_none());
     }
 }

@@ -72,11 +72,12 @@ impl Gauges {
         }
     }
 
-    pub(crate) fn show_key_age(&self, age: Duration) {
-        self.key_age.set(age.as_secs_f64());
-    }
-
-    pub(crate) fn show(&mut self, status: &Status, (requests, bytes): (u64, u64)) {
+    pub(crate) fn show(
+        &mut self,
+        status: &Status,
+        (requests, bytes): (u64, u64),
+        key_age: Duration,
+    ) {
         self.metrics.health.set(match status.health().level {
             Level::Healthy => 0,
             Level::Degraded => 1,
@@ -88,6 +89,7 @@ impl Gauges {
         }
         self.requests.set(requests as f64);
         self.bytes.set(bytes as f64);
+        self.key_age.set(key_age.as_secs_f64());
         let led = if status.role == Role::Leader { &status.members[..] } else { &[] };
         self.metrics.history.sample(led.iter().filter_map(|member| member.lag).max());
         self.members.retain(|id, _| led.iter().any(|member| member.id == *id));
@@ -109,8 +111,7 @@ impl Drop for Gauges {
     fn drop(&mut self) {
         // If the recorder has panicked, a second panic would abort the program.
         if !std::thread::panicking() {
-            self.show(&Status { role: Role::Stopped, ..Status::default() }, (0, 0));
-            self.show_key_age(Duration::ZERO);
+            self.show(&Status { role: Role::Stopped, ..Status::default() }, (0, 0), Duration::ZERO);
         }
     }
 }

@@ -2,14 +2,12 @@
 //! nothing.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
 use litemap::LiteMap;
-use metrics::{Counter, Gauge, Histogram};
 
-use super::{History, Labels, Metrics};
+use super::Metrics;
 use crate::node::Node;
 use crate::node::effect::{Effect, Job};
 use crate::node::event::{Event, Transferred};
@@ -19,43 +17,10 @@ use crate::types::{Index, Message, NodeId, RaftId, Term};
 /// Maximum number of uncommitted batches that are timed. Further ones are not.
 const MOST_TIMED: usize = 1024;
 
-/// The metrics that an [`Observer`] sets.
-#[derive(Clone, Debug)]
-pub(super) struct Handles {
-    commit: Histogram,
-    round_trip: Histogram,
-    snapshots: [Counter; 6],
-    elections: Counter,
-    leader_changes: Counter,
-    refused: Counter,
-    log_bytes: Gauge,
-    apply_lag: Gauge,
-}
-
-impl Handles {
-    pub(super) fn register(l: &Labels) -> Self {
-        let snapshots =
-            ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
-                l.and("event", event).counter("raftline_snapshots_total", "Snapshot events by kind")
-            });
-        Self {
-            commit: l.seconds("raftline_commit_seconds", "From the leader's append to the commit"),
-            round_trip: l.seconds("raftline_round_trip_seconds", "From a heartbeat to its answer"),
-            snapshots,
-            elections: l.counter("raftline_elections_total", "New terms that this node has seen"),
-            leader_changes: l.counter("raftline_leader_changes_total", "Changes of the leader"),
-            refused: l.counter("raftline_refused_messages_total", "Invalid messages from peers"),
-            log_bytes: l.gauge("raftline_log_bytes", "Size of the entries in the log"),
-            apply_lag: l.gauge("raftline_apply_lag_bytes", "Size of the unapplied entries"),
-        }
-    }
-}
-
 /// Derives metrics from the events and effects of the event loop.
 #[derive(Debug)]
 pub(crate) struct Observer {
-    handles: Handles,
-    history: Arc<History>,
+    metrics: Metrics,
     /// The last index of each batch that this leader has appended, and when it did.
     appended: VecDeque<(Index, Instant)>,
     /// For each peer, the context of the heartbeat that is being timed, and when it was sent.
@@ -69,19 +34,11 @@ pub(crate) struct Observer {
 impl Observer {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         let (appended, heartbeats) = Default::default();
-        Self {
-            handles: metrics.observed.clone(),
-            history: metrics.history.clone(),
-            appended,
-            heartbeats,
-            term: 0,
-            leader: 0,
-            refused: 0,
-        }
+        Self { metrics: metrics.clone(), appended, heartbeats, term: 0, leader: 0, refused: 0 }
     }
 
     pub(crate) fn completed(&mut self, event: &Event) {
-        let [taken, synced, failed, sent, send_failed, restored] = &self.handles.snapshots;
+        let [taken, synced, failed, sent, send_failed, restored] = &self.metrics.snapshots;
         match event {
             Event::SnapshotBuilt { .. } => taken.increment(1),
             Event::Synced { .. } => synced.increment(1),
@@ -100,7 +57,7 @@ impl Observer {
             && let Some((context, left)) = self.heartbeats.get(&from)
             && *context == message.inner.context
         {
-            self.handles.round_trip.record(left.elapsed());
+            self.metrics.round_trip.record(left.elapsed());
             self.heartbeats.remove(&from);
         }
     }
@@ -123,8 +80,8 @@ impl Observer {
                 let committed = self.appended.partition_point(|(index, _)| *index <= last);
                 for (_, at) in self.appended.drain(..committed) {
                     let took = at.elapsed();
-                    self.handles.commit.record(took);
-                    self.history.committed(took);
+                    self.metrics.commit.record(took);
+                    self.metrics.history.committed(took);
                 }
             }
             Effect::Store(Job::Replace { .. }) => self.appended.clear(),
@@ -135,7 +92,7 @@ impl Observer {
     }
 
     fn published(&mut self, status: &Status, node: &Node) {
-        let h = &self.handles;
+        let h = &self.metrics;
         h.log_bytes.set(node.log_bytes() as f64);
         h.apply_lag.set(node.apply_lag() as f64);
         h.refused.increment(status.refused_messages.saturating_sub(self.refused));

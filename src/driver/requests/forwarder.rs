@@ -19,15 +19,11 @@ use crate::transport::{Transport, TransportError};
 /// Sends requests to the leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Forwarder {
-    group: Arc<Group>,
-    transport: Arc<dyn Transport>,
+    pub(crate) group: Arc<Group>,
+    pub(crate) transport: Arc<dyn Transport>,
 }
 
 impl Forwarder {
-    pub(crate) fn new(group: Arc<Group>, transport: Arc<dyn Transport>) -> Self {
-        Self { group, transport }
-    }
-
     /// Must be called inside the node's runtime. Returns at once.
     pub(crate) fn forward(&self, leader: &Leader, work: Forward) {
         for forwarding in Forwarding::plan(leader, work, self.group.host.config.message_size()) {

@@ -28,7 +28,6 @@ use crate::pb;
 use crate::pb::request::Kind;
 use crate::pb::response::Kind as Answer;
 use crate::protocol;
-use crate::replica::outcomes::respond;
 use crate::replica::{changes, outcomes};
 use crate::reply::Reply;
 use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
@@ -42,17 +41,17 @@ pub(crate) const RESET_TIME: &str = "reset-time";
 #[async_trait]
 pub(crate) trait Orders: Send + Sync {
     /// Executes one step of a restore.
-    async fn restore(&self, step: pb::Restore) -> pb::Response;
+    async fn restore(&self, step: pb::Restore) -> Answer;
 
     /// Executes a `raftctl` command.
-    async fn carry_out(&self, order: &[u8]) -> pb::Response;
+    async fn carry_out(&self, order: &[u8]) -> Answer;
 }
 
 /// The [`Handler`] that a node gives to its transport.
 pub(crate) struct PeerHandler {
     group: Arc<Group>,
     /// None until the snapshot directory is open.
-    snapshots: OnceLock<Arc<Snapshotter>>,
+    pub(crate) snapshots: OnceLock<Arc<Snapshotter>>,
     pub(crate) orders: Option<Box<dyn Orders>>,
 }
 
@@ -61,35 +60,13 @@ impl PeerHandler {
         Self { group, snapshots: OnceLock::new(), orders: None }
     }
 
-    /// Starts accepting snapshots.
-    pub(crate) fn take_snapshots(&self, snapshots: Arc<Snapshotter>) {
-        // A node starts only once, so this cannot fail.
-        let _ = self.snapshots.set(snapshots);
-    }
-
-    /// Checks the peer's boot counter against earlier ones, and records its advertised address.
-    fn record_hello(&self, view: &View, hello: &pb::Hello) -> std::result::Result<(), Refusal> {
-        let (from, boot, addr) = (hello.from, hello.from_boot, &hello.from_addr);
-        // Held until the address is recorded, so that an older hello cannot overwrite it.
-        let mut boot_counters = self.group.host.boot_counters();
-        if let Some(fresh) = boot_counters.record(view.membership.as_ref(), from, boot, addr)? {
-            self.note_address(view, hello, fresh);
-        }
-        Ok(())
-    }
-
     /// Records a peer's advertised address, which is used while the membership lags behind.
     fn note_address(&self, view: &View, hello: &pb::Hello, fresh: bool) {
         let Some(incarnation) = Incarnation::from_slice(&hello.from_incarnation) else { return };
         if !hello.from_addr.is_empty() && changes::check_addr(&hello.from_addr).is_err() {
             return;
         }
-        let peer = Peer {
-            raft_id: hello.from,
-            node_id: hello.from_node,
-            incarnation,
-            addr: hello.from_addr.clone(),
-        };
+        let peer = sender_of(hello, incarnation);
         let mut news = false;
         // The address is usually unchanged, so try it on a copy first to avoid the write lock.
         if fresh || view.addresses.clone().heard(view.membership.as_ref(), peer.clone(), fresh) {
@@ -108,15 +85,14 @@ impl PeerHandler {
         }
     }
 
-    fn info(&self) -> pb::Response {
+    fn info(&self) -> pb::InfoAnswer {
         let view = self.group.host.view();
+        let cluster_id = view.cluster().map(|(id, _)| Bytes::copy_from_slice(&id.to_bytes()));
         let leader = self.group.leader();
         let (leader_id, leader_addr) = leader.map_or((0, String::new()), |l| (l.id, l.addr));
-        respond(Answer::Info(pb::InfoAnswer {
+        pb::InfoAnswer {
             node_id: view.identity.map_or(0, |i| i.node_id),
-            cluster_id: view
-                .cluster()
-                .map_or_else(Bytes::new, |(id, _)| Bytes::copy_from_slice(&id.to_bytes())),
+            cluster_id: cluster_id.unwrap_or_default(),
             leader_id,
             leader_addr,
             membership: view.membership.as_ref().map(Membership::to_pb),
@@ -125,14 +101,6 @@ impl PeerHandler {
             boot: view.identity.map_or(0, |i| i.boot),
             addr: view.addr.clone(),
             ..pb::InfoAnswer::default()
-        }))
-    }
-
-    /// Passes the request to the bootstrap in progress. Without one, responds as to `Info`.
-    async fn found(&self, found: pb::Found) -> pb::Response {
-        match self.group.host.bootstrap.ask(found).await {
-            Some(info) => respond(Answer::Info(info)),
-            None => self.info(),
         }
     }
 
@@ -181,21 +149,9 @@ impl PeerHandler {
         let view = self.group.host.view();
         let member =
             view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
-        match member.filter(|_| boot != 0 && !zoo::has(Bug::CopyAnnounces)) {
-            Some(m) => self
-                .group
-                .host
-                .boot_counters()
-                .check(m.raft_id, boot, addr)
-                .map_err(Error::Membership),
-            None => Ok(()),
-        }
-    }
-
-    async fn transfer(&self, transfer: pb::Transfer) -> Result<Answer> {
-        let to = (transfer.to != 0).then_some(transfer.to);
-        self.ask(|reply| Event::Transfer { to, reply }).await?;
-        Ok(Answer::Done(pb::Done::default()))
+        let member = member.filter(|_| boot != 0 && !zoo::has(Bug::CopyAnnounces));
+        let Some(member) = member else { return Ok(()) };
+        self.group.host.boot_counters().check(member.raft_id, boot, addr).map_err(Error::Membership)
     }
 
     /// Checks the raft group and the cluster id of a request.
@@ -209,9 +165,7 @@ impl PeerHandler {
         if stranger && (open || is_order(request)) {
             return Ok(());
         }
-        let Some((ours, _)) = view.cluster() else {
-            return Err(Error::NoLeader);
-        };
+        let (ours, _) = view.cluster().ok_or(Error::NoLeader)?;
         if ClusterId::from_slice(&request.cluster_id) != Some(ours) {
             return Err(Error::WrongCluster(format!(
                 "this node belongs to cluster {ours}; correct the address, or the data directory"
@@ -220,21 +174,56 @@ impl PeerHandler {
         Ok(())
     }
 
-    fn leader_hint(&self) -> Option<crate::error::Leader> {
-        self.group.leader()
+    async fn answer(&self, request: pb::Request) -> Result<Answer> {
+        self.check_request(&request, &self.group.host.view())?;
+        if request.order == RESET_TIME && !request.cluster_id.is_empty() {
+            let Applied { index, .. } = self.ask(|reply| Event::ResetTime { reply }).await?;
+            return Ok(Answer::Done(pb::Done { index, waits: None }));
+        }
+        let Some(kind) = request.kind else {
+            let unknown = "this node does not know this kind of request: upgrade it";
+            return match (&self.orders, request.restore) {
+                (Some(orders), Some(step)) => Ok(orders.restore(*step).await),
+                (Some(orders), None) if !request.order.is_empty() => {
+                    Ok(orders.carry_out(&request.order).await)
+                }
+                _ => Err(Error::Membership(unknown.to_owned())),
+            };
+        };
+        match kind {
+            Kind::Info(_) => Ok(Answer::Info(self.info())),
+            // Without a bootstrap in progress, respond as to `Info`.
+            Kind::Found(found) => {
+                let info = self.group.host.bootstrap.ask(*found).await;
+                Ok(Answer::Info(info.unwrap_or_else(|| self.info())))
+            }
+            _ if !self.group.leads() => Err(Error::NotLeader { leader: self.group.leader() }),
+            Kind::Join(join) => self.join(join).await,
+            Kind::Propose(propose) => Ok(self.propose(propose).await),
+            Kind::Change(change) => self.change(change).await,
+            Kind::Transfer(pb::Transfer { to }) => {
+                self.ask(|reply| Event::Transfer { to: (to != 0).then_some(to), reply }).await?;
+                Ok(Answer::Done(pb::Done::default()))
+            }
+        }
     }
 }
 
 #[async_trait]
 impl Handler for PeerHandler {
-    fn admit(&self, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refusal> {
+    fn admit(&self, hello: &pb::Hello) -> Result<pb::Hello, Refusal> {
         let view = self.group.host.view();
         let back = validate_hello(&view, hello).inspect_err(|refusal| {
             if matches!(refusal, Refusal::Cluster { .. } | Refusal::Busy(_)) {
                 self.group.host.reports().called(hello);
             }
         })?;
-        self.record_hello(&view, hello)?;
+        let (from, boot, addr) = (hello.from, hello.from_boot, &hello.from_addr);
+        // Held until the address is recorded, so that an older hello cannot overwrite it.
+        let mut boot_counters = self.group.host.boot_counters();
+        if let Some(fresh) = boot_counters.record(view.membership.as_ref(), from, boot, addr)? {
+            self.note_address(&view, hello, fresh);
+        }
         Ok(back)
     }
 
@@ -260,23 +249,20 @@ impl Handler for PeerHandler {
 
     fn refused(&self, peer: RaftId, refusal: Refusal) {
         let view = self.group.host.view();
+        let node = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
         let Refusal::Removed(_) = refusal else {
             let news = self.group.host.reports().refused(&view, peer, &refusal);
-            let member = view.membership.as_ref().and_then(|m| m.by_raft(peer));
             // Do not warn if this node refused itself: its lost data directory is still a member at
             // the same address.
-            if news && member.map(|m| m.node_id) != view.identity.map(|own| own.node_id) {
+            if news && node != view.identity.map(|own| own.node_id) {
                 warn!(self.group.host.logger, "a peer turns this node away";
-                    "peer" => member.map_or(0, |m| m.node_id),
-                    "reason" => %refusal);
+                    "peer" => node.unwrap_or(0), "reason" => %refusal);
             }
-            self.unreachable(peer);
-            return;
+            return self.unreachable(peer);
         };
         // This is final: it comes from a member of our cluster, and raft ids are never reused.
         if view.cluster().is_some() {
-            let teller = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
-            info!(self.group.host.logger, "this node was removed from the cluster"; "told_by" => teller);
+            info!(self.group.host.logger, "this node was removed from the cluster"; "told_by" => node);
             self.group.note_removal();
             self.group.host.departure.notify_one();
         }
@@ -287,54 +273,29 @@ impl Handler for PeerHandler {
         from: RaftId,
         message: Message,
         body: SnapshotStream,
-    ) -> std::result::Result<(), Refusal> {
+    ) -> Result<(), Refusal> {
         match self.snapshots.get() {
             Some(snapshots) => snapshots.receive(from, message, body).await,
             None => Err(Refusal::Busy("this node has not started yet".to_owned())),
         }
     }
 
-    fn snapshot_held(&self, from: RaftId, file: u64) -> std::result::Result<Held, Refusal> {
+    fn snapshot_held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
         self.snapshots.get().map_or(Ok(Held::default()), |snapshots| snapshots.held(from, file))
     }
 
     async fn call(&self, request: pb::Request) -> pb::Response {
-        if let Err(e) = self.check_request(&request, &self.group.host.view()) {
-            return outcomes::refused(&e, self.leader_hint());
-        }
-        if request.order == RESET_TIME && !request.cluster_id.is_empty() {
-            return match self.ask(|reply| Event::ResetTime { reply }).await {
-                Ok(Applied { index, .. }) => respond(Answer::Done(pb::Done { index, waits: None })),
-                Err(e) => outcomes::refused(&e, self.leader_hint()),
-            };
-        }
-        if let Some(orders) = self.orders.as_ref().filter(|_| is_order(&request)) {
-            return orders.carry_out(&request.order).await;
-        }
-        if let (Some(orders), None, Some(step)) = (&self.orders, &request.kind, request.restore) {
-            return orders.restore(*step).await;
-        }
-        let Some(kind) = request.kind else {
-            let e = Error::Membership(
-                "this node does not know this kind of request: upgrade it".to_owned(),
-            );
-            return outcomes::refused(&e, None);
-        };
-        if !matches!(kind, Kind::Info(_) | Kind::Found(_)) && !self.group.leads() {
-            return outcomes::refused(&Error::NotLeader { leader: self.leader_hint() }, None);
-        }
-        let answer = match kind {
-            Kind::Info(_) => return self.info(),
-            Kind::Found(found) => return self.found(*found).await,
-            Kind::Join(join) => self.join(join).await,
-            Kind::Propose(propose) => Ok(self.propose(propose).await),
-            Kind::Change(change) => self.change(change).await,
-            Kind::Transfer(transfer) => self.transfer(transfer).await,
-        };
-        match answer {
-            Ok(kind) => respond(kind),
-            Err(e) => outcomes::refused(&e, self.leader_hint()),
-        }
+        let answer = self.answer(request).await;
+        answer.map_or_else(|e| outcomes::refused(&e, self.group.leader()), outcomes::respond)
+    }
+}
+
+fn sender_of(hello: &pb::Hello, incarnation: Incarnation) -> Peer {
+    Peer {
+        raft_id: hello.from,
+        node_id: hello.from_node,
+        incarnation,
+        addr: hello.from_addr.clone(),
     }
 }
 
@@ -343,7 +304,7 @@ fn is_order(request: &pb::Request) -> bool {
 }
 
 /// Validates a peer's hello against our identity and membership, and returns our own hello.
-fn validate_hello(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hello, Refusal> {
+fn validate_hello(view: &View, hello: &pb::Hello) -> Result<pb::Hello, Refusal> {
     let used = view.protocol();
     if hello.protocol > protocol::NEWEST {
         return Err(Refusal::Protocol { theirs: hello.protocol });
@@ -375,13 +336,7 @@ fn validate_hello(view: &View, hello: &pb::Hello) -> std::result::Result<pb::Hel
             identity.node_id, identity.incarnation
         )));
     }
-    let from = Peer {
-        raft_id: hello.from,
-        node_id: hello.from_node,
-        incarnation: sender,
-        addr: hello.from_addr.clone(),
-    };
-    check_sender(view.membership.as_ref(), raft_id, &from)?;
+    check_sender(view.membership.as_ref(), raft_id, &sender_of(hello, sender))?;
     if newest(hello) < used {
         return Err(Refusal::Sender(protocol::too_old(newest(hello), used)));
     }
@@ -408,7 +363,7 @@ pub(crate) fn check_sender(
     membership: Option<&Membership>,
     me: RaftId,
     from: &Peer,
-) -> std::result::Result<(), Refusal> {
+) -> Result<(), Refusal> {
     if from.raft_id == me {
         return Err(Refusal::Sender("its data directory is a copy of this node's own".to_owned()));
     }

@@ -8,10 +8,10 @@ use futures::FutureExt;
 use super::*;
 use crate::config::Config;
 use crate::driver::group::Group;
+use crate::driver::tests::{group, membership};
 use crate::error::Outcome;
 use crate::node::event::{Applied, Changed};
-use crate::replica::input::Input;
-use crate::types::{ClusterId, ConfState, Member, Membership};
+use crate::types::Membership;
 
 /// Nothing here takes so long.
 const LONG: Duration = Duration::from_secs(3600);
@@ -21,12 +21,10 @@ type Says = fn() -> Result<Progress>;
 
 /// A leader that gives these answers, one after the other; forever the last.
 async fn answer(group: Arc<Group>, mut answers: VecDeque<Says>) {
-    let mut taken = Input::default();
     let mut added = false;
     loop {
         group.inbox.turn(tokio::time::sleep(LONG), false).await;
-        group.inbox.take(&mut taken);
-        for event in taken.requests.drain(..) {
+        for event in group.posted().requests {
             let (change, reply) = match event {
                 Event::Change { change, reply } => (change, reply),
                 Event::Read(read) => {
@@ -51,15 +49,10 @@ async fn answer(group: Arc<Group>, mut answers: VecDeque<Says>) {
 
 /// Voters 1 and 2, and 4, a learner for good.
 fn members() -> Membership {
-    let member = |n: u64| Member { learner_only: n == 4, ..Member::numbered(n) };
-    Membership {
-        cluster_id: ClusterId::from_u128(9),
-        index: 5,
-        conf_state: ConfState { voters: vec![1, 2], learners: vec![4], ..ConfState::default() },
-        members: [1, 2, 4].map(member).into(),
-        next_raft_id: 5,
-        protocol: 1,
-    }
+    let mut members = membership(5, &[1, 2, 4]);
+    members.conf_state.learners = members.conf_state.voters.split_off(2);
+    members.members[2].learner_only = true;
+    members
 }
 
 fn lost() -> Result<Progress> {
@@ -92,7 +85,7 @@ enum Call {
 }
 
 async fn outcome(call: Call, answers: &[Says]) -> Result<()> {
-    let group = Arc::new(Group::for_tests(Config::default()));
+    let group = group(Config::default());
     group.host.update_view(|view| view.membership = Some(members()));
     let mailbox = Mailbox::new(group.clone()).with_timeout(Duration::from_secs(2));
     let leader = tokio::spawn(answer(group, answers.iter().copied().collect()));
@@ -127,7 +120,7 @@ async fn what_was_lost_sight_of_stays_unknown_whatever_is_answered_later() {
 
 #[tokio::test]
 async fn no_deadline_is_too_late() {
-    let group = Arc::new(Group::for_tests(Config::default()));
+    let group = group(Config::default());
     group.host.update_view(|view| view.membership = Some(members()));
     let mailbox = Mailbox::new(group).with_timeout(Duration::MAX);
     assert!(mailbox.propose_many(["a"]).now_or_never().is_none());
@@ -207,8 +200,7 @@ fn what_holds_is_told_from_what_does_not() {
 /// As many proposals as may be wait, and nobody has been answered.
 #[tokio::test(start_paused = true)]
 async fn load_keeps_nobody_from_asking_for_the_status_or_a_change() {
-    let config = Config { max_pending_requests: 1, ..Config::default() };
-    let group = Arc::new(Group::for_tests(config));
+    let group = group(Config { max_pending_requests: 1, ..Config::default() });
     group.status.send_modify(|s| s.role = crate::status::Role::Leader);
     let mailbox = Mailbox::new(group);
     let waiting = mailbox.submit("a command".into()).expect("it is the first");

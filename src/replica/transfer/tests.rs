@@ -1,21 +1,9 @@
 use super::*;
-use crate::types::{ClusterId, ConfState, Index, Membership, eraftpb};
+use crate::driver::tests::membership;
+use crate::types::{Index, eraftpb};
 
 pub(crate) fn at(index: Index) -> Position {
     Position { index, term: 2 }
-}
-
-pub(crate) fn membership() -> Membership {
-    let conf_state = ConfState { voters: vec![1], ..ConfState::default() };
-    let cluster_id = ClusterId::from_u128(7);
-    Membership {
-        cluster_id,
-        index: 1,
-        conf_state,
-        members: Vec::new(),
-        next_raft_id: 2,
-        protocol: 1,
-    }
 }
 
 pub(crate) fn message(meta: SnapshotMeta) -> Message {
@@ -23,12 +11,8 @@ pub(crate) fn message(meta: SnapshotMeta) -> Message {
 }
 
 pub(crate) fn meta_of(index: Index, body: &[u8]) -> SnapshotMeta {
-    SnapshotMeta {
-        position: at(index),
-        membership: membership(),
-        size: body.len() as u64,
-        crc32: crc32fast::hash(body),
-    }
+    let (size, crc32) = (body.len() as u64, crc32fast::hash(body));
+    SnapshotMeta { position: at(index), membership: membership(1, &[1]), size, crc32 }
 }
 
 /// A file is its length.
@@ -38,7 +22,8 @@ impl PartialFile for u64 {
     }
 }
 
-fn part(index: Index, file: u64, offset: u64) -> Message {
+/// An offer of this file, from this offset.
+pub(crate) fn part(index: Index, file: u64, offset: u64) -> Message {
     Message { resume: Resume { file, offset }, ..message(meta_of(index, b"some state")) }
 }
 

@@ -81,31 +81,13 @@ pub(crate) struct RecoveryPoint {
 
 impl RecoveryPoint {
     /// What replaces the lost snapshot, for the log message.
-    pub(crate) fn fallback(&self, held: Index) -> Fallback {
-        match &self.snapshot {
-            Some((_, meta)) => Fallback::Snapshot(meta.position.index),
-            None if held > BOOTSTRAP_INDEX => Fallback::Store(held),
-            None => Fallback::Bootstrap,
-        }
-    }
-}
-
-/// What replaces a lost snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fallback {
-    Snapshot(Index),
-    Store(Index),
-    Bootstrap,
-}
-
-impl fmt::Display for Fallback {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Snapshot(index) => write!(f, "the older snapshot at index {index}, then the log"),
-            Self::Store(index) => {
-                write!(f, "the Store's own state up to index {index}, then the log")
+    pub(crate) fn fallback(&self, held: Index) -> String {
+        match self.snapshot.as_ref().map(|(_, meta)| meta.position.index) {
+            Some(index) => format!("the older snapshot at index {index}, then the log"),
+            None if held > BOOTSTRAP_INDEX => {
+                format!("the Store's own state up to index {held}, then the log")
             }
-            Self::Bootstrap => f.write_str("the whole log, from its first entry"),
+            None => "the whole log, from its first entry".to_owned(),
         }
     }
 }
@@ -121,19 +103,14 @@ pub(crate) fn find(
     held: Index,
 ) -> Result<RecoveryPoint, StorageError> {
     let in_store = log.snapshot.is_some_and(|record| snapshots.is_in_store(record));
-    let lost = match log.snapshot.filter(|_| !in_store) {
-        None => None,
-        Some(record) => {
-            let restored = record.is_needed(held, log.compacted);
-            match checked_meta(snapshots, record.position, restored) {
-                Ok(meta) => {
-                    return Ok(RecoveryPoint { snapshot: Some((record, meta)), lost: None });
-                }
-                Err(e) if e.is_out_of_files() => return Err(e),
-                Err(e) => Some(e),
-            }
+    let mut lost = None;
+    if let Some(record) = log.snapshot.filter(|_| !in_store) {
+        match checked_meta(snapshots, record.position, record.is_needed(held, log.compacted)) {
+            Ok(meta) => return Ok(RecoveryPoint { snapshot: Some((record, meta)), lost }),
+            Err(e) if e.is_out_of_files() => return Err(e),
+            Err(e) => lost = Some(e),
         }
-    };
+    }
     let from = log.compacted.index;
     let installing = log.snapshot.filter(|record| record.installing);
     let trusted = installing.is_none_or(|record| held > record.position.index);
@@ -149,18 +126,15 @@ pub(crate) fn find(
     if from_bootstrap {
         return Ok(RecoveryPoint { snapshot: None, lost });
     }
+    let remedy = Remedy::Unknown.into();
     if in_store {
-        return Err(StorageError::StoreLost {
-            held,
-            compacted: from,
-            remedy: Remedy::Unknown.into(),
-        });
+        return Err(StorageError::StoreLost { held, compacted: from, remedy });
     }
     Err(lost.unwrap_or_else(|| StorageError::Corrupt {
         path: snapshots.shared.dir.clone(),
         offset: 0,
         reason: format!("the log begins above index {from}, and no snapshot covers that index"),
-        remedy: Remedy::Unknown.into(),
+        remedy,
     }))
 }
 
@@ -212,11 +186,6 @@ pub(crate) fn remedy(membership: Option<&Membership>, raft_id: RaftId) -> Remedy
 pub(crate) fn last_membership(snapshots: &SnapshotDir) -> Option<Membership> {
     let mut positions = snapshots.positions().ok()?.into_iter();
     positions.find_map(|p| Some(checked_meta(snapshots, p, false).ok()?.membership))
-}
-
-/// Whether this is the remedy for a node whose data the other members can replace.
-pub(crate) fn is_replaceable(remedy: Remedy) -> bool {
-    remedy == Remedy::Replaceable
 }
 
 /// The same error with another remedy.

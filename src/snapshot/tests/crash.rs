@@ -1,5 +1,7 @@
 //! After a crash or a fault at any file operation, a snapshot is complete or absent.
 
+use std::sync::Arc;
+
 use super::*;
 use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
 use crate::vfs::{RealVfs, Vfs};
@@ -16,7 +18,6 @@ fn new_state() -> Vec<u8> {
 struct Done {
     old: bool,
     new: bool,
-    retaining: bool,
 }
 
 /// Writes one snapshot, then a newer one in pieces, then removes the first.
@@ -27,25 +28,19 @@ fn workload(vfs: &FaultyVfs, done: &mut Done) -> Result<(), StorageError> {
     writer.finish()?;
     done.old = true;
     let state = new_state();
-    let mut writer = dir.receive(SnapshotMeta {
-        position: at(9),
-        membership: membership(1),
-        size: state.len() as u64,
-        crc32: crc32fast::hash(&state),
-    })?;
+    let mut writer = dir.receive(meta_of(&state))?;
     for piece in state.chunks(1000) {
         writer.write(piece)?;
     }
     writer.finish()?;
     done.new = true;
-    done.retaining = true;
     dir.retain(9, |_| false)?;
     Ok(())
 }
 
 /// Every snapshot that exists is intact, and every acknowledged one exists.
 fn check(vfs: &FaultyVfs, done: Done, what: &str) {
-    let dir = SnapshotDir::open(Arc::new(vfs.clone()), "/snap").unwrap();
+    let dir = vfs.snapshots();
     let mut found = Vec::new();
     for meta in dir.metas().unwrap() {
         let meta = meta.unwrap_or_else(|e| panic!("{what}: {e}"));
@@ -56,7 +51,7 @@ fn check(vfs: &FaultyVfs, done: Done, what: &str) {
         found.push(meta.position.index);
     }
     assert!(!done.new || found.contains(&9), "{what}: {done:?}, found {found:?}");
-    assert!(!done.old || done.retaining || found.contains(&5), "{what}: {done:?}, {found:?}");
+    assert!(!done.old || done.new || found.contains(&5), "{what}: {done:?}, {found:?}");
     let temps = Vfs::list(vfs, Path::new("/snap")).unwrap();
     assert_eq!(temps.len(), found.len(), "{what}: left over: {temps:?}");
 }
@@ -108,7 +103,7 @@ fn real_files_hold_what_was_written() {
     let dir = SnapshotDir::open(Arc::new(RealVfs), &path).unwrap();
     let metas: Vec<_> = dir.metas().unwrap().into_iter().map(Result::unwrap).collect();
     assert_eq!(metas, [new.clone(), old]);
-    assert_eq!(dir.open_snapshot(new.position).unwrap().read_all().unwrap(), new_state());
+    assert_eq!(dir.body(new.position), new_state());
     assert_eq!(dir.retain(9, |_| false).unwrap(), 1);
     assert_eq!(std::fs::read_dir(&path).unwrap().count(), 1);
     // The directory refuses a write: the error names the file, and nothing is left behind.

@@ -1,30 +1,19 @@
 //! The steps of a backup as a bad network or a bad peer delivers them.
 
-use std::path::Path;
-
 use bytes::Bytes;
 
 use super::*;
-use crate::config::Config;
+use crate::driver::tests::membership;
+use crate::replica::transfer::tests::meta_of;
+use crate::snapshot::fake_disk::FakeDisk;
 use crate::store::stream::Snapshot;
-use crate::testing::vfs::FaultyVfs;
-use crate::types::{
-    ClusterId, ConfState, Identity, Incarnation, Membership, Position, SnapshotMeta,
-};
-use crate::vfs::Vfs;
 
 const BODY: &[u8] = b"abcdef";
 
-struct Rig(Arc<Group>, FaultyVfs);
-
-fn membership(index: Index) -> Membership {
-    let (cluster_id, conf_state) = (ClusterId::from_u128(9), ConfState::default());
-    Membership { cluster_id, index, conf_state, members: Vec::new(), next_raft_id: 2, protocol: 2 }
-}
+struct Rig(Arc<Group>, FakeDisk);
 
 fn begin() -> Step {
-    let (position, crc32) = (Position { index: 3, term: 1 }, crc32fast::hash(BODY));
-    Step::Begin(SnapshotMeta { position, membership: membership(1), size: 6, crc32 }.to_pb())
+    Step::Begin(meta_of(3, BODY).to_pb())
 }
 
 fn piece(offset: u64, data: &'static [u8]) -> Step {
@@ -37,16 +26,10 @@ impl Rig {
     }
 
     fn checking(config: Config, check: fn(&mut Snapshot) -> Result<()>) -> Self {
-        let (mut group, vfs) = (Group::for_tests(config), FaultyVfs::new());
+        let (mut group, (disk, snapshots)) = (Group::for_tests(config), FakeDisk::with_snapshots());
         (group.staging.store_takes_it, group.check_snapshot) = (true, check);
-        group.snapshots.set(SnapshotDir::open(Arc::new(vfs.clone()), "/s").unwrap()).unwrap();
-        let (incarnation, cluster) =
-            (Incarnation::from_u128(1), Some((ClusterId::from_u128(9), 1)));
-        group.host.set_identity(
-            Identity { node_id: 1, incarnation, cluster, boot: 1 },
-            Some(membership(5)),
-        );
-        Self(Arc::new(group), vfs)
+        group.snapshots.set(snapshots).unwrap();
+        Self(group.joined(membership(5, &[1])), disk)
     }
 
     /// Gives the steps to `serve` until it refuses one, and returns its error as text. Returns ""
@@ -60,10 +43,6 @@ impl Rig {
         }
         String::new()
     }
-
-    fn files(&self) -> Vec<String> {
-        self.1.list(Path::new("/s")).unwrap()
-    }
 }
 
 #[tokio::test]
@@ -72,7 +51,7 @@ async fn a_step_that_comes_twice_counts_once_and_another_backup_waits() {
     assert_eq!(rig.take(7, [begin(), piece(0, b"abc"), begin(), piece(0, b"abc")]).await, "");
     assert!(rig.take(8, [Step::Cancel(true), begin()]).await.contains("another backup"));
     assert_eq!(rig.take(7, [piece(3, b"def"), Step::Finish(true), Step::Finish(true)]).await, "");
-    assert_eq!(rig.files(), ["backup-5-7.snap"]);
+    assert_eq!(rig.1.names(), ["backup-5-7.snap"]);
 }
 
 #[tokio::test]
@@ -85,7 +64,7 @@ async fn a_backup_that_is_not_whole_leaves_no_file_and_gets_no_entry() {
     ] {
         let rig = Rig::new();
         let refusal = rig.take(7, [begin(), step, Step::Finish(true)]).await;
-        assert!(refusal.contains(why) && rig.files().is_empty(), "{refusal}");
+        assert!(refusal.contains(why) && rig.1.names().is_empty(), "{refusal}");
         assert!(rig.take(7, [Step::Commit(7)]).await.contains("has not received this backup"));
     }
 }
@@ -94,14 +73,12 @@ async fn a_backup_that_is_not_whole_leaves_no_file_and_gets_no_entry() {
 async fn a_backup_is_refused_without_room_or_after_a_change_of_the_members() {
     let rig = Rig::new();
     assert_eq!(rig.take(7, [begin(), piece(0, BODY)]).await, "");
-    rig.0.host.update_view(|view| view.membership = Some(membership(6)));
-    assert!(
-        rig.take(7, [Step::Finish(true)]).await.contains("members have changed")
-            && rig.files().is_empty()
-    );
+    rig.0.host.update_view(|view| view.membership = Some(membership(6, &[1])));
+    let refusal = rig.take(7, [Step::Finish(true)]).await;
+    assert!(refusal.contains("members have changed") && rig.1.names().is_empty(), "{refusal}");
     rig.1.leave_room(Some(11));
     let request = pb::Restore { membership: 5, number: 8, to: 1, step: Some(begin()) };
-    let Some(Answer::Refused(refused)) = respond(&rig.0, request).await.kind else { panic!() };
+    let Answer::Refused(refused) = respond(&rig.0, request).await else { panic!() };
     assert_eq!(refused.disk.map(|disk| disk.reserve), Some(12));
     assert_eq!(
         refused.message,

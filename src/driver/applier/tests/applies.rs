@@ -4,43 +4,37 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn waiting_entries_become_one_batch_and_are_answered_in_order() {
-    let store = Scripted::default();
-    let batches = store.batches.clone();
-    let mut rig = Rig::new(store);
+    let (mut rig, store) = scripted();
     let (a, b, c) = (rig.apply(2, &["a", "", "b"]), rig.apply(4, &["c"]), rig.apply(5, &["d"]));
     assert_eq!(answers(a).await, [(2, "a=1".into()), (2, "=2".into()), (2, "b=3".into())]);
     assert_eq!(answers(b).await, [(4, "c=4".into())]);
     assert_eq!(answers(c).await, [(5, "d=5".into())]);
     assert_eq!(applied(rig.event().await), 5, "one event for the batch");
-    assert_eq!(*batches.lock().unwrap(), [[2, 2, 2, 4, 5]]);
+    assert_eq!(*store.batches.lock().unwrap(), [[2, 2, 2, 4, 5]]);
     assert_eq!(rig.finish().await.unwrap().state, ["a", "", "b", "c", "d"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_full_batch_ends_with_a_whole_entry() {
-    let store = Scripted::default();
-    let batches = store.batches.clone();
-    let mut rig = Rig::new(store);
+    let (mut rig, store) = scripted();
     let many = ["x"; 3000];
     for index in 2..5 {
         drop(rig.apply(index, &many));
     }
     assert_eq!(applied(rig.event().await), 3);
     assert_eq!(applied(rig.event().await), 4);
-    let sizes: Vec<_> = batches.lock().unwrap().iter().map(Vec::len).collect();
+    let sizes: Vec<_> = store.batches.lock().unwrap().iter().map(Vec::len).collect();
     assert_eq!(sizes, [6000, 3000]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_large_entry_ends_its_batch() {
-    let store = Scripted::default();
-    let batches = store.batches.clone();
-    let mut rig = Rig::new(store);
+    let (mut rig, store) = scripted();
     let large = "x".repeat(4 << 20);
     drop((rig.apply(2, &[&large]), rig.apply(3, &["b"])));
     assert_eq!(applied(rig.event().await), 2);
     assert_eq!(applied(rig.event().await), 3);
-    assert_eq!(*batches.lock().unwrap(), [[2], [3]]);
+    assert_eq!(*store.batches.lock().unwrap(), [[2], [3]]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -58,8 +52,7 @@ async fn a_rejection_is_an_answer_and_counts_as_applied() {
 async fn a_skipped_entry_is_rejected_without_asking_the_store() {
     let config = Config { skip_apply: vec![3], ..Config::default() };
     let store = Scripted::default();
-    let batches = store.batches.clone();
-    let mut rig = Rig::with(store, &config, Logger::root(Discard, o!()));
+    let mut rig = Rig::with(store.clone(), config);
     let (a, poison, b) =
         (rig.apply(2, &["a"]), rig.apply(3, &["panic", "x"]), rig.apply(4, &["b"]));
     for waiter in poison {
@@ -69,7 +62,7 @@ async fn a_skipped_entry_is_rejected_without_asking_the_store() {
     assert_eq!(answers(a).await, [(2, "a=1".into())]);
     assert_eq!(answers(b).await, [(4, "b=2".into())]);
     assert_eq!(applied(rig.event().await), 4);
-    assert_eq!(*batches.lock().unwrap(), [[2, 4]]);
+    assert_eq!(*store.batches.lock().unwrap(), [[2, 4]]);
 }
 
 /// Entries before the failing one are answered; it and those behind it are undecided, also the
@@ -82,13 +75,10 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
             (rig.apply(2, &["a"]), rig.apply(7, &["b", command, "c"]), rig.apply(8, &["d"]));
         let read = rig.query(Some("state"));
         assert_eq!(answers(a).await, [(2, "a=1".into())]);
-        for waiter in bad.into_iter().chain(c) {
-            assert_unknown(waiter).await;
-        }
+        assert_unknown(bad.into_iter().chain(c)).await;
         assert!(matches!(read.wait(LONG).await.unwrap_err(), Error::ShuttingDown));
-        let mut classes = Input::default();
-        rig.parts.inbox.take(&mut classes);
-        assert!(classes.completions.is_empty(), "the batch does not count as applied");
+        let posted = rig.applier.group.posted().completions;
+        assert!(posted.is_empty(), "the batch does not count as applied");
         let error = rig.fatal().await;
         let Error::StoreFailed { index, reason, remedy } = error else { panic!("{error}") };
         assert_eq!((index, reason.as_str()), (7, said));
@@ -97,13 +87,12 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
 }
 
 /// A Store of the four methods only.
-struct Plain(usize);
+struct Plain;
 
 #[async_trait]
 impl Store for Plain {
     async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
         assert_ne!(message, b"panic", "poison");
-        self.0 += 1;
         Ok(vec![])
     }
 
@@ -122,19 +111,14 @@ impl Store for Plain {
 
 #[tokio::test(start_paused = true)]
 async fn a_poison_command_is_named_without_a_batch_of_the_stores_own() {
-    let Rig { parts, .. } = Rig::new(Scripted::default());
-    let (applier, task) =
-        Applier::spawn(&Handle::current(), Plain(0), 1, &Config::default(), parts.clone());
+    let rig = Rig::new(Plain);
     let ((a, good), (b, bad)) = (entry(2, &["a"]), entry(3, &["b", "panic"]));
-    applier.push([Job::Apply(vec![a, b])]);
+    rig.applier.push([Job::Apply(vec![a, b])]);
     assert_eq!(answers(good).await, [(2, String::new())]);
-    for waiter in bad {
-        assert_unknown(waiter).await;
-    }
-    let error = tokio::time::timeout(LONG, parts.fatal.wait()).await.unwrap();
+    assert_unknown(bad).await;
+    let error = rig.fatal().await;
     assert!(matches!(error, Error::StoreFailed { index: 3, .. }), "{error}");
     assert!(error.to_string().contains("poison"), "{error}");
-    assert!(task.await.unwrap().is_none());
 }
 
 #[tokio::test(start_paused = true)]
@@ -145,9 +129,8 @@ async fn a_wrong_number_of_answers_ends_the_node() {
         (Batching::Panic, "apply_batch panicked: batch (in the batch of entries 2 to 3)"),
     ] {
         let rig = Rig::new(Scripted { batching, ..Scripted::default() });
-        for waiter in [rig.apply(2, &["a", "b"]), rig.apply(3, &["c"])].into_iter().flatten() {
-            assert_unknown(waiter).await;
-        }
+        assert_unknown([rig.apply(2, &["a", "b"]), rig.apply(3, &["c"])].into_iter().flatten())
+            .await;
         let error = rig.fatal().await;
         assert!(matches!(error, Error::StoreFailed { index: 2, .. }), "{error}");
         assert!(error.to_string().contains(said), "{error}");

@@ -4,40 +4,34 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn finishing_does_what_was_pushed_before_and_drops_the_rest() {
-    let store = Scripted::default();
-    let gate = store.gate.clone();
-    let rig = Rig::new(store);
+    let (rig, store) = scripted();
     let (slow, more) = (rig.apply(2, &["gated"]), rig.apply(3, &["b"]));
     tokio::task::yield_now().await;
     rig.applier.finish();
     let late = rig.apply(4, &["c"]);
-    gate.add_permits(1);
+    store.gate.add_permits(1);
     assert_eq!(answers(slow).await, [(2, "gated=1".into())]);
     assert_eq!(answers(more).await, [(3, "b=2".into())]);
-    for waiter in late {
-        assert_unknown(waiter).await;
-    }
-    assert!(!rig.parts.fatal.is_reported());
+    assert_unknown(late).await;
+    assert!(!rig.sink().is_reported());
     assert_eq!(rig.task.await.unwrap().unwrap().state, ["gated", "b"]);
 }
 
 #[test]
 fn the_end_of_the_users_runtime_is_told() {
-    let users = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let users = users_runtime();
     let rig = users.block_on(async { Rig::new(Scripted::default()) });
     let waiters = rig.apply(2, &["gated"]);
     users.block_on(tokio::task::yield_now());
-    assert!(!rig.parts.fatal.is_reported());
+    assert!(!rig.sink().is_reported());
     drop(users);
     let mut own = tokio::runtime::Builder::new_current_thread();
     let own = own.enable_time().start_paused(true).build().unwrap();
     own.block_on(async {
-        let told = tokio::time::timeout(LONG, rig.parts.fatal.wait());
+        let told = tokio::time::timeout(LONG, rig.sink().wait());
         let error = told.await.unwrap();
         assert!(error.to_string().contains("runtime"), "{error}");
-        for waiter in waiters.into_iter().chain(rig.apply(3, &["late"])) {
-            assert_unknown(waiter).await;
-        }
+        assert_unknown(waiters.into_iter().chain(rig.apply(3, &["late"]))).await;
     });
 }
 
@@ -55,11 +49,16 @@ impl Drain for Warnings {
     }
 }
 
+fn logged(config: Config) -> (Rig, Warnings) {
+    let warnings = Warnings::default();
+    let host = crate::host::Host::new(config, Logger::root(warnings.clone(), o!()));
+    let group = Arc::new(Group::new(host, |_| Ok(())));
+    (Rig::from(origin(1, &new_notes()), Scripted::default(), group), warnings)
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_slow_store_is_warned_about_but_not_over_and_over() {
-    let warnings = Warnings::default();
-    let rig =
-        Rig::with(Scripted::default(), &Config::default(), Logger::root(warnings.clone(), o!()));
+    let (rig, warnings) = logged(Config::default());
     assert_eq!(answers(rig.apply(2, &["quick"])).await.len(), 1);
     assert!(warnings.0.lock().unwrap().is_empty());
     let slow = rig.apply(3, &["slow"]);
@@ -80,11 +79,9 @@ async fn a_slow_store_is_warned_about_but_not_over_and_over() {
 /// Nobody polls the apply task: its runtime is blocked.
 #[test]
 fn a_runtime_that_does_not_get_to_the_store_is_warned_about() {
-    let warnings = Warnings::default();
-    let users = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let users = users_runtime();
     let config = Config { slow_apply: Duration::from_millis(1), ..Config::default() };
-    let logger = Logger::root(warnings.clone(), o!());
-    let rig = users.block_on(async { Rig::with(Scripted::default(), &config, logger) });
+    let (rig, warnings) = users.block_on(async { logged(config) });
     rig.applier.check_progress();
     assert!(warnings.0.lock().unwrap().is_empty(), "nothing waits");
     let _waiters = rig.apply(2, &["a"]);
@@ -124,7 +121,7 @@ async fn a_restore_waits_for_a_free_file_descriptor() {
     let meta = rig.snapshot(9, b"state");
     rig.disk.fail(Some(Failing::Descriptor));
     rig.applier.push([Job::Install { meta }]);
-    let ended = tokio::time::timeout(Duration::from_secs(5), rig.parts.fatal.wait()).await;
+    let ended = tokio::time::timeout(Duration::from_secs(5), rig.sink().wait()).await;
     assert!(ended.is_err(), "{ended:?}");
     rig.disk.fail(None);
     tokio::time::advance(crate::driver::resources::RETRY).await;

@@ -76,11 +76,10 @@ async fn run(notes: &Notes, last: Index, skip_apply: &[Index], commands: &[&str]
     let database = Database { notes: Some(notes.clone()), ..Database::default() };
     let store = Durable::new(database.clone()).unwrap();
     let config = Config { skip_apply: skip_apply.to_vec(), ..Config::default() };
-    let rig =
-        Rig::from(Origin { last, ..origin(1, notes) }, store, &config, Logger::root(Discard, o!()));
+    let rig = Rig::from(Origin { last, ..origin(1, notes) }, store, group(config));
     let entries = commands.iter().zip(2..).map(|(command, index)| entry(index, &[command]).0);
     rig.applier.push([Job::Apply(entries.collect())]);
-    let fatal = rig.parts.fatal.clone();
+    let fatal = rig.sink().clone();
     rig.finish().await;
     let failure = fatal.wait().now_or_never().map(|error| match error {
         Error::StoreFailed { index, .. } => (index, error.to_string().contains("skip_apply")),
@@ -164,15 +163,13 @@ async fn a_skipped_entry_stays_skipped_and_an_index_that_was_not_reached_does_no
 #[tokio::test(flavor = "multi_thread")]
 async fn r20_a_snapshot_that_the_store_cannot_read_leaves_no_file() {
     let store = Durable::new(Database::default()).unwrap();
-    let origin = Origin { check_snapshot: snapshot_check(&store), ..origin(1, &new_notes()) };
-    let mut rig = Rig::from(origin, store, &Config::default(), Logger::root(Discard, o!()));
+    let mut group = Group::for_tests(Config::default());
+    group.check_snapshot = snapshot_check(&store);
+    let mut rig = Rig::from(origin(1, &new_notes()), store, Arc::new(group));
     rig.capture(1);
-    let event = rig.event().await;
-    assert!(
-        matches!(&event, Event::SnapshotFailed { reason } if reason.ends_with("no use for state")),
-        "{event:?}"
-    );
-    assert_eq!(rig.parts.snapshots.positions().unwrap(), []);
+    let reason = views::reason(rig.event().await);
+    assert!(reason.ends_with("no use for state"), "{reason}");
+    assert_eq!(rig.applier.snapshots.positions().unwrap(), []);
 }
 
 #[tokio::test(start_paused = true)]

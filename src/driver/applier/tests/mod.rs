@@ -11,27 +11,29 @@ mod views;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use slog::{Discard, Drain, o};
+use slog::{Drain, Logger, o};
 use tokio::sync::{Barrier, Semaphore};
 
 use super::*;
-use crate::driver::applier::capture::write_snapshot;
+use crate::config::Config;
+use crate::driver::tests::{group, membership};
 use crate::driver::wait_for::wait_for;
 use crate::error::StorageError;
+use crate::host::fatal::FatalSink;
 use crate::node::envelope::{Envelope, Packer, open};
-use crate::node::event::Event;
-use crate::node::event::Freshness;
+use crate::node::event::{Event, Freshness};
 use crate::pb;
 use crate::replica::batch::MAX_BATCH;
-use crate::replica::input::Input;
+use crate::replica::transfer::tests::at;
 use crate::reply::{Waiter, reply};
 use crate::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::store::Committed as Proposal;
 use crate::store::stream::Snapshot;
-use crate::types::{ClusterId, ConfState, Membership, Position, SnapshotMeta};
+use crate::types::SnapshotMeta;
 use crate::vfs::{MemVfs, Vfs as _};
 
 const LONG: Duration = Duration::from_secs(3600);
@@ -159,38 +161,37 @@ impl Drop for Running {
 }
 
 struct Rig<S = Scripted> {
-    applier: Applier,
+    applier: Arc<Applier>,
     task: JoinHandle<Option<S>>,
-    parts: Parts,
     disk: FakeDisk,
     events: Vec<Event>,
 }
 
 impl<S: Store> Rig<S> {
     fn new(store: S) -> Self {
-        Self::with(store, &Config::default(), Logger::root(Discard, o!()))
+        Self::with(store, Config::default())
     }
 
-    fn with(store: S, config: &Config, logger: Logger) -> Self {
-        Self::from(origin(1, &new_notes()), store, config, logger)
+    fn with(store: S, config: Config) -> Self {
+        Self::from(origin(1, &new_notes()), store, group(config))
     }
 
-    fn from(origin: Origin, store: S, config: &Config, logger: Logger) -> Self {
-        let disk = FakeDisk::with_short_reads();
-        let snapshots = SnapshotDir::open(Arc::new(disk.clone()), "/snap").unwrap();
-        let (fatal, holds) = (FatalSink::default(), mpsc::channel().0);
-        let parts = Parts {
-            disk: Default::default(),
-            metrics: Metrics::off().clone(),
-            inbox: Arc::default(),
-            snapshots,
-            fatal,
-            logger,
-            holds,
-        };
-        let (applier, task) =
-            Applier::start(&Handle::current(), store, origin, config, parts.clone());
-        Self { applier, task, parts, disk, events: Vec::new() }
+    fn from(origin: Origin, store: S, group: Arc<Group>) -> Self {
+        let (disk, snapshots) = FakeDisk::with_snapshots();
+        let applier = Applier::new(group, snapshots, StoreDisk::default());
+        let task = applier.start(store, origin, mpsc::channel().0);
+        Self { applier, task, disk, events: Vec::new() }
+    }
+
+    fn sink(&self) -> &FatalSink {
+        &self.applier.group.host.fatal
+    }
+
+    /// Waits until the task has taken all jobs.
+    async fn begun(&self) {
+        while self.applier.queue.waits_since().is_some() {
+            tokio::task::yield_now().await;
+        }
     }
 
     /// Pushes one entry; the waiters of its proposals.
@@ -209,32 +210,23 @@ impl<S: Store> Rig<S> {
     }
 
     fn capture(&self, index: Index) {
-        let membership = membership();
-        self.applier.push([Job::Capture { position: Position { index, term: 2 }, membership }]);
+        self.applier.push([Job::Capture { position: at(index), membership: membership(1, &[1]) }]);
     }
 
     /// A snapshot that came from a peer.
     fn snapshot(&self, index: Index, body: &[u8]) -> SnapshotMeta {
-        let (position, body) = (Position { index, term: 2 }, body.to_vec().into());
-        write_snapshot(&self.parts.snapshots, position, membership(), body, |_| Ok(())).unwrap()
+        self.applier.snapshots.put(at(index), membership(1, &[1]), body)
     }
 
-    fn install(&self, index: Index, body: &[u8]) -> SnapshotMeta {
-        let meta = self.snapshot(index, body);
-        self.applier.push([Job::Install { meta: meta.clone() }]);
-        meta
+    fn install(&self, index: Index, body: &[u8]) {
+        self.applier.push([Job::Install { meta: self.snapshot(index, body) }]);
     }
 
     /// The next completion, in order.
     async fn event(&mut self) -> Event {
         if self.events.is_empty() {
-            let inbox = &self.parts.inbox;
-            self.events = wait_for("a completion", || {
-                let mut classes = Input::default();
-                inbox.take(&mut classes);
-                Some(classes.completions).filter(|c| !c.is_empty())
-            })
-            .await;
+            let posted = || Some(self.applier.group.posted().completions).filter(|c| !c.is_empty());
+            self.events = wait_for("a completion", posted).await;
         }
         self.events.remove(0)
     }
@@ -246,38 +238,24 @@ impl<S: Store> Rig<S> {
 
     /// The node's end: the error, and that nobody gets the Store any more.
     async fn fatal(self) -> Error {
-        let error = tokio::time::timeout(LONG, self.parts.fatal.wait()).await.unwrap();
+        let error = tokio::time::timeout(LONG, self.sink().wait()).await.unwrap();
         assert!(self.task.await.unwrap().is_none());
-        let (entry, mut waiters) = entry(99, &["late"]);
+        let (entry, waiters) = entry(99, &["late"]);
         self.applier.push([Job::Apply(vec![entry])]);
-        assert_unknown(waiters.remove(0)).await;
+        assert_unknown(waiters).await;
         error
     }
 }
 
-pub(super) fn new_notes() -> Notes {
+pub(crate) fn new_notes() -> Notes {
     let vfs = MemVfs::default();
     vfs.create_dir_all("/data".as_ref()).unwrap();
     Notes::new(Arc::new(vfs), "/data".into())
 }
 
 /// A start with nothing to replay.
-pub(super) fn origin(applied: Index, notes: &Notes) -> Origin {
-    let found = notes.read().unwrap();
-    Origin { applied, last: applied, notes: notes.clone(), found, check_snapshot: |_| Ok(()) }
-}
-
-fn membership() -> Membership {
-    let conf_state = ConfState { voters: vec![1], ..ConfState::default() };
-    let cluster_id = ClusterId::from_u128(7);
-    Membership {
-        cluster_id,
-        index: 1,
-        conf_state,
-        members: Vec::new(),
-        next_raft_id: 2,
-        protocol: 1,
-    }
+pub(crate) fn origin(applied: Index, notes: &Notes) -> Origin {
+    Origin { applied, last: applied, notes: notes.clone(), found: notes.read().unwrap() }
 }
 
 fn body(commands: &[&str]) -> Bytes {
@@ -291,14 +269,8 @@ fn body(commands: &[&str]) -> Bytes {
 }
 
 fn entry(index: Index, commands: &[&str]) -> (Committed, Vec<Waiter<Applied>>) {
-    let (replies, waiters) = commands
-        .iter()
-        .map(|_| {
-            let (reply, waiter) = reply(None);
-            assert!(reply.begin());
-            (reply, waiter)
-        })
-        .unzip();
+    let (replies, waiters): (Vec<_>, _) = commands.iter().map(|_| reply(None)).unzip();
+    assert!(replies.iter().all(Reply::begin));
     (Committed { index, term: 1, time: 0, protocol: 3, data: body(commands), replies }, waiters)
 }
 
@@ -314,9 +286,22 @@ fn text(applied: Applied) -> (Index, String) {
     (applied.index, String::from_utf8(applied.data).unwrap())
 }
 
-async fn assert_unknown(waiter: Waiter<Applied>) {
-    let error = waiter.wait(LONG).await.unwrap_err();
-    assert!(error.outcome_unknown(), "{error}");
+async fn assert_unknown(waiters: impl IntoIterator<Item = Waiter<Applied>>) {
+    for waiter in waiters {
+        let error = waiter.wait(LONG).await.unwrap_err();
+        assert!(error.outcome_unknown(), "{error}");
+    }
+}
+
+/// A rig, and a clone of its Store, which shares the batches and the gate.
+fn scripted() -> (Rig, Scripted) {
+    let store = Scripted::default();
+    (Rig::new(store.clone()), store)
+}
+
+/// A runtime for the Store, which runs only while a test blocks on it.
+fn users_runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap()
 }
 
 fn applied(event: Event) -> Index {

@@ -45,7 +45,7 @@ async fn a_query_that_fails_or_panics_concerns_its_caller_only() {
         );
     }
     assert_eq!(answers(rig.apply(2, &["a"])).await, [(2, "a=1".into())]);
-    assert!(!rig.parts.fatal.is_reported());
+    assert!(!rig.sink().is_reported());
 }
 
 #[tokio::test(start_paused = true)]
@@ -72,8 +72,8 @@ async fn a_snapshot_is_one_cut_while_applies_go_on() {
     assert_eq!((applied(rig.event().await), applied(rig.event().await)), (2, 4));
     rig.disk.hold(false);
     let Event::SnapshotBuilt { meta } = rig.event().await else { panic!("not built") };
-    assert_eq!((meta.position, &meta.membership), (Position { index: 3, term: 2 }, &membership()));
-    let file = rig.parts.snapshots.open_snapshot(meta.position).unwrap();
+    assert_eq!((meta.position, &meta.membership), (at(3), &membership(1, &[1])));
+    let file = rig.applier.snapshots.open_snapshot(meta.position).unwrap();
     assert_eq!(file.meta(), &meta);
     assert_eq!(file.read_all().unwrap(), b"a,b");
 }
@@ -91,7 +91,7 @@ async fn a_snapshot_that_fails_is_told_and_the_node_goes_on() {
     rig.capture(2);
     assert!(matches!(rig.event().await, Event::SnapshotFailed { .. }));
     assert!(rig.disk.names().is_empty());
-    assert!(!rig.parts.fatal.is_reported());
+    assert!(!rig.sink().is_reported());
 }
 
 #[tokio::test(start_paused = true)]
@@ -99,17 +99,14 @@ async fn an_installed_snapshot_replaces_the_state_at_its_place_in_the_order() {
     let mut rig = Rig::new(Scripted::default());
     drop(rig.apply(2, &["a"]));
     let hanging = rig.query(Some("hang"));
-    while rig.applier.queue.waits_since().is_some() {
-        tokio::task::yield_now().await;
-    }
-    let meta = rig.install(9, b"x,y");
+    rig.begun().await;
+    rig.install(9, b"x,y");
     let read = rig.query(Some("state"));
     drop(rig.apply(10, &["z"]));
     assert_eq!(text(read.wait(LONG).await.unwrap()), (9, "x,y".into()));
     assert!(hanging.wait(LONG).await.is_err());
     assert_eq!(applied(rig.event().await), 2);
-    let Event::Installed { index } = rig.event().await else { panic!("not installed") };
-    assert_eq!(index, meta.position.index);
+    assert!(matches!(rig.event().await, Event::Installed { index: 9 }));
     assert_eq!(applied(rig.event().await), 10);
     assert_eq!(rig.finish().await.unwrap().state, ["x", "y", "z"]);
 }
@@ -128,16 +125,17 @@ async fn a_restore_that_fails_ends_the_node_and_names_index_and_remedy() {
     }
 }
 
+/// The Store gets not one byte of it: it may drop its old state before it reads the last one.
 #[tokio::test(start_paused = true)]
 async fn a_damaged_snapshot_is_never_restored() {
-    let rig = Rig::new(Scripted::default());
-    let meta = rig.install(9, b"x,y");
-    let name = rig.disk.names().remove(0);
-    let mut bytes = rig.disk.bytes(&name);
-    *bytes.last_mut().unwrap() ^= 1;
-    rig.disk.put(format!("/snap/{name}"), bytes);
-    assert_eq!(meta.size, 3);
-    let error = rig.fatal().await;
-    let Error::Storage(StorageError::Corrupt { path, .. }) = &error else { panic!("{error}") };
-    assert!(path.ends_with(&name));
+    for size in [3, 700 << 10] {
+        let rig = Rig::new(views::Viewed::default());
+        let (meta, file) = (rig.snapshot(9, &vec![b'x'; size]), rig.applier.snapshots.path(at(9)));
+        assert_eq!(meta.size, size as u64);
+        rig.disk.damage(&file, None);
+        rig.applier.push([Job::Install { meta }]);
+        let error = rig.fatal().await;
+        let Error::Storage(StorageError::Corrupt { path, .. }) = &error else { panic!("{error}") };
+        assert_eq!(*path, file);
+    }
 }

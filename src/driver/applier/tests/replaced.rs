@@ -9,26 +9,20 @@ fn job(rig: &Rig, index: Index) -> Job {
 /// The Store hangs in an apply; whatever waits behind it is answered and gone at once.
 #[tokio::test(start_paused = true)]
 async fn a_newer_snapshot_takes_the_place_of_what_the_store_has_not_begun() {
-    let store = Scripted::default();
-    let gate = store.gate.clone();
-    let mut rig = Rig::new(store);
+    let (mut rig, store) = scripted();
     let begun = rig.apply(2, &["gated"]);
-    while rig.applier.queue.waits_since().is_some() {
-        tokio::task::yield_now().await;
-    }
+    rig.begun().await;
     let large = "x".repeat(1 << 20);
     let waiting = [rig.apply(3, &[&large]), rig.apply(4, &["b", "c"])];
     rig.capture(4);
     let read = rig.query(Some("state"));
     assert_eq!(rig.applier.push([job(&rig, 9)]), None, "no other snapshot waited");
-    for waiter in waiting.into_iter().flatten() {
-        assert_reply_lost(waiter).await;
-    }
+    assert_reply_lost(waiting.into_iter().flatten()).await;
     let above = rig.apply(10, &["d"]);
     assert_eq!(rig.applier.push([job(&rig, 12)]), Some(12), "it takes the place of the one at 9");
-    assert_reply_lost(above.into_iter().next().unwrap()).await;
+    assert_reply_lost(above).await;
     assert!(matches!(rig.event().await, Event::CaptureReplaced));
-    gate.add_permits(1);
+    store.gate.add_permits(1);
     assert_eq!(answers(begun).await, [(2, "gated=1".into())], "what was begun is not cancelled");
     assert_eq!(applied(rig.event().await), 2);
     assert!(matches!(rig.event().await, Event::Installed { index: 12 }));
@@ -39,22 +33,18 @@ async fn a_newer_snapshot_takes_the_place_of_what_the_store_has_not_begun() {
 /// Entries that were taken together with those that the Store is at are replaced as well.
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_covers_the_rest_of_what_was_taken_at_once() {
-    let store = Scripted::default();
-    let (gate, batches) = (store.gate.clone(), store.batches.clone());
-    let rig = Rig::new(store);
+    let (rig, store) = scripted();
     let many = ["x"; MAX_BATCH];
     let (first, rest) = (rig.apply(2, &["gated"]), [rig.apply(3, &many), rig.apply(4, &["b"])]);
-    while rig.applier.queue.waits_since().is_some() {
-        tokio::task::yield_now().await;
-    }
+    rig.begun().await;
     rig.applier.push([job(&rig, 9)]);
-    gate.add_permits(1);
+    store.gate.add_permits(1);
     assert_eq!(answers(first).await.len(), 1);
     let [begun, covered] = rest;
     assert_eq!(answers(begun).await.len(), many.len());
-    assert_reply_lost(covered.into_iter().next().unwrap()).await;
+    assert_reply_lost(covered).await;
     assert_eq!(rig.finish().await.unwrap().state, ["s"]);
-    assert_eq!(batches.lock().unwrap().len(), 1);
+    assert_eq!(store.batches.lock().unwrap().len(), 1);
 }
 
 /// The file of a snapshot goes when a newer one is to be restored; the Store may be about to read it.
@@ -68,16 +58,14 @@ fn a_snapshot_whose_file_went_for_a_newer_one_is_passed_over() {
         let (release, held) = mpsc::channel::<()>();
         let holds = tokio::task::spawn_blocking(move || held.recv());
         let (old, new) = (job(&rig, 9), job(&rig, 12));
-        rig.parts.snapshots.retain(12, |_| false).unwrap();
+        rig.applier.snapshots.retain(12, |_| false).unwrap();
         assert_eq!(rig.applier.push([old]), None);
-        while rig.applier.queue.waits_since().is_some() {
-            tokio::task::yield_now().await;
-        }
+        rig.begun().await;
         assert_eq!(rig.applier.push([new]), None, "the other was begun");
         drop(release);
         assert!(holds.await.unwrap().is_err());
         assert!(matches!(rig.event().await, Event::Installed { index: 12 }));
-        assert!(!rig.parts.fatal.is_reported());
+        assert!(!rig.sink().is_reported());
     });
 }
 
@@ -88,12 +76,14 @@ async fn of_several_snapshots_at_once_the_newest_is_restored() {
     let (between, waiters) = entry(10, &["a"]);
     let jobs = [job(&rig, 9), Job::Apply(vec![between]), job(&rig, 12)];
     assert_eq!(rig.applier.push(jobs), Some(12));
-    assert_reply_lost(waiters.into_iter().next().unwrap()).await;
+    assert_reply_lost(waiters).await;
     assert!(matches!(rig.event().await, Event::Installed { index: 12 }));
 }
 
 /// The snapshot holds the effect of the command.
-async fn assert_reply_lost(waiter: Waiter<Applied>) {
-    let answer = waiter.wait(LONG).await;
-    assert!(matches!(answer, Err(Error::ReplyLost)), "{answer:?}");
+async fn assert_reply_lost(waiters: impl IntoIterator<Item = Waiter<Applied>>) {
+    for waiter in waiters {
+        let answer = waiter.wait(LONG).await;
+        assert!(matches!(answer, Err(Error::ReplyLost)), "{answer:?}");
+    }
 }

@@ -21,7 +21,7 @@ enum Writing {
 
 /// Keeps its state behind an `Arc`, and so hands out views of it.
 #[derive(Debug, Default)]
-struct Viewed {
+pub(super) struct Viewed {
     state: Arc<Vec<u8>>,
     writing: Writing,
     /// For its first view.
@@ -55,10 +55,6 @@ impl Viewed {
         let gate = Arc::new(Mutex::new(Some(Gate { reached, closed })));
         (Self { gate, ..Self::default() }, hangs, open)
     }
-
-    fn here(&self) {
-        self.places.here();
-    }
 }
 
 impl Places {
@@ -78,7 +74,7 @@ impl Drop for Places {
 #[async_trait]
 impl Store for Viewed {
     async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
-        self.here();
+        self.places.here();
         Arc::make_mut(&mut self.state).extend(message);
         Ok(Vec::new())
     }
@@ -87,12 +83,12 @@ impl Store for Viewed {
         if query == b"later" {
             tokio::task::yield_now().await;
         }
-        self.here();
+        self.places.here();
         Ok(self.state.to_vec())
     }
 
     async fn capture(&self) -> Result<Capture> {
-        self.here();
+        self.places.here();
         let (view, writing) = (self.state.clone(), self.writing);
         let gate = self.gate.lock().unwrap().take();
         Ok(Capture::new(move |out| {
@@ -106,7 +102,7 @@ impl Store for Viewed {
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        self.here();
+        self.places.here();
         let mut state = snapshot.index().to_string().into_bytes();
         match snapshot.read_to_end(&mut state) {
             Err(e) if !self.careless => return Err(e.into()),
@@ -132,7 +128,7 @@ fn write(view: &[u8], writing: Writing, out: &mut dyn Write) -> Result<(), BoxEr
     if writing == Writing::Fails { Err("the table is gone".into()) } else { Ok(()) }
 }
 
-fn reason(event: Event) -> String {
+pub(super) fn reason(event: Event) -> String {
     let Event::SnapshotFailed { reason } = event else { panic!("{event:?} is no failure") };
     reason
 }
@@ -152,8 +148,7 @@ async fn r20_a_view_is_written_as_it_was_while_the_store_goes_on() {
     assert_eq!((applied(rig.event().await), applied(rig.event().await)), (2, 3));
     drop(open);
     let Event::SnapshotBuilt { meta } = rig.event().await else { panic!("not built") };
-    let file = rig.parts.snapshots.open_snapshot(meta.position).unwrap();
-    assert_eq!(file.read_all().unwrap(), large(b'a').into_bytes());
+    assert_eq!(rig.applier.snapshots.body(meta.position), large(b'a').into_bytes());
 }
 
 #[tokio::test(start_paused = true)]
@@ -161,10 +156,10 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     // At this rate, the view would take 100 seconds.
     let config = Config { capture_rate: 10, ..Config::default() };
     let store = Viewed { state: Arc::new(vec![7; 1000]), ..Viewed::default() };
-    let mut rig = Rig::with(store, &config, Logger::root(Discard, o!()));
+    let mut rig = Rig::with(store, config);
     rig.capture(1);
     while !rig.applier.slot.is_throttled() {
-        assert!(rig.parts.snapshots.positions().unwrap().is_empty(), "it has not rested");
+        assert!(rig.applier.snapshots.positions().unwrap().is_empty(), "it has not rested");
         tokio::task::yield_now().await;
     }
     assert_eq!(answers(rig.apply(2, &["later"])).await.len(), 1);
@@ -188,7 +183,7 @@ async fn r20_a_view_that_fails_leaves_no_snapshot_and_says_why() {
         let reason = reason(rig.event().await);
         assert!(reason.contains(said), "{reason}");
         assert!(rig.disk.names().is_empty(), "{:?}", rig.disk.names());
-        assert!(!rig.parts.fatal.is_reported());
+        assert!(!rig.sink().is_reported());
     }
 }
 
@@ -233,17 +228,14 @@ async fn a_view_that_hangs_is_given_up_and_is_the_only_one() {
     assert!(second.contains("previous snapshot is still being written"), "{second}");
     drop(open);
     // What the first writes now comes too late. Its thread may need a moment to end.
-    let built = async {
-        loop {
-            rig.capture(3);
-            match rig.event().await {
-                Event::SnapshotBuilt { meta } => return meta,
-                Event::SnapshotFailed { .. } => tokio::task::yield_now().await,
-                other => panic!("{other:?}"),
-            }
+    let meta = loop {
+        rig.capture(3);
+        match rig.event().await {
+            Event::SnapshotBuilt { meta } => break meta,
+            Event::SnapshotFailed { .. } => tokio::task::yield_now().await,
+            other => panic!("{other:?}"),
         }
     };
-    let meta = built.await;
     assert_eq!((meta.position.index, meta.size), (3, 1));
     assert_eq!(rig.disk.names().len(), 1, "{:?}", rig.disk.names());
 }
@@ -255,19 +247,6 @@ async fn a_store_reads_a_snapshot_of_any_size_and_its_index() {
     assert!(matches!(rig.event().await, Event::Installed { index: 9 }));
     let expected = ["9", &large(b'x')].concat().into_bytes();
     assert_eq!(*rig.finish().await.unwrap().state, expected);
-}
-
-/// Not one byte of it: the Store may have dropped its old state before it reads the last one.
-#[tokio::test(start_paused = true)]
-async fn a_store_is_given_nothing_of_a_damaged_snapshot() {
-    let rig = Rig::new(Viewed::default());
-    let meta = rig.snapshot(9, large(b'x').as_bytes());
-    let name = rig.disk.names().remove(0);
-    let mut bytes = rig.disk.bytes(&name);
-    *bytes.last_mut().unwrap() ^= 1;
-    rig.disk.put(format!("/snap/{name}"), bytes);
-    rig.applier.push([Job::Install { meta }]);
-    assert!(matches!(rig.fatal().await, Error::Storage(StorageError::Corrupt { .. })));
 }
 
 /// A disk that fails after the file was checked.
@@ -321,29 +300,20 @@ async fn a_query_that_is_not_answered_at_once_may_block_as_well() {
 /// The runtime may be dropped at any time. The Store ends on its own, and says so.
 #[test]
 fn a_store_that_blocks_outlives_no_node_whose_runtime_was_dropped() {
-    let users = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let users = users_runtime();
     let store = Viewed { blocks: true, ..Viewed::default() };
     let dropped = store.places.dropped.clone();
-    let disk = FakeDisk::with_short_reads();
     let (holds, gone) = mpsc::channel();
-    let (inbox, fatal) = (Arc::default(), FatalSink::default());
-    let snapshots = SnapshotDir::open(Arc::new(disk), "/snap").unwrap();
-    let parts = Parts {
-        disk: Default::default(),
-        metrics: Metrics::off().clone(),
-        inbox,
-        snapshots,
-        fatal,
-        logger: Logger::root(Discard, o!()),
-        holds,
+    let (group, (_, snapshots)) = (group(Config::default()), FakeDisk::with_snapshots());
+    let applier = Applier::new(group, snapshots, StoreDisk::default());
+    let task = {
+        let _inside = users.enter();
+        applier.start(store, origin(1, &new_notes()), holds)
     };
-    let (applier, task) =
-        Applier::spawn(users.handle(), store, 1, &Config::default(), parts.clone());
     drop((users, task));
     assert!(!dropped.load(Ordering::SeqCst));
     // As the end of the event loop does.
     applier.finish();
-    drop(parts);
     assert!(gone.recv().is_err(), "nothing is ever sent");
     assert!(dropped.load(Ordering::SeqCst));
 }

@@ -2,68 +2,18 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
-
 use super::*;
 use crate::config::Config;
+use crate::driver::tests::{FakeTransport, Wire, membership};
 use crate::node::event::{Again, Applied, Event, Proposal};
-use crate::replica::input::Input;
 use crate::reply::{Waiter, reply};
-use crate::transport::{Handler, Peers, SnapshotStream};
 use crate::types::sessions::{Sender, SessionId};
-use crate::types::{ClusterId, Identity, Incarnation, Message};
 
-/// A leader that never responds.
-#[derive(Debug)]
-struct Silent {
-    /// It does not even accept a connection.
-    cut_off: bool,
-}
-
-#[async_trait]
-impl Transport for Silent {
-    fn start(&self, _handler: Arc<dyn Handler>) -> std::io::Result<()> {
-        Ok(())
-    }
-
-    fn set_peers(&self, _peers: Peers) {}
-
-    fn send(&self, _messages: Vec<Message>) {}
-
-    async fn send_snapshot(
-        &self,
-        _message: Message,
-        _body: SnapshotStream,
-    ) -> Result<(), TransportError> {
-        Ok(())
-    }
-
-    async fn reach(&self, _addr: &str, _timeout: Duration) -> Result<(), TransportError> {
-        if self.cut_off { std::future::pending().await } else { Ok(()) }
-    }
-
-    async fn call(
-        &self,
-        _: &str,
-        _: pb::Request,
-        _: Duration,
-    ) -> Result<pb::Response, TransportError> {
-        std::future::pending().await
-    }
-
-    async fn close(&self) {}
-}
-
+/// The leader never responds. If it is cut off, it does not even accept a connection.
 fn setup(cut_off: bool) -> (Arc<Group>, Forwarder) {
-    let group = Arc::new(Group::for_tests(Config::default()));
-    let identity = Identity {
-        node_id: 1,
-        incarnation: Incarnation::from_u128(1),
-        cluster: Some((ClusterId::from_u128(9), 1)),
-        boot: 1,
-    };
-    group.host.update_view(|view| view.identity = Some(identity));
-    (group.clone(), Forwarder::new(group, Arc::new(Silent { cut_off })))
+    let group = Group::for_tests(Config::default()).joined(membership(1, &[1, 2]));
+    let transport = Arc::new(FakeTransport::new(if cut_off { Wire::Hangs } else { Wire::Takes }));
+    (group.clone(), Forwarder { group, transport })
 }
 
 fn leader() -> Leader {
@@ -74,13 +24,6 @@ fn proposal(data: &'static [u8]) -> (Proposal, Waiter<Applied>) {
     let (reply, waiter) = reply(None);
     let data = Bytes::from_static(data);
     (Proposal { data, keyed: false, reply, again: Again::Never }, waiter)
-}
-
-/// The requests that came back to the inbox.
-fn returned(group: &Group) -> Vec<Event> {
-    let mut input = Input::default();
-    group.inbox.take(&mut input);
-    input.retries.into_iter().flat_map(|retry| retry.events).collect()
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -98,7 +41,7 @@ async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads
         for (leader_id, count) in [(2, 0), (0, 0), (3, 1 + usize::from(cut_off))] {
             group.status.send_modify(|s| s.leader_id = leader_id);
             tokio::time::sleep(SECOND).await;
-            let back = returned(&group);
+            let back: Vec<_> = group.posted().retries.into_iter().flat_map(|r| r.events).collect();
             assert_eq!(back.len(), count, "leader {leader_id}, cut off: {cut_off}");
             let fits =
                 |e: &Event| matches!(e, Event::Propose(p) if p.reply.is_in_doubt() != cut_off);

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 use super::PeerHandler;
 use crate::driver::spans;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::node::event::{Applied, Event};
 use crate::pb;
 use crate::pb::response::Kind as Answer;
@@ -27,12 +27,9 @@ impl PeerHandler {
         let span = spans::lead(&self.group, origin);
         for waiter in waiters {
             let left = deadline.saturating_duration_since(Instant::now());
-            let result = match waiter {
-                Ok(waiter) => waiter.wait(left).await,
-                Err(e) => Err(e),
-            };
+            let result = async { waiter?.wait(left).await }.await;
             spans::ended(&span, &result);
-            outcomes.push(outcomes::outcome(result, self.leader_hint()));
+            outcomes.push(outcomes::outcome(result, self.group.leader()));
         }
         outcomes::proposed(outcomes, self.group.host.config.message_size())
     }
@@ -41,11 +38,6 @@ impl PeerHandler {
         if keyed {
             self.group.key_tracking.check()?;
         }
-        let size = data.len() as u64;
-        let limit = self.group.host.config.max_entry_size;
-        if size > limit {
-            return Err(Error::TooLarge { size, limit });
-        }
-        self.group.admit(size)
+        self.group.admit_command(data)
     }
 }

@@ -1,60 +1,62 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use super::*;
+use crate::config::Config;
+use crate::driver::tests::membership;
 use crate::host::boot_counters::MAX_SENDERS;
-use crate::types::{ConfState, Identity, Member, Membership};
+use crate::pb::refused::Code;
+use crate::types::Member;
 
 fn view() -> View {
-    View {
-        identity: Some(Identity {
-            node_id: 1,
-            incarnation: Incarnation::from_u128(1),
-            cluster: Some((ClusterId::from_u128(9), 1)),
-            boot: 4,
-        }),
-        membership: Some(Membership {
-            cluster_id: ClusterId::from_u128(9),
-            index: 5,
-            conf_state: ConfState { voters: vec![1, 2], ..ConfState::default() },
-            members: vec![Member::numbered(1), Member::numbered(2)],
-            next_raft_id: 4,
-            protocol: 1,
-        }),
-        addr: "n1:1".to_owned(),
-        ..View::default()
-    }
+    View::clone(&handler().group.host.view())
+}
+
+/// The bytes of a cluster id or an incarnation.
+fn id(number: u128) -> Bytes {
+    Bytes::copy_from_slice(&ClusterId::from_u128(number).to_bytes())
 }
 
 fn hello() -> pb::Hello {
     pb::Hello {
         protocol: 1,
-        newest: 0,
-        group: 0,
-        cluster_id: Bytes::copy_from_slice(&ClusterId::from_u128(9).to_bytes()),
+        cluster_id: id(9),
         from: 2,
         to: 1,
         from_node: 2,
-        from_incarnation: Bytes::copy_from_slice(&Incarnation::from_u128(2).to_bytes()),
-        to_incarnation: Bytes::copy_from_slice(&Incarnation::from_u128(1).to_bytes()),
+        from_incarnation: id(2),
+        to_incarnation: id(1),
         from_boot: 1,
         from_addr: "n2:1".to_owned(),
+        ..pb::Hello::default()
     }
 }
 
-fn handler(config: crate::config::Config) -> PeerHandler {
-    let group = Arc::new(Group::for_tests(config));
-    group.host.update_view(|now| *now = view());
-    PeerHandler::new(group)
+/// Node 1 of the voters 1 and 2. Raft id 3 was removed.
+fn handler_with(config: Config) -> PeerHandler {
+    let membership = Membership { next_raft_id: 4, ..membership(5, &[1, 2]) };
+    PeerHandler::new(Group::for_tests(config).joined(membership))
 }
 
-fn code(response: &pb::Response) -> Option<pb::refused::Code> {
-    let Some(Answer::Refused(refused)) = &response.kind else { return None };
-    pb::refused::Code::try_from(refused.code).ok()
+fn handler() -> PeerHandler {
+    handler_with(Config::default())
+}
+
+async fn call(handler: &PeerHandler, cluster_id: Bytes, kind: Option<Kind>) -> Answer {
+    handler.call(pb::Request { cluster_id, kind, ..pb::Request::default() }).await.kind.unwrap()
+}
+
+fn remove(node: u64) -> Option<Kind> {
+    Some(Kind::Change(pb::Change { kind: Some(pb::change::Kind::Remove(node)), boot: 0 }))
+}
+
+fn refusal(answer: Answer) -> pb::Refused {
+    let Answer::Refused(refused) = answer else { panic!("{answer:?} is no refusal") };
+    refused
 }
 
 #[test]
 fn an_older_copy_of_a_directory_is_refused_by_its_boot_counter() {
-    let handler = handler(crate::config::Config::default());
+    let handler = handler();
     handler.admit(&pb::Hello { from_boot: 5, ..hello() }).unwrap();
     handler.admit(&pb::Hello { from_boot: 5, ..hello() }).unwrap();
     let refusal = handler.admit(&pb::Hello { from_boot: 4, ..hello() }).unwrap_err();
@@ -66,26 +68,21 @@ fn an_older_copy_of_a_directory_is_refused_by_its_boot_counter() {
 /// those that were removed makes room for the next.
 #[test]
 fn room_is_made_for_newcomers_where_removed_members_were_heard() {
-    let handler = handler(crate::config::Config::default());
+    let handler = handler();
     let last = MAX_SENDERS as RaftId + 10;
     for from in 10..last {
         handler.admit(&pb::Hello { from, from_node: from, ..hello() }).unwrap();
     }
     let next = pb::Hello { from: last, from_node: last, ..hello() };
-    assert!(
-        matches!(handler.admit(&next), Err(Refusal::Busy(_))),
-        "all of them may be members yet"
-    );
-    handler.group.host.update_view(|view| {
-        view.membership.as_mut().unwrap().next_raft_id = last;
-    });
+    assert!(matches!(handler.admit(&next), Err(Refusal::Busy(_))), "all of them may be members");
+    handler.group.host.update_view(|view| view.membership.as_mut().unwrap().next_raft_id = last);
     handler.admit(&next).unwrap();
     handler.admit(&pb::Hello { from: last + 1, from_node: 7, ..hello() }).unwrap();
 }
 
 #[test]
 fn a_copy_of_a_directory_that_runs_beside_it_is_refused_by_its_address() {
-    let handler = handler(crate::config::Config::default());
+    let handler = handler();
     handler.admit(&hello()).unwrap();
     let refusal = handler.admit(&pb::Hello { from_addr: "n9:1".to_owned(), ..hello() });
     let refusal = refusal.unwrap_err().to_string();
@@ -95,7 +92,7 @@ fn a_copy_of_a_directory_that_runs_beside_it_is_refused_by_its_address() {
 
 #[test]
 fn what_a_copy_of_a_directory_announces_is_not_recorded() {
-    let handler = handler(crate::config::Config::default());
+    let handler = handler();
     let said = |addr: &str, boot| {
         let Member { node_id, incarnation, .. } = Member::numbered(2);
         let change = Change::Announce { node_id, incarnation, addr: addr.to_owned() };
@@ -112,7 +109,7 @@ fn what_a_copy_of_a_directory_announces_is_not_recorded() {
 
 #[test]
 fn a_peer_that_moved_is_reached_where_its_newest_start_says() {
-    let handler = handler(crate::config::Config::default());
+    let handler = handler();
     let reached = || {
         let peers = handler.group.host.view().peers().unwrap();
         peers.others.into_iter().map(|p| (p.raft_id, p.addr)).collect::<Vec<_>>()
@@ -139,47 +136,32 @@ fn a_peer_that_moved_is_reached_where_its_newest_start_says() {
 
 #[tokio::test]
 async fn requests_of_strangers_other_clusters_and_to_followers_are_refused() {
-    use pb::refused::Code;
-    let handler = handler(crate::config::Config::default());
-    let ours = Bytes::copy_from_slice(&ClusterId::from_u128(9).to_bytes());
-    let remove = || Kind::Change(pb::Change { kind: Some(pb::change::Kind::Remove(2)), boot: 0 });
+    let handler = handler();
     let cases = [
-        (Bytes::new(), Some(remove()), Code::WrongCluster),
-        (Bytes::from_static(&[3; 16]), Some(Kind::Info(pb::Info {})), Code::WrongCluster),
-        (ours.clone(), None, Code::Membership),
-        (ours, Some(remove()), Code::NotLeader),
+        (Bytes::new(), remove(2), Code::WrongCluster),
+        (id(3), Some(Kind::Info(pb::Info {})), Code::WrongCluster),
+        (id(9), None, Code::Membership),
+        (id(9), remove(2), Code::NotLeader),
         (Bytes::new(), Some(Kind::Join(pb::Join::default())), Code::NotLeader),
     ];
     for (cluster_id, kind, expected) in cases {
         let asked = format!("{cluster_id:?} {kind:?}");
-        let response =
-            handler.call(pb::Request { cluster_id, kind, ..pb::Request::default() }).await;
-        assert_eq!(code(&response), Some(expected), "{asked}");
+        assert_eq!(refusal(call(&handler, cluster_id, kind).await).code(), expected, "{asked}");
     }
-    let info = pb::Request { kind: Some(Kind::Info(pb::Info {})), ..pb::Request::default() };
-    let Some(Answer::Info(info)) = handler.call(info).await.kind else { panic!("no info") };
+    let answer = call(&handler, Bytes::new(), Some(Kind::Info(pb::Info {}))).await;
+    let Answer::Info(info) = answer else { panic!("no info") };
     assert_eq!((info.node_id, info.cluster_id.len()), (1, 16));
 }
 
 #[tokio::test]
 async fn a_refusal_names_the_leader_where_it_is_reached() {
-    let handler = handler(crate::config::Config::default());
-    let leads = |addr: &str| {
-        handler.group.status.send_modify(|s| {
-            (s.leader_id, s.leader_addr) = (2, addr.to_owned());
-        });
-    };
-    let cluster_id = Bytes::copy_from_slice(&ClusterId::from_u128(9).to_bytes());
+    let handler = handler();
+    let status = &handler.group.status;
+    let leads =
+        |addr: &str| status.send_modify(|s| (s.leader_id, s.leader_addr) = (2, addr.into()));
     let named = async || {
-        let kind =
-            Some(Kind::Change(pb::Change { kind: Some(pb::change::Kind::Remove(3)), boot: 0 }));
-        let request =
-            pb::Request { cluster_id: cluster_id.clone(), kind, ..pb::Request::default() };
-        let Some(Answer::Refused(refused)) = handler.call(request).await.kind else {
-            panic!("not refused")
-        };
-        let Answer::Info(info) = handler.info().kind.unwrap() else { panic!("no info") };
-        assert_eq!(info.leader_addr, refused.leader_addr);
+        let refused = refusal(call(&handler, id(9), remove(3)).await);
+        assert_eq!(handler.info().leader_addr, refused.leader_addr);
         refused.leader_addr
     };
     leads("n2:1");
@@ -193,32 +175,21 @@ async fn a_refusal_names_the_leader_where_it_is_reached() {
 
 #[tokio::test]
 async fn peers_take_permits_like_everybody() {
-    use pb::refused::Code;
-    let config = crate::config::Config {
+    let config = Config {
         max_pending_requests: 1,
         request_timeout: std::time::Duration::from_millis(1),
-        ..crate::config::Config::default()
+        ..Config::default()
     };
-    let handler = handler(config);
+    let handler = handler_with(config);
     handler.group.status.send_modify(|s| s.role = crate::status::Role::Leader);
     let commands = vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")];
-    let request = pb::Request {
-        cluster_id: Bytes::copy_from_slice(&ClusterId::from_u128(9).to_bytes()),
-        kind: Some(Kind::Propose(pb::Propose { commands, ..Default::default() })),
-        ..pb::Request::default()
-    };
-    let Some(Answer::Proposed(p)) = handler.call(request).await.kind else {
-        panic!("not proposed")
-    };
-    let codes: Vec<_> = p
-        .outcomes
-        .iter()
-        .map(|o| match &o.kind {
-            Some(pb::outcome::Kind::Refused(r)) => Code::try_from(r.code).ok(),
-            _ => None,
-        })
-        .collect();
-    assert_eq!(codes, [Some(Code::Timeout), Some(Code::Overloaded)]);
+    let kind = Some(Kind::Propose(pb::Propose { commands, ..Default::default() }));
+    let Answer::Proposed(p) = call(&handler, id(9), kind).await else { panic!("not proposed") };
+    let codes = p.outcomes.iter().map(|outcome| match &outcome.kind {
+        Some(pb::outcome::Kind::Refused(refused)) => refused.code(),
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(Vec::from_iter(codes), [Code::Timeout, Code::Overloaded]);
 }
 
 #[test]
@@ -233,16 +204,14 @@ fn a_fitting_hello_is_answered_with_our_own() {
 /// people are told says what to do.
 #[tokio::test]
 async fn whoever_is_turned_away_is_told_the_remedy() {
-    let handler = handler(crate::config::Config::default());
+    let handler = handler();
     let told = |hello: pb::Hello| handler.admit(&hello).unwrap_err().to_string();
-    let other = Bytes::copy_from_slice(&ClusterId::from_u128(8).to_bytes());
-    let text = told(pb::Hello { cluster_id: other.clone(), ..hello() });
+    let text = told(pb::Hello { cluster_id: id(8), ..hello() });
     assert!(text.contains("correct the address or the data directory"), "{text}");
-    let nonce = Bytes::copy_from_slice(&Incarnation::from_u128(7).to_bytes());
-    let text = told(pb::Hello { to_incarnation: nonce.clone(), ..hello() });
+    let text = told(pb::Hello { to_incarnation: id(7), ..hello() });
     assert!(text.contains("another node is at this address: node 1"), "{text}");
     assert!(text.contains("correct the address, or, if it has lost its disk"), "{text}");
-    let text = told(pb::Hello { from_incarnation: nonce, ..hello() });
+    let text = told(pb::Hello { from_incarnation: id(7), ..hello() });
     assert!(text.contains("this member is node 2"), "{text}");
     assert!(text.contains("join with an empty directory"), "{text}");
     handler.admit(&pb::Hello { from_boot: 5, ..hello() }).unwrap();
@@ -250,12 +219,7 @@ async fn whoever_is_turned_away_is_told_the_remedy() {
     assert!(text.contains("an older copy was restored"), "{text}");
     assert!(text.contains("Start the node with an empty directory"), "{text}");
 
-    let asked = pb::Request {
-        cluster_id: other,
-        kind: Some(Kind::Info(pb::Info {})),
-        ..pb::Request::default()
-    };
-    let Some(Answer::Refused(refused)) = handler.call(asked).await.kind else { panic!() };
+    let refused = refusal(call(&handler, id(8), Some(Kind::Info(pb::Info {}))).await);
     let text = outcomes::error(&refused, 0, 0).to_string();
     assert!(text.contains("this node belongs to cluster"), "{text}");
     assert!(text.contains("correct the address"), "{text}");
@@ -264,7 +228,7 @@ async fn whoever_is_turned_away_is_told_the_remedy() {
 /// Two voters whose records lag must not turn each other away: each may need the other's vote.
 #[test]
 fn a_member_that_is_still_expected_here_is_let_in_and_spoken_to() {
-    let handler = handler(crate::config::Config::default());
+    let handler = handler();
     handler.group.host.update_view(|view| {
         let member = view.membership.as_mut().unwrap().members.iter_mut().find(|m| m.raft_id == 2);
         member.unwrap().incarnation = Incarnation::from_u128(0);
@@ -281,10 +245,8 @@ fn a_member_that_is_still_expected_here_is_let_in_and_spoken_to() {
 /// Who belongs to a cluster says so to one that would found another.
 #[tokio::test]
 async fn whoever_would_found_is_told_of_the_cluster() {
-    let handler = handler(crate::config::Config::default());
-    let kind = Some(Kind::Found(Box::default()));
-    let asked = pb::Request { cluster_id: Bytes::new(), kind, ..pb::Request::default() };
-    let Some(Answer::Info(info)) = handler.call(asked).await.kind else { panic!("no info") };
+    let answer = call(&handler(), Bytes::new(), Some(Kind::Found(Box::default()))).await;
+    let Answer::Info(info) = answer else { panic!("no info") };
     assert_eq!((info.cluster_id.len(), info.founder), (16, None));
     assert_eq!(info.membership.unwrap().members.len(), 2);
 }
@@ -296,16 +258,10 @@ fn each_field_that_does_not_fit_is_refused_by_its_name() {
         (|h| h.protocol = 9, |r| matches!(r, Refusal::Protocol { theirs: 9 })),
         (|h| h.group = 1, |r| matches!(r, Refusal::Receiver(_))),
         (|h| h.cluster_id.clear(), |r| matches!(r, Refusal::Malformed(_))),
-        (|h| h.cluster_id = Bytes::from_static(&[3; 16]), |r| matches!(r, Refusal::Cluster { .. })),
+        (|h| h.cluster_id = id(3), |r| matches!(r, Refusal::Cluster { .. })),
         (|h| h.to = 2, |r| matches!(r, Refusal::Receiver(_))),
-        (
-            |h| h.to_incarnation = Bytes::from_static(&[3; 16]),
-            |r| matches!(r, Refusal::Receiver(_)),
-        ),
-        (
-            |h| h.from_incarnation = Bytes::from_static(&[3; 16]),
-            |r| matches!(r, Refusal::Sender(_)),
-        ),
+        (|h| h.to_incarnation = id(3), |r| matches!(r, Refusal::Receiver(_))),
+        (|h| h.from_incarnation = id(3), |r| matches!(r, Refusal::Sender(_))),
         (|h| h.from_node = 3, |r| matches!(r, Refusal::Sender(_))),
         (|h| h.from = 3, |r| matches!(r, Refusal::Removed(2))),
         (|h| h.from = 1, |r| matches!(r, Refusal::Sender(_))),

@@ -6,7 +6,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn the_rate_holds_for_all_receivers_together_and_is_not_saved_up() {
-    let mut rig = Rig::with(Wire::Takes, false, |s| s.with_rate(100_000));
+    let mut rig = Rig::with(FakeTransport::default(), 100_000);
     let meta = rig.write(9, &vec![7; 100_000]);
     for _ in 0..2 {
         let begin = Instant::now();
@@ -21,10 +21,9 @@ async fn the_rate_holds_for_all_receivers_together_and_is_not_saved_up() {
 
 #[tokio::test(start_paused = true)]
 async fn the_lowest_rate_is_not_taken_for_a_stall() {
-    let mut rig = Rig::with(Wire::Takes, false, |s| s.with_rate(1024));
+    let mut rig = Rig::with(FakeTransport::default(), 1024);
     let meta = rig.write(9, &vec![7; 1024 * (2 * STALL.as_secs() as usize + 1)]);
-    rig.snapshotter.send(3, message(meta));
-    assert_eq!(rig.outcome().await, (3, Transferred::Arrived));
-    let largest = lock(&rig.transport.chunks).iter().copied().max();
+    assert_eq!(rig.send(meta).await, Transferred::Arrived);
+    let largest = rig.chunks().iter().map(Vec::len).max();
     assert_eq!(largest, Some(32), "the timers of the transport see 32 chunks a second");
 }
