@@ -6,6 +6,9 @@ use crate::error::{Error, Result};
 use crate::store::stream::Snapshot;
 use crate::types::Index;
 
+/// The remedy if a restore has failed for a read error, or for lack of disk space or memory.
+pub(crate) const RESOURCE_REMEDY: &str = "Check the disk, its free space and the free memory, then \
+    restart: the snapshot is kept and will be restored again";
 const SYNC_REMEDY: &str = "Fix the Store and restart: the log still holds what the Store lacks";
 const INSTALL_REMEDY: &str =
     "Fix the Store and restart: the snapshot is kept and will be restored again";
@@ -47,7 +50,8 @@ pub(crate) struct RestoreFailed {
 impl RestoreFailed {
     /// The error that stops the node, for a snapshot.
     pub(crate) fn of_snapshot(self) -> Error {
-        self.with_remedy(INSTALL_REMEDY)
+        let remedy = if self.cause == Cause::Resource { RESOURCE_REMEDY } else { INSTALL_REMEDY };
+        self.with_remedy(remedy)
     }
 
     /// The error that stops the node, for a backup. Without a remedy, it advises to skip the entry.

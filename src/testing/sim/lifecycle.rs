@@ -35,6 +35,7 @@ use crate::system::Simulation;
 use crate::tasks::TaskSet;
 use crate::testing::contain::contained;
 use crate::testing::crash_states::{Outcome, Report, run_cases};
+use crate::testing::watch::{patience, watched};
 use world::World;
 
 /// The wall clock at the start of a run: in 2027.
@@ -59,9 +60,10 @@ pub fn trace(seed: u64) -> String {
     trace.text()
 }
 
-/// Runs a seed on a thread of its own. Also returns a digest of all messages.
+/// Runs a seed on a thread of its own, which is abandoned if it hangs. Also returns a digest of all messages.
 fn run(seed: u64, trace: Trace) -> (Outcome, u64) {
-    let thread = std::thread::spawn(move || {
+    let ran = watched(patience(), move |calls| {
+        let _running = calls.enter((0, 0), "the run", []);
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without IO needs nothing of the system");
         let mut world = runtime.block_on(async {
@@ -75,7 +77,7 @@ fn run(seed: u64, trace: Trace) -> (Outcome, u64) {
         let digest = world.network.digest();
         (Outcome { counts: world.counts, failure, ..Outcome::default() }, digest)
     });
-    thread.join().expect("the panics of a run are contained")
+    ran.unwrap_or_else(|hang| (Outcome { failure: Some(hang.text), ..Outcome::default() }, 0))
 }
 
 #[test]

@@ -12,6 +12,7 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
+use crate::replica::whole_state::RESOURCE_REMEDY;
 use crate::rng::Rng;
 use crate::status::{Role, Status};
 use crate::tasks;
@@ -192,7 +193,11 @@ impl World {
             Err(TryRecvError::Empty) => return,
             Ok(Ok(())) if process.is_stopping => false,
             Ok(Ok(()) | Err(Error::Removed { .. })) if machine.is_leaving => !machine.config.rejoin,
-            Ok(Err(Error::Storage(_))) if machine.disk_fails => false,
+            Ok(Err(Error::Storage(_) | Error::StoreFailed { remedy: RESOURCE_REMEDY, .. }))
+                if machine.disk_fails =>
+            {
+                false
+            }
             ended => panic!("L2: node {id} ends with {ended:?}"),
         };
         self.power_off(id).await;
