@@ -4,6 +4,7 @@
 //! This layer sends requests to peers and posts events to the node. The driver never calls it.
 
 pub(crate) mod bootstrap;
+pub(crate) mod context;
 pub(crate) mod discovery;
 pub(crate) mod enter;
 pub(crate) mod join;

@@ -45,19 +45,17 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
 use slog::{debug, info, warn};
 use tokio::time::Instant;
 
+use super::context::Context;
 use super::join::{INFO_TIMEOUT, RECONNECT_INTERVAL};
-use crate::driver::data_dir::{Opened, blocking};
-use crate::driver::group::Group;
+use crate::driver::data_dir::{Opened, blocking, random_failed};
 use crate::error::{Error, Result};
 use crate::host::bootstrap_inbox::{BootstrapRequest, BootstrapRequests};
-use crate::host::caller::Caller;
 use crate::pb;
 use crate::replica::changes::check_addr;
 use crate::retry::Retry;
@@ -84,12 +82,9 @@ pub(crate) enum End {
 }
 
 struct Bootstrap<'a> {
-    group: &'a Arc<Group>,
-    caller: &'a Caller,
+    cx: &'a Context,
     opened: Opened,
     me: BootstrapPeer,
-    /// Addresses to ask in addition to those of the [`BootstrapConfig`].
-    extra_addrs: Vec<String>,
     /// Whether this node has changed its agreement to a bootstrap record since the round began.
     agreed_since: bool,
     /// The peers that answered in the last round.
@@ -107,33 +102,29 @@ struct Bootstrap<'a> {
 /// # Errors
 /// A configuration error that waiting cannot fix, with the remedy; or an error of the log.
 pub(crate) async fn run(
-    group: &Arc<Group>,
-    caller: &Caller,
+    cx: &Context,
     opened: Opened,
-    addr: &str,
     given: &[String],
     requests: &mut BootstrapRequests,
 ) -> Result<End> {
-    let expect = group.host.config.bootstrap_expect;
-    let config = match BootstrapConfig::behind_name(addr, given, expect) {
-        Some(config) if caller.has_common_names() => config,
-        Some(_) | None => BootstrapConfig::new(addr, given, expect)?,
+    let (addr, expect) = (cx.addr(), cx.host().config.bootstrap_expect);
+    let config = match BootstrapConfig::behind_name(&addr, given, expect) {
+        Some(config) if cx.caller.has_common_names() => config,
+        Some(_) | None => BootstrapConfig::new(&addr, given, expect)?,
     };
     let me = BootstrapPeer {
         node_id: opened.identity.node_id,
         incarnation: opened.identity.incarnation,
-        addr: addr.to_owned(),
+        addr,
         config,
-        protocol: group.host.config.newest_protocol(),
+        protocol: cx.host().config.newest_protocol(),
         agreed: opened.agreed()?,
         heard: Vec::new(),
     };
     let bootstrap = Bootstrap {
-        group,
-        caller,
+        cx,
         opened,
         me,
-        extra_addrs: group.host.config.peers.clone(),
         agreed_since: false,
         present: BTreeSet::new(),
         conflict: None,
@@ -147,11 +138,11 @@ pub(crate) async fn run(
 impl Bootstrap<'_> {
     async fn run(mut self, requests: &mut BootstrapRequests) -> Result<End> {
         let (mut backoff, mut quick) = (Retry::with_backoff(), Retry::every(AGREED_PAUSE));
-        let timeout = self.group.host.config.request_timeout.min(INFO_TIMEOUT);
+        let timeout = self.cx.host().config.request_timeout.min(INFO_TIMEOUT);
         loop {
             self.agreed_since = false;
             let mut round =
-                round::ask(self.caller.clone(), self.me.clone(), self.asked(), timeout).boxed();
+                round::ask(self.cx.caller.clone(), self.me.clone(), self.asked(), timeout).boxed();
             let Round { answers, failures, name_resolves } = loop {
                 tokio::select! {
                     biased;
@@ -168,10 +159,8 @@ impl Bootstrap<'_> {
                 continue;
             }
             self.record_answers(&answers);
-            let fresh = ClusterId::random()
-                .map_err(|e| Error::Internal { part: "random generator", reason: e.to_string() })?;
-            match self.defer_if_unsafe(self.require_min_members(decide(&self.me, &answers, fresh)))
-            {
+            let step = decide(&self.me, &answers, ClusterId::random().map_err(random_failed)?);
+            match self.defer_if_unsafe(self.require_min_members(step)) {
                 Step::Adopt(record) => return self.commit(record, "adopted").await,
                 Step::Commit(record) => return self.commit(record, "bootstrapped").await,
                 Step::Join(through) => return Ok(self.join(through, &answers)),
@@ -192,7 +181,7 @@ impl Bootstrap<'_> {
     /// Refuses to bootstrap a cluster that could never elect a leader. Joining an existing one is
     /// allowed.
     fn require_min_members(&self, step: Step) -> Step {
-        let (count, min) = (self.me.config.count(), self.group.host.config.min_members);
+        let (count, min) = (self.me.config.count(), self.cx.host().config.min_members);
         if count >= min {
             return step;
         }
@@ -230,8 +219,8 @@ impl Bootstrap<'_> {
     /// The reason not to bootstrap behind a common name yet. Unlike a fixed list, DNS can omit
     /// members that still have a cluster.
     fn reason_to_wait(&self) -> Option<String> {
-        let (name, view) = (self.me.config.common_name(&self.me.addr)?, self.group.host.view());
-        if let Some(foreign) = self.group.host.reports().callers(&view) {
+        let (name, view) = (self.me.config.common_name(&self.me.addr)?, self.cx.host().view());
+        if let Some(foreign) = self.cx.host().reports().callers(&view) {
             return Some(format!(
                 "{foreign}. This node joins when {name} leads to a member; to create another \
                  cluster, stop that one"
@@ -261,7 +250,7 @@ impl Bootstrap<'_> {
 
     fn asked(&self) -> BTreeSet<String> {
         let agreed = self.me.agreed.iter().flat_map(|r| &r.members).map(|m| &m.addr);
-        let given = self.me.config.addrs.iter().chain(&self.extra_addrs);
+        let given = self.me.config.addrs.iter().chain(&self.cx.host().config.peers);
         let all = given.chain(agreed).chain(&self.me.heard);
         all.filter(|addr| **addr != self.me.addr).cloned().collect()
     }
@@ -305,7 +294,7 @@ impl Bootstrap<'_> {
             self.learn_addresses(&from);
             self.conflict = self.conflict.take().or_else(|| self.conflict_with(&from));
             if let Some(Ok(proposed)) = found.propose.map(Membership::from_pb) {
-                let min = self.group.host.config.min_members;
+                let min = self.cx.host().config.min_members;
                 let enough = match proposed.members.len() {
                     count if count < min => Err(too_few(count, min).to_string()),
                     _ => self.reason_to_wait().map_or(Ok(()), Err),
@@ -314,7 +303,7 @@ impl Bootstrap<'_> {
                     Ok(()) if self.me.agreed.as_ref() == Some(&proposed) => {}
                     Ok(()) => self = self.agree(Some(proposed)).await?,
                     Err(e) => {
-                        debug!(self.group.host.logger, "rejected a bootstrap proposal";
+                        debug!(self.cx.host().logger, "rejected a bootstrap proposal";
                             "proposed_by" => from.node_id, "addr" => &from.addr, "reason" => &e);
                         reason = e;
                     }
@@ -344,21 +333,21 @@ impl Bootstrap<'_> {
 
     /// Durably agrees to a bootstrap record. None withdraws the agreement.
     async fn agree(self, record: Option<Membership>) -> Result<Self> {
-        let Self { mut opened, group, mut me, .. } = self;
+        let Self { mut opened, cx, mut me, .. } = self;
         me.agreed.clone_from(&record);
         let opened = blocking(move || opened.agree(record.as_ref()).map(|()| opened)).await?;
         if let Some(record) = &me.agreed {
-            info!(group.host.logger, "agreed to bootstrap a cluster"; "cluster" => %record.cluster_id,
+            info!(cx.host().logger, "agreed to bootstrap a cluster"; "cluster" => %record.cluster_id,
                 "members" => record.members.len());
         }
         Ok(Self { opened, me, agreed_since: true, ..self })
     }
 
     async fn commit(self, record: Membership, how: &'static str) -> Result<End> {
-        let Self { mut opened, group, .. } = self;
+        let Self { mut opened, cx, .. } = self;
         let members: Vec<String> = record.members.iter().map(|m| m.addr.clone()).collect();
-        group.set_waiting("");
-        info!(group.host.logger, "{} a cluster together with others", how;
+        cx.group.set_waiting("");
+        info!(cx.host().logger, "{} a cluster together with others", how;
             "cluster" => %record.cluster_id, "members" => members.join(" "));
         Ok(End::Bootstrapped(blocking(move || opened.bootstrap(&record).map(|()| opened)).await?))
     }
@@ -368,8 +357,8 @@ impl Bootstrap<'_> {
         let others = members.map(|(addr, _)| addr.clone()).filter(|addr| *addr != through);
         let known = [through.clone()].into_iter().chain(others).collect();
         let text = format!("joins the cluster through {through}");
-        self.group.set_waiting(&text);
-        info!(self.group.host.logger, "discovered a cluster, and asks to join"; "through" => through);
+        self.cx.group.set_waiting(&text);
+        info!(self.cx.host().logger, "discovered a cluster, and asks to join"; "through" => through);
         End::Join(self.opened, known)
     }
 
@@ -384,11 +373,11 @@ impl Bootstrap<'_> {
         if news || again {
             // A short wait is normal, so only a repetition is a warning.
             if again {
-                warn!(self.group.host.logger, "no cluster yet"; "reason" => &text);
+                warn!(self.cx.host().logger, "no cluster yet"; "reason" => &text);
             } else {
-                info!(self.group.host.logger, "no cluster yet"; "reason" => &text);
+                info!(self.cx.host().logger, "no cluster yet"; "reason" => &text);
             }
-            self.group.set_waiting(&text);
+            self.cx.group.set_waiting(&text);
             self.reported = Some((text, now));
         }
         news

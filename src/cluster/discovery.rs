@@ -94,7 +94,7 @@ async fn run_at(group: &Arc<Group>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
     // Announce only once, so that an address that an operator sets later is not overwritten.
     let mut announced = zoo::has(Bug::MoveUnannounced);
-    let mut last_error = String::new();
+    let mut last_error = None;
     loop {
         let begun = Instant::now();
         let view = group.host.view();
@@ -107,7 +107,15 @@ async fn run_at(group: &Arc<Group>, addr: &str, mut pace: Interval) {
         if due || moved.is_some() {
             let answers = probe_addresses(group, &view, addr).await;
             if let Some(identity) = moved {
-                announced = announce(group, identity, addr, &answers, &mut last_error).await;
+                let result = announce(group, identity, addr, &answers).await;
+                let (logger, error) = (&group.host.logger, result.err().map(|e| e.to_string()));
+                match &error {
+                    None => info!(logger, "announced a new address"; "addr" => addr),
+                    Some(_) if error == last_error => {}
+                    Some(reason) => warn!(logger, "could not announce the new address yet";
+                        "addr" => addr, "reason" => reason),
+                }
+                (announced, last_error) = (error.is_none(), error);
             }
         }
         // After a slow round, wait a full period before the next one.
@@ -233,28 +241,8 @@ fn moved(view: &View, addr: &str) -> Option<Identity> {
     view.identity.filter(|_| member.addr != addr)
 }
 
-/// Asks the leader to record this address. True once the change is committed, or waits for that.
+/// Asks the leader to record this address. Succeeds once the change is committed, or waits for that.
 async fn announce(
-    group: &Arc<Group>,
-    identity: Identity,
-    addr: &str,
-    answers: &Answers,
-    last_error: &mut String,
-) -> bool {
-    let Err(e) = send_announcement(group, identity, addr, answers).await else {
-        info!(group.host.logger, "announced a new address"; "addr" => addr.to_owned());
-        return true;
-    };
-    let reason = e.to_string();
-    if *last_error != reason {
-        warn!(group.host.logger, "could not announce the new address yet";
-            "addr" => addr.to_owned(), "reason" => &reason);
-        *last_error = reason;
-    }
-    false
-}
-
-async fn send_announcement(
     group: &Arc<Group>,
     Identity { node_id, incarnation, cluster, boot }: Identity,
     addr: &str,
@@ -358,7 +346,7 @@ mod tests {
     }
 
     /// The address that it asks to have recorded within a minute.
-    async fn tells(group: &Arc<Group>) -> Option<String> {
+    async fn announced_addr(group: &Arc<Group>) -> Option<String> {
         let mut taken = Input::default();
         let asked = async {
             loop {
@@ -379,9 +367,9 @@ mod tests {
         let group = leader();
         let keeps = group.clone();
         let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
-        assert_eq!(tells(&group).await, None, "it is where the membership has it");
+        assert_eq!(announced_addr(&group).await, None, "it is where the membership has it");
         is_recorded_at(&group, "n1:9");
-        assert_eq!(tells(&group).await, None);
+        assert_eq!(announced_addr(&group).await, None);
         keeps.abort();
     }
 
@@ -392,10 +380,10 @@ mod tests {
         group.status.send_modify(|s| s.commit = 7);
         let keeps = group.clone();
         let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
-        assert_eq!(tells(&group).await, None);
+        assert_eq!(announced_addr(&group).await, None);
         is_recorded_at(&group, "n1:9");
         group.status.send_modify(|s| s.applied = 7);
-        assert_eq!(tells(&group).await.as_deref(), Some("n1:1"));
+        assert_eq!(announced_addr(&group).await.as_deref(), Some("n1:1"));
         keeps.abort();
     }
 

@@ -6,18 +6,17 @@
 //!   cluster;
 //! - one that has agreed to a bootstrap does nothing else until the result of that is known.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use slog::warn;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::bootstrap::decide::record;
-use crate::cluster::bootstrap::{self, End};
-use crate::cluster::join::{Probe, RECONNECT_INTERVAL};
-use crate::cluster::{join, restored};
-use crate::driver::data_dir::{Opened, blocking};
-use crate::driver::group::Group;
+use super::bootstrap::decide::record;
+use super::bootstrap::{self, End};
+use super::context::Context;
+use super::join::{self, Probe, RECONNECT_INTERVAL};
+use super::restored;
+use crate::driver::data_dir::{Opened, blocking, random_failed};
 use crate::error::{Error, Result};
 use crate::host::caller::Caller;
 use crate::host::peer_reports::Foreign;
@@ -62,51 +61,45 @@ impl StartMode {
 
 /// Makes sure that the directory belongs to a cluster; `known` are further addresses.
 pub(crate) async fn enter(
-    group: &Arc<Group>,
-    caller: &Caller,
+    cx: &Context,
     opened: Opened,
-    addr: &str,
     mode: StartMode,
     known: Vec<String>,
 ) -> Result<Opened> {
-    let all = unique(mode.given().iter().cloned().chain(known), addr);
-    if all.is_empty() && caller.has_common_names() {
-        tasks::spawn(watch_own_name(group.clone(), caller.clone()));
+    let all = cx.others(mode.given().iter().chain(&known));
+    if all.is_empty() && cx.caller.has_common_names() {
+        tasks::spawn(watch_own_name(cx.clone()));
     }
     if let Some((cluster, _)) = opened.identity.cluster {
-        return resume(group, caller, opened, &mode, all, cluster).await;
+        if !mode.given().is_empty() {
+            tasks::spawn(warn_of_other_cluster(cx.clone(), cx.others(mode.given()), cluster));
+        }
+        return resume(cx, opened, cluster, all).await;
     }
-    for given in mode.given() {
-        check_seed(caller, given).map_err(|reason| Error::Config { field: "peers", reason })?;
-    }
-    check_addr(caller, addr).map_err(|reason| Error::Config { field: "advertise_addr", reason })?;
+    let invalid = |field| move |reason| Error::Config { field, reason };
+    let mut seeds = mode.given().iter();
+    seeds.try_for_each(|seed| check_seed(&cx.caller, seed)).map_err(invalid("peers"))?;
+    check_addr(&cx.caller, &cx.addr()).map_err(invalid("advertise_addr"))?;
     let interrupted = opened.interrupted_bootstrap()?;
     let opened = match (mode, interrupted) {
         // All initial members have agreed to the record, so it takes effect regardless of this
         // node.
         (_, Some(record)) if record.members.len() > 1 => commit_record(opened, record).await?,
-        (StartMode::Lead, interrupted) => {
-            lead(&group.host, caller, opened, addr, all, interrupted).await?
-        }
-        (StartMode::Start { .. }, Some(record)) => {
-            lead(&group.host, caller, opened, addr, all, Some(record)).await?
-        }
-        (StartMode::Start { given }, None) => {
-            return start(group, caller, opened, addr, &given, all).await;
+        (StartMode::Start { given }, None) => return start(cx, opened, &given, all).await,
+        (StartMode::Lead | StartMode::Start { .. }, interrupted) => {
+            lead(cx, opened, all, interrupted).await?
         }
         (StartMode::Join { .. }, Some(_)) => {
-            return Err(refuse(
-                opened,
-                "it holds an interrupted bootstrap of its own cluster, and no data; empty it, then \
-                 join",
-            ));
+            let reason = "it holds an interrupted bootstrap of its own cluster, and no data; empty \
+                it, then join";
+            return Err(Error::DataDir { dir: opened.storage.dir, reason: reason.to_owned() });
         }
         (StartMode::Join { .. }, None) => {
             check_no_agreement(&opened)?;
-            return join(group, caller, opened, addr, &all).await;
+            return join(cx, opened, &all).await;
         }
     };
-    group.host.set_identity(opened.identity, opened.membership()?);
+    cx.host().set_identity(opened.identity, opened.membership()?);
     Ok(opened)
 }
 
@@ -124,10 +117,10 @@ fn check_seed(caller: &Caller, seed: &str) -> std::result::Result<(), String> {
 
 /// Refuses to bootstrap alone under a name that also resolves to other machines: each of them would
 /// do the same.
-async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()> {
-    let is_alone = given.iter().all(|given| given == addr);
-    let places = if is_alone { caller.places([addr.to_owned()]).await } else { Vec::new() };
-    if places.iter().all(|place| place == addr) {
+async fn check_alone(cx: &Context) -> Result<()> {
+    let addr = cx.addr();
+    let places = cx.caller.places([addr.clone()]).await;
+    if cx.others(&places).is_empty() {
         return Ok(());
     }
     let reason = format!(
@@ -141,7 +134,8 @@ async fn check_alone(caller: &Caller, addr: &str, given: &[String]) -> Result<()
 
 /// Waits briefly for a connection from a cluster in which this node is a member that has lost its
 /// directory. A cluster that only knew another node at this address does not count.
-async fn wait_for_old_cluster(host: &Host, caller: &Caller) -> Option<Foreign> {
+async fn wait_for_old_cluster(cx: &Context) -> Option<Foreign> {
+    let (host, caller) = (cx.host(), &cx.caller);
     let mut retry = Retry::every(RECONNECT_INTERVAL / 30).within(RECONNECT_INTERVAL);
     let identity = host.view().identity?;
     let is_member = |info: &InfoAnswer| {
@@ -163,62 +157,46 @@ async fn wait_for_old_cluster(host: &Host, caller: &Caller) -> Option<Foreign> {
 
 /// Resumes a directory that belongs to a cluster.
 async fn resume(
-    group: &Arc<Group>,
-    caller: &Caller,
+    cx: &Context,
     opened: Opened,
-    mode: &StartMode,
+    own: ClusterId,
     known: Vec<String>,
-    cluster: ClusterId,
 ) -> Result<Opened> {
-    for addr in &known {
-        if let Err(reason) = check_seed(caller, addr) {
-            warn!(group.host.logger, "an address that was given can never be reached, and would be \
-                missed if this node lost its disk"; "reason" => reason);
-        }
-    }
-    if !mode.given().is_empty() {
-        let asked = unique(mode.given().iter().cloned(), &group.host.view().addr);
-        tasks::spawn(warn_of_other_cluster(group.clone(), caller.clone(), asked, cluster));
+    for reason in known.iter().filter_map(|addr| check_seed(&cx.caller, addr).err()) {
+        warn!(cx.host().logger, "an address that was given can never be reached, and would be \
+            missed if this node lost its disk"; "reason" => reason);
     }
     if opened.membership()?.is_none() {
-        let membership = join::find_membership(group, caller, &known, cluster).await;
-        announce_peers(&group.host, caller, &opened, membership);
+        cx.announce_peers(opened.identity, join::find_membership(cx, &known, own).await);
     }
-    restored::guard(group, caller, known, opened.recovered.hard_state.term).await;
+    restored::guard(cx, known, opened.recovered.hard_state.term).await;
     Ok(opened)
 }
 
 /// Bootstraps a cluster of one, unless a cluster is found.
 async fn lead(
-    host: &Host,
-    caller: &Caller,
+    cx: &Context,
     opened: Opened,
-    addr: &str,
     known: Vec<String>,
     interrupted: Option<Membership>,
 ) -> Result<Opened> {
+    let config = &cx.host().config;
     check_no_agreement(&opened)?;
-    if let Some(Foreign { addr, cluster, .. }) = wait_for_old_cluster(host, caller).await {
+    if let Some(Foreign { addr, cluster, .. }) = wait_for_old_cluster(cx).await {
         return Err(Error::ClusterExists { addr, cluster });
     }
-    let probe = join::find_cluster(caller, &known, host.config.request_timeout).await;
+    let probe = join::find_cluster(cx, &known).await;
     if let Some((addr, cluster)) = probe.cluster {
         return Err(Error::ClusterExists { addr, cluster });
     }
-    if host.config.min_members > 1 {
-        return Err(bootstrap::too_few(1, host.config.min_members));
+    if config.min_members > 1 {
+        return Err(bootstrap::too_few(1, config.min_members));
     }
-    warn_of_unseen(host, &probe);
-    let initial = match interrupted {
-        Some(record) => record,
-        None => {
-            let cluster = ClusterId::random()
-                .map_err(|e| Error::Internal { part: "random generator", reason: e.to_string() })?;
-            let own = (opened.identity.node_id, opened.identity.incarnation, addr);
-            record(cluster, host.config.newest_protocol(), [own].into_iter())
-        }
-    };
-    commit_record(opened, initial).await
+    warn_of_unseen(cx.host(), &probe);
+    let (cluster, addr) = (ClusterId::random().map_err(random_failed)?, cx.addr());
+    let own = [(opened.identity.node_id, opened.identity.incarnation, addr.as_str())];
+    let fresh = record(cluster, config.newest_protocol(), own.into_iter());
+    commit_record(opened, interrupted.unwrap_or(fresh)).await
 }
 
 /// Warns about addresses that may end up in a second cluster.
@@ -243,60 +221,51 @@ async fn commit_record(mut opened: Opened, record: Membership) -> Result<Opened>
 }
 
 /// Joins an existing cluster.
-async fn join(
-    group: &Arc<Group>,
-    caller: &Caller,
-    mut opened: Opened,
-    addr: &str,
-    known: &[String],
-) -> Result<Opened> {
+async fn join(cx: &Context, mut opened: Opened, known: &[String]) -> Result<Opened> {
     if known.is_empty() {
         let reason = format!(
-            "{addr} is the address of this node; give the address of another member, or bootstrap \
-             a cluster with start or lead"
+            "{} is the address of this node; give the address of another member, or bootstrap a \
+             cluster with start or lead",
+            cx.addr()
         );
         return Err(Error::Config { field: "leader_addr", reason });
     }
-    let joined = join::join(group, caller, &opened.identity, addr, known).await?;
-    let (cluster, raft_id) = (joined.cluster_id, joined.raft_id);
+    let (raft_id, membership) = join::join(cx, &opened.identity, known).await?;
+    let cluster = membership.cluster_id;
     let opened = blocking(move || opened.belong(cluster, raft_id).map(|()| opened)).await?;
-    // Register the peers now, so that the transport can answer them before the first snapshot
-    // arrives.
-    announce_peers(&group.host, caller, &opened, joined.membership);
+    cx.announce_peers(opened.identity, membership);
     Ok(opened)
 }
 
 /// On an empty directory: joins a cluster, or bootstraps one with the other nodes.
 async fn start(
-    group: &Arc<Group>,
-    caller: &Caller,
+    cx: &Context,
     opened: Opened,
-    addr: &str,
     given: &[String],
     known: Vec<String>,
 ) -> Result<Opened> {
-    check_alone(caller, addr, given).await?;
-    if given.iter().all(|given| given == addr)
-        && let Some(foreign) = wait_for_old_cluster(&group.host, caller).await
-    {
-        warn!(group.host.logger, "this node is a member of an existing cluster and has lost its data \
-            directory: joining instead of bootstrapping"; "called_by" => &foreign.addr, "cluster" => %foreign.cluster);
-        return join(group, caller, opened, addr, &[foreign.addr]).await;
+    if cx.others(given).is_empty() {
+        check_alone(cx).await?;
+        if let Some(Foreign { addr, cluster, .. }) = wait_for_old_cluster(cx).await {
+            warn!(cx.host().logger, "this node is a member of an existing cluster and has lost its \
+                data directory: joining instead of bootstrapping";
+                "called_by" => &addr, "cluster" => %cluster);
+            return join(cx, opened, &[addr]).await;
+        }
+        // DNS may have more records by now.
+        check_alone(cx).await?;
     }
-    // DNS may have more records by now.
-    check_alone(caller, addr, given).await?;
-    let mut requests = group.host.bootstrap.open();
-    match bootstrap::run(group, caller, opened, addr, given, &mut requests).await? {
+    let mut requests = cx.host().bootstrap.open();
+    match bootstrap::run(cx, opened, given, &mut requests).await? {
         // NB: while `requests` lives, the bootstrap task answers the other initial members;
         // afterwards the node does. So the node must know its cluster before `requests` is dropped.
         End::Bootstrapped(opened) => {
-            group.host.set_identity(opened.identity, opened.membership()?);
+            cx.host().set_identity(opened.identity, opened.membership()?);
             Ok(opened)
         }
         End::Join(opened, through) => {
             drop(requests);
-            let known = unique(through.into_iter().chain(known), addr);
-            join(group, caller, opened, addr, &known).await
+            join(cx, opened, &cx.others(through.iter().chain(&known))).await
         }
     }
 }
@@ -314,50 +283,28 @@ fn check_no_agreement(opened: &Opened) -> Result<()> {
     Err(Error::DataDir { dir: opened.storage.dir.clone(), reason })
 }
 
-fn refuse(opened: Opened, reason: &str) -> Error {
-    Error::DataDir { dir: opened.storage.dir, reason: reason.to_owned() }
-}
-
-/// Passes the members to the host and the transport, so that the transport can answer them before
-/// the first snapshot.
-pub(crate) fn announce_peers(
-    host: &Arc<Host>,
-    caller: &Caller,
-    opened: &Opened,
-    membership: Membership,
-) {
-    host.set_identity(opened.identity, Some(membership));
-    host.set_peers(caller);
-}
-
 /// While this node is the only member, checks whether its own address also resolves to another
 /// cluster. If DNS was late at the first start, several nodes may have bootstrapped under one name.
-async fn watch_own_name(group: Arc<Group>, caller: Caller) {
-    while timeout(RECHECK_INTERVAL, group.host.reached(Phase::Stopping)).await.is_err() {
-        let view = group.host.view();
-        let Some(membership) = &view.membership else { continue };
+async fn watch_own_name(cx: Context) {
+    while timeout(RECHECK_INTERVAL, cx.host().reached(Phase::Stopping)).await.is_err() {
+        let Some(membership) = &cx.host().view().membership else { continue };
         if membership.members.len() > 1 {
             return;
         }
-        let others = unique(caller.places([view.addr.clone()]).await.into_iter(), &view.addr);
-        warn_of_other_cluster(group.clone(), caller.clone(), others, membership.cluster_id).await;
+        let others = cx.others(&cx.caller.places([cx.addr()]).await);
+        warn_of_other_cluster(cx.clone(), others, membership.cluster_id).await;
     }
 }
 
 /// Warns if a given address belongs to another cluster than the data directory. The node resumes
 /// its own, which may have been bootstrapped by mistake.
-async fn warn_of_other_cluster(
-    group: Arc<Group>,
-    caller: Caller,
-    addrs: Vec<String>,
-    own: ClusterId,
-) {
-    let mut known = None;
+async fn warn_of_other_cluster(cx: Context, addrs: Vec<String>, own: ClusterId) {
+    let (group, mut known) = (&cx.group, None);
     loop {
         let found = tokio::select! {
             biased;
             () = group.host.reached(Phase::Stopping) => return,
-            found = join::find_cluster(&caller, &addrs, group.host.config.request_timeout) => found,
+            found = join::find_cluster(&cx, &addrs) => found,
         };
         let Some((addr, theirs)) = found.cluster.filter(|(_, theirs)| *theirs != own) else {
             group.host.set_foreign_cluster(String::new());
@@ -377,14 +324,4 @@ async fn warn_of_other_cluster(
         // Repeat until the configuration is fixed.
         sleep(RECHECK_INTERVAL).await;
     }
-}
-
-pub(crate) fn unique(addrs: impl Iterator<Item = String>, own: &str) -> Vec<String> {
-    let mut out: Vec<String> = Vec::new();
-    for addr in addrs {
-        if addr != own && !out.contains(&addr) {
-            out.push(addr);
-        }
-    }
-    out
 }

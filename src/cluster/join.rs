@@ -8,7 +8,6 @@ mod advice;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,10 +16,8 @@ use litemap::LiteMap;
 use slog::{info, warn};
 use tokio::time::{Instant, timeout};
 
-use crate::driver::group::Group;
+use super::context::Context;
 use crate::error::{Error, Result};
-use crate::host::Host;
-use crate::host::caller::Caller;
 use crate::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
 use crate::protocol;
 use crate::replica::outcomes;
@@ -48,13 +45,8 @@ pub(super) const RECONNECT_INTERVAL: Duration =
 /// The number of election timeouts for which the cluster must refuse a join before the join fails.
 const FINAL_REFUSAL: u32 = 4;
 
-/// The cluster's answer to a successful join.
-#[derive(Debug)]
-pub(crate) struct Joined {
-    pub(crate) cluster_id: ClusterId,
-    pub(crate) raft_id: RaftId,
-    pub(crate) membership: Membership,
-}
+/// The cluster's answer to a successful join: the raft id of this node, and the membership.
+type Joined = (RaftId, Membership);
 
 /// The result of probing addresses for a cluster.
 #[derive(Debug, Default)]
@@ -68,8 +60,8 @@ pub(crate) struct Probe {
 }
 
 /// Whether a cluster exists behind any of these addresses.
-pub(crate) async fn find_cluster(caller: &Caller, addrs: &[String], timeout: Duration) -> Probe {
-    let answers = caller.infos(addrs, timeout.min(INFO_TIMEOUT)).await;
+pub(super) async fn find_cluster(cx: &Context, addrs: &[String]) -> Probe {
+    let answers = cx.caller.infos(addrs, cx.host().config.request_timeout.min(INFO_TIMEOUT)).await;
     let silent = addrs.iter().filter(|addr| !answers.iter().any(|(a, _)| is_behind(a, addr)));
     let mut probe = Probe { silent: silent.cloned().collect(), ..Probe::default() };
     for (addr, info) in answers {
@@ -93,13 +85,12 @@ fn is_behind(place: &str, addr: &str) -> bool {
 /// If this node `resumes` an existing directory, the first member's answer is enough: the others
 /// may need this node for a quorum.
 pub(crate) async fn find_leader(
-    caller: &Caller,
+    cx: &Context,
     addrs: &[String],
-    timeout: Duration,
-    pause: Duration,
     resumes: bool,
-) -> Result<Option<(u64, String)>> {
-    let mut retry = Retry::every(pause).within(timeout);
+) -> Option<(u64, String)> {
+    let (caller, timeout) = (&cx.caller, cx.host().config.request_timeout);
+    let mut retry = Retry::every(cx.host().config.heartbeat).within(timeout);
     let member = |info: &pb::InfoAnswer| !info.cluster_id.is_empty();
     let names_leader =
         |info: &pb::InfoAnswer| member(info) && info.leader_id != 0 && !info.leader_addr.is_empty();
@@ -107,27 +98,25 @@ pub(crate) async fn find_leader(
     loop {
         let answers = caller.infos_until(addrs, timeout.min(INFO_TIMEOUT), enough).await;
         if let Some((_, info)) = answers.iter().find(|(_, info)| names_leader(info)) {
-            return Ok(Some((info.leader_id, info.leader_addr.clone())));
+            return Some((info.leader_id, info.leader_addr.clone()));
         }
         // Any member is enough: it may need this node to elect a leader, and it redirects a new
         // node later.
-        let first = answers.iter().find(|(_, info)| member(info));
-        let Some((addr, info)) = first else { return Ok(None) };
+        let (addr, info) = answers.iter().find(|(_, info)| member(info))?;
         if resumes || !retry.wait().await {
-            return Ok(Some((info.node_id, addr.clone())));
+            return Some((info.node_id, addr.clone()));
         }
     }
 }
 
 /// Fetches the membership of this cluster from any of these addresses. Retries without a limit, and
 /// reports that it is waiting.
-pub(crate) async fn find_membership(
-    group: &Group,
-    caller: &Caller,
+pub(super) async fn find_membership(
+    cx: &Context,
     addrs: &[String],
     cluster: ClusterId,
 ) -> Membership {
-    let mut retry = Retry::with_backoff();
+    let (Context { group, caller }, mut retry) = (cx, Retry::with_backoff());
     loop {
         let membership_in = |info: &pb::InfoAnswer| {
             let membership = Membership::from_pb(info.membership.clone()?).ok();
@@ -176,63 +165,52 @@ type Finished = (String, String, Result<Attempt>);
 /// # Errors
 /// A refusal that lasts for a few election timeouts. A shorter one may be temporary: if a node is
 /// wiped and restarted at once, the leader has just heard from its old directory.
-pub(crate) async fn join(
-    group: &Arc<Group>,
-    caller: &Caller,
-    identity: &Identity,
-    addr: &str,
-    known: &[String],
-) -> Result<Joined> {
+pub(super) async fn join(cx: &Context, identity: &Identity, known: &[String]) -> Result<Joined> {
     let request = Kind::Join(pb::Join {
         node_id: identity.node_id,
         incarnation: Bytes::copy_from_slice(&identity.incarnation.to_bytes()),
-        addr: addr.to_owned(),
-        learner_only: !group.host.config.auto_promote,
+        addr: cx.addr(),
+        learner_only: !cx.host().config.auto_promote,
         protocol: protocol::NEWEST,
-        program: group.host.config.program_version,
+        program: cx.host().config.program_version,
     });
     let request = (identity.cluster.map(|(cluster, _)| cluster), request);
-    let mut attempts = Attempts { group, refused_since: None, reasons: LiteMap::new() };
+    let mut attempts = Attempts::default();
     let mut retry = Retry::with_backoff();
     let mut asked = FuturesUnordered::new();
-    let mut silent: BTreeSet<String> = BTreeSet::new();
     loop {
-        let places = caller.places(known.iter().cloned()).await;
+        let places = cx.caller.places(known.iter().cloned()).await;
         attempts.reasons.retain(|first, _| places.contains(first));
         for first in places {
-            if !silent.insert(first.clone()) {
+            if !attempts.open.insert(first.clone()) {
                 continue;
             }
-            asked.push(follow(&group.host, caller, first, request.clone()));
-            if let Ok(Some(finished)) = timeout(NEXT_ADDR_DELAY, asked.next()).await {
-                silent.remove(&finished.0);
-                if let Some(joined) = attempts.record(finished)? {
-                    return Ok(joined);
-                }
+            asked.push(follow(cx, first, request.clone()));
+            if let Ok(Some(finished)) = timeout(NEXT_ADDR_DELAY, asked.next()).await
+                && let Some(joined) = attempts.record(cx, finished)?
+            {
+                return Ok(joined);
             }
         }
         let mut pause = pin!(retry.wait());
         loop {
             tokio::select! {
                 biased;
+                Some(finished) = asked.next() => if let Some(joined) = attempts.record(cx, finished)? {
+                    return Ok(joined);
+                },
                 _ = &mut pause => break,
-                Some(finished) = asked.next() => {
-                    silent.remove(&finished.0);
-                    if let Some(joined) = attempts.record(finished)? {
-                        return Ok(joined);
-                    }
-                }
             }
         }
     }
 }
 
 /// Asks one address, and follows its leader hints.
-async fn follow(host: &Host, caller: &Caller, first: String, request: Request) -> Finished {
+async fn follow(cx: &Context, first: String, request: Request) -> Finished {
     let mut target = first.clone();
     for _ in 0..MAX_HOPS {
-        match attempt(host, caller, &target, request.clone()).await {
-            Ok(Attempt::Hint(next)) if next == host.view().addr => {
+        match attempt(cx, &target, request.clone()).await {
+            Ok(Attempt::Hint(next)) if next == cx.addr() => {
                 let reason =
                     "its leader ran at the address of this node: wait until it has elected another";
                 return (first, target, Ok(Attempt::Later(reason.to_owned())));
@@ -246,8 +224,10 @@ async fn follow(host: &Host, caller: &Caller, first: String, request: Request) -
 }
 
 /// Evaluates and reports the results of the attempts to join.
-struct Attempts<'a> {
-    group: &'a Arc<Group>,
+#[derive(Default)]
+struct Attempts {
+    /// The addresses whose attempt has not finished.
+    open: BTreeSet<String>,
     /// When the cluster first refused this node.
     refused_since: Option<Instant>,
     /// Why the last attempt failed, by the address that was asked first; and whether that is
@@ -255,14 +235,19 @@ struct Attempts<'a> {
     reasons: LiteMap<String, (bool, String)>,
 }
 
-impl Attempts<'_> {
-    fn record(&mut self, (first, target, answer): Finished) -> Result<Option<Joined>> {
-        let group = self.group;
+impl Attempts {
+    fn record(
+        &mut self,
+        cx: &Context,
+        (first, target, answer): Finished,
+    ) -> Result<Option<Joined>> {
+        let group = &cx.group;
+        self.open.remove(&first);
         let no_leader = matches!(answer, Ok(Attempt::NoLeader(_)));
         let reason = match answer {
             Ok(Attempt::Joined(joined)) => {
                 info!(group.host.logger, "joined the cluster"; "through" => target,
-                    "cluster" => %joined.cluster_id);
+                    "cluster" => %joined.1.cluster_id);
                 group.set_waiting("");
                 tasks::spawn(advice::warn_without_snapshot(group.clone()));
                 return Ok(Some(joined));
@@ -289,13 +274,12 @@ impl Attempts<'_> {
     }
 }
 
-async fn attempt(host: &Host, caller: &Caller, target: &str, request: Request) -> Result<Attempt> {
-    let timeout = host.config.request_timeout;
+async fn attempt(cx: &Context, target: &str, request: Request) -> Result<Attempt> {
     let (cluster, kind) = request;
-    match caller.call(target, cluster, kind, timeout).await {
+    match cx.caller.call(target, cluster, kind, cx.host().config.request_timeout).await {
         Ok(Some(Answer::Joined(joined))) => read(joined).map(Attempt::Joined),
         Ok(Some(Answer::Refused(refused))) if names_no_leader(&refused) => {
-            let reason = advice::no_leader(host, caller, target).await;
+            let reason = advice::no_leader(cx, target).await;
             Ok(reason.unwrap_or_else(|| Attempt::Later("that node knows no leader".to_owned())))
         }
         Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
@@ -313,7 +297,7 @@ async fn attempt(host: &Host, caller: &Caller, target: &str, request: Request) -
         Err(e) => {
             // A leader that loses its quorum holds the request until it times out.
             let reason = match e {
-                TransportError::Lost { .. } => advice::no_leader(host, caller, target).await,
+                TransportError::Lost { .. } => advice::no_leader(cx, target).await,
                 _ => None,
             };
             Ok(reason.unwrap_or_else(|| Attempt::Later(format!("{e}. {CHECK_PEER}"))))
@@ -340,12 +324,10 @@ fn refusal(target: &str, refused: &pb::Refused) -> Result<Attempt> {
 fn read(joined: pb::Joined) -> Result<Joined> {
     let malformed =
         |what: &str| Error::WrongCluster(format!("the answer to the join is malformed: {what}"));
-    let cluster_id =
-        ClusterId::from_slice(&joined.cluster_id).ok_or_else(|| malformed("cluster id"))?;
     let membership = joined.membership.ok_or_else(|| malformed("no membership"))?;
     let membership = Membership::from_pb(membership).map_err(|e| malformed(&e))?;
-    if joined.raft_id == 0 || membership.cluster_id != cluster_id {
+    if joined.raft_id == 0 || joined.cluster_id[..] != membership.cluster_id.to_bytes() {
         return Err(malformed("ids that do not fit"));
     }
-    Ok(Joined { cluster_id, raft_id: joined.raft_id, membership })
+    Ok((joined.raft_id, membership))
 }

@@ -201,7 +201,7 @@ impl Inquiry {
     }
 
     /// Records the membership that a node returned.
-    pub(crate) fn told(&mut self, node: NodeId, theirs: Membership) {
+    pub(crate) fn record(&mut self, node: NodeId, theirs: Membership) {
         if theirs.cluster_id == self.newest.cluster_id && theirs.was_removed(self.me) {
             self.informed.insert(node);
             if theirs.index > self.newest.index {
@@ -216,7 +216,7 @@ impl Inquiry {
         while !addrs.is_empty() {
             for (_, info) in caller.infos(&addrs, timeout).await {
                 if let Some(theirs) = info.membership.and_then(|m| Membership::from_pb(m).ok()) {
-                    self.told(info.node_id, theirs);
+                    self.record(info.node_id, theirs);
                 }
             }
             addrs = self.ask();
@@ -354,7 +354,7 @@ mod tests {
         newer.index += 1;
         newer.members.retain(|m| m.raft_id != 1);
         newer.members[0].addr = "n2:10".to_owned();
-        inquiry.told(3, newer);
+        inquiry.record(3, newer);
         assert_eq!(inquiry.ask(), ["n2:10"]);
     }
 

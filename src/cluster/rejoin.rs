@@ -5,17 +5,14 @@
 //!   has not heard of the removal may need its vote;
 //! - the node deletes its old log only after the cluster has committed its new membership.
 
-use std::sync::Arc;
-
 use slog::info;
 
-use crate::cluster::enter::{StartMode, announce_peers, enter, unique};
-use crate::cluster::join;
-use crate::cluster::leave::Inquiry;
+use super::context::Context;
+use super::enter::{StartMode, enter};
+use super::join;
+use super::leave::Inquiry;
 use crate::driver::data_dir::{Opened, blocking, random_failed};
-use crate::driver::group::Group;
 use crate::error::Result;
-use crate::host::caller::Caller;
 use crate::types::{Identity, Incarnation};
 
 /// Joins again if the members report that this node was removed. Otherwise it does what [`enter`]
@@ -24,50 +21,40 @@ use crate::types::{Identity, Incarnation};
 /// # Errors
 /// Those of [`enter`]. If the cluster refuses the node, the directory keeps its data.
 pub(crate) async fn enter_again(
-    group: &Arc<Group>,
-    caller: &Caller,
+    cx: &Context,
     opened: Opened,
     mode: StartMode,
     known: Vec<String>,
     reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
 ) -> Result<Opened> {
-    let view = group.host.view();
-    if let Some((cluster, me)) = opened.identity.cluster {
-        let seeds = unique(mode.given().iter().chain(&known).cloned(), &view.addr);
-        let newest = match view.membership.clone() {
-            Some(membership) => membership,
-            None => join::find_membership(group, caller, &seeds, cluster).await,
-        };
-        let inquiry = Inquiry::new(me, newest, view.addresses.clone());
-        let inquiry = inquiry.run(caller, &seeds, group.host.config.election_timeout()).await;
-        let through = inquiry.remaining().map(|m| unique(m.chain(&seeds).cloned(), &view.addr));
-        if let Some(through) = through {
-            return rejoin(group, caller, opened, &through, reopen).await;
-        }
-    }
-    group.host.update_view(|view| view.may_rejoin = false);
-    enter(group, caller, opened, &view.addr, mode, known).await
+    let Some(through) = members_if_removed(cx, cx.others(mode.given().iter().chain(&known))).await
+    else {
+        cx.host().update_view(|view| view.may_rejoin = false);
+        return enter(cx, opened, mode, known).await;
+    };
+    let reason = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
+    info!(cx.host().logger, "{}", reason);
+    cx.group.set_waiting(reason);
+    let incarnation = Incarnation::random().map_err(random_failed)?;
+    let mut new = Identity { incarnation, boot: 0, ..opened.identity };
+    let (raft_id, membership) = join::join(cx, &new, &through).await?;
+    new.cluster = Some((membership.cluster_id, raft_id));
+    let opened = blocking(move || reopen(opened, new)).await?;
+    cx.announce_peers(opened.identity, membership);
+    cx.host().update_view(|view| view.may_rejoin = false);
+    Ok(opened)
 }
 
-/// Joins the cluster of the directory through one of these addresses, and hands the directory to
-/// the new member.
-async fn rejoin(
-    group: &Arc<Group>,
-    caller: &Caller,
-    opened: Opened,
-    through: &[String],
-    reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
-) -> Result<Opened> {
-    let reason = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
-    info!(group.host.logger, "{}", reason);
-    group.set_waiting(reason);
-    let (old, addr) = (opened.identity, group.host.view().addr.clone());
-    let incarnation = Incarnation::random().map_err(random_failed)?;
-    let mut new = Identity { incarnation, boot: 0, ..old };
-    let joined = join::join(group, caller, &new, &addr, through).await?;
-    new.cluster = Some((joined.cluster_id, joined.raft_id));
-    let opened = blocking(move || reopen(opened, new)).await?;
-    announce_peers(&group.host, caller, &opened, joined.membership);
-    group.host.update_view(|view| view.may_rejoin = false);
-    Ok(opened)
+/// The addresses through which to join, if a majority of the voters reports that this node was
+/// removed.
+async fn members_if_removed(cx: &Context, seeds: Vec<String>) -> Option<Vec<String>> {
+    let view = cx.host().view();
+    let (cluster, me) = view.cluster()?;
+    let newest = match view.membership.clone() {
+        Some(membership) => membership,
+        None => join::find_membership(cx, &seeds, cluster).await,
+    };
+    let inquiry = Inquiry::new(me, newest, view.addresses.clone());
+    let inquiry = inquiry.run(&cx.caller, &seeds, cx.host().config.election_timeout()).await;
+    inquiry.remaining().map(|members| cx.others(members.chain(&seeds)))
 }

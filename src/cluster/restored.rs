@@ -10,13 +10,10 @@
 //! - An address that does not answer does not block the start: the old members may be permanently
 //!   gone.
 
-use std::sync::Arc;
-
 use tokio::time::{sleep, timeout};
 
+use super::context::Context;
 use super::join::INFO_TIMEOUT;
-use crate::driver::group::Group;
-use crate::host::caller::Caller;
 use crate::host::{Phase, View};
 use crate::offline::numbering;
 use crate::status::Role;
@@ -35,20 +32,21 @@ const WAITING: &str =
 /// Blocks the start of a restored node while it is alone and one of `addrs` belongs to another
 /// cluster. Then keeps checking in the background until another member has joined. `term` is the
 /// term of the node's log.
-pub(super) async fn guard(group: &Arc<Group>, caller: &Caller, addrs: Vec<String>, term: Term) {
+pub(super) async fn guard(cx: &Context, addrs: Vec<String>, term: Term) {
+    let group = cx.group.clone();
     if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&group.host.view()) {
         return;
     }
-    let mut guard = Guard { group: group.clone(), caller: caller.clone(), addrs, rounds_left: 0 };
+    let mut guard = Guard { cx: cx.clone(), addrs, rounds_left: 0 };
     let period = group.host.config.election_timeout();
     while guard.round().await && !zoo::has(Bug::RecoveredServes) {
         group.set_waiting(WAITING);
         sleep(period).await;
     }
     tasks::spawn(async move {
-        while timeout(period, guard.group.host.reached(Phase::Stopping)).await.is_err() {
-            if !is_alone(&guard.group.host.view()) {
-                return guard.group.set_alarm(Kind::RestoredAlone, None);
+        while timeout(period, group.host.reached(Phase::Stopping)).await.is_err() {
+            if !is_alone(&group.host.view()) {
+                return group.set_alarm(Kind::RestoredAlone, None);
             }
             guard.round().await;
         }
@@ -65,8 +63,7 @@ fn is_alone(view: &View) -> bool {
 }
 
 struct Guard {
-    group: Arc<Group>,
-    caller: Caller,
+    cx: Context,
     addrs: Vec<String>,
     /// How many more rounds must find no other cluster until `RestoredAlone` is cleared. 0: that
     /// alarm is not set.
@@ -77,7 +74,7 @@ impl Guard {
     /// Asks each listed address for its cluster id. Returns whether the `RestoredAlone` alarm is
     /// set.
     async fn round(&mut self) -> bool {
-        let Self { group, caller, addrs, rounds_left } = self;
+        let Self { cx: Context { group, caller }, addrs, rounds_left } = self;
         let Some((own, _)) = group.host.view().cluster() else { return false };
         let answers = caller.infos(addrs, INFO_TIMEOUT).await;
         let others = answers.iter().filter_map(|(addr, info)| {

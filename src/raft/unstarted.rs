@@ -14,7 +14,8 @@ use slog::{Logger, error, info, warn};
 use super::kept_state::{Start, prepare};
 use super::opening::{self, Given, canonical, has_data, open, own_addr, require_runtime};
 use crate::admin::remote::Remote;
-use crate::cluster::enter::{StartMode, enter, unique};
+use crate::cluster::context::Context;
+use crate::cluster::enter::{StartMode, enter};
 use crate::cluster::{discovery, join, leave, rejoin};
 use crate::config::Config;
 use crate::driver::applier::notes::Notes;
@@ -157,13 +158,10 @@ impl Unstarted {
     ) -> BoxFuture<'_, Result<Option<(u64, String)>>> {
         let Self { driver, asked, vfs, .. } = self;
         Box::pin(async move {
-            let caller = driver.serve("raftline")?;
+            let cx = Context { caller: driver.serve("raftline")?, group: driver.group.clone() };
             lock(asked).extend(peers.iter().cloned());
-            let config = &driver.group.host.config;
-            let (timeout, pause) = (config.request_timeout, config.heartbeat);
-            let asked =
-                join::find_leader(&caller, &peers, timeout, pause, has_data(config, &**vfs));
-            clock::with_timers(asked).await
+            let resumes = has_data(&driver.group.host.config, &**vfs);
+            Ok(clock::with_timers(join::find_leader(&cx, &peers, resumes)).await)
         })
     }
 
@@ -208,9 +206,9 @@ impl Unstarted {
         let spell = |addr: &String| canonical(&*transport, addr.clone());
         let peers: Vec<String> = group.host.config.peers.iter().map(spell).collect();
         let known: Vec<String> = lock(&asked).iter().map(spell).chain(peers.clone()).collect();
-        let all = mode.given().iter().chain(&known).cloned();
+        let others = mode.given().iter().chain(&known).any(|other| *other != addr);
         let store_applied = store.applied();
-        let given = Given { id, store_applied, others: !unique(all, &addr).is_empty() };
+        let given = Given { id, store_applied, others };
         let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
         let (opening, files, lifetime) = (group.host.clone(), vfs.clone(), driver.lifetime.clone());
         let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
@@ -222,14 +220,14 @@ impl Unstarted {
             view.seeds = [mode.given(), &peers].concat();
         });
         group.host.set_identity(opened.identity, opened.membership()?);
-        let caller = driver.serve(&format!("raftline-{id}"))?;
+        let cx = Context { caller: driver.serve(&format!("raftline-{id}"))?, group: group.clone() };
         let entering = async {
             let opened = match group.host.config.rejoin {
                 true => {
                     let reopen = opening::reopen(group.clone(), vfs.clone(), given);
-                    rejoin::enter_again(&group, &caller, opened, mode, known, reopen).await?
+                    rejoin::enter_again(&cx, opened, mode, known, reopen).await?
                 }
-                false => enter(&group, &caller, opened, &addr, mode, known).await?,
+                false => enter(&cx, opened, mode, known).await?,
             };
             make_ready(&driver, opened, vfs, store, store_applied).await
         };
@@ -238,7 +236,7 @@ impl Unstarted {
             () = group.host.reached(Phase::Stopping) => Ok(None),
             entered = entering => entered.map(Some),
         };
-        caller.detach(leave::end_when_removed(group.clone()));
+        cx.caller.detach(leave::end_when_removed(group.clone()));
         let Ok(Some(start)) = entered else {
             return driver.cancel().map(|()| entered.map(drop)).await;
         };

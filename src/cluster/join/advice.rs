@@ -6,10 +6,10 @@ use slog::warn;
 use tokio::time::timeout;
 
 use super::{Attempt, INFO_TIMEOUT};
+use crate::cluster::context::Context;
 use crate::config::Durability;
 use crate::driver::group::Group;
-use crate::host::caller::Caller;
-use crate::host::{Host, Phase};
+use crate::host::Phase;
 use crate::status::{NO_FIRST_SNAPSHOT, Role};
 use crate::types::{Member, Membership};
 
@@ -21,15 +21,15 @@ pub(crate) const CHECK_PEER: &str = "Check that a raftline node is running there
 const SNAPSHOT_OVERDUE: u32 = 10;
 
 /// Asks the node at `target` why it has no leader. None if it has one, or does not answer.
-pub(super) async fn no_leader(host: &Host, caller: &Caller, target: &str) -> Option<Attempt> {
-    let answer = caller.infos(&[target.to_owned()], INFO_TIMEOUT).await.pop();
+pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
+    let answer = cx.caller.infos(&[target.to_owned()], INFO_TIMEOUT).await.pop();
     let (_, info) = answer.filter(|(_, info)| info.leader_id == 0)?;
     if info.cluster_id.is_empty() {
         let reason = "that node is not in a cluster either. If no node is, stop all nodes, then \
                       start them again with Raft::start, or one of them with Raft::lead";
         return Some(Attempt::Later(reason.to_owned()));
     }
-    let own = host.view().identity;
+    let own = cx.host().view().identity;
     let was_voter = |m: Membership| {
         let is_lost = |old: &Member| {
             let is_own = own.is_some_and(|own| {
@@ -44,7 +44,7 @@ pub(super) async fn no_leader(host: &Host, caller: &Caller, target: &str) -> Opt
         true => " This node was a voter and has lost its state, so it cannot vote.",
         false => "",
     };
-    let remedy = match host.config.durability {
+    let remedy = match cx.host().config.durability {
         Durability::Volatile => {
             "If a quorum of the voters has stopped or restarted, no leader can be elected again \
              (Durability::Volatile): stop all nodes, then start them again; the new cluster is \

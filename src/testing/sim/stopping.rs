@@ -246,7 +246,7 @@ impl World {
             for at in others {
                 let heard = !self.net.is_cut(id, at) && !self.net.is_cut(at, id);
                 let view = self.at(at).running().filter(|_| heard).and_then(|r| r.view.clone());
-                view.into_iter().for_each(|theirs| inquiry.told(at, theirs));
+                view.into_iter().for_each(|theirs| inquiry.record(at, theirs));
             }
         }
         let knowing = inquiry.end();
