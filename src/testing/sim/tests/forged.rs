@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::log::{LogBatch, Recovered, SnapshotRecord};
+use crate::node::inspect::NodeState;
 use crate::node::{Boot, Node};
 use crate::replica::batch::Batch;
 use crate::store::{Command, Context};
@@ -115,7 +116,7 @@ impl Seen {
     }
 
     fn writes_entry(&mut self, id: u64, e: Entry) {
-        self.writes(id, LogBatch { entries: vec![e], ..LogBatch::default() });
+        self.writes(id, entries(e));
     }
 
     fn check_node(&mut self, id: u64, node: &Node) {
@@ -146,6 +147,10 @@ fn batch<'a>(index: Index, commands: &[&'a [u8]]) -> Batch<'a> {
     let proposals: Vec<Command<'a>> =
         commands.iter().map(|data| Command::new(data, context)).collect();
     Batch { counts: vec![proposals.len()], proposals, last: index, bytes: 0 }
+}
+
+fn entries(entry: Entry) -> LogBatch {
+    LogBatch { entries: vec![entry], ..LogBatch::default() }
 }
 
 fn state(term: Term, vote: RaftId, commit: Index) -> LogBatch {
@@ -210,10 +215,6 @@ fn what_is_committed_is_on_the_disks_of_a_quorum_and_stays_as_it_is() {
 
 #[test]
 fn a_leader_needs_a_quorum_of_both_halves() {
-    let votes = |seen: &mut Seen, id: u64, vote: u64| {
-        let hard_state = Some(HardState { term: 5, vote, commit: 1 });
-        seen.writes(id, LogBatch { hard_state, ..LogBatch::default() });
-    };
     let leads = |seen: &Seen, conf: &ConfState| {
         let probe = node(1, 5, &[], &[1, 2, 3]).inspect();
         seen.oracle.require_votes(1, &probe, conf);
@@ -222,10 +223,10 @@ fn a_leader_needs_a_quorum_of_both_halves() {
     let joint = ConfState { voters: vec![1, 2], voters_outgoing: vec![1, 3, 4], ..simple.clone() };
     let mut seen = Seen::three();
     assert_panics("I1: node 1 leads term 5 without", || leads(&seen, &simple));
-    votes(&mut seen, 2, 1);
+    seen.writes(2, state(5, 1, 1));
     leads(&seen, &simple);
     assert_panics("I1: node 1 leads term 5 without", || leads(&seen, &joint));
-    votes(&mut seen, 3, 1);
+    seen.writes(3, state(5, 1, 1));
     leads(&seen, &joint);
 }
 
@@ -238,21 +239,18 @@ fn terms_and_indices_of_a_running_node_never_decrease() {
     });
     let old = node(1, 5, &[], &[1, 2, 3]).inspect();
     let (oracle, up) = (Oracle::default(), |p| p + 1);
-    for (end_fault, text) in [
-        (crate::node::inspect::NodeState { commit: up(old.commit), ..old }, "I7: node 1: commit"),
-        (
-            crate::node::inspect::NodeState { emitted: up(old.emitted), ..old },
-            "I7: node 1 emits again",
-        ),
-        (crate::node::inspect::NodeState { compacted: up(old.compacted), ..old }, "come back"),
+    for (later, text) in [
+        (NodeState { commit: up(old.commit), ..old }, "I7: node 1: commit"),
+        (NodeState { emitted: up(old.emitted), ..old }, "I7: node 1 emits again"),
+        (NodeState { compacted: up(old.compacted), ..old }, "come back"),
     ] {
-        oracle.forward_only(1, &old, &end_fault);
-        assert_panics(text, || oracle.forward_only(1, &end_fault, &old));
+        oracle.forward_only(1, &old, &later);
+        assert_panics(text, || oracle.forward_only(1, &later, &old));
     }
     for (broken, text) in [
-        (crate::node::inspect::NodeState { compacted: up(old.emitted), ..old }, "compacted above"),
-        (crate::node::inspect::NodeState { emitted: up(old.commit), ..old }, "emitted above"),
-        (crate::node::inspect::NodeState { commit: up(old.last), ..old }, "commit above"),
+        (NodeState { compacted: up(old.emitted), ..old }, "compacted above"),
+        (NodeState { emitted: up(old.commit), ..old }, "emitted above"),
+        (NodeState { commit: up(old.last), ..old }, "commit above"),
     ] {
         oracle.bounds(1, &old);
         assert_panics(text, || oracle.bounds(1, &broken));
@@ -299,13 +297,7 @@ fn an_index_and_a_term_name_one_entry_on_every_disk() {
     let mut seen = Seen::three();
     seen.writes_entry(1, entry(2, 1, b"a"));
     seen.writes_entry(2, entry(2, 1, b"a"));
-    seen.begins(
-        3,
-        LogJob::Append {
-            number: 1,
-            batch: LogBatch { entries: vec![entry(2, 1, b"b")], ..LogBatch::default() },
-        },
-    );
+    seen.begins(3, LogJob::Append { number: 1, batch: entries(entry(2, 1, b"b")) });
     assert_panics("I3: node 3 holds another entry at (2, 1)", || {
         seen.oracle.write_is_done(3, 1);
     });
@@ -314,7 +306,6 @@ fn an_index_and_a_term_name_one_entry_on_every_disk() {
 #[test]
 fn a_log_is_written_in_order() {
     let written = |batch: LogBatch| Seen::three().writes(1, batch);
-    let entries = |e| LogBatch { entries: vec![e], ..LogBatch::default() };
     assert_panics("R10: entry below the compaction point", || written(entries(entry(1, 1, b""))));
     assert_panics("entries leave a gap", || written(entries(entry(3, 1, b""))));
     assert_panics("I7:", || written(state(0, 0, 1)));
@@ -346,8 +337,7 @@ fn a_recovery_finds_what_was_acknowledged_and_nothing_else() {
     };
     let [a, b, c] = [entry(2, 1, b"a"), entry(3, 1, b"b"), entry(4, 1, b"c")];
     let mut model = DiskModel::default();
-    let write =
-        |e: &Entry| Write::Batch(LogBatch { entries: vec![e.clone()], ..LogBatch::default() });
+    let write = |e: &Entry| Write::Batch(entries(e.clone()));
     model.begin(Write::Batch(bootstrap_batch()));
     model.begin(write(&a));
     model.done(2);
@@ -369,24 +359,19 @@ fn a_recovery_finds_what_was_acknowledged_and_nothing_else() {
 
 #[test]
 fn a_store_is_given_what_is_durable_and_the_same_everywhere() {
-    let held = [entry(2, 1, NOTHING)];
-    let mut seen = Seen::three();
-    (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
-    seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
+    let committed = || {
+        let (mut seen, held) = (Seen::three(), [entry(2, 1, NOTHING)]);
+        (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
+        seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
+        seen
+    };
+    let mut seen = committed();
     seen.emits(2, b"a");
     assert_panics("I5: node 1 applies something else at 2", || seen.emits(2, b"b"));
     // The entry is about to be replaced. A crash in between would lose it.
-    seen.begins(
-        1,
-        LogJob::Append {
-            number: 1,
-            batch: LogBatch { entries: vec![entry(2, 3, b"")], ..LogBatch::default() },
-        },
-    );
+    seen.begins(1, LogJob::Append { number: 1, batch: entries(entry(2, 3, b"")) });
     assert_panics("R3: node 1 applies 2 before it is durable", || seen.emits(2, b"a"));
-    let mut seen = Seen::three();
-    (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
-    seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
+    let mut seen = committed();
     seen.oracle.membership(&membership(2, &[1, 2, 3, 4]), &mut seen.marks);
     assert_panics("R7: node 1: record of 1, the Store hears of 2", || seen.emits(2, b"a"));
 }
