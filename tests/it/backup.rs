@@ -4,7 +4,7 @@ mod http;
 
 use std::fs;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
@@ -12,20 +12,24 @@ use raftline::log::LogStorage;
 use raftline::log::wal::{Wal, WalOptions};
 use raftline::offline;
 use raftline::vfs::RealVfs;
-use raftline::{Config, Error, Identity, Raft};
+use raftline::{Error, Identity};
 
-use crate::support::{Journal, Put, Running, config, logger, number};
+use crate::support::{
+    Calls, Running, Spawn, assert_contains, assert_err, assert_fails, listen, listen_at, number,
+    on_disk,
+};
 
-fn start(id: u64, dir: &Path, addr: &str, leader: Option<&str>) -> (Running, String) {
-    let config = Config { data_dir: Some(dir.to_owned()), ..config() };
-    let raft = Raft::new(addr, Journal::default(), logger(), config).unwrap();
-    let addr = raft.listen_addr().unwrap().to_owned();
-    let mailbox = raft.mailbox();
-    let task = match leader {
-        Some(leader) => tokio::spawn(raft.join(id, addr.clone(), None, leader.to_owned())),
-        None => tokio::spawn(raft.lead(id)),
-    };
-    (Running { mailbox, task }, addr)
+fn start(dir: &Path) -> Running {
+    listen(on_disk(dir)).spawn_lead(1)
+}
+
+/// Writes a backup of a cluster with this one command into `root`, and returns its path.
+async fn backup_of(root: &Path, command: impl Into<Vec<u8>>) -> PathBuf {
+    let (node, file) = (start(&root.join("1")), root.join("backup"));
+    node.put(command).await;
+    node.backup(fs::File::create(&file).unwrap()).await.unwrap();
+    node.stop().await;
+    file
 }
 
 /// A follower writes the backup while the leader keeps running. The new cluster has the state of
@@ -34,31 +38,31 @@ fn start(id: u64, dir: &Path, addr: &str, leader: Option<&str>) -> (Running, Str
 async fn a_new_cluster_has_what_the_backup_has() {
     let root = tempfile::tempdir().unwrap();
     let path = |name: &str| root.path().join(name);
-    let (first, addr) = start(1, &path("1"), "127.0.0.1:0", None);
-    let (second, _) = start(2, &path("2"), "127.0.0.1:0", Some(&addr));
+    let first = start(&path("1"));
+    let second = listen(on_disk(path("2"))).spawn_join(2, &first.addr);
     second.voters(2).await;
     for i in 0..20 {
-        first.mailbox.put(i.to_string()).await;
+        first.put(i.to_string()).await;
     }
     let file = path("backup");
-    let backup = second.mailbox.backup(fs::File::create(&file).unwrap()).await.unwrap();
-    first.mailbox.put("later").await;
+    let backup = second.backup(fs::File::create(&file).unwrap()).await.unwrap();
+    first.put("later").await;
     assert_eq!(offline::inspect_backup(&file).unwrap(), backup);
-    let old = first.cluster(2).await;
+    let old = first.voters(2).await.cluster_id;
     assert_eq!((backup.cluster.to_string(), backup.members.len()), (old.clone(), 2));
-    first.stop().await;
+    let addr = first.stop().await;
     second.crash().await;
 
     let restored = offline::restore_backup(&file, path("new"), 1, &addr).unwrap();
     assert_eq!(restored.backup, backup);
     assert_ne!(restored.cluster.to_string(), old);
     let again = offline::restore_backup(&file, path("new"), 1, &addr).unwrap_err().to_string();
-    assert!(again.contains("choose an empty directory"), "{again}");
-    let (first, addr) = start(1, &path("new"), &addr, None);
+    assert_contains(&again, &["choose an empty directory"]);
+    let first = listen_at(&addr, on_disk(path("new"))).spawn_lead(1);
     assert_eq!(first.count().await, 20);
-    assert_eq!(number(&first.mailbox.put("on").await), 21);
-    let (second, _) = start(2, &path("new2"), "127.0.0.1:0", Some(&addr));
-    assert_eq!(second.cluster(2).await, restored.cluster.to_string());
+    assert_eq!(number(&first.put("on").await), 21);
+    let second = listen(on_disk(path("new2"))).spawn_join(2, &addr);
+    assert_eq!(second.voters(2).await.cluster_id, restored.cluster.to_string());
     assert_eq!(second.count().await, 21);
     second.crash().await;
     first.crash().await;
@@ -67,14 +71,14 @@ async fn a_new_cluster_has_what_the_backup_has() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_is_taken_when_it_is_asked_for() {
     let root = tempfile::tempdir().unwrap();
-    let (node, _) = start(1, root.path(), "127.0.0.1:0", None);
-    let written = node.mailbox.propose_indexed("a").await.unwrap().index;
-    let index = node.mailbox.snapshot_now().await.unwrap();
+    let node = start(root.path());
+    let written = node.propose_indexed("a").await.unwrap().index;
+    let index = node.snapshot_now().await.unwrap();
     assert!(index >= written, "{index} lacks {written}");
-    assert_eq!(node.mailbox.snapshot_now().await.unwrap(), index, "nothing was written since");
-    assert_eq!(node.mailbox.status().await.unwrap().snapshot, index);
-    node.mailbox.put("b").await;
-    assert!(node.mailbox.snapshot_now().await.unwrap() > index);
+    assert_eq!(node.snapshot_now().await.unwrap(), index, "nothing was written since");
+    assert_eq!(node.status().await.unwrap().snapshot, index);
+    node.put("b").await;
+    assert!(node.snapshot_now().await.unwrap() > index);
     node.stop().await;
 }
 
@@ -85,38 +89,33 @@ impl Write for Broken {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self.0.checked_sub(1) {
             Some(left) => self.0 = left,
-            None => return Err(io::Error::other("no room for the backup")),
+            None => return Err(io::Error::other("no space for the backup")),
         }
         Ok(bytes.len().min(10))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        panic!("as told")
+        panic!("as asked")
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_writer_that_fails_costs_the_backup_alone() {
     let root = tempfile::tempdir().unwrap();
-    let (node, _) = start(1, root.path(), "127.0.0.1:0", None);
-    node.mailbox.put("a").await;
-    for (calls, reason) in [(3, "no room for the backup"), (usize::MAX, "as told")] {
-        let error = node.mailbox.backup(Broken(calls)).await.unwrap_err();
-        assert!(matches!(&error, Error::Storage(_)), "{error:?}");
+    let node = start(root.path());
+    node.put("a").await;
+    for (calls, reason) in [(3, "no space for the backup"), (usize::MAX, "as asked")] {
+        let error = assert_err!(node.backup(Broken(calls)).await, Error::Storage(_));
         assert!(error.to_string().contains(reason), "{error}");
     }
-    assert_eq!(number(&node.mailbox.put("b").await), 2);
+    assert_eq!(number(&node.put("b").await), 2);
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_is_damaged_restores_nothing() {
     let root = tempfile::tempdir().unwrap();
-    let (node, _) = start(1, &root.path().join("1"), "127.0.0.1:0", None);
-    node.mailbox.put("a command of some length").await;
-    let file = root.path().join("backup");
-    node.mailbox.backup(fs::File::create(&file).unwrap()).await.unwrap();
-    node.stop().await;
+    let file = backup_of(root.path(), "a command of some length").await;
     let whole = fs::read(&file).unwrap();
     let dir = root.path().join("new");
     let refuse = |bytes: &[u8]| {
@@ -133,8 +132,7 @@ async fn a_backup_that_is_damaged_restores_nothing() {
     }
     refuse(&[&whole[..], b"more"].concat());
     fs::write(&file, &whole).unwrap();
-    let error = offline::restore_backup(&file, &dir, 1, "no port").unwrap_err().to_string();
-    assert!(error.contains("no port"), "{error}");
+    assert_fails(offline::restore_backup(&file, &dir, 1, "no port"), "no port");
     offline::restore_backup(&file, &dir, 1, "a:1").unwrap();
 }
 
@@ -142,9 +140,9 @@ async fn a_backup_that_is_damaged_restores_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_snapshot_is_replaced_before_anything_is_written() {
     let root = tempfile::tempdir().unwrap();
-    let (node, _) = start(1, root.path(), "127.0.0.1:0", None);
-    node.mailbox.put("a command").await;
-    node.mailbox.snapshot_now().await.unwrap();
+    let node = start(root.path());
+    node.put("a command").await;
+    node.snapshot_now().await.unwrap();
     for entry in fs::read_dir(root.path().join("snapshots")).unwrap() {
         let path = entry.unwrap().path();
         let mut bytes = fs::read(&path).unwrap();
@@ -152,7 +150,7 @@ async fn a_damaged_snapshot_is_replaced_before_anything_is_written() {
         fs::write(path, bytes).unwrap();
     }
     let file = root.path().join("backup");
-    let backup = node.mailbox.backup(fs::File::create(&file).unwrap()).await.unwrap();
+    let backup = node.backup(fs::File::create(&file).unwrap()).await.unwrap();
     assert_eq!(offline::inspect_backup(&file).unwrap(), backup);
     node.stop().await;
 }
@@ -179,8 +177,8 @@ impl Write for Held {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_is_given_up_writes_nothing_more() {
     let root = tempfile::tempdir().unwrap();
-    let (node, _) = start(1, root.path(), "127.0.0.1:0", None);
-    node.mailbox.put("a").await;
+    let node = start(root.path());
+    node.put("a").await;
     let ((begun, begins), (order, go_on)) = (sync_channel(0), sync_channel(1));
     let mailbox = node.mailbox.clone();
     let backup = tokio::spawn(async move { mailbox.backup(Held { begun, go_on }).await });
@@ -197,11 +195,7 @@ async fn a_backup_that_is_given_up_writes_nothing_more() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_restore_is_completed_by_the_next_one() {
     let root = tempfile::tempdir().unwrap();
-    let (node, _) = start(1, &root.path().join("1"), "127.0.0.1:0", None);
-    node.mailbox.put("a").await;
-    let file = root.path().join("backup");
-    node.mailbox.backup(fs::File::create(&file).unwrap()).await.unwrap();
-    node.stop().await;
+    let file = backup_of(root.path(), "a").await;
     let dir = root.path().join("new");
     let first = offline::restore_backup(&file, &dir, 1, "a:1").unwrap();
     let mut wal = Wal::open(Arc::new(RealVfs), &dir, WalOptions::default()).unwrap();
@@ -217,18 +211,14 @@ async fn an_interrupted_restore_is_completed_by_the_next_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_breaks_off_does_not_leave_an_empty_cluster() {
     let root = tempfile::tempdir().unwrap();
-    let (node, _) = start(1, &root.path().join("1"), "127.0.0.1:0", None);
-    node.mailbox.put(vec![7; 5000]).await;
-    let file = root.path().join("backup");
-    node.mailbox.backup(fs::File::create(&file).unwrap()).await.unwrap();
-    node.stop().await;
+    let file = backup_of(root.path(), vec![7; 5000]).await;
     let (dir, bytes) = (root.path().join("new"), fs::read(&file).unwrap());
     offline::restore_backup_from(&bytes[..bytes.len() - 2000], &dir, 1, "a:1").unwrap_err();
-    let (refused, _) = start(1, &dir, "127.0.0.1:0", None);
-    assert!(refused.mailbox.query(Vec::new()).await.is_err(), "it serves an empty state");
+    let refused = start(&dir);
+    assert!(refused.query(Vec::new()).await.is_err(), "it serves an empty state");
     refused.error().await;
     offline::restore_backup_from(&bytes[..], &dir, 1, "a:1").unwrap();
-    let (node, _) = start(1, &dir, "127.0.0.1:0", None);
+    let node = start(&dir);
     assert_eq!(node.count().await, 1);
     node.stop().await;
 }

@@ -1,16 +1,14 @@
 //! One node: proposals, queries, outcomes.
 
-use raftline::{Error, Raft, Role};
+use raftline::{Config, Error, Role};
 
-use crate::support::{Journal, config, logger, number};
+use crate::support::{Spawn, assert_err, config, listen, number, on_disk, volatile};
 
 #[tokio::test]
 async fn a_single_node_leads_applies_answers_and_stops() {
     let dir = tempfile::tempdir().unwrap();
-    let config = raftline::Config { data_dir: Some(dir.path().join("d")), ..config() };
-    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config).unwrap();
-    let mailbox = raft.mailbox();
-    let node = tokio::spawn(raft.lead(1));
+    let node = listen(on_disk(dir.path().join("d"))).spawn_lead(1);
+    let mailbox = node.mailbox.clone();
     assert_eq!(number(&mailbox.propose(b"a".to_vec()).await.unwrap()), 1);
     let many = mailbox.propose_many([b"b".to_vec(), b"reject".to_vec(), b"".to_vec()]).await;
     assert_eq!(number(many[0].as_ref().unwrap()), 2);
@@ -19,8 +17,7 @@ async fn a_single_node_leads_applies_answers_and_stops() {
     assert_eq!(mailbox.query(b"1".to_vec()).await.unwrap(), b"b");
     let status = mailbox.status().await.unwrap();
     assert_eq!((status.role, status.leader_id), (Role::Leader, 1));
-    mailbox.shutdown().await.unwrap();
-    node.await.unwrap().unwrap();
+    node.stop().await;
     assert!(matches!(mailbox.propose(b"x".to_vec()).await, Err(Error::ShuttingDown)));
 }
 
@@ -28,7 +25,7 @@ async fn a_single_node_leads_applies_answers_and_stops() {
 /// of an application would then compile again.
 #[test]
 fn the_future_of_a_node_is_a_pointer() {
-    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config()).unwrap();
+    let raft = listen(config());
     assert_eq!(size_of_val(&raft.lead(1)), 2 * size_of::<usize>());
 }
 
@@ -36,59 +33,20 @@ fn the_future_of_a_node_is_a_pointer() {
 async fn a_volatile_node_works_and_leaves_nothing_behind() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("d");
-    let config = raftline::Config {
-        data_dir: Some(dir.clone()),
-        durability: raftline::Durability::Volatile,
-        ..config()
-    };
-    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config).unwrap();
-    let mailbox = raft.mailbox();
-    let node = tokio::spawn(raft.lead(1));
-    assert_eq!(number(&mailbox.propose("a").await.unwrap()), 1);
-    mailbox.shutdown().await.unwrap();
-    node.await.unwrap().unwrap();
+    let node = listen(Config { data_dir: Some(dir.clone()), ..volatile() }).spawn_lead(1);
+    assert_eq!(number(&node.propose("a").await.unwrap()), 1);
+    node.stop().await;
     assert!(!dir.exists());
-}
-
-/// Refuses commands that are not text, before they are proposed.
-struct Text;
-
-#[raftline::async_trait]
-impl raftline::Store for Text {
-    async fn apply(&mut self, _message: &[u8]) -> raftline::Result<Vec<u8>> {
-        Ok(b"applied".to_vec())
-    }
-
-    async fn query(&self, _query: &[u8]) -> raftline::Result<Vec<u8>> {
-        Ok(Vec::new())
-    }
-
-    async fn snapshot(&self) -> raftline::Result<Vec<u8>> {
-        Ok(Vec::new())
-    }
-
-    async fn restore(&mut self, _snapshot: &[u8]) -> raftline::Result<()> {
-        Ok(())
-    }
-
-    fn check(message: &[u8]) -> raftline::Result<()> {
-        std::str::from_utf8(message).map(|_| ()).map_err(|e| Error::rejected(e.to_string()))
-    }
 }
 
 #[tokio::test]
 async fn what_the_store_does_not_accept_never_enters_the_log() {
     let root = tempfile::tempdir().unwrap();
-    let config = raftline::Config { data_dir: Some(root.path().join("d")), ..config() };
-    let raft = Raft::new("127.0.0.1:0", Text, logger(), config).unwrap();
-    let mailbox = raft.mailbox();
-    let node = tokio::spawn(raft.lead(1));
-    assert_eq!(mailbox.propose("text").await.unwrap(), b"applied");
-    let before = mailbox.status().await.unwrap().last_index;
-    let refused = mailbox.propose(vec![0xff]).await.unwrap_err();
-    assert!(matches!(refused, Error::Invalid(_)), "{refused}");
+    let node = listen(on_disk(root.path().join("d"))).spawn_lead(1);
+    assert_eq!(number(&node.propose("valid").await.unwrap()), 1);
+    let before = node.status().await.unwrap().last_index;
+    let refused = assert_err!(node.propose("invalid").await, Error::Invalid(_));
     assert_eq!(refused.outcome(), raftline::Outcome::NotApplied);
-    assert_eq!(mailbox.status().await.unwrap().last_index, before);
-    mailbox.shutdown().await.unwrap();
-    node.await.unwrap().unwrap();
+    assert_eq!(node.status().await.unwrap().last_index, before);
+    node.stop().await;
 }

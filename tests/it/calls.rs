@@ -5,13 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raftline::testing::cluster::addr;
-use raftline::transport::memory::{MemoryNetwork, MemoryTransport};
-use raftline::transport::{Handler, Peers, SnapshotStream, Transport, TransportError};
-use raftline::{
-    Config, Durability, Error, Level, Mailbox, Message, NodeId, Raft, Status, async_trait, pb,
-};
+use raftline::transport::TransportError;
+use raftline::transport::memory::MemoryNetwork;
+use raftline::{Config, Durability, Error, Level, Mailbox, NodeId, Status, async_trait, pb};
 
-use crate::support::{Journal, config, logger, number};
+use crate::support::{Calls, Hooks, Spawn, addrs, config, hooked, number, over};
 
 /// Pairs of nodes between which requests fail, while Raft messages pass.
 type Blocked = Arc<Mutex<Vec<(NodeId, NodeId)>>>;
@@ -20,34 +18,12 @@ type Blocked = Arc<Mutex<Vec<(NodeId, NodeId)>>>;
 #[derive(Debug)]
 struct Filtered {
     id: NodeId,
-    memory: MemoryTransport,
     blocked: Blocked,
 }
 
 #[async_trait]
-impl Transport for Filtered {
-    fn start(&self, handler: Arc<dyn Handler>) -> std::io::Result<()> {
-        self.memory.start(handler)
-    }
-
-    fn set_peers(&self, peers: Peers) {
-        self.memory.set_peers(peers);
-    }
-
-    fn send(&self, messages: Vec<Message>) {
-        self.memory.send(messages);
-    }
-
-    async fn send_snapshot(&self, m: Message, body: SnapshotStream) -> Result<(), TransportError> {
-        self.memory.send_snapshot(m, body).await
-    }
-
-    async fn call(
-        &self,
-        to: &str,
-        request: pb::Request,
-        timeout: Duration,
-    ) -> Result<pb::Response, TransportError> {
+impl Hooks for Filtered {
+    async fn before_call(&self, to: &str, request: &pb::Request) -> Result<(), TransportError> {
         if self.blocked.lock().unwrap().iter().any(|(a, b)| *a == self.id && addr(*b) == to) {
             let (addr, reason) = (to.to_owned(), "blocked by the firewall".to_owned());
             return Err(TransportError::Unreachable { addr, reason });
@@ -58,11 +34,7 @@ impl Transport for Filtered {
                 tokio::task::yield_now().await;
             }
         }
-        self.memory.call(to, request, timeout).await
-    }
-
-    async fn close(&self) {
-        self.memory.close().await;
+        Ok(())
     }
 }
 
@@ -71,14 +43,8 @@ async fn cluster(config: Config) -> ([Mailbox; 3], Blocked) {
     let (network, blocked) = (MemoryNetwork::new(1), Blocked::default());
     let config = Config { own_thread: false, durability: Durability::Volatile, ..config };
     let nodes = [1, 2, 3].map(|id| {
-        let memory = network.endpoint(addr(id));
-        let transport = Arc::new(Filtered { id, memory, blocked: blocked.clone() });
-        let raft =
-            Raft::with_transport(transport, addr(id), Journal::default(), logger(), config.clone());
-        let raft = raft.unwrap();
-        let mailbox = raft.mailbox();
-        tokio::spawn(raft.start(id, [1, 2, 3].map(addr).to_vec()));
-        mailbox
+        let transport = hooked(&network, id, Filtered { id, blocked: blocked.clone() });
+        over(transport, id, config.clone()).spawn_start(id, &addrs(3)).mailbox
     });
     for node in &nodes {
         until(node, is_healthy).await;
@@ -95,8 +61,7 @@ fn is_healthy(status: &Status) -> bool {
 }
 
 async fn until(node: &Mailbox, wanted: impl FnMut(&Status) -> bool) -> Status {
-    let status = node.with_timeout(Duration::from_secs(120)).wait_for(wanted).await;
-    status.unwrap_or_else(|e| panic!("{e}: {}", node.watch().borrow().health))
+    node.with_timeout(Duration::from_secs(120)).until(wanted).await
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,13 +7,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use raftline::offline::{self, RecoverOptions};
 use raftline::testing::cluster::Cluster;
-use raftline::transport::memory::MemoryNetwork;
 use raftline::{
-    BoxError, Capture, Command, Committed, Config, Durable, DurableStore, Error, Index, Mark, Raft,
+    BoxError, Capture, Command, Committed, Config, Durable, DurableStore, Error, Index, Mark,
     Result, Snapshot, Store, async_trait,
 };
 
-use crate::support::{Put, Running, config, logger, number};
+use crate::support::{
+    Calls, Running, Spawn, assert_contains, assert_err, assert_fails, cluster_of, config, isolated,
+    number, on_disk, power_cycle,
+};
 
 /// What a database has committed.
 #[derive(Debug, Default)]
@@ -108,15 +110,15 @@ impl DurableStore for Disk {
 }
 
 /// A cluster whose nodes keep their disks.
-fn cluster(config: Config) -> (Cluster<Durable<Disk>>, BTreeMap<u64, Disk>) {
+async fn cluster(count: u64, config: Config) -> (Cluster<Durable<Disk>>, BTreeMap<u64, Disk>) {
     let disks: BTreeMap<u64, Disk> = (1..=4).map(|id| (id, Disk::default())).collect();
     let opened = disks.clone();
-    (Cluster::new(3, config, move |id| opened[&id].open()).with_logger(logger()), disks)
+    (cluster_of(count, config, move |id| opened[&id].open()).await, disks)
 }
 
 /// Waits until every node has caught up, and its log records that no restore is in progress. A node
 /// that crashes earlier may legitimately restore again.
-async fn settle<S: Store>(cluster: &mut Cluster<S>) {
+async fn catch_up<S: Store>(cluster: &mut Cluster<S>) {
     for id in 1..=4 {
         cluster.mailbox(id).unwrap().read_index().await.unwrap();
         cluster.stop(id).await.unwrap();
@@ -127,26 +129,18 @@ async fn settle<S: Store>(cluster: &mut Cluster<S>) {
 /// Node 4 joins an idle cluster: the leader takes a snapshot of an index that holds no command.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_cluster_restarts_without_a_restore() {
-    let (mut cluster, disks) = cluster(config());
-    cluster.start(3).await.unwrap();
+    let (mut cluster, disks) = cluster(3, config()).await;
     let first = cluster.mailbox(1).unwrap();
     assert_eq!(number(&first.put("abc").await), 3);
     let fourth = cluster.add(4).unwrap();
-    fourth.wait_for(|s| s.members.iter().filter(|m| m.voter).count() == 4).await.unwrap();
-    assert_eq!(number(&fourth.query(Vec::new()).await.unwrap()), 3);
-    settle(&mut cluster).await;
+    fourth.voters(4).await;
+    assert_eq!(fourth.count().await, 3);
+    catch_up(&mut cluster).await;
     let before: Vec<usize> = disks.values().map(Disk::restores).collect();
     assert!(before[3] > 0, "a new member is sent a snapshot: {before:?}");
     for _ in 0..2 {
-        for id in 1..=4 {
-            cluster.crash(id).await.unwrap();
-        }
-        for id in 1..=4 {
-            cluster.restart(id).unwrap();
-        }
-        for id in 1..=4 {
-            let answer = cluster.mailbox(id).unwrap().query(Vec::new()).await;
-            assert_eq!(number(&answer.unwrap()), 3);
+        for mailbox in power_cycle(&mut cluster).await {
+            assert_eq!(mailbox.count().await, 3);
         }
     }
     assert_eq!(disks.values().map(Disk::restores).collect::<Vec<_>>(), before);
@@ -188,24 +182,17 @@ impl Store for ByHand {
 async fn a_store_that_lacks_no_command_is_not_restored() {
     let stores: BTreeMap<u64, ByHand> = (1..=4).map(|id| (id, ByHand::default())).collect();
     let opened = stores.clone();
-    let mut cluster = Cluster::new(3, config(), move |id| opened[&id].clone());
-    cluster.start(3).await.unwrap();
+    let mut cluster = cluster_of(3, config(), move |id| opened[&id].clone()).await;
     cluster.mailbox(1).unwrap().put("abc").await;
     let fourth = cluster.add(4).unwrap();
-    fourth.wait_for(|s| s.members.iter().filter(|m| m.voter).count() == 4).await.unwrap();
+    fourth.voters(4).await;
     fourth.query(Vec::new()).await.unwrap();
     let restores = || stores.values().map(|s| s.0.lock().unwrap().1).collect::<Vec<_>>();
-    settle(&mut cluster).await;
+    catch_up(&mut cluster).await;
     let before = restores();
     assert!(before[3] > 0, "a new member is sent a snapshot: {before:?}");
-    for id in 1..=4 {
-        cluster.crash(id).await.unwrap();
-    }
-    for id in 1..=4 {
-        cluster.restart(id).unwrap();
-    }
-    for id in 1..=4 {
-        cluster.mailbox(id).unwrap().query(Vec::new()).await.unwrap();
+    for mailbox in power_cycle(&mut cluster).await {
+        mailbox.query(Vec::new()).await.unwrap();
     }
     assert_eq!(restores(), before);
 }
@@ -214,8 +201,7 @@ async fn a_store_that_lacks_no_command_is_not_restored() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_lost_its_disks_gets_a_large_state_back_and_votes() {
     let few = Config { snapshot_entries: 4, snapshot_trailing_entries: 1, ..config() };
-    let (mut cluster, disks) = cluster(few);
-    cluster.start(3).await.unwrap();
+    let (mut cluster, disks) = cluster(3, few).await;
     let first = cluster.mailbox(1).unwrap();
     for _ in 0..10 {
         first.put(vec![7; 300_000]).await;
@@ -225,8 +211,8 @@ async fn a_node_that_lost_its_disks_gets_a_large_state_back_and_votes() {
     *disks[&3].contents() = Contents::default();
     let third = cluster.restart(3).unwrap();
     let votes = |s: &raftline::Status| s.members.iter().any(|m| m.id == 3 && m.voter);
-    third.wait_for(|s| votes(s) && s.leader_id != 0).await.unwrap();
-    assert_eq!(number(&third.query(Vec::new()).await.unwrap()), 3_000_000);
+    third.until(|s| votes(s) && s.leader_id != 0).await;
+    assert_eq!(third.count().await, 3_000_000);
     assert!(disks[&3].restores() > 0);
     // Node 1 may lag. A linearizable read makes it catch up.
     first.query(Vec::new()).await.unwrap();
@@ -235,27 +221,17 @@ async fn a_node_that_lost_its_disks_gets_a_large_state_back_and_votes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_refuses_commands_and_queries_and_stops_the_node_when_it_fails() {
-    let (mut cluster, _) = cluster(config());
-    cluster.start(1).await.unwrap();
+    let (mut cluster, _) = cluster(1, config()).await;
     let mailbox = cluster.mailbox(1).unwrap();
-    let error = mailbox.propose("reject").await.unwrap_err();
-    assert!(matches!(&error, Error::Rejected(reason) if reason == "as asked"), "{error}");
+    assert_err!(mailbox.propose("reject").await, Error::Rejected(reason) if reason == "as asked");
     let error = mailbox.query(b"x".to_vec()).await.unwrap_err();
     assert!(matches!(&error, Error::Rejected(reason) if reason == "a query is empty"), "{error}");
     assert!(mailbox.propose("fail").await.unwrap_err().outcome_unknown());
-    let error = cluster.ended(1).await.unwrap_err().to_string();
-    assert!(error.contains("the database is gone"), "{error}");
+    assert_fails(cluster.ended(1).await, "the database is gone");
 }
 
 fn start(dir: &Path, store: impl Store) -> Running {
-    start_with(dir, store, config())
-}
-
-fn start_with(dir: &Path, store: impl Store, config: Config) -> Running {
-    let config = Config { data_dir: Some(dir.to_owned()), ..config };
-    let transport = MemoryNetwork::new(1).endpoint("n1:1");
-    let raft = Raft::with_transport(Arc::new(transport), "n1:1", store, logger(), config).unwrap();
-    Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.lead(1)) }
+    isolated(store, on_disk(dir)).spawn_lead(1)
 }
 
 /// Both logs contain the Store's applied index, so the index alone cannot reveal the mismatch. With
@@ -267,18 +243,17 @@ async fn r21_a_state_of_another_cluster_is_refused_and_nothing_is_lost() {
     for (name, disk, commands) in [("old", &old, 2), ("new", &new, 5)] {
         let node = start(&root.path().join(name), disk.open());
         for _ in 0..commands {
-            node.mailbox.put("x").await;
+            node.put("x").await;
         }
         node.stop().await;
     }
     let dir = root.path().join("new");
-    let error = start(&dir, old.open()).task.await.unwrap().unwrap_err();
+    let error = start(&dir, old.open()).error().await;
     assert!(matches!(error, Error::DataDir { .. }), "{error}");
-    assert!(error.to_string().contains("was written beside another data directory"), "{error}");
-    assert!(error.to_string().contains("empty the Store"), "{error}");
+    assert_contains(&error, &["was written beside another data directory", "empty the Store"]);
     for disk in [new, Disk::default()] {
         let node = start(&dir, disk.open());
-        assert_eq!(number(&node.mailbox.query(Vec::new()).await.unwrap()), 5);
+        assert_eq!(node.count().await, 5);
         node.stop().await;
     }
 }
@@ -289,12 +264,12 @@ async fn a_state_goes_with_its_directory_into_a_recovered_cluster() {
     let root = tempfile::tempdir().unwrap();
     let disk = Disk::default();
     let node = start(root.path(), disk.open());
-    node.mailbox.put("abc").await;
+    node.put("abc").await;
     node.stop().await;
     let options = RecoverOptions { force: true, ..RecoverOptions::default() };
     offline::recover(root.path(), &options).unwrap();
     let node = start(root.path(), disk.open());
-    assert_eq!(number(&node.mailbox.put("d").await), 4);
+    assert_eq!(number(&node.put("d").await), 4);
     node.stop().await;
 }
 
@@ -315,8 +290,8 @@ impl Store for Speechless {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_without_snapshots_is_refused_at_the_first_start() {
     let root = tempfile::tempdir().unwrap();
-    let error = start(root.path(), Speechless).task.await.unwrap().unwrap_err().to_string();
-    assert!(error.contains("neither Store::capture nor Store::snapshot"), "{error}");
+    let error = start(root.path(), Speechless).error().await;
+    assert_contains(&error, &["neither Store::capture nor Store::snapshot"]);
 }
 
 /// A Store whose `applied` returns None until it has applied a command.
@@ -348,9 +323,8 @@ impl Store for Late {
 async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), Late::default());
-    node.mailbox.put("x").await;
-    let error = node.mailbox.propose_once("key", "x").await.unwrap_err();
-    assert!(matches!(error, Error::Invalid(_)), "{error}");
+    node.put("x").await;
+    assert_err!(node.propose_once("key", "x").await, Error::Invalid(_));
     node.stop().await;
 }
 
@@ -359,11 +333,11 @@ async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
 async fn a_skipped_entry_stays_skipped_without_the_setting() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), Disk::default());
     let node = start(dir.path(), disk.open());
-    node.mailbox.put("a").await;
-    assert!(node.mailbox.propose("fail").await.unwrap_err().outcome_unknown());
-    let Err(Error::StoreFailed { index, .. }) = node.task.await.unwrap() else { panic!() };
+    node.put("a").await;
+    assert!(node.propose("fail").await.unwrap_err().outcome_unknown());
+    let Error::StoreFailed { index, .. } = node.error().await else { panic!() };
     for skip_apply in [vec![index], Vec::new()] {
-        let node = start_with(dir.path(), disk.open(), Config { skip_apply, ..config() });
+        let node = isolated(disk.open(), Config { skip_apply, ..on_disk(&dir) }).spawn_lead(1);
         assert_eq!(node.count().await, 1);
         node.crash().await;
     }

@@ -6,25 +6,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raftline::log::memory::MemoryLog;
+use raftline::log::{LogBatch, LogStorage};
+use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::vfs::MemVfs;
 use raftline::{Config, Error, Raft, Status};
 
-use crate::support::{Journal, Lines, Put, Running, config, logger, number};
+use crate::support::{
+    Calls, Journal, Lines, Running, Spawn, addrs, assert_contains, assert_err, assert_fails,
+    config, crash_all, listen, logger, number, one_cluster, stop_all, volatile,
+};
 
 /// Machines with disks, and the network between them.
 struct Room {
     network: MemoryNetwork,
     disks: BTreeMap<u64, (MemoryLog, MemVfs)>,
     config: Config,
-}
-
-fn addr(machine: u64) -> String {
-    format!("n{machine}:1")
-}
-
-fn all(n: u64) -> Vec<String> {
-    (1..=n).map(addr).collect()
 }
 
 impl Room {
@@ -48,28 +45,26 @@ impl Room {
     }
 
     fn start_as(&mut self, id: u64, machine: u64, list: &[String]) -> Running {
-        let raft = self.node(machine, logger());
-        let mailbox = raft.mailbox();
-        Running { mailbox, task: tokio::spawn(raft.start(id, list.to_vec())) }
+        self.node(machine, logger()).spawn_start(id, list)
+    }
+
+    /// Starts nodes 1 to `count`, each with the addresses of all.
+    fn start_all(&mut self, count: u64) -> Vec<Running> {
+        (1..=count).map(|id| self.start(id, &addrs(count))).collect()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_that_start_at_once_found_one_cluster_and_resume_whatever_they_are_given() {
     let mut room = Room::new();
-    let nodes: Vec<_> = (1..=3).map(|id| room.start(id, &all(3))).collect();
-    let cluster = nodes[0].cluster(3).await;
-    for node in &nodes {
-        assert_eq!(node.cluster(3).await, cluster);
-    }
-    assert_eq!(number(&nodes[1].mailbox.put("x").await), 1);
-    for node in nodes {
-        node.stop().await;
-    }
-    let again = [room.start(1, &[]), room.start(2, &[addr(9)]), room.start(3, &all(5))];
+    let nodes = room.start_all(3);
+    let cluster = one_cluster(&nodes, 3).await;
+    assert_eq!(number(&nodes[1].put("x").await), 1);
+    stop_all(nodes).await;
+    let again = [room.start(1, &[]), room.start(2, &[addr(9)]), room.start(3, &addrs(5))];
     for node in again {
-        assert_eq!(node.cluster(3).await, cluster);
-        assert_eq!(number(&node.mailbox.query(Vec::new()).await.unwrap()), 1);
+        assert_eq!(node.voters(3).await.cluster_id, cluster);
+        assert_eq!(node.count().await, 1);
     }
 }
 
@@ -78,67 +73,55 @@ async fn while_a_founding_member_is_missing_the_others_wait_and_say_for_whom() {
     let mut room = Room::new();
     // A node's own address may be left out of its list.
     let first = room.start(1, &[addr(2), addr(3)]);
-    let second = room.start(2, &all(3));
+    let second = room.start(2, &addrs(3));
     for node in [&first, &second] {
-        node.says("2 of 3 initial members are running").await;
-        node.says("waiting for n3:1 (no answer)").await;
-        assert_eq!(node.mailbox.watch().borrow().cluster_id, "");
-        let hurried = node.mailbox.with_timeout(Duration::from_millis(1));
+        node.reports("2 of 3 initial members are running").await;
+        node.reports("waiting for n3:1 (no answer)").await;
+        assert_eq!(node.watch().borrow().cluster_id, "");
+        let hurried = node.with_timeout(Duration::from_millis(1));
         let error = hurried.propose("x").await.unwrap_err();
         assert!(matches!(error, Error::NotReady { .. }) && error.is_retryable(), "{error}");
-        assert!(error.to_string().contains("waiting for n3:1 (no answer)"), "{error}");
+        assert_contains(&error, &["waiting for n3:1 (no answer)"]);
     }
     let third = room.start(3, &[addr(1), addr(2), addr(3)]);
-    let cluster = third.cluster(3).await;
-    assert_eq!(first.cluster(3).await, cluster);
+    let cluster = one_cluster([&third, &first], 3).await;
     // A new node joins the existing cluster, although its list differs.
-    let fourth = room.start(4, &all(4));
-    assert_eq!(fourth.cluster(4).await, cluster);
-    assert_eq!(number(&fourth.mailbox.put("x").await), 1);
+    let fourth = room.start(4, &addrs(4));
+    assert_eq!(fourth.voters(4).await.cluster_id, cluster);
+    assert_eq!(number(&fourth.put("x").await), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_delays_founding_and_never_doubles_it() {
     let mut room = Room::new();
     room.network.cut(&addr(1), &addr(3));
-    let nodes: Vec<_> = (1..=3).map(|id| room.start(id, &all(3))).collect();
-    nodes[0].says("n3:1 (no answer)").await;
-    nodes[2].says("n1:1 (no answer)").await;
-    nodes[1].says("waiting for node 1 at n1:1").await;
+    let nodes = room.start_all(3);
+    nodes[0].reports("n3:1 (no answer)").await;
+    nodes[2].reports("n1:1 (no answer)").await;
+    nodes[1].reports("waiting for node 1 at n1:1").await;
     room.network.heal();
-    let cluster = nodes[0].cluster(3).await;
-    for node in &nodes {
-        assert_eq!(node.cluster(3).await, cluster);
-    }
+    one_cluster(&nodes, 3).await;
 }
 
 /// Moves members between machines while the cluster is down; `exchange` lists (from, to). They need
 /// each other's votes, but each stored address now leads to the node itself or to another member.
 async fn members_find_each_other_after(exchange: &[(u64, u64)], of: u64, lagging: bool) {
     let mut room = Room::new();
-    let mut nodes: Vec<_> = (1..=of).map(|id| room.start(id, &all(of))).collect();
-    let cluster = nodes[0].cluster(of as usize).await;
-    for node in &nodes {
-        assert_eq!(node.cluster(of as usize).await, cluster);
-    }
+    let mut nodes = room.start_all(of);
+    let cluster = one_cluster(&nodes, of as usize).await;
     if lagging {
         nodes.pop().unwrap().crash().await;
     }
     // With `lagging`, this write needs all remaining nodes, so each of them has it.
-    nodes[0].mailbox.put("x").await;
-    for node in nodes {
-        node.crash().await;
-    }
-    let mut moved = BTreeMap::new();
-    for (from, to) in exchange {
-        moved.insert(*to, (*from, room.disks.remove(from).unwrap()));
-    }
-    let ids: Vec<(u64, u64)> = moved.iter().map(|(at, (id, _))| (*id, *at)).collect();
-    room.disks.extend(moved.into_iter().map(|(at, (_, disk))| (at, disk)));
-    let started: Vec<_> = ids.iter().map(|(id, at)| room.start_as(*id, *at, &[])).collect();
+    nodes[0].put("x").await;
+    crash_all(nodes).await;
+    let moved: Vec<_> =
+        exchange.iter().map(|(id, to)| (*to, room.disks.remove(id).unwrap())).collect();
+    room.disks.extend(moved);
+    let started: Vec<_> = exchange.iter().map(|(id, to)| room.start_as(*id, *to, &[])).collect();
     for node in started {
-        assert_eq!(node.cluster(of as usize).await, cluster);
-        assert_eq!(number(&node.mailbox.query(Vec::new()).await.unwrap()), 1);
+        assert_eq!(node.voters(of as usize).await.cluster_id, cluster);
+        assert_eq!(node.count().await, 1);
     }
 }
 
@@ -163,29 +146,23 @@ async fn two_of_four_that_exchanged_their_addresses_elect_one_of_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_that_moved_is_found_by_one_that_joined_meanwhile() {
     let mut room = Room::new();
-    let nodes: Vec<_> = (1..=3).map(|id| room.start(id, &all(3))).collect();
+    let nodes = room.start_all(3);
     let [first, second, third] = <[_; 3]>::try_from(nodes).ok().unwrap();
-    for node in [&first, &second, &third] {
-        node.voters(3).await;
-    }
+    one_cluster([&first, &second, &third], 3).await;
     third.crash().await;
-    let fourth = room.start(4, &all(3));
+    let fourth = room.start(4, &addrs(3));
     fourth.voters(4).await;
-    let fifth = room.start(5, &all(3));
-    for node in [&first, &second, &fourth] {
-        node.voters(5).await;
-    }
+    let fifth = room.start(5, &addrs(3));
+    one_cluster([&first, &second, &fourth], 5).await;
     first.crash().await;
-    fourth.mailbox.put("x").await;
-    for node in [second, fourth, fifth] {
-        node.crash().await;
-    }
+    fourth.put("x").await;
+    crash_all([second, fourth, fifth]).await;
     let disk = room.disks.remove(&3).unwrap();
     room.disks.insert(9, disk);
     let back = [room.start(1, &[]), room.start(4, &[]), room.start_as(3, 9, &[])];
     for node in back {
         node.voters(5).await;
-        assert_eq!(number(&node.mailbox.query(Vec::new()).await.unwrap()), 1);
+        assert_eq!(node.count().await, 1);
     }
 }
 
@@ -193,19 +170,17 @@ async fn one_that_moved_is_found_by_one_that_joined_meanwhile() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stranger_at_the_address_of_a_member_is_named_in_the_health() {
     let mut room = Room::new();
-    let mut nodes: Vec<_> = (1..=3).map(|id| room.start(id, &all(3))).collect();
-    for node in &nodes {
-        node.voters(3).await;
-    }
+    let mut nodes = room.start_all(3);
+    one_cluster(&nodes, 3).await;
     nodes.pop().unwrap().crash().await;
     room.disks.remove(&3);
     let stranger = room.start(3, &[addr(3)]);
-    let theirs = stranger.cluster(1).await;
-    let said = format!("rejected at the address of node 3: n3:1 says: this is cluster {theirs}");
+    let theirs = stranger.voters(1).await.cluster_id;
+    let message = format!("rejected at the address of node 3: n3:1 says: this is cluster {theirs}");
     // Only the leader sends messages to that address.
     let leads = |s: &Status| [1, 2].contains(&s.leader_id);
-    let leader = nodes[0].mailbox.wait_for(leads).await.unwrap().leader_id;
-    nodes[leader as usize - 1].says(&said).await;
+    let leader = nodes[0].until(leads).await.leader_id;
+    nodes[leader as usize - 1].reports(&message).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -214,23 +189,16 @@ async fn those_that_crash_while_they_found_go_on_with_it() {
     let mut clusters = Vec::new();
     for round in 0..10u32 {
         room.disks.clear();
-        let nodes: Vec<_> = (1..=3).map(|id| room.start(id, &all(3))).collect();
+        let nodes = room.start_all(3);
         // Crash at a different point of the bootstrap in each round.
         for _ in 0..round * 40 {
             tokio::task::yield_now().await;
         }
-        for node in nodes {
-            node.crash().await;
-        }
-        let nodes: Vec<_> = (1..=3).rev().map(|id| room.start(id, &all(3))).collect();
-        let cluster = nodes[0].cluster(3).await;
+        crash_all(nodes).await;
+        let nodes: Vec<_> = (1..=3).rev().map(|id| room.start(id, &addrs(3))).collect();
         // Check all nodes before crashing any, because a node left alone cannot catch up.
-        for node in &nodes {
-            assert_eq!(node.cluster(3).await, cluster);
-        }
-        for node in nodes {
-            node.crash().await;
-        }
+        let cluster = one_cluster(&nodes, 3).await;
+        crash_all(nodes).await;
         assert!(!clusters.contains(&cluster));
         clusters.push(cluster);
     }
@@ -240,50 +208,45 @@ async fn those_that_crash_while_they_found_go_on_with_it() {
 async fn so_many_as_are_expected_found_although_a_seed_is_down() {
     let mut room = Room::new();
     room.config.bootstrap_expect = Some(3);
-    let seeds = all(4);
+    let seeds = addrs(4);
     let nodes: Vec<_> = [2, 4].map(|id| room.start(id, &seeds)).into();
-    nodes[0].says("2 of 3 initial members are running").await;
+    nodes[0].reports("2 of 3 initial members are running").await;
     let third = room.start(1, &seeds);
-    let cluster = third.cluster(3).await;
-    for node in &nodes {
-        assert_eq!(node.cluster(3).await, cluster);
-    }
+    let cluster = one_cluster([&third, &nodes[0], &nodes[1]], 3).await;
     // This seed starts too late to be an initial member, so it joins.
     let late = room.start(3, &seeds);
-    assert_eq!(late.cluster(4).await, cluster);
+    assert_eq!(late.voters(4).await.cluster_id, cluster);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn those_that_were_given_different_lists_refuse_each_other() {
     let mut room = Room::new();
-    let first = room.start(1, &all(3));
-    let second = room.start(2, &all(2));
+    let first = room.start(1, &addrs(3));
+    let second = room.start(2, &addrs(2));
     for error in [first.error().await, second.error().await] {
-        assert!(error.contains("has the initial members [n1:1, n2:1, n3:1]"), "{error}");
-        assert!(error.contains("has the initial members [n1:1, n2:1]"), "{error}");
-        assert!(error.contains("Start every node with the same list"), "{error}");
+        assert_contains(&error, &["has the initial members [n1:1, n2:1, n3:1]"]);
+        assert_contains(&error, &["has the initial members [n1:1, n2:1]"]);
+        assert_contains(&error, &["Start every node with the same list"]);
     }
-    let first = room.start(1, &all(3));
+    let first = room.start(1, &addrs(3));
     room.config.bootstrap_expect = Some(3);
-    let second = room.start(2, &all(3));
+    let second = room.start(2, &addrs(3));
     for error in [first.error().await, second.error().await] {
-        assert!(error.contains("config: bootstrap_expect: "), "{error}");
-        assert!(error.contains("has bootstrap_expect = 3"), "{error}");
+        assert_contains(&error, &["config: bootstrap_expect: ", "has bootstrap_expect = 3"]);
     }
     room.config.bootstrap_expect = Some(4);
     let error = room.start(3, &[addr(1)]).error().await;
-    assert!(error.contains("name 3 to 5 seed addresses, not 1"), "{error}");
+    assert_contains(&error, &["name 3 to 5 seed addresses, not 1"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_with_one_id_are_refused_with_both_addresses() {
     let mut room = Room::new();
-    let first = room.start(1, &all(3));
-    let twin = room.start_as(1, 2, &all(3));
+    let first = room.start(1, &addrs(3));
+    let twin = room.start_as(1, 2, &addrs(3));
     for error in [first.error().await, twin.error().await] {
-        assert!(error.contains("node id 1 is used by"), "{error}");
-        assert!(error.contains("n1:1") && error.contains("n2:1"), "{error}");
-        assert!(error.contains("give every node an id of its own"), "{error}");
+        assert_contains(&error, &["node id 1 is used by", "n1:1", "n2:1"]);
+        assert_contains(&error, &["give every node an id of its own"]);
     }
 }
 
@@ -294,7 +257,7 @@ async fn a_list_of_its_own_address_alone_founds_alone() {
         room.disks.clear();
         let node = room.start(1, &list);
         node.voters(1).await;
-        assert_eq!(number(&node.mailbox.put("x").await), 1);
+        assert_eq!(number(&node.put("x").await), 1);
         node.stop().await;
     }
 }
@@ -305,20 +268,16 @@ async fn a_list_of_its_own_address_alone_founds_alone() {
 async fn whoever_leads_warns_of_those_that_did_not_answer() {
     let mut room = Room::new();
     room.config.peers = vec![addr(2), addr(3)];
-    let second = room.start(2, &all(3));
-    second.says("n1:1 (no answer)").await;
+    let second = room.start(2, &addrs(3));
+    second.reports("n1:1 (no answer)").await;
     let lines = Lines::default();
-    let raft = room.node(1, slog::Logger::root(lines.clone(), slog::o!()));
-    let mailbox = raft.mailbox();
-    let first = Running { mailbox, task: tokio::spawn(raft.lead(1)) };
-    let cluster = first.cluster(2).await;
-    assert_eq!(second.cluster(2).await, cluster);
+    let first = room.node(1, lines.logger()).spawn_lead(1);
+    one_cluster([&first, &second], 2).await;
     assert!(lines.has(slog::Level::Warning, "although not every address answered"));
     assert!(lines.has(slog::Level::Warning, "although other nodes are starting"));
     assert!(lines.has(slog::Level::Warning, "Raft::start"));
     // In the opposite order, when the cluster already exists, `lead` is refused.
-    let error = room.node(3, logger()).lead(3).await.unwrap_err();
-    assert!(matches!(error, Error::ClusterExists { .. }), "{error}");
+    assert_err!(room.node(3, logger()).lead(3).await, Error::ClusterExists { .. });
 }
 
 /// A node that agreed to a bootstrap may already count as a member, so it refuses `lead` and
@@ -326,37 +285,31 @@ async fn whoever_leads_warns_of_those_that_did_not_answer() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_agreed_to_found_with_others_is_bound_to_it() {
     let mut room = Room::new();
-    let nodes: Vec<_> = (1..=3).map(|id| room.start(id, &all(3))).collect();
+    let nodes = room.start_all(3);
     nodes[0].voters(3).await;
-    let (log, _) = &room.disks[&2];
-    let mut before = log.clone();
-    let founded = raftline::log::LogStorage::load(&mut before).unwrap();
+    let before = room.disks[&2].0.clone().load().unwrap();
     // Change the membership, so that the others no longer hand out the bootstrap record.
-    let fourth = room.start(4, &all(3));
+    let fourth = room.start(4, &addrs(3));
     fourth.voters(4).await;
-    for node in nodes.into_iter().chain([fourth]) {
-        node.crash().await;
-    }
+    crash_all(nodes.into_iter().chain([fourth])).await;
     // Rebuild the log of node 2 as it was after it agreed, but before it learned the result.
-    let identity = raftline::Identity { cluster: None, ..founded.identity.unwrap() };
-    let membership = raftline::Membership::decode(founded.membership.unwrap()).unwrap();
+    let identity = raftline::Identity { cluster: None, ..before.identity.unwrap() };
+    let membership = raftline::Membership::decode(before.membership.unwrap()).unwrap();
     let agreed = raftline::Membership { index: 0, ..membership }.encode();
     let mut log = MemoryLog::new();
-    raftline::log::LogStorage::identify(&mut log, &identity).unwrap();
-    let batch = raftline::log::LogBatch { membership: Some(agreed), ..Default::default() };
-    raftline::log::LogStorage::append(&mut log, &[batch]).unwrap();
+    log.identify(&identity).unwrap();
+    let batch = LogBatch { membership: Some(agreed), ..Default::default() };
+    log.append(&[batch]).unwrap();
     room.disks.insert(2, (log, MemVfs::default()));
     let joined = room.node(2, logger()).join(2, addr(2), None, addr(1)).await;
     let led = room.node(2, logger()).lead(2).await;
     for error in [joined, led].map(|ended| ended.unwrap_err().to_string()) {
-        assert!(error.contains("agreed to bootstrap a cluster with n1:1, n3:1"), "{error}");
-        assert!(error.contains("continue with Raft::start"), "{error}");
+        assert_contains(&error, &["agreed to bootstrap a cluster with n1:1, n3:1"]);
+        assert_contains(&error, &["continue with Raft::start"]);
     }
-    let nodes: Vec<_> = (1..=4).map(|id| room.start(id, &all(3))).collect();
-    for node in &nodes {
-        node.voters(4).await;
-    }
-    assert_eq!(number(&nodes[1].mailbox.put("x").await), 1);
+    let nodes: Vec<_> = (1..=4).map(|id| room.start(id, &addrs(3))).collect();
+    one_cluster(&nodes, 4).await;
+    assert_eq!(number(&nodes[1].put("x").await), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -368,25 +321,21 @@ async fn an_address_that_is_none_is_refused_at_once() {
         (":5000", form),
         ("127.0.0.1:99999", "port from 1 to 65535"),
     ] {
-        let config = Config { durability: raftline::Durability::Volatile, ..config() };
-        let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config).unwrap();
-        let said = raft.start(1, ["127.0.0.1:9300", bad]).await.unwrap_err().to_string();
-        assert!(said.contains("config: peers:") && said.contains(text), "{said}");
+        let raft = listen(volatile());
+        let message = raft.start(1, ["127.0.0.1:9300", bad]).await.unwrap_err().to_string();
+        assert!(message.contains("config: peers:") && message.contains(text), "{message}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_cannot_join_says_why_until_it_can() {
     let mut room = Room::new();
-    let raft = room.node(2, logger());
-    let mailbox = raft.mailbox();
-    let joining = Running { mailbox, task: tokio::spawn(raft.join(2, addr(2), None, addr(1))) };
-    joining.says("cannot join through n1:1 yet").await;
-    let hurried = joining.mailbox.with_timeout(Duration::from_millis(1));
-    let error = hurried.propose("x").await.unwrap_err().to_string();
-    assert!(error.contains("cannot join through n1:1 yet"), "{error}");
-    let founder = room.start(1, &[]);
-    founder.voters(2).await;
+    let joining = room.node(2, logger()).spawn_join(2, &addr(1));
+    joining.reports("cannot join through n1:1 yet").await;
+    let hurried = joining.with_timeout(Duration::from_millis(1));
+    assert_fails(hurried.propose("x").await, "cannot join through n1:1 yet");
+    let first = room.start(1, &[]);
+    first.voters(2).await;
     joining.voters(2).await;
-    assert_eq!(joining.mailbox.watch().borrow().waiting, "");
+    assert_eq!(joining.watch().borrow().waiting, "");
 }

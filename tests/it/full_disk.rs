@@ -2,45 +2,41 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use raftline::log::wal::{Wal, WalOptions};
 use raftline::testing::vfs::FaultyVfs;
-use raftline::transport::memory::MemoryNetwork;
 use raftline::vfs::{OpenMode, Vfs};
 use raftline::{
-    BoxError, Capture, Command, Config, Durable, DurableStore, Error, Mailbox, Mark, Raft, Result,
+    BoxError, Capture, Command, Config, Durable, DurableStore, Error, Mailbox, Mark, Result,
     Snapshot, Store,
 };
-use tokio::task::JoinHandle;
 
-use crate::support::{Journal, Put, config, logger, number};
+use crate::support::{
+    Calls, Journal, Running, Spawn, assert_contains, isolated, listen, number, on_disk,
+    within_limit,
+};
 
 const DIR: &str = "/data";
 const RESERVE: u64 = 64 << 10;
 
-fn start(disk: &FaultyVfs) -> (Mailbox, JoinHandle<Result<()>>) {
+fn start(disk: &FaultyVfs) -> Running {
     start_with(disk, Journal::default())
 }
 
-fn start_with(disk: &FaultyVfs, store: impl Store) -> (Mailbox, JoinHandle<Result<()>>) {
+fn start_with(disk: &FaultyVfs, store: impl Store) -> Running {
     let options = WalOptions { segment_size: 128 << 10, prepare_ahead: false };
     let vfs = Arc::new(disk.clone());
     let log = Wal::open(vfs.clone(), Path::new(DIR), options).unwrap();
-    let config = Config { data_dir: Some(DIR.into()), disk_reserve: RESERVE, ..config() };
-    let transport = MemoryNetwork::new(1).endpoint("n1:1");
-    let raft = Raft::with_transport(Arc::new(transport), "n1:1", store, logger(), config);
-    let raft = raft.unwrap().with_log(Box::new(log), vfs);
-    let mailbox = raft.mailbox();
-    (mailbox, tokio::spawn(raft.lead(1)))
+    let config = Config { disk_reserve: RESERVE, ..on_disk(DIR) };
+    isolated(store, config).with_log(Box::new(log), vfs).spawn_lead(1)
 }
 
 /// Proposes until the node refuses with `DiskFull`. Returns the number of accepted proposals.
-async fn fill(mailbox: &Mailbox) -> u64 {
+async fn fill(node: &Mailbox) -> u64 {
     let filling = async {
         let mut taken = 0;
         loop {
-            match mailbox.propose(vec![7; 1000]).await {
+            match node.propose(vec![7; 1000]).await {
                 Ok(_) => taken += 1,
                 Err(Error::DiskFull { node: 1, free, reserve: RESERVE }) => {
                     // One more command would have gone below the reserve.
@@ -51,7 +47,7 @@ async fn fill(mailbox: &Mailbox) -> u64 {
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), filling).await.expect("it takes more and more")
+    within_limit(filling).await
 }
 
 /// With 0 bytes free, the node uses the preallocated space in its log files, except for the
@@ -59,49 +55,39 @@ async fn fill(mailbox: &Mailbox) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_on_a_full_disk_refuses_in_time_starts_again_and_goes_on_once_there_is_room() {
     let disk = FaultyVfs::new();
-    let (mailbox, running) = start(&disk);
-    mailbox.put("first").await;
+    let node = start(&disk);
+    node.put("first").await;
     disk.leave_room(Some(0));
-    let taken = fill(&mailbox).await;
-    assert!(taken > 20, "{taken} proposals although its segment had room");
-    let status = mailbox.status().await.unwrap();
+    let taken = fill(&node).await;
+    assert!(taken > 20, "{taken} proposals although its segment had space");
+    let status = node.status().await.unwrap();
     assert!(status.disk_short && !status.health().to_string().starts_with("healthy"));
-    mailbox.shutdown().await.unwrap();
-    running.await.unwrap().unwrap();
+    node.stop().await;
 
-    let (mailbox, running) = start(&disk);
+    let node = start(&disk);
     let refused = async {
-        loop {
-            match mailbox.propose("more").await {
-                Err(Error::DiskFull { .. }) => return,
-                Ok(_) | Err(_) => tokio::task::yield_now().await,
-            }
+        while !matches!(node.propose("more").await, Err(Error::DiskFull { .. })) {
+            tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), refused).await.expect("it does not refuse");
+    within_limit(refused).await;
     disk.leave_room(Some(10 << 20));
-    assert!(number(&mailbox.put("last").await) > taken);
-    mailbox.shutdown().await.unwrap();
-    running.await.unwrap().unwrap();
+    assert!(number(&node.put("last").await) > taken);
+    node.stop().await;
 }
 
 /// Writes to a deleted file are lost when the node exits, so it must soon stop acknowledging them.
 /// Unix only: not every Windows file system can delete a directory with open files.
-// Not every file system of Windows can delete a directory with open files.
 #[cfg(unix)]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_directory_was_deleted_ends_and_says_so() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data");
-    let config = Config { data_dir: Some(dir.clone()), ..config() };
-    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config).unwrap();
-    let mailbox = raft.mailbox();
-    let node = tokio::spawn(raft.lead(1));
-    mailbox.put("kept").await;
+    let node = listen(on_disk(&dir)).spawn_lead(1);
+    node.put("kept").await;
     std::fs::remove_dir_all(&dir).unwrap();
-    while mailbox.propose("lost").await.is_ok() {}
-    let error = node.await.unwrap().unwrap_err().to_string();
-    assert!(error.contains("was deleted while the node ran"), "{error}");
+    while node.propose("lost").await.is_ok() {}
+    assert_contains(node.error().await, &["was deleted while the node ran"]);
 }
 
 /// Appends twice the bytes of each command to a file on the disk of the log. A query gives the
@@ -114,7 +100,7 @@ struct Database {
 
 const DATABASE: &str = "/database/file";
 
-fn start_database(disk: &FaultyVfs) -> (Mailbox, JoinHandle<Result<()>>) {
+fn start_database(disk: &FaultyVfs) -> Running {
     disk.set_contents(Path::new(DATABASE), Vec::new());
     start_with(disk, Durable::new(Database { disk: disk.clone(), mark: None, count: 0 }).unwrap())
 }
@@ -154,76 +140,66 @@ impl DurableStore for Database {
     }
 }
 
-async fn says(mailbox: &Mailbox, text: &str, is_said: bool) {
-    let said = mailbox.wait_for(|s| s.health.contains(text) == is_said).await;
-    said.unwrap_or_else(|e| panic!("{e}: {}", mailbox.watch().borrow().health));
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_fills_the_disk_stops_writes_and_not_the_node() {
     let disk = FaultyVfs::new();
     disk.leave_room(Some(1 << 20));
-    let (mailbox, running) = start_database(&disk);
-    mailbox.put("first").await;
+    let node = start_database(&disk);
+    node.put("first").await;
     let mut taken = 1;
     while disk.free_space(Path::new(DIR)).unwrap() > 2 * RESERVE {
-        mailbox.put(vec![7; 4000]).await;
+        node.put(vec![7; 4000]).await;
         taken += 1;
     }
     let refused = loop {
-        match mailbox.propose(vec![7; 4000]).await {
+        match node.propose(vec![7; 4000]).await {
             Ok(_) => taken += 1,
             Err(error) => break error,
         }
     };
     assert!(matches!(refused, Error::DiskFull { .. }), "{refused}");
-    assert_eq!(number(&mailbox.query(Vec::new()).await.unwrap()), taken);
+    assert_eq!(node.count().await, taken);
     disk.leave_room(Some(0));
-    says(&mailbox, "its disk is nearly full", true).await;
+    node.reports("its disk is nearly full").await;
     disk.leave_room(Some(10 << 20));
-    mailbox.put(vec![7; 4000]).await;
-    says(&mailbox, "disk", false).await;
-    mailbox.shutdown().await.unwrap();
-    running.await.unwrap().unwrap();
+    node.put(vec![7; 4000]).await;
+    node.until(|s| !s.health.contains("disk")).await;
+    node.stop().await;
 }
 
 /// The database has lost its unsynced commits, so the start has entries to apply.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_on_a_full_disk_waits_with_committed_entries() {
     let disk = FaultyVfs::new();
-    let (mailbox, running) = start_database(&disk);
-    mailbox.put(vec![7; 60_000]).await;
-    mailbox.shutdown().await.unwrap();
-    running.await.unwrap().unwrap();
+    let node = start_database(&disk);
+    node.put(vec![7; 60_000]).await;
+    node.stop().await;
 
     disk.set_contents(Path::new(DATABASE), Vec::new());
     disk.leave_room(Some(0));
-    let (mailbox, running) = start_database(&disk);
-    says(&mailbox, "disk of the Store", true).await;
+    let node = start_database(&disk);
+    node.reports("disk of the Store").await;
     disk.leave_room(Some(10 << 20));
-    assert_eq!(number(&mailbox.query(Vec::new()).await.unwrap()), 1);
-    says(&mailbox, "disk of the Store", false).await;
-    mailbox.shutdown().await.unwrap();
-    running.await.unwrap().unwrap();
+    assert_eq!(node.count().await, 1);
+    node.until(|s| !s.health.contains("disk of the Store")).await;
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_file_descriptors_refuses_writes_and_recovers_by_itself() {
     let disk = FaultyVfs::new();
-    let (mailbox, running) = start(&disk);
-    mailbox.put("first").await;
+    let node = start(&disk);
+    node.put("first").await;
     disk.set_out_of_files(true);
-    mailbox.snapshot_now().await.unwrap_err();
-    let writer = mailbox.clone();
-    let needs_a_segment = tokio::spawn(async move { writer.propose(vec![7; 200_000]).await });
-    says(&mailbox, "no free file descriptors", true).await;
-    let refused = mailbox.propose("refused").await.unwrap_err();
+    node.snapshot_now().await.unwrap_err();
+    let needs_a_segment = node.spawn_propose(vec![7; 200_000]);
+    node.reports("no free file descriptors").await;
+    let refused = node.propose("refused").await.unwrap_err();
     assert!(refused.is_retryable() && refused.to_string().contains("descriptors"), "{refused}");
     disk.set_out_of_files(false);
     assert_eq!(number(&needs_a_segment.await.unwrap().unwrap()), 2);
-    says(&mailbox, "no free file descriptors", false).await;
-    assert_eq!(number(&mailbox.put("last").await), 3);
-    mailbox.snapshot_now().await.unwrap();
-    mailbox.shutdown().await.unwrap();
-    running.await.unwrap().unwrap();
+    node.until(|s| !s.health.contains("no free file descriptors")).await;
+    assert_eq!(number(&node.put("last").await), 3);
+    node.snapshot_now().await.unwrap();
+    node.stop().await;
 }

@@ -9,19 +9,16 @@ use std::time::Duration;
 use futures::executor::block_on;
 use futures::future::BoxFuture;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Config, Consistency, Durability, Error, Mailbox, Raft, Result};
-use slog::{Drain, Level, Logger, Never, OwnedKVList, Record, o};
+use raftline::{Config, Consistency, Error, Mailbox, Raft, Result};
+use slog::{Drain, Level, Logger, o};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::task::JoinHandle;
 
-use crate::support::{Journal, config, logger, number};
+use crate::support::{
+    ANY_PORT, Calls, Journal, Lines, Spawn, assert_contains, config, listen, logger, number,
+    on_disk, volatile,
+};
 
-fn volatile() -> Config {
-    Config { durability: Durability::Volatile, ..config() }
-}
-
-fn alone(logger: Logger) -> Raft<Journal> {
+fn single(logger: Logger) -> Raft<Journal> {
     let transport = Arc::new(MemoryNetwork::new(1).endpoint("n1:1"));
     Raft::with_transport(transport, "n1:1", Journal::default(), logger, volatile()).unwrap()
 }
@@ -40,7 +37,7 @@ async fn every_call(mailbox: &Mailbox) {
     mailbox.query_with(Vec::new(), Consistency::Stale).await.unwrap();
     mailbox.status().await.unwrap();
     mailbox.members().await.unwrap();
-    mailbox.wait_for(|s| s.leader_id == 1).await.unwrap();
+    mailbox.until(|s| s.leader_id == 1).await;
     mailbox.update_member(1, None, Some("here".into())).await.unwrap();
     mailbox.resign().await.unwrap_err();
     mailbox.transfer_leadership(9).await.unwrap_err();
@@ -56,7 +53,7 @@ fn a_mailbox_works_outside_of_tokio_and_without_timers() {
     let ways: [fn(BoxFuture<'_, ()>); 2] =
         [|calls| block_on(calls), |calls| without_timers().block_on(calls)];
     for elsewhere in ways {
-        let raft = alone(logger());
+        let raft = single(logger());
         let mailbox = raft.mailbox();
         let node = runtime.spawn(raft.lead(1));
         elsewhere(Box::pin(every_call(&mailbox)));
@@ -74,12 +71,12 @@ fn a_node_that_is_started_without_timers_says_how_to_build_the_runtime() {
         |raft| Box::pin(raft.join(1, "n1:1".to_owned(), None, "n2:1".to_owned())),
     ];
     for start in starts {
-        let bare = || without_timers().block_on(start(alone(logger())));
-        for error in [bare().unwrap_err(), block_on(start(alone(logger()))).unwrap_err()] {
-            assert!(error.to_string().contains("enable_all()"), "{error}");
+        let bare = || without_timers().block_on(start(single(logger())));
+        for error in [bare().unwrap_err(), block_on(start(single(logger()))).unwrap_err()] {
+            assert_contains(&error, &["enable_all()"]);
         }
     }
-    let raft = Raft::new("127.0.0.1:0", (), logger(), Config::default()).unwrap();
+    let raft = Raft::new(ANY_PORT, (), logger(), Config::default()).unwrap();
     let found = without_timers()
         .block_on(raft.find_leader_info(vec![raft.listen_addr().unwrap().to_owned()]));
     assert_eq!(found.unwrap(), None, "this one works everywhere");
@@ -89,18 +86,18 @@ fn a_node_that_is_started_without_timers_says_how_to_build_the_runtime() {
 fn a_node_listens_at_the_first_address_that_it_can_have() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addrs = [taken.local_addr().unwrap(), "127.0.0.1:0".parse().unwrap()];
-    let listen = |at: &[std::net::SocketAddr]| {
+    let bind = |at: &[std::net::SocketAddr]| {
         Raft::new(at, Journal::default(), logger(), volatile()).map(|_| ())
     };
-    listen(&addrs).unwrap();
-    let error = listen(&addrs[..1]).unwrap_err().to_string();
+    bind(&addrs).unwrap();
+    let error = bind(&addrs[..1]).unwrap_err().to_string();
     assert!(error.contains(&addrs[0].to_string()), "{error}");
 }
 
 /// `ShuttingDown` must not be retryable, or a retry loop would outlive its node.
 #[test]
 fn a_node_that_ends_is_not_asked_again() {
-    let mailbox = alone(logger()).mailbox();
+    let mailbox = single(logger()).mailbox();
     let error = block_on(mailbox.propose("a")).unwrap_err();
     assert!(matches!(error, Error::ShuttingDown) && !error.is_retryable(), "{error}");
 }
@@ -129,89 +126,45 @@ async fn a_log_that_cannot_be_written_costs_lines_and_never_the_node() {
             !from_the_start || catch_unwind(AssertUnwindSafe(|| slog::info!(log, "x"))).is_err(),
             "the logger alone panics"
         );
-        let raft = alone(log);
-        let mailbox = raft.mailbox();
-        let node = tokio::spawn(raft.lead(1));
-        mailbox.propose("a").await.unwrap();
+        let node = single(log).spawn_lead(1);
+        node.propose("a").await.unwrap();
         full.store(true, Ordering::Relaxed);
         // Adding a member writes a log line.
-        mailbox.add_learner(2, "n2:1").await.unwrap();
-        mailbox.propose("b").await.unwrap();
-        mailbox.shutdown().await.unwrap();
-        node.await.unwrap().unwrap();
+        node.add_learner(2, "n2:1").await.unwrap();
+        node.propose("b").await.unwrap();
+        node.stop().await;
     }
-}
-
-/// A log drain that sends every line to a channel.
-struct Lines(UnboundedSender<(Level, String)>);
-
-impl Drain for Lines {
-    type Ok = ();
-    type Err = Never;
-
-    fn log(&self, record: &Record<'_>, _: &OwnedKVList) -> Result<(), Never> {
-        let _ = self.0.send((record.level(), record.msg().to_string()));
-        Ok(())
-    }
-}
-
-fn with_lines() -> (Raft<Journal>, UnboundedReceiver<(Level, String)>) {
-    let (sender, lines) = unbounded_channel();
-    let raft =
-        Raft::new("127.0.0.1:0", Journal::default(), Logger::root(Lines(sender), o!()), volatile());
-    (raft.unwrap(), lines)
-}
-
-async fn line(lines: &mut UnboundedReceiver<(Level, String)>, level: Level, text: &str) {
-    let found = async {
-        while let Some((l, line)) = lines.recv().await {
-            if l == level && line.contains(text) {
-                return;
-            }
-        }
-        panic!("the node has ended");
-    };
-    tokio::time::timeout(Duration::from_secs(120), found).await.expect("the line");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_peer_that_is_lost_is_in_the_users_log() {
-    let (one, mut lines) = with_lines();
-    let (two, _lines) = with_lines();
+    let lines = Lines::default();
+    let one = Raft::new(ANY_PORT, Journal::default(), lines.logger(), volatile()).unwrap();
+    let two = listen(volatile());
     let addrs = [&one, &two].map(|raft| raft.listen_addr().unwrap().to_owned());
-    let mailbox = one.mailbox();
-    let first = tokio::spawn(one.start(1, addrs.clone()));
-    let second = tokio::spawn(two.start(2, addrs.clone()));
-    mailbox.propose("a").await.unwrap();
-    end(second).await;
-    line(&mut lines, Level::Warning, "unreachable").await;
-    end(first).await;
-}
-
-async fn end(node: JoinHandle<Result<()>>) {
-    node.abort();
-    let _ = node.await;
+    let (first, second) = (one.spawn_start(1, &addrs), two.spawn_start(2, &addrs));
+    first.propose("a").await.unwrap();
+    second.crash().await;
+    lines.until(Level::Warning, "unreachable").await;
+    first.crash().await;
 }
 
 fn without_own_thread(dir: &std::path::Path, logger: Logger) -> Raft<Journal> {
-    let config = Config { own_thread: false, data_dir: Some(dir.to_owned()), ..config() };
-    Raft::new("127.0.0.1:0", Journal::default(), logger, config).unwrap()
+    let config = Config { own_thread: false, ..on_disk(dir) };
+    Raft::new(ANY_PORT, Journal::default(), logger, config).unwrap()
 }
 
 #[tokio::test]
 async fn a_node_warns_if_the_callers_runtime_is_blocked_and_leaves_no_task_in_it() {
-    let (dir, (sender, mut lines)) = (tempfile::tempdir().unwrap(), unbounded_channel());
-    let raft = without_own_thread(dir.path(), Logger::root(Lines(sender), o!()));
-    let mailbox = raft.mailbox();
-    let node = tokio::spawn(raft.lead(1));
-    mailbox.add_learner(2, "127.0.0.1:1").await.unwrap();
+    let (dir, lines) = (tempfile::tempdir().unwrap(), Lines::default());
+    let node = without_own_thread(dir.path(), lines.logger()).spawn_lead(1);
+    node.add_learner(2, "127.0.0.1:1").await.unwrap();
     // This blocks the only thread that could answer.
-    let blocked = block_on(mailbox.with_timeout(5 * config().heartbeat).status());
+    let blocked = block_on(node.with_timeout(5 * config().heartbeat).status());
     assert!(matches!(blocked, Err(Error::Timeout)), "{blocked:?}");
-    line(&mut lines, Level::Warning, "the runtime was blocked").await;
-    mailbox.propose("a").await.unwrap();
-    mailbox.shutdown().await.unwrap();
-    node.await.unwrap().unwrap();
+    lines.until(Level::Warning, "the runtime was blocked").await;
+    node.propose("a").await.unwrap();
+    node.stop().await;
     assert_eq!(tokio::runtime::Handle::current().metrics().num_alive_tasks(), 0);
 }
 
@@ -234,5 +187,5 @@ fn a_node_refuses_to_share_a_runtime_without_sockets() {
     let dir = tempfile::tempdir().unwrap();
     let runtime = Builder::new_current_thread().enable_time().build().unwrap();
     let error = runtime.block_on(without_own_thread(dir.path(), logger()).lead(1)).unwrap_err();
-    assert!(error.to_string().contains("enable_all()"), "{error}");
+    assert_contains(&error, &["enable_all()"]);
 }

@@ -52,6 +52,16 @@ async fn open(dir: &Path) -> Durable<Jobs> {
     jobs
 }
 
+async fn capture(jobs: &Durable<Jobs>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    jobs.capture().await.unwrap().write_to(&mut bytes).unwrap();
+    bytes
+}
+
+fn snapshot(index: Index, bytes: &[u8]) -> Snapshot {
+    Snapshot::new(index, bytes.len() as u64, Cursor::new(bytes.to_vec()))
+}
+
 /// Enqueues a job under its text as the key, and returns the answer.
 async fn enqueue(jobs: &mut Durable<Jobs>, index: Index, text: &str) -> Vec<u8> {
     let data = serde_json::to_vec(&Command::Enqueue { text: text.to_owned() }).unwrap();
@@ -64,19 +74,17 @@ async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
     let dir = tempfile::tempdir().unwrap();
     let (mut from, mut to) = (open(&dir.path().join("a")).await, open(&dir.path().join("b")).await);
     let (old, new) = (enqueue(&mut to, 2, "old").await, enqueue(&mut from, 7, "new").await);
-    let mut bytes = Vec::new();
-    from.capture().await.unwrap().write_to(&mut bytes).unwrap();
-    let snapshot = |len: usize| Snapshot::new(7, len as u64, Cursor::new(bytes[..len].to_vec()));
+    let bytes = capture(&from).await;
 
     let before = to.query(b"0").await.unwrap();
-    to.restore_from(&mut snapshot(bytes.len() - 1)).await.unwrap_err();
+    to.restore_from(&mut snapshot(7, &bytes[..bytes.len() - 1])).await.unwrap_err();
     drop(to);
     let mut to = open(&dir.path().join("b")).await;
     assert_eq!(to.applied(), Some(2));
     assert_eq!(enqueue(&mut to, 3, "old").await, old);
     assert_eq!(to.query(b"0").await.unwrap(), before);
 
-    to.restore_from(&mut snapshot(bytes.len())).await.unwrap();
+    to.restore_from(&mut snapshot(7, &bytes)).await.unwrap();
     assert_eq!(to.applied(), Some(7));
     assert_eq!(enqueue(&mut to, 8, "new").await, new);
     assert_eq!(to.query(b"0").await.unwrap(), from.query(b"0").await.unwrap());
@@ -84,8 +92,7 @@ async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
 
 #[test]
 fn expired_answers_count_no_more_and_go_a_few_at_a_time() {
-    let dir = tempfile::tempdir().unwrap();
-    let db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let (_dir, db) = database();
     let tx = db.begin_write().unwrap();
     let mut answers = tx.open_table(once::ANSWERS).unwrap();
     // Returns the day on which the command ran, and the number of answers.
@@ -101,6 +108,19 @@ fn expired_answers_count_no_more_and_go_a_few_at_a_time() {
     assert_eq!([call(2, 9), call(2, 8), call(2, 7), call(2, 10)], [(2, 8), (2, 5), (2, 4), (1, 4)]);
 }
 
+/// A new database, and the directory that holds its file `db`.
+fn database() -> (tempfile::TempDir, Smooth) {
+    let dir = tempfile::tempdir().unwrap();
+    let db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    (dir, db)
+}
+
+/// The value of row 0 in the database at `path`.
+fn first_row(path: &Path) -> u64 {
+    let db = Smooth::open(path, 1 << 20).unwrap();
+    db.begin_read().unwrap().open_table(ROWS).unwrap().get_owned(0).unwrap().unwrap().value()
+}
+
 /// Stages rows that count as a mebibyte each, so that they need several transactions.
 fn stage(db: &mut Smooth, mut keys: Range<u64>) {
     let add = |rows: &mut Table<'_, u64, u64>| {
@@ -113,8 +133,7 @@ fn stage(db: &mut Smooth, mut keys: Range<u64>) {
 
 #[test]
 fn rows_of_a_restore_that_broke_off_are_no_part_of_the_next_one() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let (_dir, mut db) = database();
     stage(&mut db, 1..5);
     stage(&mut db, 10..15);
     let tx = db.begin_write().unwrap();
@@ -144,8 +163,7 @@ fn replace(db: &mut Smooth, end: fn(&mut Smooth, WriteTransaction) -> Result<(),
 
 #[test]
 fn the_pages_that_a_view_has_kept_are_freed_in_steps_also_during_the_next_view() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let (_dir, mut db) = database();
     let view = db.capture(|_, _| Ok(())).unwrap();
     let kept = (0..160).map(|_| replace(&mut db, Smooth::sync)).max().unwrap();
     view.write_to(&mut Vec::new()).unwrap();
@@ -156,8 +174,7 @@ fn the_pages_that_a_view_has_kept_are_freed_in_steps_also_during_the_next_view()
 
 #[test]
 fn a_view_keeps_no_pages_of_the_commits_between_two_syncs() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let (_dir, mut db) = database();
     let before = (0..600).map(|_| replace(&mut db, Smooth::commit)).max().unwrap();
     let _view = db.capture(|_, _| Ok(())).unwrap();
     let during = (0..300).map(|_| replace(&mut db, Smooth::commit)).max().unwrap();
@@ -217,10 +234,9 @@ async fn a_kill_undoes_jobs_with_their_mark_and_nothing_that_was_synced() {
     assert!(jobs.sync_through(20).await.unwrap());
     assert_eq!(after_a_kill().await, 20);
 
-    let (mut other, mut bytes) = (open(&dir.path().join("other")).await, Vec::new());
+    let mut other = open(&dir.path().join("other")).await;
     enqueue(&mut other, 1, "only").await;
-    other.capture().await.unwrap().write_to(&mut bytes).unwrap();
-    jobs.restore_from(&mut Snapshot::new(1, bytes.len() as u64, Cursor::new(bytes))).await.unwrap();
+    jobs.restore_from(&mut snapshot(1, &capture(&other).await)).await.unwrap();
     assert_eq!(after_a_kill().await, 1);
 }
 
@@ -273,10 +289,6 @@ fn a_database_opens_after_a_kill_or_a_close_while_its_file_shrinks() {
     let dir = tempfile::tempdir().unwrap();
     let (path, copy) = (dir.path().join("db"), dir.path().join("copy"));
     let len = || path.metadata().unwrap().len();
-    let last_count = |path| {
-        let db = Smooth::open(path, 1 << 20).unwrap();
-        db.begin_read().unwrap().open_table(ROWS).unwrap().get_owned(0).unwrap().unwrap().value()
-    };
     let mut db = Smooth::open(&path, 1 << 20).unwrap();
     let tx = db.begin_write().unwrap();
     for key in 0..60 {
@@ -290,12 +302,12 @@ fn a_database_opens_after_a_kill_or_a_close_while_its_file_shrinks() {
         tx.open_table(ROWS).unwrap().insert(0, count).unwrap();
         db.sync(tx).unwrap();
         std::fs::copy(&path, &copy).unwrap();
-        assert_eq!(last_count(&copy), count);
+        assert_eq!(first_row(&copy), count);
     }
     assert_eq!(len(), full, "the cut is complete already");
     drop(db);
     assert!(len() < full / 2, "{} of {full} bytes are left", len());
-    assert_eq!(last_count(&path), 6);
+    assert_eq!(first_row(&path), 6);
 }
 
 #[test]
@@ -310,11 +322,7 @@ fn a_database_opens_if_it_is_marked_as_clean_and_its_file_was_not_cut() {
     let file = std::fs::File::options().write(true).open(&path).unwrap();
     file.set_len(file.metadata().unwrap().len() + (8 << 20)).unwrap();
 
-    let db = Smooth::open(&path, 1 << 20).unwrap();
-    assert_eq!(
-        db.begin_read().unwrap().open_table(ROWS).unwrap().get_owned(0).unwrap().unwrap().value(),
-        7
-    );
+    assert_eq!(first_row(&path), 7);
 }
 
 #[test]

@@ -8,15 +8,16 @@ use raftline::{Config, Consistency, Error, Raft};
 use tokio::task::JoinSet;
 use tonic::transport::server::TcpIncoming;
 
-use crate::support::{Journal, config, logger, number};
+use crate::support::{
+    Calls, Journal, Spawn, config, journals, listen, logger, number, on_disk, trio,
+};
 
 const CLIENTS: u64 = 60;
 const EACH: u64 = 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_write_of_many_clients_is_applied_once_on_every_node() {
-    let mut cluster = Cluster::new(3, config(), |_| Journal::default()).with_logger(logger());
-    cluster.start(3).await.unwrap();
+    let cluster = journals(3, config()).await;
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         let mailbox = cluster.mailbox(client % 3 + 1).unwrap();
@@ -35,7 +36,7 @@ async fn every_write_of_many_clients_is_applied_once_on_every_node() {
         let mailbox = cluster.mailbox(id).unwrap();
         let count = mailbox.query_with(Vec::new(), Consistency::AtLeast(last)).await.unwrap();
         assert_eq!(number(&count.data), CLIENTS * EACH);
-        assert_eq!(number(&mailbox.query(Vec::new()).await.unwrap()), CLIENTS * EACH);
+        assert_eq!(mailbox.count().await, CLIENTS * EACH);
     }
 }
 
@@ -82,8 +83,7 @@ async fn outcomes_stay_true_on_a_network_that_loses_and_reorders() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_over_the_limit_is_refused_and_the_cluster_goes_on() {
     let config = Config { max_entry_size: 1000, ..config() };
-    let mut cluster = Cluster::new(3, config, |_| Journal::default()).with_logger(logger());
-    cluster.start(3).await.unwrap();
+    let cluster = journals(3, config).await;
     for id in 1..=3 {
         let mailbox = cluster.mailbox(id).unwrap();
         let error = mailbox.propose(vec![0; 1001]).await.unwrap_err();
@@ -94,25 +94,21 @@ async fn a_command_over_the_limit_is_refused_and_the_cluster_goes_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_a_proposal_times_out_and_a_stale_read_still_answers() {
-    let mut cluster = Cluster::new(3, config(), |_| Journal::default()).with_logger(logger());
-    cluster.start(3).await.unwrap();
-    let leader = cluster.leader().await.unwrap();
-    let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
-    let follower = cluster.mailbox(others[0]).unwrap();
+    let (mut cluster, [leader, survivor, other]) = trio(config()).await;
+    let follower = cluster.mailbox(survivor).unwrap();
     let index = follower.propose_indexed("x").await.unwrap().index;
     follower.query_with(Vec::new(), Consistency::AtLeast(index)).await.unwrap();
     cluster.crash(leader).await.unwrap();
-    cluster.crash(others[1]).await.unwrap();
-    let alone = cluster.mailbox(others[0]).unwrap();
-    alone.wait_for(|s| s.leader_id == 0).await.unwrap();
-    let impatient = alone.with_timeout(Duration::from_millis(200));
+    cluster.crash(other).await.unwrap();
+    follower.until(|s| s.leader_id == 0).await;
+    let impatient = follower.with_timeout(Duration::from_millis(200));
     let error = impatient.propose("y").await.unwrap_err();
     assert!(!error.outcome_unknown(), "nothing was appended: {error}");
     assert!(impatient.query(Vec::new()).await.is_err());
     let stale = impatient.query_with(Vec::new(), Consistency::Stale).await.unwrap();
     assert_eq!(number(&stale.data), 1);
     cluster.restart(leader).unwrap();
-    assert_eq!(number(&alone.query(Vec::new()).await.unwrap()), 1, "it was not applied later");
+    assert_eq!(follower.count().await, 1, "it was not applied later");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -120,29 +116,20 @@ async fn a_mounted_node_serves_through_the_users_own_server() {
     let root = tempfile::tempdir().unwrap();
     let incoming = TcpIncoming::bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let addr = incoming.local_addr().unwrap().to_string();
-    let mounted = Config {
-        advertise_addr: Some(addr.clone()),
-        data_dir: Some(root.path().join("1")),
-        ..config()
-    };
+    let mounted = Config { advertise_addr: Some(addr.clone()), ..on_disk(root.path().join("1")) };
     let (raft, service) = Raft::mounted(Journal::default(), logger(), mounted).unwrap();
     let server =
         tonic::transport::Server::builder().add_service(service).serve_with_incoming(incoming);
     let server = tokio::spawn(server);
-    let first = raft.mailbox();
-    let node = tokio::spawn(raft.lead(1));
+    let first = raft.spawn_lead(1);
     first.propose("x").await.unwrap();
-    let plain = Config { data_dir: Some(root.path().join("2")), ..config() };
-    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), plain).unwrap();
+    let raft = listen(on_disk(root.path().join("2")));
     let found = raft.find_leader_info(vec![addr.clone()]).await.unwrap();
     assert_eq!(found, Some((1, addr.clone())));
-    let second = raft.mailbox();
-    let own = raft.listen_addr().unwrap().to_owned();
-    let other = tokio::spawn(raft.join(2, own, Some(1), addr));
-    assert_eq!(number(&second.query(Vec::new()).await.unwrap()), 1);
+    let second = raft.spawn_join(2, &addr);
+    assert_eq!(second.count().await, 1);
     second.leave().await.unwrap();
-    other.await.unwrap().unwrap();
-    first.shutdown().await.unwrap();
-    node.await.unwrap().unwrap();
+    second.task.await.unwrap().unwrap();
+    first.stop().await;
     server.abort();
 }

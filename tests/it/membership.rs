@@ -4,19 +4,14 @@ use futures::StreamExt;
 use raftline::testing::cluster::{Cluster, addr};
 use raftline::{Error, Mailbox, Member, Progress, Role};
 
-use crate::support::{Journal, Put, config, insist, logger, number};
-
-async fn cluster(count: u64) -> Cluster<Journal> {
-    let mut cluster = Cluster::new(7, config(), |_| Journal::default()).with_logger(logger());
-    cluster.start(count).await.unwrap();
-    cluster
-}
+use crate::support::{
+    Calls, Journal, assert_contains, assert_err, config, insist, journals, logger, number, trio,
+    volatile,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_leaves_and_the_rest_goes_on() {
-    let mut cluster = cluster(3).await;
-    let leader = cluster.leader().await.unwrap();
-    let leaver = (1..=3).find(|id| *id != leader).unwrap();
+    let (mut cluster, [leader, leaver, _]) = trio(config()).await;
     cluster.mailbox(leaver).unwrap().leave().await.unwrap();
     cluster.ended(leaver).await.unwrap();
     let rest = cluster.mailbox(leader).unwrap();
@@ -28,21 +23,20 @@ async fn a_follower_leaves_and_the_rest_goes_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_hands_over_before_it_leaves() {
-    let mut cluster = cluster(3).await;
+    let mut cluster = journals(3, config()).await;
     let leader = cluster.leader().await.unwrap();
     cluster.mailbox(leader).unwrap().leave().await.unwrap();
     cluster.ended(leader).await.unwrap();
-    let rest = cluster.running();
-    for id in rest {
+    for id in cluster.running() {
         let mailbox = cluster.mailbox(id).unwrap();
-        mailbox.wait_for(|s| s.members.len() == 2 && s.leader_id != 0).await.unwrap();
+        mailbox.until(|s| s.members.len() == 2 && s.leader_id != 0).await;
         mailbox.put("x").await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_voter_cannot_leave() {
-    let cluster = cluster(1).await;
+    let cluster = journals(1, config()).await;
     let error = cluster.mailbox(1).unwrap().leave().await.unwrap_err();
     assert!(matches!(&error, Error::Membership(m) if m.contains("last voter")), "{error}");
     cluster.mailbox(1).unwrap().put("still here").await;
@@ -50,87 +44,71 @@ async fn the_last_voter_cannot_leave() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_node_ends_and_says_so() {
-    let mut cluster = cluster(3).await;
-    let leader = cluster.leader().await.unwrap();
-    let removed = (1..=3).find(|id| *id != leader).unwrap();
+    let (mut cluster, [leader, removed, _]) = trio(config()).await;
     let led = cluster.mailbox(leader).unwrap();
     insist(|| led.remove(removed)).await;
-    let error = cluster.ended(removed).await.unwrap_err();
-    assert!(matches!(error, Error::Removed { node } if node == removed), "{error}");
+    assert_err!(cluster.ended(removed).await, Error::Removed { node } if *node == removed);
 }
 
 /// The node never receives its own removal. As a former leader, it already has open connections to
 /// the others.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_node_that_did_not_hear_of_it_is_told_when_it_speaks() {
-    let mut cluster = cluster(3).await;
-    let removed = cluster.leader().await.unwrap();
-    let leader = (1..=3).find(|id| *id != removed).unwrap();
+    let (mut cluster, [removed, leader, _]) = trio(config()).await;
     cluster.mailbox(removed).unwrap().transfer_leadership(leader).await.unwrap();
     let led = cluster.mailbox(leader).unwrap();
-    led.wait_for(|s| s.role == Role::Leader).await.unwrap();
+    led.until(|s| s.role == Role::Leader).await;
     cluster.network().cut_one_way(&addr(leader), &addr(removed));
     insist(|| led.remove(removed)).await;
     cluster.heal();
-    let error = cluster.ended(removed).await.unwrap_err();
-    assert!(matches!(error, Error::Removed { node } if node == removed), "{error}");
+    assert_err!(cluster.ended(removed).await, Error::Removed { node } if *node == removed);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_goes_where_it_is_sent() {
-    let cluster = cluster(3).await;
-    let leader = cluster.leader().await.unwrap();
-    let to = (1..=3).find(|id| *id != leader).unwrap();
-    let third = (1..=3).find(|id| *id != leader && *id != to).unwrap();
+    let (cluster, [leader, to, third]) = trio(config()).await;
     let mut changes = cluster.mailbox(third).unwrap().leader_changes();
     assert_eq!(changes.next().await.unwrap().leader_id, leader);
     // This works from a follower too, which forwards it to the leader.
     cluster.mailbox(third).unwrap().transfer_leadership(to).await.unwrap();
-    let led = cluster.mailbox(to).unwrap().wait_for(|s| s.role == Role::Leader).await.unwrap();
+    let led = cluster.mailbox(to).unwrap().until(|s| s.role == Role::Leader).await;
     assert_eq!(led.leader_id, to);
     while changes.next().await.unwrap().leader_id != to {}
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cut_off_leader_steps_down_and_the_majority_goes_on() {
-    let cluster = cluster(3).await;
-    let leader = cluster.leader().await.unwrap();
-    let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    let (cluster, [leader, others @ ..]) = trio(config()).await;
     cluster.mailbox(leader).unwrap().put("before").await;
     cluster.partition(&[&[leader], &others]);
     for id in &others {
         let follows = |s: &raftline::Status| s.leader_id != 0 && s.leader_id != leader;
-        cluster.mailbox(*id).unwrap().wait_for(follows).await.unwrap();
+        cluster.mailbox(*id).unwrap().until(follows).await;
     }
     let majority = cluster.mailbox(others[0]).unwrap();
     assert_eq!(number(&majority.put("beyond").await), 2);
     let old = cluster.mailbox(leader).unwrap();
-    old.wait_for(|s| s.role != Role::Leader).await.unwrap();
-    let patience = std::time::Duration::from_millis(100);
-    let error = old.with_timeout(patience).query(Vec::new()).await.unwrap_err();
-    assert!(matches!(error, Error::NoLeader), "{error}");
-    let error = old.with_timeout(patience).propose("nobody leads").await.unwrap_err();
-    assert!(matches!(error, Error::NoLeader), "{error}");
+    old.until(|s| s.role != Role::Leader).await;
+    let timeout = std::time::Duration::from_millis(100);
+    assert_err!(old.with_timeout(timeout).query(Vec::new()).await, Error::NoLeader);
+    assert_err!(old.with_timeout(timeout).propose("nobody leads").await, Error::NoLeader);
     cluster.heal();
-    assert_eq!(number(&old.query(Vec::new()).await.unwrap()), 2);
+    assert_eq!(old.count().await, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_crashed_follower_catches_up_from_a_snapshot() {
     let config =
         raftline::Config { snapshot_entries: 20, snapshot_trailing_entries: 5, ..config() };
-    let mut cluster = Cluster::new(7, config, |_| Journal::default()).with_logger(logger());
-    cluster.start(3).await.unwrap();
-    let leader = cluster.leader().await.unwrap();
-    let down = (1..=3).find(|id| *id != leader).unwrap();
+    let (mut cluster, [leader, down, _]) = trio(config).await;
     cluster.crash(down).await.unwrap();
     let mailbox = cluster.mailbox(leader).unwrap();
     for i in 0..100 {
         mailbox.put(format!("{i}")).await;
     }
-    mailbox.wait_for(|s| s.snapshot > 60).await.unwrap();
+    mailbox.until(|s| s.snapshot > 60).await;
     let back = cluster.restart(down).unwrap();
-    assert_eq!(number(&back.query(Vec::new()).await.unwrap()), 100);
+    assert_eq!(back.count().await, 100);
     assert_eq!(back.query(b"57".to_vec()).await.unwrap(), b"57");
 }
 
@@ -153,86 +131,81 @@ async fn voters(mailbox: &Mailbox) -> Vec<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_is_added_in_one_call_that_tells_how_far_it_is() {
-    let mut cluster = cluster(3).await;
-    let leader = cluster.leader().await.unwrap();
-    let follower = (1..=3).find(|id| *id != leader).unwrap();
+    let (mut cluster, [_, follower, _]) = trio(config()).await;
     let asked = cluster.mailbox(follower).unwrap();
-    let told = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
-    let heard = told.clone();
+    let progress = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
+    let recorded = progress.clone();
     let adding = tokio::spawn(async move {
-        asked.add_voter_with(4, addr(4), move |p| heard.lock().unwrap().push(p)).await
+        asked.add_voter_with(4, addr(4), move |p| recorded.lock().unwrap().push(p)).await
     });
     // Start node 4 only after it has been added to the membership.
     let expected = |s: &raftline::Status| s.members.iter().any(|m| m.id == 4);
-    cluster.mailbox(follower).unwrap().wait_for(expected).await.unwrap();
+    cluster.mailbox(follower).unwrap().until(expected).await;
     cluster.add(4).unwrap();
     adding.await.unwrap().unwrap();
     assert_eq!(voters(&cluster.mailbox(4).unwrap()).await, [1, 2, 3, 4]);
-    let told = told.lock().unwrap().clone();
-    assert_eq!((told.first(), told.last()), (Some(&Progress::Expected), Some(&Progress::Done)));
+    let progress = progress.lock().unwrap().clone();
+    assert_eq!(
+        (progress.first(), progress.last()),
+        (Some(&Progress::Expected), Some(&Progress::Done))
+    );
     // Repeating the call succeeds.
     cluster.mailbox(4).unwrap().add_voter(4, addr(4)).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_learner_for_good_is_promoted_and_demoted_by_calls_alone() {
-    let mut cluster = cluster(1).await;
+    let mut cluster = journals(1, config()).await;
     let mailbox = cluster.mailbox(1).unwrap();
     mailbox.add_learner(2, addr(2)).await.unwrap();
-    let said = refusal(mailbox.promote(2).await);
-    assert!(said.contains("its data directory has not joined"), "{said}");
-    let patience = std::time::Duration::from_millis(200);
-    let error = mailbox.with_timeout(patience).replace(1, 2).await.unwrap_err();
+    assert_contains(refusal(mailbox.promote(2).await), &["its data directory has not joined"]);
+    let timeout = std::time::Duration::from_millis(200);
+    let error = mailbox.with_timeout(timeout).replace(1, 2).await.unwrap_err();
     assert!(error.outcome_unknown() && error.to_string().contains("not joined yet"), "{error}");
     let learner = cluster.add(2).unwrap();
-    learner.wait_for(|s| s.role == Role::Learner && s.applied > 1).await.unwrap();
+    learner.until(|s| s.role == Role::Learner && s.applied > 1).await;
     while let Err(e) = learner.promote(2).await {
-        assert!(e.to_string().contains("has not caught up"), "{e}");
+        assert_contains(&e, &["has not caught up"]);
     }
     assert_eq!(voters(&mailbox).await, [1, 2]);
     insist(|| learner.demote(2)).await;
     assert_eq!(voters(&mailbox).await, [1]);
     assert!(member(&mailbox, 2).await.unwrap().learner_only);
-    let said = refusal(mailbox.demote(1).await);
-    assert!(said.contains("last voter"), "{said}");
+    assert_contains(refusal(mailbox.demote(1).await), &["last voter"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_members_change_at_once_the_leader_among_them() {
-    let mut cluster = cluster(3).await;
+    let mut cluster = journals(3, config()).await;
     for id in [4, 5] {
         let mailbox = cluster.mailbox(1).unwrap();
         mailbox.add_learner(id, addr(id)).await.unwrap();
         let learner = cluster.add(id).unwrap();
-        learner.wait_for(|s| s.applied > 1).await.unwrap();
+        learner.until(|s| s.applied > 1).await;
     }
     let leader = cluster.leader().await.unwrap();
     let stays = (1..=3).find(|id| *id != leader).unwrap();
     let third = 6 - leader - stays;
     let asked = cluster.mailbox(stays).unwrap();
     while let Err(e) = asked.change_membership(&[stays, 4, 5], &[third]).await {
-        assert!(e.to_string().contains("has not caught up"), "{e}");
+        assert_contains(&e, &["has not caught up"]);
     }
     let mut wanted = [stays, 4, 5];
     wanted.sort_unstable();
     assert_eq!(voters(&asked).await, wanted);
     assert!(member(&asked, third).await.is_some_and(|m| m.learner_only));
-    let error = cluster.ended(leader).await.unwrap_err();
-    assert!(matches!(error, Error::Removed { node } if node == leader), "{error}");
+    assert_err!(cluster.ended(leader).await, Error::Removed { node } if *node == leader);
     cluster.mailbox(third).unwrap().put("the rest goes on").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_is_replaced_by_another_in_one_call() {
-    let mut cluster = cluster(3).await;
-    let leader = cluster.leader().await.unwrap();
+    let (mut cluster, [leader, old, _]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
-    let old = (1..=3).find(|id| *id != leader).unwrap();
     mailbox.add_learner(4, addr(4)).await.unwrap();
     cluster.add(4).unwrap();
     insist(|| mailbox.replace(old, 4)).await;
-    let mut wanted: Vec<u64> = (1..=4).filter(|id| *id != old).collect();
-    wanted.sort_unstable();
+    let wanted: Vec<u64> = (1..=4).filter(|id| *id != old).collect();
     assert_eq!(voters(&mailbox).await, wanted);
     assert!(matches!(cluster.ended(old).await, Err(Error::Removed { .. })));
     insist(|| mailbox.replace(old, 4)).await;
@@ -240,17 +213,15 @@ async fn a_member_is_replaced_by_another_in_one_call() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_lost_its_disk_is_let_in_again() {
-    let mut cluster = cluster(3).await;
-    let leader = cluster.leader().await.unwrap();
+    let (mut cluster, [leader, lost, _]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
-    let lost = (1..=3).find(|id| *id != leader).unwrap();
     mailbox.put("before").await;
     let before = member(&mailbox, lost).await.unwrap();
     cluster.crash(lost).await.unwrap();
     cluster.wipe(lost).unwrap();
     let back = cluster.restart(lost).unwrap();
-    back.wait_for(|s| s.role == Role::Follower).await.unwrap();
-    assert_eq!(number(&back.query(Vec::new()).await.unwrap()), 1);
+    back.until(|s| s.role == Role::Follower).await;
+    assert_eq!(back.count().await, 1);
     let after = member(&mailbox, lost).await.unwrap();
     assert!(after.raft_id > before.raft_id && after.incarnation != before.incarnation);
     assert_eq!(mailbox.members().await.unwrap().len(), 3);
@@ -259,30 +230,22 @@ async fn a_node_that_lost_its_disk_is_let_in_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_node_under_the_id_of_a_healthy_one_is_refused() {
-    let mut cluster = cluster(2).await;
+    let mut cluster = journals(2, config()).await;
     let endpoint = std::sync::Arc::new(cluster.network().endpoint("elsewhere:1"));
     let place = "elsewhere:1".to_owned();
-    let raft = raftline::Raft::with_transport(
-        endpoint,
-        place.clone(),
-        Journal::default(),
-        logger(),
-        raftline::Config { durability: raftline::Durability::Volatile, ..config() },
-    )
-    .unwrap();
-    let said = refusal(raft.join(2, place, Some(1), addr(1)).await);
-    assert!(said.contains("with another data directory that is still active"), "{said}");
-    assert!(said.contains("If the id is a mistake, choose another"), "{said}");
+    let raft =
+        raftline::Raft::with_transport(endpoint, &place, Journal::default(), logger(), volatile())
+            .unwrap();
+    let message = refusal(raft.join(2, place, Some(1), addr(1)).await);
+    assert_contains(&message, &["with another data directory that is still active"]);
+    assert_contains(&message, &["If the id is a mistake, choose another"]);
     cluster.mailbox(2).unwrap().put("still here").await;
     cluster.stop(2).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_refusal_says_why_and_what_to_do() {
-    let mut cluster = cluster(3).await;
-    let leader = cluster.leader().await.unwrap();
-    let down = (1..=3).find(|id| *id != leader).unwrap();
-    let third = 6 - leader - down;
+    let (mut cluster, [leader, down, third]) = trio(config()).await;
     // Make the calls on a follower.
     let asked = cluster.mailbox(third).unwrap();
     let cases = [
@@ -301,20 +264,20 @@ async fn each_refusal_says_why_and_what_to_do() {
         (asked.change_membership(&[1, 2, 9], &[]).await, "node 9 is not a member"),
     ];
     for (outcome, text) in cases {
-        let said = refusal(outcome);
-        assert!(said.contains(text), "{text}: {said}");
+        let message = refusal(outcome);
+        assert!(message.contains(text), "{text}: {message}");
     }
     cluster.crash(down).await.unwrap();
-    cluster.mailbox(leader).unwrap().wait_for(|s| s.health.contains("not heard")).await.unwrap();
-    let said = refusal(asked.change_membership(&[leader, down], &[]).await);
-    assert!(said.contains("this would lose the quorum: of 2 voters only 1"), "{said}");
-    assert!(said.contains("reconnect the others first"), "{said}");
+    cluster.mailbox(leader).unwrap().reports("not heard").await;
+    let message = refusal(asked.change_membership(&[leader, down], &[]).await);
+    assert_contains(&message, &["this would lose the quorum: of 2 voters only 1"]);
+    assert_contains(&message, &["reconnect the others first"]);
     assert_eq!(voters(&asked).await, [1, 2, 3], "nothing was changed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn address_and_metadata_of_a_member_are_replicated() {
-    let mut cluster = cluster(2).await;
+    let mut cluster = journals(2, config()).await;
     let asked = cluster.mailbox(2).unwrap();
     asked.update_member(1, None, Some("rack 7".into())).await.unwrap();
     let there = member(&cluster.mailbox(1).unwrap(), 1).await.unwrap();
@@ -322,7 +285,7 @@ async fn address_and_metadata_of_a_member_are_replicated() {
     asked.update_member(1, None, None).await.unwrap();
     // Metadata is replicated through the log, so a node that joins later has it too.
     let late = cluster.add(3).unwrap();
-    late.wait_for(|s| s.role == Role::Follower).await.unwrap();
+    late.until(|s| s.role == Role::Follower).await;
     assert_eq!(&member(&late, 1).await.unwrap().metadata[..], b"rack 7");
 }
 
@@ -330,17 +293,16 @@ async fn address_and_metadata_of_a_member_are_replicated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn metadata_that_would_not_fit_into_a_message_is_refused() {
     let config = raftline::Config { max_entry_size: 64, max_size_per_msg: 64, ..config() };
-    let mut cluster = Cluster::new(7, config, |_| Journal::default()).with_logger(logger());
-    cluster.start(1).await.unwrap();
+    let cluster = journals(1, config).await;
     let mailbox = cluster.mailbox(1).unwrap();
     let metadata = vec![0; 40 << 10];
-    let said = mailbox.update_member(1, None, Some(metadata.into())).await.unwrap_err().to_string();
-    assert!(said.contains("shorten the metadata, or raise Config::grpc_message_size"), "{said}");
+    let message =
+        mailbox.update_member(1, None, Some(metadata.into())).await.unwrap_err().to_string();
+    assert_contains(&message, &["shorten the metadata, or raise Config::grpc_message_size"]);
     mailbox.update_member(1, None, Some(vec![0; 30 << 10].into())).await.unwrap();
     // Old and new metadata together would exceed the limit, but the new replaces the old.
     mailbox.update_member(1, None, Some(vec![1; 30 << 10].into())).await.unwrap();
-    let said = mailbox.add_learner(2, addr(2)).await;
-    said.unwrap();
+    mailbox.add_learner(2, addr(2)).await.unwrap();
     mailbox.update_member(1, None, Some("rack 7".into())).await.unwrap();
 }
 
@@ -348,14 +310,13 @@ async fn metadata_that_would_not_fit_into_a_message_is_refused() {
 async fn a_voter_that_is_silent_for_long_is_removed_if_it_is_wanted() {
     let after = config().election_timeout() * 10;
     let config = raftline::Config { remove_dead_after: Some(after), ..config() };
-    let mut cluster = Cluster::new(7, config, |_| Journal::default()).with_logger(logger());
-    cluster.start(4).await.unwrap();
+    let mut cluster = journals(4, config).await;
     let leader = cluster.leader().await.unwrap();
-    let dead: Vec<u64> = (1..=4).filter(|id| *id != leader).take(1).collect();
-    cluster.crash(dead[0]).await.unwrap();
+    let dead = if leader == 1 { 2 } else { 1 };
+    cluster.crash(dead).await.unwrap();
     let mailbox = cluster.mailbox(leader).unwrap();
-    mailbox.wait_for(|s| s.members.len() == 3).await.unwrap();
-    assert!(member(&mailbox, dead[0]).await.is_none());
+    mailbox.until(|s| s.members.len() == 3).await;
+    assert!(member(&mailbox, dead).await.is_none());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -365,7 +326,7 @@ async fn a_node_that_does_not_want_to_vote_stays_a_learner() {
     let first = cluster.add(1).unwrap();
     cluster.leader().await.unwrap();
     let second = cluster.add(2).unwrap();
-    second.wait_for(|s| s.role == Role::Learner && s.applied > 1).await.unwrap();
+    second.until(|s| s.role == Role::Learner && s.applied > 1).await;
     assert!(member(&first, 2).await.unwrap().learner_only);
     first.add_voter(2, addr(2)).await.unwrap();
     assert_eq!(voters(&second).await, [1, 2]);

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
-use std::time::Duration;
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use raftline::Mailbox;
 use raftline::testing::cluster::Cluster;
 use tracing::span;
 
-use crate::support::{Journal, config};
+use crate::support::{Calls, Journal, config, within_limit};
 
 /// The sum of the series of a metric whose labels hold this text.
 fn sum(exporter: &PrometheusHandle, name: &str, labels: &str) -> f64 {
@@ -27,7 +26,7 @@ async fn until(mailbox: &Mailbox, holds: impl Fn() -> bool) {
             status.changed().await.unwrap();
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), reached).await.unwrap();
+    within_limit(reached).await;
 }
 
 fn names(text: &str) -> BTreeSet<&str> {
@@ -132,11 +131,11 @@ fn a_line_becomes_an_event_of_tracing_with_its_fields() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proposal_has_a_span_on_the_follower_and_on_the_leader() {
     let (dir, (events, seen)) = (tempfile::tempdir().unwrap(), mpsc::channel());
-    let (leader, addr) = crate::raftctl::start(71, dir.path(), false, None);
-    let (follower, _) = crate::raftctl::start(72, dir.path(), false, Some(&addr));
+    let leader = crate::raftctl::start(71, dir.path(), false, None);
+    let follower = crate::raftctl::start(72, dir.path(), false, Some(&leader));
     follower.voters(2).await;
     tracing::subscriber::set_global_default(Events(events, "raftline::proposal")).unwrap();
-    let index = follower.mailbox.propose_indexed("a").await.unwrap().index;
+    let index = follower.propose_indexed("a").await.unwrap().index;
     let lines: Vec<String> = seen.try_iter().collect();
     for line in [
         "propose node=72 leader=71",

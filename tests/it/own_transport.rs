@@ -7,12 +7,12 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use raftline::testing::transport_suite;
-use raftline::{Config, Mailbox, Raft, Status};
+use raftline::{Config, Mailbox, Raft};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::support::{Journal, config, logger, number};
+use crate::support::{Calls, Journal, logger, number, on_disk};
 use tcp::Tcp;
 
 /// If this variable is set, the test below is a node. Its value is the data directory.
@@ -112,12 +112,8 @@ impl Process {
 #[expect(clippy::print_stdout, reason = "the parent process reads the answers")]
 async fn run_node(dir: &Path) {
     let (transport, addr) = Tcp::bind();
-    let config = Config {
-        data_dir: Some(dir.into()),
-        heartbeat: Duration::from_millis(50),
-        snapshot_trailing_entries: 0,
-        ..config()
-    };
+    let heartbeat = Duration::from_millis(50);
+    let config = Config { heartbeat, snapshot_trailing_entries: 0, ..on_disk(dir) };
     let raft =
         Raft::with_transport(transport, &addr, Journal::default(), logger(), config).unwrap();
     let (mailbox, mut raft) = (raft.mailbox(), Some(raft));
@@ -125,11 +121,7 @@ async fn run_node(dir: &Path) {
     while let Some(line) = input.next_line().await.unwrap() {
         let answer = match line.split(' ').collect::<Vec<_>>()[..] {
             ["addr"] => addr.clone(),
-            ["voters"] => {
-                let voters = |s: &Status| s.members.iter().filter(|m| m.voter).count();
-                let is_ready = |s: &Status| voters(s) == 3 && s.leader_id != 0;
-                mailbox.wait_for(is_ready).await.unwrap().leader_id.to_string()
-            }
+            ["voters"] => mailbox.voters(3).await.leader_id.to_string(),
             ["write", command] => {
                 let answer = retry(|| mailbox.propose_once(command, command.to_owned())).await;
                 number(&answer.data).to_string()

@@ -2,21 +2,19 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::Duration;
 
 use raftline::log::memory::MemoryLog;
 use raftline::log::{LogBatch, LogStorage, Recovered};
-use raftline::transport::memory::{MemoryNetwork, MemoryTransport};
-use raftline::transport::{Handler, Peers, SnapshotStream, Transport, TransportError};
+use raftline::transport::Transport;
+use raftline::transport::memory::MemoryNetwork;
 use raftline::vfs::MemVfs;
-use raftline::{
-    ClusterId, Config, Error, Identity, Incarnation, Mailbox, Message, Position, Raft, Result,
-    Status, StorageError, async_trait, pb,
-};
+use raftline::{ClusterId, Config, Error, Identity, Incarnation, Position, Result, StorageError};
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
 
-use crate::support::{Journal, config, logger};
+use crate::support::{
+    Calls, Hooks, Journal, Running, Spawn, assert_contains, assert_err, config, hooked, in_memory,
+    over,
+};
 
 const WORK: u8 = 0;
 const FAIL: u8 = 1;
@@ -86,74 +84,39 @@ impl LogStorage for BadLog {
     }
 }
 
-/// A transport that panics in the event loop.
-#[derive(Debug)]
-struct BadTransport {
-    transport: MemoryTransport,
-    switch: Switch,
-}
-
-#[async_trait]
-impl Transport for BadTransport {
-    fn start(&self, handler: Arc<dyn Handler>) -> std::io::Result<()> {
-        self.transport.start(handler)
-    }
-
-    fn set_peers(&self, peers: Peers) {
-        assert!(!self.switch.is(PANIC), "the transport panics as asked");
-        self.transport.set_peers(peers);
-    }
-
-    fn send(&self, messages: Vec<Message>) {
-        self.transport.send(messages);
-    }
-
-    async fn send_snapshot(
-        &self,
-        message: Message,
-        body: SnapshotStream,
-    ) -> Result<(), TransportError> {
-        self.transport.send_snapshot(message, body).await
-    }
-
-    async fn call(
-        &self,
-        addr: &str,
-        request: pb::Request,
-        timeout: Duration,
-    ) -> Result<pb::Response, TransportError> {
-        self.transport.call(addr, request, timeout).await
-    }
-
-    async fn close(&self) {
-        self.transport.close().await;
+/// Makes a transport panic in the event loop.
+impl Hooks for Switch {
+    fn before_set_peers(&self) {
+        assert!(!self.is(PANIC), "the transport panics as asked");
     }
 }
 
 /// The values of `BadLog::local`: writes happen on the log thread, or on the event loop.
 const EVERYWHERE: [bool; 2] = [false, true];
 
-fn node(log: &Switch, local: bool, transport: &Switch) -> (Mailbox, JoinHandle<Result<()>>) {
-    let network = MemoryNetwork::new(1);
-    let transport = BadTransport { transport: network.endpoint("n1:1"), switch: transport.clone() };
+fn start(log: &Switch, local: bool, transport: Switch, config: Config) -> Running {
     let log = BadLog { log: MemoryLog::new(), switch: log.clone(), local };
-    let raft =
-        Raft::with_transport(Arc::new(transport), "n1:1", Journal::default(), logger(), config());
-    let raft = raft.unwrap().with_log(Box::new(log), Arc::new(MemVfs::default()));
-    let mailbox = raft.mailbox();
-    (mailbox, tokio::spawn(raft.lead(1)))
+    let raft = over(hooked(&MemoryNetwork::new(1), 1, transport), 1, config);
+    raft.with_log(Box::new(log), Arc::new(MemVfs::default())).spawn_lead(1)
+}
+
+/// A node that has committed one command, and whose log then gets this fault.
+async fn with_fault(fault: u8, local: bool, config: Config) -> (Running, Switch) {
+    let log = Switch::default();
+    let node = start(&log, local, Switch::default(), config);
+    node.propose("durable").await.unwrap();
+    log.set(fault);
+    (node, log)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_fails_ends_the_node_and_acknowledges_nothing() {
     for local in EVERYWHERE {
-        let log = Switch::default();
-        let (mailbox, node) = node(&log, local, &Switch(Arc::new(AtomicU8::new(WORK))));
-        mailbox.propose("durable").await.unwrap();
-        log.set(FAIL);
-        let error = mailbox.propose("lost").await.unwrap_err();
+        let (node, _) = with_fault(FAIL, local, config()).await;
+        let mailbox = node.mailbox.clone();
+        let error = node.propose("lost").await.unwrap_err();
         assert!(error.outcome_unknown(), "{error}");
-        let error = node.await.unwrap().unwrap_err();
+        let error = node.error().await;
         assert!(matches!(error, Error::Storage(StorageError::Io { op: "write", .. })), "{error}");
         assert!(matches!(mailbox.propose("late").await, Err(Error::ShuttingDown)));
     }
@@ -162,67 +125,47 @@ async fn a_log_that_fails_ends_the_node_and_acknowledges_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_of_the_log_is_contained_and_named() {
     for local in EVERYWHERE {
-        let log = Switch::default();
-        let (mailbox, node) = node(&log, local, &Switch::default());
-        mailbox.propose("durable").await.unwrap();
-        log.set(PANIC);
-        assert!(mailbox.propose("lost").await.unwrap_err().outcome_unknown());
-        let error = node.await.unwrap().unwrap_err();
+        let (node, _) = with_fault(PANIC, local, config()).await;
+        assert!(node.propose("lost").await.unwrap_err().outcome_unknown());
+        let error = node.error().await;
         assert!(matches!(error, Error::Internal { part: "log writer", .. }), "{error}");
-        assert!(error.to_string().contains("as asked"), "{error}");
+        assert_contains(&error, &["as asked"]);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_hangs_is_told_of_whoever_waits_for_it() {
     for local in EVERYWHERE {
-        let log = Switch::default();
-        let (mailbox, node) = node(&log, local, &Switch::default());
-        mailbox.propose("durable").await.unwrap();
-        log.set(HANG);
-        let waiting = tokio::spawn({
-            let mailbox = mailbox.clone();
-            async move { mailbox.propose("late").await }
-        });
-        let status = mailbox.wait_for(|s| s.disk_stalled).await.unwrap();
+        let (node, log) = with_fault(HANG, local, config()).await;
+        let waiting = node.spawn_propose("late");
+        let status = node.until(|s| s.disk_stalled).await;
         assert!(status.health.contains("the disk has not finished a write"), "{}", status.health);
         log.set(WORK);
-        mailbox.wait_for(|s| !s.disk_stalled).await.unwrap();
+        node.until(|s| !s.disk_stalled).await;
         waiting.await.unwrap().unwrap();
-        mailbox.shutdown().await.unwrap();
-        node.await.unwrap().unwrap();
+        node.stop().await;
     }
 }
 
 #[tokio::test]
 async fn the_callers_runtime_writes_no_durable_log_however_quick_it_is() {
-    let switch = Switch::default();
-    let log = BadLog { log: MemoryLog::new(), switch: switch.clone(), local: true };
-    let transport = Arc::new(MemoryNetwork::new(1).endpoint("n1:1"));
     let config = Config { own_thread: false, ..config() };
-    let raft = Raft::with_transport(transport, "n1:1", Journal::default(), logger(), config);
-    let raft = raft.unwrap().with_log(Box::new(log), Arc::new(MemVfs::default()));
-    let mailbox = raft.mailbox();
-    let node = tokio::spawn(raft.lead(1));
-    mailbox.propose("first").await.unwrap();
-    switch.set(PANIC_IN_A_RUNTIME);
+    let (node, _) = with_fault(PANIC_IN_A_RUNTIME, true, config).await;
     for _ in 0..200 {
-        mailbox.propose("next").await.unwrap();
+        node.propose("next").await.unwrap();
     }
-    mailbox.shutdown().await.unwrap();
-    node.await.unwrap().unwrap();
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_of_the_event_loop_is_contained_and_named() {
     let transport = Switch::default();
     transport.set(PANIC);
-    let (mailbox, node) = node(&Switch::default(), false, &transport);
-    let error = mailbox.propose("never").await.unwrap_err();
-    assert!(matches!(error, Error::ShuttingDown), "{error}");
-    let error = node.await.unwrap().unwrap_err();
+    let node = start(&Switch::default(), false, transport, config());
+    assert_err!(node.propose("never").await, Error::ShuttingDown);
+    let error = node.error().await;
     assert!(matches!(error, Error::Internal { part: "event loop", .. }), "{error}");
-    assert!(error.to_string().contains("as asked"), "{error}");
+    assert_contains(&error, &["as asked"]);
 }
 
 /// The node joined, but crashed before it received its first snapshot.
@@ -234,24 +177,13 @@ async fn a_directory_that_has_joined_and_holds_nothing_says_whom_it_needs() {
         let incarnation = Incarnation::from_u128(4);
         let cluster = Some((cluster, 4));
         log.identify(&Identity { node_id: 4, incarnation, cluster, boot: 1 }).unwrap();
-        let place = "n4:1";
-        let transport = Arc::new(MemoryNetwork::new(1).endpoint(place));
-        let raft =
-            Raft::with_transport(transport, place, Journal::default(), logger(), config()).unwrap();
-        let raft = raft.with_log(Box::new(log), Arc::new(MemVfs::default()));
-        let mailbox = raft.mailbox();
-        (mailbox, tokio::spawn(raft.start(4, [known])))
+        let raft = in_memory(&MemoryNetwork::new(1), 4, Journal::default(), config());
+        raft.with_log(Box::new(log), Arc::new(MemVfs::default())).spawn_start(4, &[known.into()])
     };
-    let (_, node) = joined("n4:1");
-    let error = node.await.unwrap().unwrap_err().to_string();
-    assert!(
-        error.contains("has received no data from it yet; start it with start or join"),
-        "{error}"
-    );
-    let (mailbox, node) = joined("n1:1");
-    let says = |s: &Status| s.health.contains("no member of that cluster answers at n1:1");
-    let status = mailbox.wait_for(says).await.unwrap();
+    let remedy = "has received no data from it yet; start it with start or join";
+    assert_contains(joined("n4:1").error().await, &[remedy]);
+    let node = joined("n1:1");
+    let status = node.reports("no member of that cluster answers at n1:1").await;
     assert!(status.health.contains("has joined cluster 00000000000000000000000000000009"));
-    mailbox.shutdown().await.unwrap();
-    node.await.unwrap().unwrap();
+    node.stop().await;
 }

@@ -6,24 +6,19 @@ use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::typed::{Handle, Machine};
 use raftline::{
-    Config, Consistency, Context, Durability, Error, Mailbox, Raft, Result, StateMachine, Status,
-    Store, async_trait,
+    Config, Consistency, Context, Error, Mailbox, Raft, Result, StateMachine, Status, Store,
+    async_trait,
 };
 
-use crate::support::{Journal, Lines, Put, Running, config, logger, number};
+use crate::support::{
+    ANY_PORT, Calls, Journal, Lines, Running, Spawn, in_memory, listen, logger, number, stop_all,
+    volatile,
+};
 
-fn volatile() -> Config {
-    Config { durability: Durability::Volatile, ..config() }
-}
-
-fn node<S: Store>(network: &MemoryNetwork, id: u64, store: S, config: Config) -> Raft<S> {
-    let transport = Arc::new(network.endpoint(addr(id)));
-    Raft::with_transport(transport, addr(id), store, logger(), config).unwrap()
-}
-
-fn start<S: Store>(raft: Raft<S>, id: u64, peers: &[u64]) -> Running {
+/// Starts a volatile node that knows the addresses of these peers.
+fn start(network: &MemoryNetwork, id: u64, store: impl Store, peers: &[u64]) -> Running {
     let peers: Vec<String> = peers.iter().map(|id| addr(*id)).collect();
-    Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.start(id, peers)) }
+    in_memory(network, id, store, volatile()).spawn_start(id, &peers)
 }
 
 /// Compiles only if handles can be shared between threads, and their futures spawned.
@@ -50,16 +45,16 @@ where
 #[tokio::test(flavor = "multi_thread")]
 async fn a_spawned_task_finds_the_leader_and_joins() {
     let network = MemoryNetwork::new(1);
-    let one = start(node(&network, 1, (), volatile()), 1, &[]);
+    let one = start(&network, 1, (), &[]);
     assert!(one.voters(1).await.is_leader());
-    let raft = node(&network, 2, (), Config { auto_promote: false, ..volatile() });
+    let raft = in_memory(&network, 2, (), Config { auto_promote: false, ..volatile() });
     let two = raft.mailbox();
     assert!(!two.status().await.unwrap().has_leader());
     tokio::spawn(async move {
         let (id, at) = raft.find_leader_info(vec![addr(1)]).await?.unwrap();
         raft.join(2, addr(2), Some(id), at).await
     });
-    let status = two.wait_for(Status::has_leader).await.unwrap();
+    let status = two.until(Status::has_leader).await;
     assert_eq!((status.leader_id, status.is_leader()), (1, false));
 }
 
@@ -73,19 +68,13 @@ async fn a_cluster_runs_with_the_special_values_of_raft_rs() {
             max_inflight_msgs: usize::MAX,
             ..volatile()
         };
-        let start = |id, peers: Vec<String>| {
-            let raft =
-                Raft::new("127.0.0.1:0", Journal::default(), logger(), config.clone()).unwrap();
-            let addr = raft.listen_addr().unwrap().to_owned();
-            (Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.start(id, peers)) }, addr)
-        };
-        let (one, addr) = start(1, Vec::new());
+        let one = listen(config.clone()).spawn_start(1, &[]);
         // During its bootstrap, node 1 would refuse a node with another list.
         one.voters(1).await;
-        let (two, _) = start(2, vec![addr]);
+        let two = listen(config).spawn_start(2, std::slice::from_ref(&one.addr));
         two.voters(2).await;
         for node in [&one, &two, &two] {
-            node.mailbox.put(vec![7; 100_000]).await;
+            node.put(vec![7; 100_000]).await;
         }
         assert_eq!(two.count().await, 3);
     }
@@ -161,9 +150,9 @@ impl Store for Calling {
 async fn a_call_that_would_wait_for_the_calling_store_fails_and_others_work() {
     for blocks in [false, true] {
         let network = MemoryNetwork::new(1);
-        let other = start(node(&network, 2, Journal::default(), volatile()), 2, &[]);
+        let other = start(&network, 2, Journal::default(), &[]);
         let store = Calling { own: Arc::default(), other: other.mailbox.clone(), blocks };
-        let own = start(node(&network, 1, store.clone(), volatile()), 1, &[]);
+        let own = start(&network, 1, store.clone(), &[]);
         store.own.set(own.mailbox.clone()).unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
         for (names, expected) in [
@@ -171,15 +160,15 @@ async fn a_call_that_would_wait_for_the_calling_store_fails_and_others_work() {
             ("status change other", "ok"),
         ] {
             for name in names.split(' ') {
-                assert_eq!(text(own.mailbox.put(name).await), expected, "{name}");
-                assert_eq!(text(own.mailbox.query(name.into()).await.unwrap()), expected, "{name}");
+                assert_eq!(text(own.put(name).await), expected, "{name}");
+                assert_eq!(text(own.query(name.into()).await.unwrap()), expected, "{name}");
             }
         }
-        let mut applied = other.mailbox.changes(other.mailbox.read_index().await.unwrap());
-        own.mailbox.put("spawn").await;
+        let mut applied = other.changes(other.read_index().await.unwrap());
+        own.put("spawn").await;
         futures::StreamExt::next(&mut applied).await.unwrap().unwrap();
-        assert_eq!(other.mailbox.query("2".into()).await.unwrap(), b"ok");
-        assert_eq!(text(own.mailbox.put("shutdown").await), "ok");
+        assert_eq!(other.query("2".into()).await.unwrap(), b"ok");
+        assert_eq!(text(own.put("shutdown").await), "ok");
         own.task.await.unwrap().unwrap();
     }
 }
@@ -199,61 +188,55 @@ async fn a_state_machine_that_blocks_on_its_own_handle_gets_an_error() {
             nests && matches!((inner(), peeked), (Err(Error::Reentrant), Err(Error::Reentrant)))
         }
     }
-    let (raft, handle) = Raft::typed("127.0.0.1:0", Nested, logger(), volatile()).unwrap();
+    let (raft, handle) = Raft::typed(ANY_PORT, Nested, logger(), volatile()).unwrap();
     OWN.set(handle.clone()).unwrap();
-    let _running = start(raft, 1, &[]);
+    let _running = raft.spawn_start(1, &[]);
     assert!(handle.propose(true).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_two_of_three_restart_empty_every_node_has_the_remedy() {
     let network = MemoryNetwork::new(1);
-    let run = |id| start(node(&network, id, Journal::default(), volatile()), id, &[1, 2, 3]);
+    let run = |id| start(&network, id, Journal::default(), &[1, 2, 3]);
     let [one, two, three] = [1, 2, 3].map(run);
     for node in [&one, &two, &three] {
-        node.mailbox.put("x").await;
+        node.put("x").await;
     }
     two.crash().await;
     three.crash().await;
-    one.mailbox.wait_for(|s| !s.has_leader()).await.unwrap();
+    one.until(|s| !s.has_leader()).await;
     let nodes = [one, run(2), run(3)];
     for node in &nodes {
-        node.says("stop all nodes, then start them again; the new cluster is empty").await;
-        let status = node.mailbox.status().await.unwrap();
+        node.reports("stop all nodes, then start them again; the new cluster is empty").await;
+        let status = node.status().await.unwrap();
         assert!(!status.health.contains("offline::"), "{}", status.health);
         assert_eq!(status.health().to_string(), status.health);
     }
-    nodes[1].says("This node was a voter and has lost its state").await;
-    for node in nodes {
-        node.stop().await;
-    }
+    nodes[1].reports("This node was a voter and has lost its state").await;
+    stop_all(nodes).await;
     let nodes = [1, 2, 3].map(run);
-    assert_eq!(number(&nodes[0].mailbox.put("x").await), 1);
+    assert_eq!(number(&nodes[0].put("x").await), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_joins_through_an_empty_one_has_the_remedy() {
     let network = MemoryNetwork::new(1);
-    let _waiting = start(node(&network, 1, (), volatile()), 1, &[1, 3]);
-    let raft = node(&network, 2, (), volatile());
-    let mailbox = raft.mailbox();
-    let two = Running { mailbox, task: tokio::spawn(raft.join(2, addr(2), None, addr(1))) };
-    two.says("not in a cluster either. If no node is, stop all nodes").await;
+    let _waiting = start(&network, 1, (), &[1, 3]);
+    let two = in_memory(&network, 2, (), volatile()).spawn_join(2, &addr(1));
+    two.reports("not in a cluster either. If no node is, stop all nodes").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_the_leader_cannot_reach_has_the_remedy() {
     let (network, lines) = (MemoryNetwork::new(1), Lines::default());
     let config = Config { own_thread: false, ..volatile() };
-    let _one = start(node(&network, 1, (), config.clone()), 1, &[]);
+    let _one = in_memory(&network, 1, (), config.clone()).spawn_start(1, &[]);
     let config = Config { advertise_addr: Some(addr(9)), ..config };
-    let (transport, logger) =
-        (Arc::new(network.endpoint(addr(2))), slog::Logger::root(lines.clone(), slog::o!()));
-    let raft = Raft::with_transport(transport, addr(2), (), logger, config).unwrap();
-    let mailbox = raft.mailbox();
-    let two = Running { mailbox, task: tokio::spawn(raft.join(2, addr(9), None, addr(1))) };
-    two.says("check that the leader can connect to the address of this node").await;
-    assert!(matches!(two.mailbox.wait_for(Status::has_leader).await, Err(Error::Timeout)));
+    let transport = Arc::new(network.endpoint(addr(2)));
+    let raft = Raft::with_transport(transport, addr(2), (), lines.logger(), config).unwrap();
+    let two = raft.spawn(2, |raft| raft.join(2, addr(9), None, addr(1)));
+    two.reports("check that the leader can connect to the address of this node").await;
+    assert!(matches!(two.wait_for(Status::has_leader).await, Err(Error::Timeout)));
     assert!(lines.has(slog::Level::Warning, "no snapshot has arrived"));
 }
 
@@ -266,17 +249,9 @@ async fn a_peer_that_is_another_program_is_reported_with_the_cause() {
     tokio::spawn(
         server.add_routes(tonic::service::Routes::default()).serve_with_incoming(incoming),
     );
-    let raft = || Raft::election("127.0.0.1:0", logger(), volatile()).unwrap();
-    let (one, two) = (raft(), raft());
-    let own = two.listen_addr().unwrap().to_owned();
-    for node in [
-        Running { mailbox: one.mailbox(), task: tokio::spawn(one.start(1, [peer.clone()])) },
-        Running {
-            mailbox: two.mailbox(),
-            task: tokio::spawn(two.join(2, own, None, peer.clone())),
-        },
-    ] {
-        node.says("Nodes of another library, such as rmqtt-raft, cannot be in the same").await;
-        node.says(&peer).await;
+    let raft = || Raft::election(ANY_PORT, logger(), volatile()).unwrap();
+    for node in [raft().spawn_start(1, std::slice::from_ref(&peer)), raft().spawn_join(2, &peer)] {
+        node.reports("Nodes of another library, such as rmqtt-raft, cannot be in the same").await;
+        node.reports(&peer).await;
     }
 }

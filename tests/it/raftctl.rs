@@ -5,28 +5,22 @@ mod backups;
 use std::path::Path;
 use std::process::Stdio;
 
-use raftline::{Config, Raft, StatusPage, offline};
+use raftline::{Config, StatusPage, offline};
 use serde_json::Value;
 
 use crate::certificates::certificates;
-use crate::support::{Journal, Put, Running, config, logger};
+use crate::support::{
+    Calls, Journal, Running, Spawn, alone, assert_contains, config, listen, on_disk,
+};
 
-pub(crate) fn start(
-    id: u64,
-    root: &Path,
-    admin_without_tls: bool,
-    via: Option<&str>,
-) -> (Running, String) {
+pub(crate) fn start(id: u64, root: &Path, admin: bool, via: Option<&Running>) -> Running {
+    listen(config_of(id, root, admin)).spawn_via(id, via)
+}
+
+pub(crate) fn config_of(id: u64, root: &Path, admin_without_tls: bool) -> Config {
     // Use the default timeouts, so that a busy machine causes no election.
-    let (data_dir, heartbeat) = (Some(root.join(id.to_string())), Config::default().heartbeat);
-    let config = Config { data_dir, heartbeat, admin_without_tls, ..config() };
-    let raft = Raft::new("127.0.0.1:0", Journal::default(), logger(), config).unwrap();
-    let (addr, mailbox) = (raft.listen_addr().unwrap().to_owned(), raft.mailbox());
-    let task = match via {
-        Some(via) => tokio::spawn(raft.join(id, addr.clone(), None, via.to_owned())),
-        None => tokio::spawn(raft.lead(id)),
-    };
-    (Running { mailbox, task }, addr)
+    let heartbeat = Config::default().heartbeat;
+    Config { heartbeat, admin_without_tls, ..on_disk(root.join(id.to_string())) }
 }
 
 fn program(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
@@ -50,52 +44,47 @@ async fn raftctl(dir: &Path, at: &str, line: &str, code: i32) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_tls_a_node_only_shows_its_status() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, at) = start(1, dir.path(), false, None);
-    node.mailbox.put("secret").await;
-    assert_eq!(raftctl(dir.path(), &at, "members", 0).await[0]["addr"], at);
+    let node = start(1, dir.path(), false, None);
+    node.put("secret").await;
+    assert_eq!(raftctl(dir.path(), &node.addr, "members", 0).await[0]["addr"], node.addr);
     for line in ["backup b", "snapshot", "prefer 1 1"] {
-        let refused = raftctl(dir.path(), &at, line, 1).await;
+        let refused = raftctl(dir.path(), &node.addr, line, 1).await;
         assert!(refused["error"].as_str().unwrap().contains("admin_without_tls"), "{refused}");
     }
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 1, "no part of a backup stays");
-    node.stop().await;
+    let at = node.stop().await;
     assert_eq!(raftctl(dir.path(), &at, "inspect 1", 0).await["node"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_shows_the_view_of_the_leader_and_takes_orders() {
     let dir = tempfile::tempdir().unwrap();
-    let (first, leader) = start(1, dir.path(), false, None);
-    let (second, at) = start(2, dir.path(), true, Some(&leader));
+    let first = start(1, dir.path(), false, None);
+    let second = start(2, dir.path(), true, Some(&first));
     second.voters(2).await;
-    let ctl = |line, code| raftctl(dir.path(), &at, line, code);
-    first.mailbox.put(vec![7; 900_000]).await;
-    assert_eq!(
-        ctl("backup b", 0).await["size"],
-        offline::inspect_backup(dir.path().join("b")).unwrap().size
-    );
+    let ctl = |line, code| raftctl(dir.path(), &second.addr, line, code);
+    first.put(vec![7; 900_000]).await;
+    let written = ctl("backup b", 0).await;
+    assert_eq!(written["size"], offline::inspect_backup(dir.path().join("b")).unwrap().size);
     ctl("backup b", 3).await;
 
     ctl("add 9 127.0.0.1:9 --learner", 0).await;
-    first.says("node 9").await;
+    first.reports("node 9").await;
     let shown = StatusPage::new(second.mailbox.clone()).respond("a=b&json").await.1;
     for overview in [ctl("status", 3).await, serde_json::from_str(&shown).unwrap()] {
-        assert!(
-            overview["leader"]["health"].to_string().contains("raftctl remove 9"),
-            "{overview}"
-        );
+        assert_contains(&overview["leader"]["health"], &["raftctl remove 9"]);
     }
     ctl("remove 8 --yes", 1).await;
     ctl("remove 9", 3).await;
-    assert_eq!(first.mailbox.members().await.unwrap().len(), 3, "it was not confirmed");
+    assert_eq!(first.members().await.unwrap().len(), 3, "it was not confirmed");
     ctl("remove 9 --yes", 0).await;
 
-    first.mailbox.update_member(2, None, Some(r#"{"zone":1}"#.into())).await.unwrap();
+    first.update_member(2, None, Some(r#"{"zone":1}"#.into())).await.unwrap();
     ctl("prefer 2 5", 1).await;
-    first.mailbox.update_member(2, None, Some("leader-weight=0\nzone=b".into())).await.unwrap();
+    first.update_member(2, None, Some("leader-weight=0\nzone=b".into())).await.unwrap();
     ctl("prefer 2 5", 0).await;
-    second.mailbox.wait_for(|s| s.leader_id == 2).await.unwrap();
-    assert_eq!(second.mailbox.members().await.unwrap()[1].metadata, "zone=b\nleader-weight=5\n");
+    second.until(|s| s.leader_id == 2).await;
+    assert_eq!(second.members().await.unwrap()[1].metadata, "zone=b\nleader-weight=5\n");
     first.crash().await;
     second.crash().await;
 }
@@ -103,15 +92,15 @@ async fn a_follower_shows_the_view_of_the_leader_and_takes_orders() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_status_tells_what_only_a_follower_knows() {
     let dir = tempfile::tempdir().unwrap();
-    let (first, at) = start(1, dir.path(), false, None);
-    let (second, _) = start(2, dir.path(), false, Some(&at));
+    let first = start(1, dir.path(), false, None);
+    let second = start(2, dir.path(), false, Some(&first));
     second.voters(2).await;
-    second.mailbox.put("a").await;
+    second.put("a").await;
     second.count().await;
     std::fs::rename(dir.path().join("2/snapshots"), dir.path().join("gone")).unwrap();
-    second.mailbox.snapshot_now().await.unwrap_err();
-    second.says("no snapshot").await;
-    assert_eq!(raftctl(dir.path(), &at, "status", 3).await["others"][0]["status"]["id"], 2);
+    second.snapshot_now().await.unwrap_err();
+    second.reports("no snapshot").await;
+    assert_eq!(raftctl(dir.path(), &first.addr, "status", 3).await["others"][0]["status"]["id"], 2);
     first.crash().await;
     second.crash().await;
 }
@@ -121,16 +110,16 @@ async fn with_tls_only_a_certificate_of_the_ca_gives_orders() {
     let dir = tempfile::tempdir().unwrap();
     let [tls, _] = ["own", "other"].map(|ca| certificates(&dir.path().join(ca), "127.0.0.1"));
     let config = Config { tls: Some(tls), ..config() };
-    let node = crate::synced::alone(&dir.path().join("data"), Journal::default(), config);
-    node.mailbox.put("a").await;
+    let node = alone(&dir.path().join("data"), Journal::default(), config);
+    node.put("a").await;
     let at = node.voters(1).await.leader_addr;
     let line = |ca| format!("--cert {ca}/cert.pem --key {ca}/key.pem --ca own/ca.pem snapshot");
     for refused in ["snapshot".to_owned(), line("other")] {
         raftctl(dir.path(), &at, &refused, 1).await;
     }
-    assert_eq!(node.mailbox.status().await.unwrap().snapshot, 0);
+    assert_eq!(node.status().await.unwrap().snapshot, 0);
     raftctl(dir.path(), &at, &line("own"), 0).await;
-    node.mailbox.wait_for(|s| s.snapshot > 0).await.unwrap();
+    node.until(|s| s.snapshot > 0).await;
     node.stop().await;
 }
 
@@ -138,23 +127,23 @@ async fn with_tls_only_a_certificate_of_the_ca_gives_orders() {
 async fn a_node_without_a_leader_is_passed_over_and_its_view_is_marked() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let (first, leader) = start(1, dir, true, None);
-    let (waiting, cut_off) = start(2, dir, true, Some("127.0.0.1:9"));
-    first.mailbox.put("a").await;
-    waiting.says("cannot join").await;
-    let list = format!("{cut_off}, {leader},");
+    let first = start(1, dir, true, None);
+    let waiting = listen(config_of(2, dir, true)).spawn_join(2, "127.0.0.1:9");
+    first.put("a").await;
+    waiting.reports("cannot join").await;
+    let list = format!("{}, {},", waiting.addr, first.addr);
     let member = &raftctl(dir, &list, "members", 0).await[0];
     assert_eq!((&member["view_of"], &member["view_of_leader"]), (&1.into(), &true.into()));
     raftctl(dir, &list, "--timeout 5 backup b", 0).await;
     raftctl(dir, &list, "--timeout 5 prefer 1 1", 0).await;
     waiting.crash().await;
 
-    let (second, at) = start(3, dir, true, Some(&leader));
+    let second = start(3, dir, true, Some(&first));
     second.voters(2).await;
     first.crash().await;
-    let (other, elsewhere) = start(4, dir, true, None);
+    let other = start(4, dir, true, None);
     other.voters(1).await;
-    let member = &raftctl(dir, &format!("{at},{elsewhere}"), "members", 0).await[0];
+    let member = &raftctl(dir, &format!("{},{}", second.addr, other.addr), "members", 0).await[0];
     assert_eq!((&member["view_of"], &member["view_of_leader"]), (&3.into(), &false.into()));
     second.crash().await;
     other.stop().await;
@@ -163,8 +152,8 @@ async fn a_node_without_a_leader_is_passed_over_and_its_view_is_marked() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_variable_is_unset_and_a_wrong_address_is_named() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, at) = start(1, dir.path(), true, None);
-    node.voters(1).await;
+    let node = start(1, dir.path(), true, None);
+    let at = node.voters(1).await.leader_addr;
     let output =
         program(dir.path(), &at, "members").env("RAFTCTL_CERT", "").output().await.unwrap();
     assert!(output.status.success(), "{output:?}");

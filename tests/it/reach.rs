@@ -4,35 +4,34 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-use raftline::transport::memory::{MemoryNetwork, MemoryTransport};
-use raftline::transport::{Handler, Peers, SnapshotStream, Transport, TransportError};
-use raftline::{Committed, Config, MemberStatus, Message, Raft, Result, Store, async_trait, pb};
+use raftline::testing::cluster::addr;
+use raftline::transport::memory::MemoryNetwork;
+use raftline::transport::{Handler, Transport, TransportError};
+use raftline::{Committed, Config, MemberStatus, Raft, Result, Store, async_trait, pb};
 use slog::{Level, Logger};
-use tokio::time::timeout;
 
-use crate::support::{Journal, Lines, Put, Running, config, logger, number};
+use crate::support::{
+    Calls, Hooks, Journal, Lines, Running, Spawn, addrs, assert_contains, crash_all, hooked,
+    logger, number, on_disk, within_limit,
+};
 
-/// A timeout that is generous even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
 /// An address that accepts every call, and never answers.
 const SILENT: &str = "silent:1";
 
 /// With this configuration, the log is not compacted during a test. Segments are small, because the
 /// tests read them often.
 fn at(dir: &Path) -> Config {
-    let data_dir = Some(dir.to_owned());
-    Config { data_dir, snapshot_entries: 10, log_segment_size: 64 << 10, ..config() }
+    Config { snapshot_entries: 10, log_segment_size: 64 << 10, ..on_disk(dir) }
 }
 
 /// The commands that a Store has on its disk, and the index of the last one.
 type Disk = Arc<Mutex<(u64, Journal)>>;
 
-/// A Store with persistent state. It implements `applied` only if `says` is set.
+/// A Store with persistent state. It implements `applied` only if `has_index` is set.
 struct Kept {
     disk: Disk,
-    says: bool,
+    has_index: bool,
 }
 
 impl Kept {
@@ -72,57 +71,25 @@ impl Store for Kept {
         for command in batch {
             answers.push(self.apply(command.data).await);
         }
-        if self.says {
+        if self.has_index {
             self.disk.lock().unwrap().0 = batch.last().map_or(0, |c| c.index);
         }
         answers
     }
 
     fn applied(&self) -> Option<u64> {
-        self.says.then(|| self.disk.lock().unwrap().0)
+        self.has_index.then(|| self.disk.lock().unwrap().0)
     }
 }
 
-/// A transport on which calls to [`SILENT`] hang for ever, ignoring their timeout.
+/// Makes calls to [`SILENT`] hang for ever, ignoring their timeout.
 #[derive(Debug)]
-struct Patient(MemoryTransport);
+struct BlackHole;
 
 #[async_trait]
-impl Transport for Patient {
-    fn start(&self, handler: Arc<dyn Handler>) -> std::io::Result<()> {
-        self.0.start(handler)
-    }
-
-    fn set_peers(&self, peers: Peers) {
-        self.0.set_peers(peers);
-    }
-
-    fn send(&self, messages: Vec<Message>) {
-        self.0.send(messages);
-    }
-
-    async fn send_snapshot(
-        &self,
-        message: Message,
-        body: SnapshotStream,
-    ) -> std::result::Result<(), TransportError> {
-        self.0.send_snapshot(message, body).await
-    }
-
-    async fn call(
-        &self,
-        addr: &str,
-        request: pb::Request,
-        timeout: Duration,
-    ) -> std::result::Result<pb::Response, TransportError> {
-        if addr == SILENT {
-            return std::future::pending().await;
-        }
-        self.0.call(addr, request, timeout).await
-    }
-
-    async fn close(&self) {
-        self.0.close().await;
+impl Hooks for BlackHole {
+    async fn before_call(&self, to: &str, _: &pb::Request) -> Result<(), TransportError> {
+        if to == SILENT { std::future::pending().await } else { Ok(()) }
     }
 }
 
@@ -130,10 +97,6 @@ impl Transport for Patient {
 struct Room {
     network: MemoryNetwork,
     root: tempfile::TempDir,
-}
-
-fn addr(id: u64) -> String {
-    format!("n{id}:1")
 }
 
 impl Room {
@@ -146,22 +109,18 @@ impl Room {
     }
 
     fn raft<S: Store>(&self, id: u64, store: S, logger: Logger, config: Config) -> Raft<S> {
-        let transport = Arc::new(Patient(self.network.endpoint(addr(id))));
+        let transport = hooked(&self.network, id, BlackHole);
         Raft::with_transport(transport, addr(id), store, logger, config).unwrap()
     }
 
     /// Starts a node on its data directory with `Raft::start`.
     fn start<S: Store>(&self, id: u64, store: S, logger: Logger, peers: &[String]) -> Running {
-        let raft = self.raft(id, store, logger, at(&self.dir(id)));
-        let mailbox = raft.mailbox();
-        Running { mailbox, task: tokio::spawn(raft.start(id, peers.to_vec())) }
+        self.raft(id, store, logger, at(&self.dir(id))).spawn_start(id, peers)
     }
 
-    /// Starts a single node with this id on `dir`, and returns the error that it must fail with.
-    async fn refusal(&self, id: u64, dir: &Path) -> String {
-        let raft = self.raft(1, Journal::default(), logger(), at(dir));
-        let started = timeout(PATIENCE, raft.start(id, Vec::<String>::new())).await;
-        started.expect("it starts").unwrap_err().to_string()
+    /// Starts node 1 as a cluster of its own.
+    fn single(&self) -> Running {
+        self.start(1, Journal::default(), logger(), &[])
     }
 }
 
@@ -197,22 +156,22 @@ fn there<T>(found: std::io::Result<T>) -> Option<T> {
 /// The snapshot files, oldest first, without the bootstrap snapshot at index 1.
 fn snapshots(dir: &Path) -> Vec<PathBuf> {
     let mut files: Vec<PathBuf> = image(&dir.join("snapshots")).into_keys().collect();
-    files.retain(|path| path.extension().is_some_and(|e| e == "snap") && !is_founding(path));
+    files.retain(|path| path.extension().is_some_and(|e| e == "snap") && !is_bootstrap(path));
     files.sort();
     files
 }
 
-fn is_founding(path: &Path) -> bool {
+fn is_bootstrap(path: &Path) -> bool {
     path.to_string_lossy().ends_with("snapshot-00000000000000000001-1.snap")
 }
 
 /// Writes to node 1 alone until it has `count` snapshots, then crashes it. Returns the number of
 /// commands.
 async fn written(room: &Room, count: usize) -> u64 {
-    let node = room.start(1, Journal::default(), logger(), &[]);
-    let mut last = number(&node.mailbox.put("first").await);
+    let node = room.single();
+    let mut last = number(&node.put("first").await);
     while snapshots(&room.dir(1)).len() < count {
-        last = number(&node.mailbox.put("more").await);
+        last = number(&node.put("more").await);
     }
     node.crash().await;
     last
@@ -221,14 +180,12 @@ async fn written(room: &Room, count: usize) -> u64 {
 /// Writes to node 1 alone until its log is compacted beyond index 1, then stops it.
 async fn compacted(room: &Room) {
     let config = Config { snapshot_trailing_entries: 1, ..at(&room.dir(1)) };
-    let raft = room.raft(1, Journal::default(), logger(), config);
-    let mailbox = raft.mailbox();
-    let node = Running { mailbox, task: tokio::spawn(raft.lead(1)) };
+    let node = room.raft(1, Journal::default(), logger(), config).spawn_lead(1);
     // Few enough commands to fit into one log segment.
     for _ in 0..25 {
-        node.mailbox.put("command").await;
+        node.put("command").await;
     }
-    while image(&room.dir(1)).keys().any(|path| is_founding(path)) {
+    while image(&room.dir(1)).keys().any(|path| is_bootstrap(path)) {
         tokio::task::yield_now().await;
     }
     node.stop().await;
@@ -242,7 +199,7 @@ async fn compacted(room: &Room) {
 async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapshot() {
     let room = Room::new();
     let count = written(&room, 2).await;
-    let node = room.start(1, Journal::default(), logger(), &[]);
+    let node = room.single();
     assert_eq!(node.count().await, count);
     node.stop().await;
     let report = raftline::offline::inspect(room.dir(1)).unwrap();
@@ -250,20 +207,12 @@ async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapsho
     std::fs::write(&named.path, "cut short").unwrap();
     for _ in 0..2 {
         let lines = Lines::default();
-        let logger = Logger::root(lines.clone(), slog::o!());
         // Make sure that no periodic snapshot is due.
         let config = Config { snapshot_entries: 10_000, ..at(&room.dir(1)) };
-        let raft = room.raft(1, Journal::default(), logger, config);
-        let mailbox = raft.mailbox();
-        let node = Running { mailbox, task: tokio::spawn(raft.lead(1)) };
+        let node = room.raft(1, Journal::default(), lines.logger(), config).spawn_lead(1);
         assert_eq!(node.count().await, count);
         assert!(lines.has(Level::Warning, "a snapshot is damaged or missing"));
-        let taken = async {
-            while !lines.has(Level::Info, "snapshot taken") {
-                tokio::task::yield_now().await;
-            }
-        };
-        timeout(PATIENCE, taken).await.expect("no snapshot takes its place");
+        lines.until(Level::Info, "snapshot taken").await;
         assert!(lines.has(Level::Info, "writing a snapshot"));
         node.crash().await;
         for file in snapshots(&room.dir(1)) {
@@ -289,7 +238,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
         // Damage all snapshots, because one intact snapshot would be enough to start.
         (1, ends(".snap"), "Do NOT empty the data directory"),
     ];
-    for (id, damaged, says) in cases {
+    for (id, damaged, message) in cases {
         for path in &damaged {
             let mut bytes = whole[path].clone();
             bytes[40] ^= 1;
@@ -297,15 +246,15 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
         }
         let before = image(&dir);
         for _ in 0..100 {
-            let error = room.refusal(id, &dir).await;
-            assert!(error.contains(says), "{error}");
+            let raft = room.raft(1, Journal::default(), logger(), at(&dir));
+            assert_contains(raft.spawn_start(id, &[]).error().await, &[message]);
         }
-        assert_eq!(image(&dir), before, "{says}");
+        assert_eq!(image(&dir), before, "{message}");
         for path in &damaged {
             std::fs::write(path, &whole[path]).unwrap();
         }
     }
-    let node = room.start(1, Journal::default(), logger(), &[]);
+    let node = room.single();
     node.voters(1).await;
     node.stop().await;
 }
@@ -314,7 +263,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
     let room = Room::new();
-    let node = room.start(1, Journal::default(), logger(), &[]);
+    let node = room.single();
     node.voters(1).await;
     for _ in 0..100 {
         let config = Config { peers: vec![addr(1)], ..at(&room.dir(2)) };
@@ -330,20 +279,20 @@ async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
 async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it() {
     let room = Room::new();
     let disks: Vec<Disk> = (0..3).map(|_| Disk::default()).collect();
-    let peers: Vec<String> = (1..=3).map(addr).collect();
-    let store = |id: u64| Kept { disk: disks[id as usize - 1].clone(), says: true };
+    let peers = addrs(3);
+    let store = |id: u64| Kept { disk: disks[id as usize - 1].clone(), has_index: true };
     let mut nodes: Vec<_> = (1..=3).map(|id| room.start(id, store(id), logger(), &peers)).collect();
     let members = nodes[0].voters(3).await.members;
-    nodes[0].mailbox.put("kept").await;
+    nodes[0].put("kept").await;
     assert_eq!(nodes[2].count().await, 1);
     nodes.pop().unwrap().stop().await;
 
     let (here, away) = (room.dir(3), room.root.path().join("away"));
     std::fs::rename(&here, &away).unwrap();
     let unmounted = room.start(3, store(3), logger(), &peers);
-    let error = unmounted.task.await.unwrap().unwrap_err().to_string();
-    assert!(error.contains("Mount the volume") && error.contains("Store::applied"), "{error}");
-    assert!(error.contains("empty both the directory and the Store"), "{error}");
+    let error = unmounted.error().await;
+    assert_contains(&error, &["Mount the volume", "Store::applied"]);
+    assert_contains(&error, &["empty both the directory and the Store"]);
     assert_eq!(image(&here), BTreeMap::new());
 
     std::fs::remove_dir(&here).unwrap();
@@ -362,10 +311,10 @@ async fn a_store_that_keeps_its_state_and_forgets_applied_is_put_back_and_told_s
     let disk = Disk::default();
     for start in 0..3 {
         let lines = Lines::default();
-        let store = Kept { disk: disk.clone(), says: false };
-        let node = room.start(1, store, Logger::root(lines.clone(), slog::o!()), &[]);
+        let store = Kept { disk: disk.clone(), has_index: false };
+        let node = room.start(1, store, lines.logger(), &[]);
         if start == 0 {
-            node.mailbox.put("once").await;
+            node.put("once").await;
         }
         assert_eq!(node.count().await, 1, "start {start}");
         let warned = lines.has(Level::Warning, "Store::applied returned None");
@@ -378,22 +327,15 @@ async fn a_store_that_keeps_its_state_and_forgets_applied_is_put_back_and_told_s
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_silent_keeps_no_newcomer_waiting() {
     let room = Room::new();
-    let node = room.start(1, Journal::default(), logger(), &[]);
-    node.mailbox.put("kept").await;
-    node.mailbox.add_learner(9, SILENT).await.unwrap();
+    let node = room.single();
+    node.put("kept").await;
+    node.add_learner(9, SILENT).await.unwrap();
 
     let config = Config { peers: vec![addr(1)], ..at(&room.dir(2)) };
-    let raft = room.raft(2, Journal::default(), logger(), config);
-    let mailbox = raft.mailbox();
-    let task = tokio::spawn(raft.join(2, addr(2), None, SILENT.to_owned()));
-    let joined = Running { mailbox, task };
-    let count = timeout(PATIENCE, joined.count()).await;
-    assert_eq!(count.expect("it waits to join"), 1);
+    let joined = room.raft(2, Journal::default(), logger(), config).spawn_join(2, SILENT);
+    assert_eq!(within_limit(joined.count()).await, 1);
 
     let started = room.start(3, Journal::default(), logger(), &[SILENT.to_owned(), addr(1)]);
-    let count = timeout(PATIENCE, started.count()).await;
-    assert_eq!(count.expect("it waits to start"), 1);
-    for node in [started, joined, node] {
-        node.crash().await;
-    }
+    assert_eq!(within_limit(started.count()).await, 1);
+    crash_all([started, joined, node]).await;
 }

@@ -7,7 +7,9 @@ use raftline::transport::memory::MemoryNetwork;
 use raftline::{Config, Raft, Store, offline};
 
 use crate::durable::Disk;
-use crate::support::{Journal, Put, Running, config, insist, logger};
+use crate::support::{
+    Calls, Journal, Running, Spawn, assert_contains, config, insist, logger, one_cluster,
+};
 
 struct Room {
     network: MemoryNetwork,
@@ -28,14 +30,14 @@ impl Room {
         let transport = Arc::new(self.network.endpoint(addr.clone()));
         let raft = Raft::with_transport(transport, addr, store, logger(), config).unwrap();
         let list: Vec<String> = list.iter().map(|machine| format!("{machine}:1")).collect();
-        Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.start(id, list)) }
+        raft.spawn_start(id, &list)
     }
 
     /// Node 1 on machine a runs. Node 2 on machine b has applied one command, and has left.
     async fn after_a_leave<S: Store>(&self, stores: [S; 2]) -> Running {
         let [a, b] = stores;
         let (first, second) = (self.start(1, "a", a, &["b"]), self.start(2, "b", b, &["a"]));
-        first.mailbox.put("x").await;
+        first.put("x").await;
         assert_eq!(second.count().await, 1);
         leave(second).await;
         first
@@ -47,7 +49,7 @@ impl Room {
 }
 
 async fn leave(node: Running) {
-    insist(|| node.mailbox.leave()).await;
+    insist(|| node.leave()).await;
     node.task.await.unwrap().unwrap();
 }
 
@@ -57,9 +59,9 @@ async fn r25_a_node_that_left_comes_back_with_its_database_and_founds_nothing() 
     let (room, disk) = (Room::new(), Disk::default());
     let first = room.after_a_leave([Disk::default().open(), disk.open()]).await;
     for commands in 2..=3 {
-        first.mailbox.put("x").await;
+        first.put("x").await;
         let second = room.start(2, "b", disk.open(), &[]);
-        assert_eq!(second.cluster(2).await, first.cluster(2).await);
+        one_cluster([&second, &first], 2).await;
         assert_eq!(second.count().await, commands);
         second.stop().await;
         let restores = disk.restores();
@@ -74,10 +76,10 @@ async fn a_node_that_was_removed_while_it_was_down_comes_back() {
     let room = Room::new();
     let start = |id, machine| room.start(id, machine, Journal::default(), &["a", "b", "c"]);
     let (first, second, third) = (start(1, "a"), start(2, "b"), start(3, "c"));
-    third.mailbox.put("x").await;
+    third.put("x").await;
     third.stop().await;
-    first.mailbox.put("y").await;
-    insist(|| first.mailbox.remove(3)).await;
+    first.put("y").await;
+    insist(|| first.remove(3)).await;
     first.voters(2).await;
     second.voters(2).await;
     let third = start(3, "c");
@@ -91,9 +93,9 @@ async fn r25_the_log_stays_if_the_cluster_refuses_the_node() {
     let first = room.after_a_leave([Journal::default(), Journal::default()]).await;
     let before = room.last_index("b");
     let other = room.start(2, "c", Journal::default(), &["a"]);
-    assert_eq!(other.cluster(2).await, first.cluster(2).await);
+    one_cluster([&other, &first], 2).await;
     let error = room.start(2, "b", Journal::default(), &["a"]).error().await;
-    assert!(error.contains("is a member already"), "{error}");
+    assert_contains(&error, &["is a member already"]);
     assert_eq!(room.last_index("b"), before);
 }
 
@@ -103,7 +105,7 @@ async fn a_recovery_keeps_the_log_that_was_about_to_be_deleted() {
     let room = Room::new();
     let start = |id, machine| room.start(id, machine, Journal::default(), &["a", "b"]);
     let (first, second) = (start(1, "a"), start(2, "b"));
-    first.mailbox.put("x").await;
+    first.put("x").await;
     first.crash().await;
     second.crash().await;
     let dir = room.root.path().join("b");

@@ -14,7 +14,9 @@ use raftline::transport::memory::MemoryNetwork;
 use raftline::{Config, Raft, Status, Store};
 use tempfile::TempDir;
 
-use crate::support::{Put, Running, config, logger};
+use crate::support::{
+    Calls, Running, Spawn, assert_contains, config, crash_all, logger, one_cluster,
+};
 use generator::{Lines, addr, moved};
 use parts::{Files, Log, Sum, Wire};
 
@@ -102,9 +104,8 @@ impl Released {
         let config = Config { data_dir: Some(self.dirs[&id].clone()), ..config };
         let transport = Arc::new(self.network.endpoint(place(id)));
         let raft = Raft::with_transport(transport, place(id), store, logger(), config).unwrap();
-        let mailbox = raft.mailbox();
         let all: Vec<String> = self.dirs.keys().map(|id| place(*id)).collect();
-        Running { mailbox, task: tokio::spawn(raft.start(id, all)) }
+        raft.spawn_start(id, &all)
     }
 
     /// The protocol version needed to read this node's log, according to its segment headers
@@ -130,38 +131,40 @@ impl Released {
         // A killed process may have written one more command than it acknowledged.
         let count = expected.len();
         assert!((self.acknowledged..=self.acknowledged + 1).contains(&count), "{count}");
-        assert!(
-            expected.iter().enumerate().all(|(n, line)| *line == n.to_string()),
-            "{expected:?}"
-        );
+        assert_eq!(expected, numbers(count));
         for node in &nodes {
-            let command = format!("from {}", node.mailbox.status().await.unwrap().id);
-            node.mailbox.put(command.clone()).await;
+            let command = format!("from {}", node.status().await.unwrap().id);
+            node.put(command.clone()).await;
             expected.push(command);
         }
         for node in &nodes {
             let newest = |s: &Status| s.protocol == PROTOCOL;
-            node.mailbox.wait_for(newest).await.unwrap();
+            node.until(newest).await;
             assert_eq!(lines(node).await, expected);
         }
-        nodes[0].mailbox.put("newer").await;
+        nodes[0].put("newer").await;
         expected.push("newer".to_owned());
-        for node in &nodes {
-            assert_eq!(lines(node).await, expected);
-        }
-        for node in nodes {
-            node.crash().await;
-        }
+        assert_lines(&nodes, &expected).await;
+        crash_all(nodes).await;
         // From now on the release that wrote the directories refuses them.
         assert!(self.dirs.keys().all(|id| self.needs(*id) == PROTOCOL));
-        for node in self.start_all(place) {
-            assert_eq!(lines(&node).await, expected);
-        }
+        assert_lines(&self.start_all(place), &expected).await;
+    }
+}
+
+fn numbers(count: usize) -> Vec<String> {
+    (0..count).map(|n| n.to_string()).collect()
+}
+
+/// Asserts that each node holds exactly these commands.
+async fn assert_lines(nodes: &[Running], expected: &[String]) {
+    for node in nodes {
+        assert_eq!(lines(node).await, expected, "node {}", node.id);
     }
 }
 
 async fn lines(node: &Running) -> Vec<String> {
-    let text = String::from_utf8(node.mailbox.query(Vec::new()).await.unwrap()).unwrap();
+    let text = String::from_utf8(node.query(Vec::new()).await.unwrap()).unwrap();
     text.lines().map(str::to_owned).collect()
 }
 
@@ -196,16 +199,12 @@ async fn nodes_that_agreed_to_found_with_a_release_wait_for_the_last_one() {
         assert!(released.report(3).agreed.is_none());
         let mut nodes = vec![released.start(1, addr), released.start(2, addr)];
         for node in &nodes {
-            node.says(&addr(3)).await;
-            assert!(node.mailbox.status().await.unwrap().cluster_id.is_empty());
+            node.reports(&addr(3)).await;
+            assert!(node.status().await.unwrap().cluster_id.is_empty());
         }
         nodes.push(released.start(3, addr));
         // They bootstrap afresh, because all of them support a newer protocol version.
-        let cluster = nodes[0].cluster(3).await;
-        assert_ne!(cluster, agreed.cluster_id.to_string());
-        for node in &nodes {
-            assert_eq!(node.cluster(3).await, cluster);
-        }
+        assert_ne!(one_cluster(&nodes, 3).await, agreed.cluster_id.to_string());
         released.goes_on(nodes, addr).await;
     }
 }
@@ -214,8 +213,7 @@ async fn nodes_that_agreed_to_found_with_a_release_wait_for_the_last_one() {
 async fn a_node_that_a_release_was_told_is_removed_is_told_again() {
     for released in Released::all("removed") {
         let stays = released.start(1, addr);
-        let error = released.start(2, addr).error().await;
-        assert!(error.contains("removed"), "{error}");
+        assert_contains(released.start(2, addr).error().await, &["removed"]);
         assert_eq!(lines(&stays).await.len(), released.acknowledged);
         stays.stop().await;
     }
@@ -230,7 +228,7 @@ async fn nodes_find_each_other_where_a_release_noted_that_they_moved() {
             s.leader_id != 0 && s.members.iter().all(|m| m.voter && m.addr == moved(m.id))
         };
         for node in &nodes {
-            assert_eq!(node.mailbox.wait_for(known).await.unwrap().members.len(), 2);
+            assert_eq!(node.until(known).await.members.len(), 2);
         }
         released.goes_on(nodes, moved).await;
     }
@@ -245,19 +243,16 @@ async fn parts_that_were_written_for_the_first_release_still_do() {
         let raft =
             Raft::with_transport(wire, addr(id), Sum::default(), logger(), config()).unwrap();
         let raft = raft.with_log(Box::new(Log::default()), Arc::new(Files::default()));
-        let mailbox = raft.mailbox();
-        Running { mailbox, task: tokio::spawn(raft.start(id, [addr(1), addr(2)])) }
+        raft.spawn_start(id, &[addr(1), addr(2)])
     };
     let nodes = [start(1), start(2)];
     for node in &nodes {
         node.voters(2).await;
-        node.mailbox.put("four").await;
-        node.mailbox.wait_for(|s| s.protocol == PROTOCOL).await.unwrap();
+        node.put("four").await;
+        node.until(|s| s.protocol == PROTOCOL).await;
     }
     for node in &nodes {
-        assert_eq!(node.mailbox.query(Vec::new()).await.unwrap(), b"8");
+        assert_eq!(node.query(Vec::new()).await.unwrap(), b"8");
     }
-    for node in nodes {
-        node.crash().await;
-    }
+    crash_all(nodes).await;
 }

@@ -14,8 +14,10 @@ use raftline::{Config, Error, Mailbox, Outcome, Store};
 use tempfile::NamedTempFile;
 
 use crate::durable::{ByHand, Disk};
-use crate::support::{Journal, Put, config, logger, number};
-use crate::synced::{alone, files_are};
+use crate::support::{
+    Calls, Journal, alone, assert_contains, assert_fails, cluster_of, config, number, power_cycle,
+};
+use crate::synced::files_are;
 
 async fn running<S: Store>(
     nodes: u64,
@@ -23,8 +25,7 @@ async fn running<S: Store>(
 ) -> (Cluster<S>, Mailbox) {
     // A restore retries an unreachable member for this long.
     let config = Config { request_timeout: Duration::from_secs(10), ..config() };
-    let mut cluster = Cluster::new(5, config, store).with_logger(logger());
-    cluster.start(nodes).await.unwrap();
+    let cluster = cluster_of(nodes, config, store).await;
     let last = cluster.mailbox(nodes).unwrap();
     (cluster, last)
 }
@@ -46,10 +47,6 @@ async fn restore(mailbox: &Mailbox, backup: &Path) {
     panic!("no restore has ended");
 }
 
-async fn count(mailbox: &Mailbox) -> u64 {
-    number(&mailbox.query(Vec::new()).await.unwrap())
-}
-
 /// Restores a backup of several chunks. Checks the state after a crash of all nodes, and on a new
 /// member.
 async fn goes_back<S: Store>(store: impl Fn(u64) -> S + Send + Sync + 'static) {
@@ -61,13 +58,10 @@ async fn goes_back<S: Store>(store: impl Fn(u64) -> S + Send + Sync + 'static) {
     restore(&mailbox, backup.path()).await;
     assert_eq!(number(&mailbox.put("a").await), before + 1);
     assert!(changes.next().await.unwrap().is_err(), "a cache must be filled anew");
-    for id in 1..=3 {
-        cluster.crash(id).await.unwrap();
-    }
-    let mut all: Vec<_> = (1..=3).map(|id| cluster.restart(id).unwrap()).collect();
+    let mut all = power_cycle(&mut cluster).await;
     all.push(cluster.add(4).unwrap());
     for mailbox in &all {
-        assert_eq!(count(mailbox).await, before + 1);
+        assert_eq!(mailbox.count().await, before + 1);
     }
 }
 
@@ -86,7 +80,7 @@ async fn a_backup_that_cannot_be_restored_changes_nothing() {
     let refused = async |path: &Path, why: &str| {
         let error = mailbox.restore(path).await.unwrap_err();
         assert!(error.to_string().contains(why), "{error}");
-        assert_eq!((error.outcome(), count(&mailbox).await), (Outcome::NotApplied, 1));
+        assert_eq!((error.outcome(), mailbox.count().await), (Outcome::NotApplied, 1));
     };
     let (bytes, bad) = (fs::read(&backup).unwrap(), NamedTempFile::new().unwrap());
     let (last, head) = bytes.split_last().unwrap();
@@ -105,8 +99,7 @@ async fn a_backup_that_cannot_be_restored_changes_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_with_an_index_of_its_own_refuses_a_backup() {
     let (_cluster, mailbox) = running(1, |_| ByHand::default()).await;
-    let error = mailbox.restore(back_up(&mailbox).await).await.unwrap_err();
-    assert!(error.to_string().contains("restores_at_any_index"), "{error}");
+    assert_fails(mailbox.restore(back_up(&mailbox).await).await, "restores_at_any_index");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -115,11 +108,11 @@ async fn the_old_state_outlives_a_backup_that_the_store_cannot_read() {
     stranger.put("a").await;
     let dir = tempfile::tempdir().unwrap();
     let node = alone(dir.path(), Journal::default(), config());
-    node.mailbox.put("stays").await;
-    let error = node.mailbox.restore_foreign(back_up(&stranger).await).await.unwrap_err();
+    node.put("stays").await;
+    let error = node.restore_foreign(back_up(&stranger).await).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
     let Err(Error::StoreFailed { index, remedy, .. }) = node.task.await.unwrap() else { panic!() };
-    assert!(remedy.contains("skip_apply"), "{remedy}");
+    assert_contains(&remedy, &["skip_apply"]);
     node.mailbox.shutdown().await.unwrap();
     let skips = Config { skip_apply: vec![index], ..config() };
     let node = alone(dir.path(), Journal::default(), skips);

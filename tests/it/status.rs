@@ -1,15 +1,9 @@
 //! The status and health that nodes report while members fail and recover.
 
-use raftline::testing::cluster::{Cluster, addr};
+use raftline::testing::cluster::addr;
 use raftline::{Config, Level, MemberStatus, Replication, Role, Status, VotingRole};
 
-use crate::support::{Journal, Put, config, insist, logger};
-
-async fn cluster(count: u64, config: Config) -> Cluster<Journal> {
-    let mut cluster = Cluster::new(7, config, |_| Journal::default()).with_logger(logger());
-    cluster.start(count).await.unwrap();
-    cluster
-}
+use crate::support::{Calls, Journal, alone, config, insist, journals, listen, trio};
 
 fn about(s: &Status, id: u64) -> &MemberStatus {
     s.members.iter().find(|m| m.id == id).unwrap()
@@ -17,13 +11,12 @@ fn about(s: &Status, id: u64) -> &MemberStatus {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_tells_of_every_member_and_a_follower_of_its_leader() {
-    let cluster = cluster(3, config()).await;
-    let leader = cluster.leader().await.unwrap();
+    let (cluster, [leader, follower, third]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
     mailbox.put("x").await;
     let whole =
         |s: &Status| s.health().spare == Some(1) && s.members.iter().all(|m| m.lag == Some(0));
-    let status = mailbox.wait_for(whole).await.unwrap();
+    let status = mailbox.until(whole).await;
     let health = status.health();
     assert_eq!(health.level, Level::Healthy);
     assert_eq!(health.to_string(), status.health);
@@ -37,10 +30,8 @@ async fn a_leader_tells_of_every_member_and_a_follower_of_its_leader() {
         let replicates = m.replication == Some(Replication::Replicate);
         assert!(replicates || id == leader, "{m:?}");
     }
-    let follower = (1..=3).find(|id| *id != leader).unwrap();
-    let third = (1..=3).find(|id| *id != leader && *id != follower).unwrap();
     let follows = |s: &Status| s.leader_id == leader && s.health().level == Level::Healthy;
-    let status = cluster.mailbox(follower).unwrap().wait_for(follows).await.unwrap();
+    let status = cluster.mailbox(follower).unwrap().until(follows).await;
     assert_eq!(status.health().spare, None);
     assert!(status.health.contains(&format!("follows node {leader} at {}", addr(leader))));
     assert_eq!(about(&status, leader).reachable, Some(true));
@@ -49,9 +40,7 @@ async fn a_leader_tells_of_every_member_and_a_follower_of_its_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_crashed_member_is_named_until_it_is_back() {
-    let mut cluster = cluster(3, config()).await;
-    let leader = cluster.leader().await.unwrap();
-    let down = (1..=3).find(|id| *id != leader).unwrap();
+    let (mut cluster, [leader, down, _]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
     cluster.crash(down).await.unwrap();
     // A new leader briefly reports healthy members too, so wait until only `down` is named.
@@ -66,34 +55,30 @@ async fn a_crashed_member_is_named_until_it_is_back() {
     let m = about(&status, down);
     assert!(m.reachable == Some(false) && m.last_contact_ms >= Some(100), "{m:?}");
     cluster.restart(down).unwrap();
-    mailbox.wait_for(|s| s.health().level == Level::Healthy).await.unwrap();
+    mailbox.until(|s| s.health().level == Level::Healthy).await;
     // Following the suggested remedy must resolve the problem.
     cluster.crash(down).await.unwrap();
-    mailbox.wait_for(|s| s.health().level == Level::AtRisk).await.unwrap();
+    mailbox.until(|s| s.health().level == Level::AtRisk).await;
     insist(|| mailbox.remove(down)).await;
     let left = |s: &Status| s.members.len() == 2 && s.health.contains("two voters are left");
-    let status = mailbox.wait_for(left).await.unwrap();
+    let status = mailbox.until(left).await;
     assert_eq!(status.health().level, Level::AtRisk, "{}", status.health);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_is_not_healthy_while_its_leader_finds_the_cluster_at_risk() {
-    let mut cluster = cluster(3, config()).await;
-    let leader = cluster.leader().await.unwrap();
-    let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    let (mut cluster, [_, others @ ..]) = trio(config()).await;
     cluster.crash(others[0]).await.unwrap();
     let follower = cluster.mailbox(others[1]).unwrap();
-    let told =
-        |s: &Status| s.health.contains("which reports the cluster as at risk: see its status");
-    let status = follower.wait_for(told).await.unwrap();
+    let status = follower.reports("which reports the cluster as at risk: see its status").await;
     assert_eq!(status.health().level, Level::AtRisk, "{}", status.health);
     cluster.restart(others[0]).unwrap();
-    follower.wait_for(|s| s.health().level == Level::Healthy).await.unwrap();
+    follower.until(|s| s.health().level == Level::Healthy).await;
 }
 
 #[tokio::test]
 async fn a_node_has_a_reason_from_its_first_moment() {
-    let raft = raftline::Raft::new("127.0.0.1:0", Journal::default(), logger(), config()).unwrap();
+    let raft = listen(config());
     let status = raft.mailbox().watch().borrow().clone();
     assert!(status.health.contains("was not started yet"), "{}", status.health);
     assert_eq!(status.health().level, Level::Unavailable);
@@ -101,13 +86,10 @@ async fn a_node_has_a_reason_from_its_first_moment() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_cut_off_says_whom_it_misses() {
-    let cluster = cluster(3, config()).await;
-    let leader = cluster.leader().await.unwrap();
-    let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    let (cluster, [leader, others @ ..]) = trio(config()).await;
     cluster.partition(&[&[leader], &others]);
     let cut = cluster.mailbox(leader).unwrap();
-    let missing = |s: &Status| s.health.contains("too few voters answer this node");
-    let status = cut.wait_for(missing).await.unwrap();
+    let status = cut.reports("too few voters answer this node").await;
     assert_ne!(status.role, Role::Leader);
     assert_eq!(status.health().level, Level::Unavailable);
     let named: Vec<u64> =
@@ -115,12 +97,12 @@ async fn a_node_that_is_cut_off_says_whom_it_misses() {
     assert_eq!(named, others);
     assert!(status.health.contains("offline::recover"), "{}", status.health);
     cluster.heal();
-    cut.wait_for(|s| s.health().level == Level::Healthy).await.unwrap();
+    cut.until(|s| s.health().level == Level::Healthy).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_node_says_so() {
-    let mut cluster = cluster(1, config()).await;
+    let mut cluster = journals(1, config()).await;
     let watch = cluster.mailbox(1).unwrap().watch();
     cluster.stop(1).await.unwrap();
     assert_eq!(watch.borrow().health, "unavailable: stopped");
@@ -131,10 +113,10 @@ async fn the_members_are_listed_with_their_protocol_versions() {
     for (max_protocol, version) in [(Some(1), 1), (None, raftline::transport::PROTOCOL)] {
         let dir = tempfile::tempdir().unwrap();
         let config = Config { max_protocol, ..config() };
-        let node = crate::synced::alone(dir.path(), Journal::default(), config);
-        let listed = node.mailbox.members().with_versions().await.unwrap();
-        let told: Vec<_> = listed.iter().map(|(m, v)| (m.node_id, v.used, v.allowed)).collect();
-        assert_eq!(told, [(1, version, Some(version))]);
+        let node = alone(dir.path(), Journal::default(), config);
+        let listed = node.members().with_versions().await.unwrap();
+        let versions: Vec<_> = listed.iter().map(|(m, v)| (m.node_id, v.used, v.allowed)).collect();
+        assert_eq!(versions, [(1, version, Some(version))]);
         node.stop().await;
     }
 }

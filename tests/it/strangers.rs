@@ -14,8 +14,8 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore};
 
 use crate::certificates::certificates;
-use crate::support::Put;
-use crate::tls::{Node, until_voters};
+use crate::support::Calls;
+use crate::tls::{pair, start};
 
 /// The number of clients of each kind.
 const STRANGERS: usize = 100;
@@ -37,11 +37,7 @@ async fn strangers_take_only_places_and_not_for_long() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     let tls = certificates(&root.join("tls"), "127.0.0.1");
-    let one = Node::start(root, 1, "127.0.0.1:0", Some(tls.clone()), Vec::new());
-    until_voters(&one, 1).await;
-    let seeds = vec![one.addr.clone()];
-    let two = Node::start(root, 2, "127.0.0.1:0", Some(tls.clone()), seeds.clone());
-    until_voters(&two, 2).await;
+    let [one, two] = pair(root, Some(&tls)).await;
 
     let config = without_certificate(&tls);
     let name = ServerName::try_from("127.0.0.1").unwrap();
@@ -64,10 +60,10 @@ async fn strangers_take_only_places_and_not_for_long() {
     });
     let hung_up = async { tokio::join!(join_all(held), join_all(refused)) };
     let goes_on = async {
-        let three = Node::start(root, 3, "127.0.0.1:0", Some(tls.clone()), seeds);
-        until_voters(&three, 3).await;
+        let three = start(root, 3, Some(&tls), Some(&one));
+        three.voters(3).await;
         for node in [&one, &two, &three] {
-            node.mailbox.put(b"x".to_vec()).await;
+            node.put(b"x".to_vec()).await;
         }
         three
     };

@@ -1,15 +1,22 @@
 //! Stores, configuration and helpers shared by the integration tests.
 
-use std::future::Future;
+mod hooks;
+mod nodes;
+
+use std::fmt::{Debug, Display};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raftline::{Config, Error, Mailbox, Result, Status, Store, async_trait};
-use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
+use raftline::{Config, Durability, Error, Result, Store, async_trait};
+use tokio::sync::{Notify, Semaphore};
+
+pub(crate) use hooks::{Hooks, hooked};
+pub(crate) use nodes::*;
 
 /// A Store that appends every command to a list. An empty query returns the length, and a decimal
-/// number returns the command at that position.
+/// number returns the command at that position. It rejects the command `reject` when it applies it,
+/// and `invalid` before it is proposed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) commands: Vec<Vec<u8>>,
@@ -42,16 +49,28 @@ impl Store for Journal {
         self.commands = bincode::deserialize(snapshot)?;
         Ok(())
     }
+
+    fn check(message: &[u8]) -> Result<()> {
+        if message == b"invalid" { Err(Error::rejected("invalid as asked")) } else { Ok(()) }
+    }
 }
 
-/// Its `apply` waits for a permit, and gives it back.
+/// A Store without state that fails, panics or waits for a permit, depending on the command. It
+/// gives the permit back. `block` waits without releasing its thread.
 #[derive(Clone, Debug)]
-pub(crate) struct Gated(pub(crate) Arc<Semaphore>);
+pub(crate) struct Faulty(pub(crate) Arc<Semaphore>);
 
 #[async_trait]
-impl Store for Gated {
-    async fn apply(&mut self, _message: &[u8]) -> Result<Vec<u8>> {
-        let _permit = self.0.acquire().await;
+impl Store for Faulty {
+    async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
+        let permit = tokio::task::unconstrained(self.0.acquire());
+        match message {
+            b"fail" => return Err(Error::fatal("the disk of the store is full")),
+            b"panic" => panic!("a poison command"),
+            b"hang" => drop(permit.await),
+            b"block" => drop(futures::executor::block_on(permit)),
+            _ => {}
+        }
         Ok(Vec::new())
     }
 
@@ -68,52 +87,35 @@ impl Store for Gated {
     }
 }
 
-/// A node that runs in a task.
-pub(crate) struct Running {
-    pub(crate) mailbox: Mailbox,
-    pub(crate) task: JoinHandle<Result<()>>,
+/// Panics if `future` takes too long even for a busy machine.
+pub(crate) async fn within_limit<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(120), future).await.expect("no result in time")
 }
 
-impl Running {
-    pub(crate) async fn stop(self) {
-        self.mailbox.shutdown().await.unwrap();
-        self.task.await.unwrap().unwrap();
-    }
-
-    pub(crate) async fn crash(self) {
-        self.task.abort();
-        let _ = self.task.await;
-        self.mailbox.shutdown().await.unwrap();
-    }
-
-    /// Waits until there are `n` voters and a leader.
-    pub(crate) async fn voters(&self, n: usize) -> Status {
-        let voters = |s: &Status| s.members.iter().filter(|m| m.voter).count() == n;
-        self.mailbox.wait_for(|s| voters(s) && s.leader_id != 0).await.unwrap()
-    }
-
-    /// Like [`Self::voters`], but returns the cluster id.
-    pub(crate) async fn cluster(&self, n: usize) -> String {
-        self.voters(n).await.cluster_id
-    }
-
-    /// How many commands its [`Journal`] holds.
-    pub(crate) async fn count(&self) -> u64 {
-        number(&self.mailbox.query(Vec::new()).await.unwrap())
-    }
-
-    /// Waits for the node to fail, and returns its error message.
-    pub(crate) async fn error(self) -> String {
-        let ended = tokio::time::timeout(Duration::from_secs(60), self.task).await;
-        ended.expect("it goes on").unwrap().unwrap_err().to_string()
-    }
-
-    /// Waits until the node's health message contains `text`.
-    pub(crate) async fn says(&self, text: &str) {
-        let said = self.mailbox.wait_for(|s| s.health.contains(text)).await;
-        said.unwrap_or_else(|e| panic!("{e}: {:?}", self.mailbox.watch().borrow().health));
+/// Asserts that a text, such as an error message, contains all of these parts.
+#[track_caller]
+pub(crate) fn assert_contains(text: impl Display, parts: &[&str]) {
+    let text = text.to_string();
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in: {text}");
     }
 }
+
+/// Asserts that a result is an error whose message contains `part`.
+#[track_caller]
+pub(crate) fn assert_fails(result: Result<impl Debug, impl Display>, part: &str) {
+    assert_contains(result.unwrap_err(), &[part]);
+}
+
+/// Asserts that a result is an error that matches a pattern, and returns the error.
+macro_rules! assert_err {
+    ($result:expr, $($pattern:tt)+) => {{
+        let error = $result.unwrap_err();
+        assert!(matches!(&error, $($pattern)+), "{error:?}");
+        error
+    }};
+}
+pub(crate) use assert_err;
 
 /// Retries a membership change that is refused because it would lose the quorum. On a busy machine,
 /// a healthy member can briefly seem unreachable.
@@ -146,6 +148,14 @@ pub(crate) fn config() -> Config {
     }
 }
 
+pub(crate) fn on_disk(dir: impl AsRef<Path>) -> Config {
+    Config { data_dir: Some(dir.as_ref().to_owned()), ..config() }
+}
+
+pub(crate) fn volatile() -> Config {
+    Config { durability: Durability::Volatile, ..config() }
+}
+
 /// Raises the open file limit. Both ends of hundreds of connections are in this process, and the
 /// default on macOS is 256.
 #[cfg(unix)]
@@ -167,32 +177,28 @@ pub(crate) fn logger() -> slog::Logger {
     slog::Logger::root(slog_term::FullFormat::new(decorator).build().fuse(), slog::o!())
 }
 
-/// Proposals that survive leader changes.
-pub(crate) trait Put {
-    /// Proposes a command and returns the Store's answer. Retries errors that guarantee that it was
-    /// not applied, because on a busy machine the leader may change at any time.
-    async fn put(&self, command: impl Into<Vec<u8>>) -> Vec<u8>;
-}
-
-impl Put for Mailbox {
-    async fn put(&self, command: impl Into<Vec<u8>>) -> Vec<u8> {
-        let command: Vec<u8> = command.into();
-        loop {
-            match self.propose(command.clone()).await {
-                Err(e) if e.is_retryable() => {}
-                answer => return answer.unwrap(),
-            }
-        }
-    }
-}
-
 /// A log drain that records every message.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lines {
     seen: Arc<Mutex<Vec<(slog::Level, String)>>>,
+    logged: Arc<Notify>,
 }
 
 impl Lines {
+    pub(crate) fn logger(&self) -> slog::Logger {
+        slog::Logger::root(self.clone(), slog::o!())
+    }
+
+    /// Waits for a line. Only one task may wait at a time.
+    pub(crate) async fn until(&self, level: slog::Level, text: &str) {
+        let logged = async {
+            while !self.has(level, text) {
+                self.logged.notified().await;
+            }
+        };
+        within_limit(logged).await;
+    }
+
     pub(crate) fn has(&self, level: slog::Level, text: &str) -> bool {
         self.seen.lock().unwrap().iter().any(|(l, line)| *l == level && line.contains(text))
     }
@@ -204,6 +210,7 @@ impl slog::Drain for Lines {
 
     fn log(&self, record: &slog::Record<'_>, _: &slog::OwnedKVList) -> Result<(), slog::Never> {
         self.seen.lock().unwrap().push((record.level(), record.msg().to_string()));
+        self.logged.notify_one();
         Ok(())
     }
 }

@@ -1,19 +1,11 @@
 //! A Store that syncs its own state gets no snapshots, unless a peer or a backup needs one.
 
 use std::path::Path;
-use std::time::Duration;
 
-use raftline::testing::cluster::Cluster;
-use raftline::{Config, Mailbox, Raft, Store, offline};
+use raftline::{Config, Mailbox, Store, offline};
 
 use crate::durable::Disk;
-use crate::support::{Put, Running, config, logger, number};
-
-pub(crate) fn alone(dir: &Path, store: impl Store, config: Config) -> Running {
-    let config = Config { data_dir: Some(dir.to_owned()), ..config };
-    let raft = Raft::new("127.0.0.1:0", store, logger(), config).unwrap();
-    Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.lead(1)) }
-}
+use crate::support::{Calls, alone, assert_contains, cluster_of, config, within_limit};
 
 /// Waits until the name of every file in the snapshot directory satisfies `wanted`.
 pub(crate) async fn files_are(mailbox: &Mailbox, dir: &Path, wanted: impl Fn(&str) -> bool) {
@@ -23,7 +15,7 @@ pub(crate) async fn files_are(mailbox: &Mailbox, dir: &Path, wanted: impl Fn(&st
             mailbox.read_index().await.unwrap();
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), reached).await.expect("a file stays");
+    within_limit(reached).await;
 }
 
 fn short_log() -> Config {
@@ -34,7 +26,7 @@ async fn write_ten(mailbox: &Mailbox) {
     for _ in 0..10 {
         mailbox.put("a").await;
     }
-    mailbox.wait_for(|s| s.snapshot > 8).await.unwrap();
+    mailbox.until(|s| s.snapshot > 8).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -47,15 +39,15 @@ async fn r26_the_log_is_cut_without_a_copy_and_a_lost_store_is_refused() {
     assert!(report.log.compacted.index > 8 && report.damage.is_empty(), "{report}");
     assert!(report.in_store >= Some(report.log.compacted.index), "{report}");
 
-    let error = alone(dir.path(), Disk::syncing().open(), short_log()).error().await;
-    assert!(error.contains("the Store keeps the only copy"), "{error}");
+    let error = alone(dir.path(), Disk::syncing().open(), short_log()).error().await.to_string();
+    assert_contains(&error, &["the Store keeps the only copy"]);
     assert!(error.contains("Do NOT empty") && !error.contains("is damaged"), "{error}");
     let node = alone(dir.path(), disk.open(), short_log());
     assert_eq!(node.count().await, 10);
     assert_eq!((disk.captures(), disk.restores()), (0, 0));
     // The second backup is taken at the index of a sync.
     for _ in 0..2 {
-        assert_eq!(node.mailbox.backup(std::io::sink()).await.unwrap().size, 10);
+        assert_eq!(node.backup(std::io::sink()).await.unwrap().size, 10);
         files_are(&node.mailbox, dir.path(), |name| !name.ends_with(".snap")).await;
     }
     node.stop().await;
@@ -65,16 +57,15 @@ async fn r26_the_log_is_cut_without_a_copy_and_a_lost_store_is_refused() {
 async fn a_member_that_is_behind_the_log_gets_a_copy() {
     let disks: [Disk; 4] = std::array::from_fn(|_| Disk::syncing());
     let third = disks[3].clone();
-    let mut cluster = Cluster::new(3, short_log(), move |id| disks[id as usize].open());
-    cluster.start(3).await.unwrap();
+    let mut cluster = cluster_of(3, short_log(), move |id| disks[id as usize].open()).await;
     cluster.stop(3).await.unwrap();
     let before = third.restores();
     for id in 1..=2 {
         write_ten(&cluster.mailbox(id).unwrap()).await;
     }
     for id in 1..=2 {
-        cluster.mailbox(id).unwrap().wait_for(|s| s.snapshot > 18).await.unwrap();
+        cluster.mailbox(id).unwrap().until(|s| s.snapshot > 18).await;
     }
-    assert_eq!(number(&cluster.restart(3).unwrap().query(Vec::new()).await.unwrap()), 20);
+    assert_eq!(cluster.restart(3).unwrap().count().await, 20);
     assert!(third.restores() > before);
 }

@@ -2,43 +2,28 @@
 
 use std::path::Path;
 
-use raftline::{Config, Error, Level, Mailbox, MemberStatus, Raft, Result, Status, Tls};
-use tokio::task::JoinHandle;
+use raftline::{Config, Error, Level, MemberStatus, Raft, Status, Tls};
 
 use crate::certificates::certificates;
-use crate::support::{Journal, Put, config, logger, number};
+use crate::grpc::config_of;
+use crate::support::{
+    ANY_PORT, Calls, Journal, Running, Spawn, assert_err, config, listen, listen_at, logger,
+    one_cluster,
+};
 
-pub(crate) struct Node {
-    pub(crate) mailbox: Mailbox,
-    ends: JoinHandle<Result<()>>,
-    pub(crate) addr: String,
+/// Starts a node on a free port. It joins the cluster of `seed`, or bootstraps one.
+pub(crate) fn start(root: &Path, id: u64, tls: Option<&Tls>, seed: Option<&Running>) -> Running {
+    let peers = Vec::from_iter(seed.map(|seed| seed.addr.clone()));
+    listen(Config { tls: tls.cloned(), ..config_of(root, id) }).spawn_start(id, &peers)
 }
 
-impl Node {
-    pub(crate) fn start(
-        root: &Path,
-        id: u64,
-        addr: &str,
-        tls: Option<Tls>,
-        peers: Vec<String>,
-    ) -> Self {
-        let data_dir = Some(root.join(id.to_string()));
-        let config = Config { data_dir, tls, ..config() };
-        let raft = Raft::new(addr, Journal::default(), logger(), config).unwrap();
-        let addr = raft.listen_addr().unwrap().to_owned();
-        Self { mailbox: raft.mailbox(), ends: tokio::spawn(raft.start(id, peers)), addr }
-    }
-
-    async fn stop(self) -> String {
-        self.mailbox.shutdown().await.unwrap();
-        self.ends.await.unwrap().unwrap();
-        self.addr
-    }
-}
-
-pub(crate) async fn until_voters(node: &Node, count: usize) {
-    let voters = |s: &Status| s.members.iter().filter(|m| m.voter).count();
-    node.mailbox.wait_for(|s| voters(s) == count && s.leader_id != 0).await.unwrap();
+/// Nodes 1 and 2 as voters.
+pub(crate) async fn pair(root: &Path, tls: Option<&Tls>) -> [Running; 2] {
+    let one = start(root, 1, tls, None);
+    one.voters(1).await;
+    let two = start(root, 2, tls, Some(&one));
+    two.voters(2).await;
+    [one, two]
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -46,27 +31,23 @@ async fn nodes_with_certificates_are_a_cluster_and_others_stay_out() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     let tls = certificates(&root.join("tls"), "127.0.0.1");
-    let one = Node::start(root, 1, "127.0.0.1:0", Some(tls.clone()), Vec::new());
-    until_voters(&one, 1).await;
-    let seeds = vec![one.addr.clone()];
-    let two = Node::start(root, 2, "127.0.0.1:0", Some(tls), seeds.clone());
-    until_voters(&two, 2).await;
+    let [one, two] = pair(root, Some(&tls)).await;
     for node in [&one, &two] {
-        node.mailbox.put(b"secret".to_vec()).await;
+        node.put(b"secret".to_vec()).await;
     }
-    assert_eq!(number(&two.mailbox.query(Vec::new()).await.unwrap()), 2);
+    assert_eq!(two.count().await, 2);
 
     let strangers = certificates(&root.join("other"), "127.0.0.1");
     for (id, tls, words) in [
         (3, None, "this node requires TLS: set Config::tls"),
         (4, Some(strangers), "is not signed by the CA"),
     ] {
-        let stranger = Node::start(root, id, "127.0.0.1:0", tls, seeds.clone());
-        let said = stranger.mailbox.wait_for(|s| s.waiting.contains(words)).await.unwrap();
-        assert_eq!(said.health().level, Level::Unavailable);
+        let stranger = start(root, id, tls.as_ref(), Some(&one));
+        let status = stranger.until(|s| s.waiting.contains(words)).await;
+        assert_eq!(status.health().level, Level::Unavailable);
         stranger.stop().await;
     }
-    assert_eq!(one.mailbox.members().await.unwrap().len(), 2);
+    assert_eq!(one.members().await.unwrap().len(), 2);
 }
 
 /// A rolling change: first to TLS with `allow_plain`, then to TLS only. The cluster keeps serving.
@@ -77,29 +58,25 @@ async fn a_running_cluster_changes_to_tls() {
     let required = certificates(&root.join("tls"), "127.0.0.1");
     let mut both = required.clone();
     both.allow_plain = true;
-    let one = Node::start(root, 1, "127.0.0.1:0", None, Vec::new());
-    until_voters(&one, 1).await;
-    let two = Node::start(root, 2, "127.0.0.1:0", None, vec![one.addr.clone()]);
-    until_voters(&two, 2).await;
-    let mut nodes = [Some(one), Some(two)];
+    let mut nodes = pair(root, None).await.map(Some);
     let mut written = 0;
     for tls in [both, required] {
         let hinted = tls.allow_plain;
         for (node, id) in nodes.iter_mut().zip(1..) {
             let addr = node.take().unwrap().stop().await;
-            let again = Node::start(root, id, &addr, Some(tls.clone()), Vec::new());
-            until_voters(&again, 2).await;
-            again.mailbox.put(b"x".to_vec()).await;
+            let config = Config { tls: Some(tls.clone()), ..config_of(root, id) };
+            let again = listen_at(&addr, config).spawn_start(id, &[]);
+            again.voters(2).await;
+            again.put(b"x".to_vec()).await;
             *node = Some(again);
             written += 1;
         }
         for node in nodes.iter().flatten() {
-            assert_eq!(number(&node.mailbox.query(Vec::new()).await.unwrap()), written);
+            assert_eq!(node.count().await, written);
             let hint =
                 "this node still accepts connections without it (to finish the change to TLS";
             let healthy = |s: &Status| s.health().level == Level::Healthy;
-            let told = node.mailbox.wait_for(|s| healthy(s) && s.health.contains(hint) == hinted);
-            told.await.unwrap();
+            node.until(|s| healthy(s) && s.health.contains(hint) == hinted).await;
         }
     }
 }
@@ -109,12 +86,11 @@ async fn a_node_whose_certificate_is_for_another_host_says_so_itself() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     let tls = certificates(&root.join("tls"), "kv-9");
-    let node = Node::start(root, 1, "127.0.0.1:0", Some(tls), Vec::new());
-    let told =
-        node.mailbox.wait_for(|s| !s.certificate.is_empty() && s.health().level == Level::Degraded);
-    let told = told.await.unwrap();
+    let node = start(root, 1, Some(&tls), None);
+    let status =
+        node.until(|s| !s.certificate.is_empty() && s.health().level == Level::Degraded).await;
     let words = "node 1 must show a certificate for 127.0.0.1, and shows one for kv-9";
-    assert!(told.health.contains(words), "{}", told.health);
+    assert!(status.health.contains(words), "{}", status.health);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -126,34 +102,27 @@ async fn a_leader_whose_ca_is_removed_is_replaced_and_gets_no_more_writes() {
     for tls in [&old, &new] {
         std::fs::write(&tls.ca, format!("{old_ca}{new_ca}")).unwrap();
     }
-    let one = Node::start(root, 1, "127.0.0.1:0", Some(old), Vec::new());
-    until_voters(&one, 1).await;
-    let join = |id| Node::start(root, id, "127.0.0.1:0", Some(new.clone()), vec![one.addr.clone()]);
-    let others = [join(2), join(3)];
-    for node in &others {
-        until_voters(node, 3).await;
-    }
+    let one = start(root, 1, Some(&old), None);
+    one.voters(1).await;
+    let others = [2, 3].map(|id| start(root, id, Some(&new), Some(&one)));
+    one_cluster(&others, 3).await;
     std::fs::write(&new.ca, new_ca).unwrap();
     let shut_out = |m: &MemberStatus| m.unreachable.contains("is not signed by the CA");
     for node in &others {
         let replaced = |s: &Status| s.leader_id > 1 && s.members.iter().any(shut_out);
-        node.mailbox.wait_for(replaced).await.unwrap();
+        node.until(replaced).await;
     }
     for node in &others {
-        node.mailbox.put(b"secret".to_vec()).await;
+        node.put(b"secret".to_vec()).await;
     }
-    let left = one.mailbox.wait_for(|s| s.leader_id == 0).await.unwrap();
-    others[1].mailbox.wait_for(|s| s.applied > left.applied).await.unwrap();
+    let left = one.until(|s| s.leader_id == 0).await;
+    others[1].until(|s| s.applied > left.applied).await;
 }
 
 #[test]
 fn a_certificate_that_is_not_there_is_told_at_once() {
     let tls = Some(Tls::new("/nowhere/cert.pem", "/nowhere/key.pem", "/nowhere/ca.pem"));
     let config = Config { tls, ..config() };
-    match Raft::new("127.0.0.1:0", Journal::default(), logger(), config) {
-        Err(Error::Config { field: "tls", reason }) => {
-            assert!(reason.contains("/nowhere/cert.pem"))
-        }
-        other => panic!("{other:?}"),
-    }
+    let raft = Raft::new(ANY_PORT, Journal::default(), logger(), config);
+    assert_err!(raft, Error::Config { field: "tls", reason } if reason.contains("/nowhere/cert.pem"));
 }

@@ -9,9 +9,11 @@ use futures::{FutureExt, StreamExt};
 use raftline::typed::{Codec, Handle, Machine, MessagePack};
 use raftline::{Config, Context, Error, Outcome, Raft, Result, StateMachine, Status};
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinHandle;
 
-use crate::support::{config, logger};
+use crate::support::{
+    ANY_PORT, Calls, Running, Spawn, assert_contains, assert_err, assert_fails, isolated, logger,
+    on_disk, volatile,
+};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Stock(BTreeMap<String, u64>);
@@ -70,18 +72,21 @@ impl StateMachine for NextStock {
     }
 }
 
-type Task = JoinHandle<Result<()>>;
-
-fn start<M: StateMachine + Default>(dir: &Path) -> (Handle<M>, Task) {
-    let data_dir = Some(dir.to_owned());
-    let config = Config { data_dir, snapshot_entries: 5, program_version: 2, ..config() };
-    let (raft, handle) = Raft::typed("127.0.0.1:0", M::default(), logger(), config).unwrap();
-    (handle, tokio::spawn(raft.lead(1)))
+fn start<M: StateMachine + Default>(dir: &Path) -> (Handle<M>, Running) {
+    start_with(Config { snapshot_entries: 5, program_version: 2, ..on_disk(dir) })
 }
 
-async fn stop<M: StateMachine>(handle: &Handle<M>, task: Task) {
-    handle.mailbox().shutdown().await.unwrap();
-    task.await.unwrap().unwrap();
+fn start_with<M: StateMachine + Default>(config: Config) -> (Handle<M>, Running) {
+    let (raft, handle) = Raft::typed(ANY_PORT, M::default(), logger(), config).unwrap();
+    (handle, raft.spawn_lead(1))
+}
+
+/// A leader whose calls time out after 50 ms.
+async fn with_short_timeout<M: StateMachine + Default>(config: Config) -> (Handle<M>, Running) {
+    let (handle, node) =
+        start_with(Config { request_timeout: Duration::from_millis(50), ..config });
+    node.with_timeout(Duration::from_secs(20)).until(|s| s.leader_id == 1).await;
+    (handle, node)
 }
 
 fn put(what: &str, count: u64) -> Command {
@@ -91,55 +96,51 @@ fn put(what: &str, count: u64) -> Command {
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_replies_and_state_keep_their_types_through_restarts() {
     let dir = tempfile::tempdir().unwrap();
-    let (stock, task) = start::<Stock>(dir.path());
+    let (stock, node) = start::<Stock>(dir.path());
     assert_eq!(stock.propose(put("tea", 9)).await.unwrap(), Ok(9));
     let take = |count| Command::Take { what: "tea".to_owned(), count };
     assert_eq!(stock.propose(take(10)).await.unwrap(), Err("only 9 left".to_owned()));
     for _ in 0..7 {
         stock.propose(take(1)).await.unwrap().unwrap();
     }
-    stop(&stock, task).await;
-    let (stock, task) = start::<Stock>(dir.path());
+    node.stop().await;
+    let (stock, node) = start::<Stock>(dir.path());
     assert_eq!(stock.read(|s| s.0.clone()).await.unwrap(), BTreeMap::from([("tea".to_owned(), 2)]));
-    stop(&stock, task).await;
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bytes_that_are_no_command_never_enter_the_log() {
     let dir = tempfile::tempdir().unwrap();
-    let (stock, task) = start::<Stock>(dir.path());
+    let (stock, node) = start::<Stock>(dir.path());
     let error = stock.mailbox().propose("tea").await.unwrap_err();
     assert!(error.outcome() == Outcome::NotApplied && error.to_string().contains("not a command"));
-    let error = stock.mailbox().query(Vec::new()).await.unwrap_err().to_string();
-    assert!(error.contains("Handle::read"), "{error}");
-    stop(&stock, task).await;
+    assert_fails(stock.mailbox().query(Vec::new()).await, "Handle::read");
+    node.stop().await;
 }
 
 /// The older program must not skip the command: its state would differ from that of the others.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_program_stops_at_a_command_that_it_does_not_know() {
     let dir = tempfile::tempdir().unwrap();
-    let (stock, task) = start::<NextStock>(dir.path());
+    let (stock, node) = start::<NextStock>(dir.path());
     stock.propose(NextCommand::Put { what: "tea".to_owned(), count: 1 }).await.unwrap().unwrap();
     assert_eq!(stock.propose(NextCommand::Clear).await.unwrap(), Ok(0));
-    stop(&stock, task).await;
-    let (stock, task) = start::<Stock>(dir.path());
-    let error = task.await.unwrap().unwrap_err();
+    node.stop().await;
+    let (stock, node) = start::<Stock>(dir.path());
+    let error = node.error().await;
     assert!(matches!(error, Error::StoreFailed { .. }), "{error:?}");
-    assert!(error.to_string().contains("an older or newer version of this one"), "{error}");
+    assert_contains(&error, &["an older or newer version of this one"]);
     drop(stock);
-    let (stock, task) = start::<NextStock>(dir.path());
+    let (stock, node) = start::<NextStock>(dir.path());
     assert_eq!(stock.read(|s| s.0.len()).await.unwrap(), 0);
-    stop(&stock, task).await;
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_runs_beside_a_program_and_ends_with_it() {
     let dir = tempfile::tempdir().unwrap();
-    let raft = || {
-        let config = Config { data_dir: Some(dir.path().to_owned()), ..config() };
-        Raft::typed("127.0.0.1:0", Stock::default(), logger(), config).unwrap()
-    };
+    let raft = || Raft::typed(ANY_PORT, Stock::default(), logger(), on_disk(&dir)).unwrap();
     for left in 1..=3 {
         let (raft, stock) = raft();
         let answer = raft.start_with(1, [""; 0], stock.propose(put("tea", 1))).await.unwrap();
@@ -153,42 +154,35 @@ async fn a_node_runs_beside_a_program_and_ends_with_it() {
 
 /// One of two nodes, with this version of the program. It resumes if `dir` has data.
 fn start_version(id: u64, dir: &Path, addr: &str, leader: &str, version: u32) -> Version {
-    let data_dir = Some(dir.join(id.to_string()));
-    let config = Config { data_dir, program_version: version, ..config() };
+    let config = Config { program_version: version, ..on_disk(dir.join(id.to_string())) };
     let (raft, stock) = Raft::typed(addr, NextStock::default(), logger(), config).unwrap();
-    let addr = raft.listen_addr().unwrap().to_owned();
-    let task = match id {
-        1 => tokio::spawn(raft.lead(id)),
-        _ => tokio::spawn(raft.join(id, addr.clone(), None, leader.to_owned())),
-    };
-    Version { stock, task, addr }
+    Version { stock, node: if id == 1 { raft.spawn_lead(id) } else { raft.spawn_join(id, leader) } }
 }
 
 struct Version {
     stock: Handle<NextStock>,
-    task: Task,
-    addr: String,
+    node: Running,
 }
 
 impl Version {
     async fn upgrade(self, id: u64, dir: &Path, version: u32) -> Self {
-        stop(&self.stock, self.task).await;
-        start_version(id, dir, &self.addr, &self.addr, version)
+        let addr = self.node.stop().await;
+        start_version(id, dir, &addr, &addr, version)
     }
 
     /// Waits until both members are voters, and the cluster's program version is `version`.
     async fn knows(&self, version: u32) {
         let voters = |s: &Status| s.members.iter().filter(|m| m.voter).count();
         let both = |s: &Status| voters(s) == 2 && s.program_version == version;
-        self.stock.mailbox().wait_for(both).await.unwrap();
+        self.stock.mailbox().until(both).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_command_waits_until_every_member_knows_it() {
     let dir = tempfile::tempdir().unwrap();
-    let one = start_version(1, dir.path(), "127.0.0.1:0", "", 1);
-    let two = start_version(2, dir.path(), "127.0.0.1:0", &one.addr, 1);
+    let one = start_version(1, dir.path(), ANY_PORT, "", 1);
+    let two = start_version(2, dir.path(), ANY_PORT, &one.node.addr, 1);
     one.knows(1).await;
     let two = two.upgrade(2, dir.path(), 2).await;
     two.knows(1).await;
@@ -197,43 +191,32 @@ async fn a_new_command_waits_until_every_member_knows_it() {
     let one = one.upgrade(1, dir.path(), 2).await;
     assert_eq!(early.await.unwrap(), Ok(0));
     one.knows(2).await;
-    let late = start_version(3, dir.path(), "127.0.0.1:0", &two.addr, 1);
-    let error = late.task.await.unwrap().unwrap_err();
+    let late = start_version(3, dir.path(), ANY_PORT, &two.node.addr, 1);
+    let error = late.node.error().await;
     assert!(matches!(error, Error::Membership(_)), "it is not even let in: {error:?}");
     let back = one.upgrade(1, dir.path(), 1).await;
-    let error = back.task.await.unwrap().unwrap_err().to_string();
-    assert!(error.contains("start a newer version of the program"), "{error}");
-    two.task.abort();
+    assert_contains(back.node.error().await, &["start a newer version of the program"]);
+    two.node.task.abort();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_that_a_member_does_not_know_is_refused_at_the_deadline() {
     let dir = tempfile::tempdir().unwrap();
-    let request_timeout = Duration::from_millis(50);
-    let config = Config { data_dir: Some(dir.path().to_owned()), request_timeout, ..config() };
-    let (raft, stock) = Raft::typed("127.0.0.1:0", NextStock::default(), logger(), config).unwrap();
-    let task = tokio::spawn(raft.lead(1));
-    let patient = stock.mailbox().with_timeout(Duration::from_secs(20));
-    patient.wait_for(|s| s.leader_id == 1).await.unwrap();
-    let error = stock.propose(NextCommand::Clear).await.unwrap_err();
-    assert!(matches!(error, Error::NotReady { .. }), "{error:?}");
-    assert!(error.to_string().contains("needs version 2 of the program"), "{error}");
-    stop(&stock, task).await;
+    let (stock, node) = with_short_timeout::<NextStock>(on_disk(&dir)).await;
+    let error = assert_err!(stock.propose(NextCommand::Clear).await, Error::NotReady { .. });
+    assert_contains(&error, &["needs version 2 of the program"]);
+    node.stop().await;
 }
 
 /// A `Machine` works with any constructor of [`Raft`], not only with `typed`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_is_a_store_like_any_other() {
     let machine = Machine::<Stock, MessagePack>::new(Stock::default());
-    let network = raftline::transport::memory::MemoryNetwork::new(1);
-    let transport = std::sync::Arc::new(network.endpoint("a:1"));
-    let config = Config { durability: raftline::Durability::Volatile, ..config() };
-    let raft = Raft::with_transport(transport, "a:1", machine.clone(), logger(), config).unwrap();
-    let stock = machine.handle(raft.mailbox());
-    let task = tokio::spawn(raft.lead(1));
+    let node = isolated(machine.clone(), volatile()).spawn_lead(1);
+    let stock = machine.handle(node.mailbox.clone());
     assert_eq!(stock.propose(put("tea", 1)).await.unwrap(), Ok(1));
     assert_eq!(stock.peek(|s| s.0["tea"]).unwrap(), 1);
-    stop(&stock, task).await;
+    node.stop().await;
 }
 
 /// Counts its commands, and answers with what each has under the key 0.
@@ -253,33 +236,33 @@ impl StateMachine for Patches {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_value_that_would_arrive_changed_is_an_error_and_the_node_goes_on() {
     let dir = tempfile::tempdir().unwrap();
-    let (patches, task) = start::<Patches>(dir.path());
+    let (patches, node) = start::<Patches>(dir.path());
     for (value, outcome) in [(Some(None), Outcome::NotApplied), (None, Outcome::Applied)] {
         let error = patches.propose([(0, value)].into()).await.unwrap_err();
         assert!(error.outcome() == outcome && error.to_string().contains("Some(None)"), "{error}");
     }
     assert_eq!(patches.read(|p| p.0).await.unwrap(), 1);
     assert!(MessagePack::decode::<u8>(&[0xc1, 3, 7]).unwrap_err().contains("format 3"));
-    stop(&patches, task).await;
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_command_counts_once_in_whatever_order_its_map_is_encoded() {
     let dir = tempfile::tempdir().unwrap();
     for _ in 0..3 {
-        let (patches, task) = start::<Patches>(dir.path());
+        let (patches, node) = start::<Patches>(dir.path());
         let command = (1..100).map(|n| (n, None)).collect();
         assert_eq!(patches.propose_once("key", command).await.unwrap(), None);
         assert_eq!(patches.read(|p| p.0).await.unwrap(), 1);
         patches.mailbox().snapshot_now().await.unwrap();
-        stop(&patches, task).await;
+        node.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_go_on_where_a_read_has_ended() {
     let dir = tempfile::tempdir().unwrap();
-    let (stock, task) = start::<Stock>(dir.path());
+    let (stock, node) = start::<Stock>(dir.path());
     // From here on the feed keeps commands, so an index that is too low would show the first one.
     let _kept = stock.mailbox().changes(0);
     stock.propose(put("tea", 1)).await.unwrap().unwrap();
@@ -289,7 +272,7 @@ async fn changes_go_on_where_a_read_has_ended() {
     stock.propose(put("tea", 3)).await.unwrap().unwrap();
     let next = MessagePack::decode(&changes.next().await.unwrap().unwrap().command).unwrap();
     assert!(tea == 1 && matches!(next, Command::Put { count: 2, .. }));
-    stop(&stock, task).await;
+    node.stop().await;
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -332,13 +315,13 @@ impl StateMachine for Hosts {
 async fn a_tagged_address_travels_in_commands_replies_and_snapshots() {
     let dir = tempfile::tempdir().unwrap();
     let up = Host::Up { ip: [10, 0, 0, 1].into() };
-    let (hosts, task) = start::<Hosts>(dir.path());
+    let (hosts, node) = start::<Hosts>(dir.path());
     assert_eq!(hosts.propose(Add::Host(up.clone())).await.unwrap(), Some(up.clone()));
     hosts.mailbox().snapshot_now().await.unwrap();
-    stop(&hosts, task).await;
-    let (hosts, task) = start::<Hosts>(dir.path());
+    node.stop().await;
+    let (hosts, node) = start::<Hosts>(dir.path());
     assert_eq!(hosts.read(|hosts| hosts.0.clone()).await.unwrap(), [up]);
-    stop(&hosts, task).await;
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -347,9 +330,7 @@ async fn r20_the_log_stays_if_the_state_cannot_be_read_back() {
     let cases = [(None, Add::Id(1), "u128"), (Some(2), Add::Ip(ip), "needs protocol version 3")];
     for (max_protocol, command, cause) in cases {
         let dir = tempfile::tempdir().unwrap();
-        let config = Config { data_dir: Some(dir.path().to_owned()), max_protocol, ..config() };
-        let (raft, hosts) = Raft::typed("127.0.0.1:0", Hosts::default(), logger(), config).unwrap();
-        let task = tokio::spawn(raft.lead(1));
+        let (hosts, node) = start_with::<Hosts>(Config { max_protocol, ..on_disk(&dir) });
         let replied = hosts.propose(command).await;
         assert_eq!(
             replied.map_err(|e| e.outcome()),
@@ -357,25 +338,21 @@ async fn r20_the_log_stays_if_the_state_cannot_be_read_back() {
         );
         let error = hosts.mailbox().snapshot_now().await.unwrap_err();
         assert!(error.to_string().contains(cause), "{error}");
-        let status = hosts.mailbox().wait_for(|s| s.health.contains(cause)).await.unwrap();
+        let status = hosts.mailbox().reports(cause).await;
         assert!(status.snapshot <= 1, "{status:?}");
-        stop(&hosts, task).await;
-        let (hosts, task) = start::<Hosts>(dir.path());
+        node.stop().await;
+        let (hosts, node) = start::<Hosts>(dir.path());
         assert_eq!(hosts.read(|hosts| hosts.0.len()).await.unwrap(), 1);
-        stop(&hosts, task).await;
+        node.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_in_format_2_waits_for_protocol_version_3() {
     let dir = tempfile::tempdir().unwrap();
-    let (data_dir, request_timeout) = (Some(dir.path().to_owned()), Duration::from_millis(50));
-    let config = Config { data_dir, request_timeout, max_protocol: Some(2), ..config() };
-    let (raft, hosts) = Raft::typed("127.0.0.1:0", Hosts::default(), logger(), config).unwrap();
-    let task = tokio::spawn(raft.lead(1));
-    let patient = hosts.mailbox().with_timeout(Duration::from_secs(20));
-    patient.wait_for(|s| s.leader_id == 1).await.unwrap();
+    let config = Config { max_protocol: Some(2), ..on_disk(&dir) };
+    let (hosts, node) = with_short_timeout::<Hosts>(config).await;
     let error = hosts.propose(Add::Host(Host::Up { ip: [10, 0, 0, 1].into() })).await.unwrap_err();
     assert!(matches!(error, Error::NotReady { .. }), "{error:?}");
-    stop(&hosts, task).await;
+    node.stop().await;
 }

@@ -18,8 +18,7 @@ use raftline::offline;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{Put, config};
-use crate::synced::alone;
+use crate::support::{Calls, alone, assert_contains, config};
 use store::{Command, Kv};
 
 /// Returns the head and the body of the response.
@@ -41,7 +40,7 @@ async fn a_backup_has_a_length_and_a_failed_one_has_an_error_status() {
     let routes = backup::routes().with_state(node.mailbox.clone());
     tokio::spawn(axum::serve(listener, routes).into_future());
     let put = |value: &[u8]| {
-        node.mailbox.put(Command::Put { key: "a".into(), value: value.into() }.encode().unwrap())
+        node.put(Command::Put { key: "a".into(), value: value.into() }.encode().unwrap())
     };
     put(b"old").await;
     let (head, backup) = request(addr, "GET", b"").await;
@@ -50,15 +49,15 @@ async fn a_backup_has_a_length_and_a_failed_one_has_an_error_status() {
 
     put(b"new").await;
     let (head, _) = request(addr, "PUT", &backup[..backup.len() - 1]).await;
-    assert!(head.contains(" 400 "), "{head}");
+    assert_contains(&head, &[" 400 "]);
     request(addr, "PUT", &backup).await;
-    assert_eq!(node.mailbox.query(b"a".into()).await.unwrap(), b"\x01old");
+    assert_eq!(node.query(b"a".into()).await.unwrap(), b"\x01old");
 
     put(b"newer").await;
-    node.mailbox.snapshot_now().await.unwrap();
+    node.snapshot_now().await.unwrap();
     put(b"newest").await;
     std::fs::rename(dir.path().join("snapshots"), dir.path().join("gone")).unwrap();
     let (head, _) = request(addr, "GET", b"").await;
-    assert!(head.contains(" 503 "), "{head}");
+    assert_contains(&head, &[" 503 "]);
     node.crash().await;
 }

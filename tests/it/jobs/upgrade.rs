@@ -49,21 +49,11 @@ impl Replica {
         [added["id"].as_u64().unwrap(), taken["lease"].as_u64().unwrap()]
     }
 
-    async fn capture(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        self.jobs.capture().await.unwrap().write_to(&mut bytes).unwrap();
-        bytes
-    }
-
     async fn restore(&mut self, index: Index, bytes: &[u8]) {
         Durable::<Jobs>::check_snapshot(&mut snapshot(index, bytes)).unwrap();
         self.jobs.restore_from(&mut snapshot(index, bytes)).await.unwrap();
         self.index = index;
     }
-}
-
-fn snapshot(index: Index, bytes: &[u8]) -> Snapshot {
-    Snapshot::new(index, bytes.len() as u64, Cursor::new(bytes.to_vec()))
 }
 
 #[tokio::test]
@@ -80,7 +70,7 @@ async fn a_command_that_does_not_decode_is_refused_before_the_log_and_fatal_in_i
 async fn no_id_or_lease_is_repeated_after_a_restore_into_the_running_cluster() {
     let mut replica = Replica::upgraded(1000).await;
     assert_eq!(replica.work().await, [1, 1]);
-    let backup = replica.capture().await;
+    let backup = capture(&replica.jobs).await;
     assert_eq!(replica.work().await, [2, 2]);
     replica.restore(replica.index + 1, &backup).await;
     assert_eq!(replica.work().await, [3, 3]);
@@ -89,13 +79,13 @@ async fn no_id_or_lease_is_repeated_after_a_restore_into_the_running_cluster() {
 #[tokio::test]
 async fn no_id_or_lease_is_repeated_in_another_cluster() {
     for mut old in [Replica::new().await, Replica::upgraded(1000).await] {
-        let backup = old.capture().await;
+        let backup = capture(&old.jobs).await;
         assert_eq!(old.work().await, [1, 1]);
 
-        let mut founded = Replica::new().await;
-        founded.restore(RAISED_INDEX, &backup).await;
-        founded.run(Command::Upgrade).await;
-        assert_eq!(founded.work().await, [RAISED_INDEX + 2, RAISED_INDEX + 3]);
+        let mut bootstrapped = Replica::new().await;
+        bootstrapped.restore(RAISED_INDEX, &backup).await;
+        bootstrapped.run(Command::Upgrade).await;
+        assert_eq!(bootstrapped.work().await, [RAISED_INDEX + 2, RAISED_INDEX + 3]);
 
         let mut running = Replica::upgraded(2000).await;
         running.restore(5, &backup).await;
@@ -107,12 +97,12 @@ async fn no_id_or_lease_is_repeated_in_another_cluster() {
 async fn a_snapshot_of_a_peer_gives_the_same_state_whether_the_replica_is_behind_or_ahead() {
     let (mut leader, mut follower) = (Replica::upgraded(1000).await, Replica::upgraded(1000).await);
     leader.work().await;
-    let (index, bytes) = (leader.index, leader.capture().await);
+    let (index, bytes) = (leader.index, capture(&leader.jobs).await);
     let next = leader.work().await;
     for _ in 0..2 {
         follower.restore(index, &bytes).await;
         assert_eq!(follower.work().await, next);
-        assert_eq!(follower.capture().await, leader.capture().await);
+        assert_eq!(capture(&follower.jobs).await, capture(&leader.jobs).await);
     }
 }
 
@@ -125,14 +115,14 @@ async fn before_the_upgrade_answers_and_snapshots_are_those_of_the_first_version
     let row = json!([&take[..], { "Ok": b"null" }]).to_string();
     let job = |id| format!(r#"{{"id":{id},"text":"job","until":1009,"lease":1}}"#);
     let first = format!("3\n{}null\n{}{}", json!([[0, b"k"], row.as_bytes()]), job(1), job(2));
-    assert_eq!(replica.capture().await, first.as_bytes());
+    assert_eq!(capture(&replica.jobs).await, first.as_bytes());
 
     let mut other = Replica::new().await;
     other.restore(9, first.as_bytes()).await;
     other.run(Command::Upgrade).await;
     assert_eq!(other.work().await, [3, 2]);
     other.run(Command::Enqueue { text: "free".to_owned() }).await;
-    replica.restore(20, &other.capture().await).await;
+    replica.restore(20, &capture(&other.jobs).await).await;
     assert_eq!(replica.apply(take, Some(b"k")).await.unwrap(), b"null");
 }
 
@@ -143,7 +133,7 @@ async fn a_snapshot_holds_keyed_commands_and_answers_at_their_own_size() {
     let finish = serde_json::to_vec(&Command::Finish { id: 7, lease: 7 }).unwrap();
     let added = replica.apply(&add, Some(b"add")).await.unwrap();
     let refused = replica.apply(&finish, Some(b"finish")).await.unwrap_err().to_string();
-    let bytes = replica.capture().await;
+    let bytes = capture(&replica.jobs).await;
     assert!(bytes.len() < 31_000, "{} bytes for the job, its command and its answer", bytes.len());
 
     let mut other = Replica::new().await;

@@ -8,7 +8,15 @@ use raftline::offline;
 use tokio::io::AsyncWriteExt;
 
 use super::{program, raftctl, start};
-use crate::support::Put;
+use crate::support::{Calls, Running, crash_all};
+
+/// A single node whose state is larger than the buffer of a pipe, and its address.
+async fn large(dir: &Path) -> (Running, String) {
+    let node = start(1, dir, true, None);
+    node.put(vec![7; 900_000]).await;
+    let at = node.addr.clone();
+    (node, at)
+}
 
 /// Runs `raftctl` with `input` piped to its standard input.
 async fn piped(dir: &Path, at: &str, line: &str, input: &[u8]) -> Output {
@@ -23,8 +31,7 @@ async fn piped(dir: &Path, at: &str, line: &str, input: &[u8]) -> Output {
 async fn a_backup_goes_through_the_standard_streams() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
-    let (node, at) = start(1, dir, true, None);
-    node.mailbox.put(vec![7; 900_000]).await;
+    let (node, at) = large(dir).await;
     let mut bytes = Vec::new();
     for line in [
         "backup -",
@@ -62,8 +69,7 @@ async fn a_backup_goes_through_named_pipes_and_links_and_replaces_neither() {
     use std::os::unix::fs::{FileTypeExt, symlink};
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
-    let (node, at) = start(1, dir, true, None);
-    node.mailbox.put(vec![7; 900_000]).await;
+    let (node, at) = large(dir).await;
     let fifo = dir.join("fifo");
     // rustix has no `mkfifoat` for macOS.
     assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
@@ -86,8 +92,7 @@ async fn a_backup_goes_through_named_pipes_and_links_and_replaces_neither() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_goes_through_a_named_pipe() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, at) = start(1, dir.path(), true, None);
-    node.mailbox.put(vec![7; 900_000]).await;
+    let (node, at) = large(dir.path()).await;
     let name = format!(r"\\.\pipe\raftctl-{}", std::process::id());
     let mut pipe = tokio::net::windows::named_pipe::ServerOptions::new().create(&name).unwrap();
     let (line, mut bytes) = (format!("backup {name}"), Vec::new());
@@ -104,32 +109,31 @@ async fn a_backup_goes_through_a_named_pipe() {
 async fn a_backup_is_restored_into_the_running_cluster() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
-    let (first, leader) = start(1, dir, false, None);
-    let (second, at) = start(2, dir, true, Some(&leader));
+    let first = start(1, dir, false, None);
+    let second = start(2, dir, true, Some(&first));
+    let at = second.addr.clone();
     second.voters(2).await;
-    first.mailbox.put(vec![7; 900_000]).await;
+    first.put(vec![7; 900_000]).await;
     raftctl(dir, &at, "backup b", 0).await;
     let bytes = fs::read(dir.join("b")).unwrap();
-    first.mailbox.put("undone").await;
+    first.put("undone").await;
 
     raftctl(dir, &at, "restore b", 3).await;
-    raftctl(dir, &leader, "restore b --yes", 1).await;
+    raftctl(dir, &first.addr, "restore b --yes", 1).await;
     let cut = piped(dir, &at, "restore - --yes", &bytes[..bytes.len() - 1]).await;
     assert!(String::from_utf8_lossy(&cut.stdout).contains("incomplete"), "{cut:?}");
     assert_eq!((cut.status.code(), first.count().await), (Some(1), 2));
     raftctl(dir, &at, "restore b --yes", 0).await;
     assert_eq!(first.count().await, 1);
-    first.mailbox.put("undone").await;
+    first.put("undone").await;
     assert!(piped(dir, &at, "restore - --yes", &bytes).await.status.success());
     assert_eq!(first.count().await, 1);
 
-    let (other, at) = start(3, dir, true, None);
-    other.voters(1).await;
+    let other = start(3, dir, true, None);
+    let at = other.voters(1).await.leader_addr;
     let refused = raftctl(dir, &at, "restore b --yes", 1).await;
     assert!(refused["error"].as_str().unwrap().contains("restore --foreign"), "{refused}");
     raftctl(dir, &at, "restore b --yes --foreign", 0).await;
     assert_eq!(other.count().await, 1);
-    for node in [first, second, other] {
-        node.crash().await;
-    }
+    crash_all([first, second, other]).await;
 }

@@ -9,9 +9,9 @@ use raftline::{Config, Context, StateMachine, offline};
 use serde_json::Value;
 
 use super::generator::{COMMANDS, addr};
-use super::{Released, lines};
+use super::{Released, assert_lines, lines, numbers};
 use crate::jobs::store::Jobs;
-use crate::support::{Put, Running, config};
+use crate::support::{Calls, Running, config, crash_all};
 use stores::{BACKED_UP, Host, PROGRAM, Registry, Synced, key};
 
 #[path = "../../released/stores.rs"]
@@ -27,7 +27,7 @@ impl Released {
     }
 
     /// Replaces the directory of node 1 by that of a new cluster, which begins with the backup.
-    fn found_from_backup(&self) {
+    fn bootstrap_from_backup(&self) {
         let (backup, dir) = (self.backup(), &self.dirs[&1]);
         offline::inspect_backup(&backup).unwrap();
         std::fs::remove_dir_all(dir).unwrap();
@@ -47,12 +47,8 @@ impl Released {
     }
 }
 
-fn numbers(count: usize) -> Vec<String> {
-    (0..count).map(|n| n.to_string()).collect()
-}
-
 async fn rises(node: &Running) {
-    node.mailbox.wait_for(|s| s.protocol == PROTOCOL).await.unwrap();
+    node.until(|s| s.protocol == PROTOCOL).await;
 }
 
 /// The log repeats a short and a long idempotency key whose first use is only in the snapshot.
@@ -71,9 +67,7 @@ async fn a_backup_that_a_release_restored_or_began_to_restore_is_the_state() {
         for released in all(state) {
             released.report(1);
             let nodes = released.start_all(addr);
-            for node in &nodes {
-                assert_eq!(lines(node).await, numbers(released.acknowledged), "{state}");
-            }
+            assert_lines(&nodes, &numbers(released.acknowledged)).await;
             released.goes_on(nodes, addr).await;
         }
     }
@@ -86,14 +80,10 @@ async fn a_backup_of_a_release_is_restored_online_and_offline() {
         for node in &nodes {
             rises(node).await;
         }
-        nodes[0].mailbox.restore(released.backup()).await.unwrap();
-        for node in &nodes {
-            assert_eq!(lines(node).await, numbers(BACKED_UP));
-        }
-        for node in nodes {
-            node.crash().await;
-        }
-        released.found_from_backup();
+        nodes[0].restore(released.backup()).await.unwrap();
+        assert_lines(&nodes, &numbers(BACKED_UP)).await;
+        crash_all(nodes).await;
+        released.bootstrap_from_backup();
         let node = released.start(1, addr);
         assert_eq!(lines(&node).await, numbers(BACKED_UP));
         node.stop().await;
@@ -115,7 +105,7 @@ async fn a_typed_state_of_a_release_is_read_from_snapshot_log_and_backup() {
         assert!(released.report(1).log.snapshot.is_some());
         let (node, handle) = released.start_typed();
         assert_hosts(&handle, COMMANDS).await;
-        assert_eq!(node.mailbox.status().await.unwrap().program_version, PROGRAM);
+        assert_eq!(node.status().await.unwrap().program_version, PROGRAM);
         rises(&node).await;
         let propose = || handle.propose_once(key(COMMANDS), Host::new(COMMANDS));
         assert_eq!(propose().await.unwrap(), propose().await.unwrap());
@@ -124,16 +114,16 @@ async fn a_typed_state_of_a_release_is_read_from_snapshot_log_and_backup() {
         // The old snapshot, and entries of both releases above it.
         let (node, handle) = released.start_typed();
         assert_hosts(&handle, COMMANDS + 1).await;
-        node.mailbox.snapshot_now().await.unwrap();
+        node.snapshot_now().await.unwrap();
         node.crash().await;
 
         let (node, handle) = released.start_typed();
         assert_hosts(&handle, COMMANDS + 1).await;
-        node.mailbox.restore(released.backup()).await.unwrap();
+        node.restore(released.backup()).await.unwrap();
         assert_hosts(&handle, BACKED_UP).await;
         node.stop().await;
 
-        released.found_from_backup();
+        released.bootstrap_from_backup();
         let (node, handle) = released.start_typed();
         assert_hosts(&handle, BACKED_UP).await;
         node.stop().await;
@@ -149,7 +139,7 @@ async fn a_store_that_a_release_synced_goes_on_without_a_snapshot_file() {
         let node = start();
         assert_eq!(lines(&node).await, numbers(COMMANDS));
         rises(&node).await;
-        node.mailbox.put(COMMANDS.to_string()).await;
+        node.put(COMMANDS.to_string()).await;
         node.crash().await;
         let node = start();
         assert_eq!(lines(&node).await, numbers(COMMANDS + 1));
@@ -159,7 +149,7 @@ async fn a_store_that_a_release_synced_goes_on_without_a_snapshot_file() {
 
 /// All jobs, which must be those of the first `count` commands.
 async fn jobs(node: &Running, count: usize) -> Vec<Value> {
-    let page = node.mailbox.query(b"0".to_vec()).await.unwrap();
+    let page = node.query(b"0".to_vec()).await.unwrap();
     let jobs: Vec<Value> = serde_json::from_slice(&page).unwrap();
     let texts: Vec<_> = jobs.iter().map(|job| job["text"].as_str().unwrap()).collect();
     assert_eq!(texts, numbers(count));
@@ -174,18 +164,18 @@ async fn the_jobs_example_reads_the_database_and_the_backup_of_a_release() {
         let first = jobs(&node, COMMANDS).await.remove(0);
         assert_eq!(first["lease"], 1);
         rises(&node).await;
-        node.mailbox.put(format!(r#"{{"Enqueue":{{"text":"{COMMANDS}"}}}}"#)).await;
+        node.put(format!(r#"{{"Enqueue":{{"text":"{COMMANDS}"}}}}"#)).await;
         node.crash().await;
 
         let node = released.start_jobs();
         jobs(&node, COMMANDS + 1).await;
         // The lease from before the upgrade is valid.
-        node.mailbox.put(r#"{"Finish":{"id":1,"lease":1}}"#).await;
-        node.mailbox.restore(released.backup()).await.unwrap();
+        node.put(r#"{"Finish":{"id":1,"lease":1}}"#).await;
+        node.restore(released.backup()).await.unwrap();
         jobs(&node, BACKED_UP).await;
         node.stop().await;
 
-        released.found_from_backup();
+        released.bootstrap_from_backup();
         let node = released.start_jobs();
         jobs(&node, BACKED_UP).await;
         node.stop().await;

@@ -1,23 +1,17 @@
 //! A backup that was restored on more than one machine.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
+use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Config, Error, Level, Raft, offline};
+use raftline::{Error, Level, offline};
 
 use super::{back_up, running};
-use crate::support::{Journal, Put, Running, config, logger};
+use crate::support::{Calls, Journal, Running, Spawn, addrs, in_memory, on_disk};
 
-const ADDRS: [&str; 3] = ["n1:1", "n2:1", "n3:1"];
-
-fn start(network: &MemoryNetwork, id: usize, dir: &Path) -> Running {
-    let config = Config { data_dir: Some(dir.to_owned()), ..config() };
-    let addr = ADDRS[id - 1];
-    let transport = Arc::new(network.endpoint(addr));
-    let raft = Raft::with_transport(transport, addr, Journal::default(), logger(), config).unwrap();
-    Running { mailbox: raft.mailbox(), task: tokio::spawn(raft.start(id as u64, ADDRS)) }
+fn start(network: &MemoryNetwork, id: u64, dir: &Path) -> Running {
+    in_memory(network, id, Journal::default(), on_disk(dir)).spawn_start(id, &addrs(3))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -27,30 +21,26 @@ async fn restored_nodes_that_find_each_other_serve_nothing_until_one_is_left() {
     let (_cluster, old) = running(1, |_| Journal::default()).await;
     old.put("old").await;
     let backup = back_up(&old).await;
-    offline::restore_backup(&backup, dir("1"), 1, ADDRS[0]).unwrap();
-    offline::restore_backup(&backup, dir("2"), 2, ADDRS[1]).unwrap();
+    offline::restore_backup(&backup, dir("1"), 1, &addr(1)).unwrap();
+    offline::restore_backup(&backup, dir("2"), 2, &addr(2)).unwrap();
 
     let network = MemoryNetwork::new(1);
     let first = start(&network, 1, &dir("1"));
-    first.mailbox.put("while the others are down").await;
+    first.put("while the others are down").await;
     let second = start(&network, 2, &dir("2"));
-    let early = second.mailbox.with_timeout(Duration::from_secs(1)).propose("early").await;
+    let early = second.with_timeout(Duration::from_secs(1)).propose("early").await;
     assert!(matches!(early, Err(Error::NotReady { .. })), "{early:?}");
     for node in [&first, &second] {
-        node.says("restore on one node only").await;
-        assert_eq!(node.mailbox.status().await.unwrap().health().level, Level::Unavailable);
-        assert!(matches!(node.mailbox.propose("a").await, Err(Error::NotReady { .. })));
-        assert!(matches!(node.mailbox.query(Vec::new()).await, Err(Error::NotReady { .. })));
+        node.reports("restore on one node only").await;
+        assert_eq!(node.status().await.unwrap().health().level, Level::Unavailable);
+        assert!(matches!(node.propose("a").await, Err(Error::NotReady { .. })));
+        assert!(matches!(node.query(Vec::new()).await, Err(Error::NotReady { .. })));
     }
 
-    second.says("does not start while another cluster").await;
+    second.reports("does not start while another cluster").await;
     second.stop().await;
     let second = start(&network, 2, &dir("empty"));
-    first
-        .mailbox
-        .wait_for(|s| s.members.len() == 2 && !s.health.contains("restored"))
-        .await
-        .unwrap();
+    first.until(|s| s.members.len() == 2 && !s.health.contains("restored")).await;
     second.voters(2).await;
     assert_eq!((first.count().await, second.count().await), (2, 2));
     first.crash().await;

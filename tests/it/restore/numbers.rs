@@ -4,8 +4,7 @@ use futures::StreamExt;
 use raftline::offline::{self, RecoverOptions};
 
 use super::{back_up, running};
-use crate::support::{Journal, Put, config};
-use crate::synced::alone;
+use crate::support::{Calls, Journal, alone, config};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_cluster_from_a_backup_begins_above_all_earlier_ones() {
@@ -20,14 +19,14 @@ async fn each_cluster_from_a_backup_begins_above_all_earlier_ones() {
         let dir = root.path().join(round.to_string());
         offline::restore_backup(&backups[backup], &dir, 1, "a:1").unwrap();
         let node = alone(&dir, Journal::default(), config());
-        let first = node.mailbox.propose_indexed("new").await.unwrap().index;
+        let first = node.propose_indexed("new").await.unwrap().index;
         assert!(index < first && first < 1 << 53, "round {round}: index {first} after {index}");
-        let missed = node.mailbox.changes(index).next().await.unwrap().unwrap_err();
+        let missed = node.changes(index).next().await.unwrap().unwrap_err();
         assert!(missed.through > index, "{missed}");
-        let now = node.mailbox.status().await.unwrap().term;
+        let now = node.status().await.unwrap().term;
         assert!(now > term, "round {round}: term {now} after {term}");
         backups.push(back_up(&node.mailbox).await);
-        (index, term) = (node.mailbox.propose_indexed("lost").await.unwrap().index, now);
+        (index, term) = (node.propose_indexed("lost").await.unwrap().index, now);
         node.stop().await;
     }
 }
@@ -36,19 +35,19 @@ async fn each_cluster_from_a_backup_begins_above_all_earlier_ones() {
 async fn a_foreign_backup_raises_the_term_above_that_of_its_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let node = alone(dir.path(), Journal::default(), config());
-    node.mailbox.put("a").await;
+    node.put("a").await;
     node.stop().await;
     let force = RecoverOptions { force: true, ..RecoverOptions::default() };
     offline::recover(dir.path(), &force).unwrap();
     let old = alone(dir.path(), Journal::default(), config());
     let backup = back_up(&old.mailbox).await;
-    let term = old.mailbox.status().await.unwrap().term;
+    let term = old.status().await.unwrap().term;
     old.stop().await;
     for nodes in [1, 3] {
         let (_cluster, new) = running(nodes, |_| Journal::default()).await;
         new.restore_foreign(&backup).await.unwrap();
         assert!(new.status().await.unwrap().term > term);
-        assert_eq!(super::count(&new).await, 1);
+        assert_eq!(new.count().await, 1);
     }
 }
 

@@ -4,10 +4,10 @@ use std::fs;
 use std::io::{self, Cursor, Read};
 use std::sync::mpsc;
 
-use raftline::{Config, Error, Raft, Result, Snapshot, Store, async_trait};
+use raftline::{Error, Raft, Result, Snapshot, Store, async_trait};
 
-use super::{back_up, count, running};
-use crate::support::{Journal, Put, Running, config, logger};
+use super::{back_up, running};
+use crate::support::{ANY_PORT, Calls, Journal, Spawn, assert_contains, logger};
 
 /// A reader that signals its first read, and then blocks until the test drops the sender.
 struct Stall(tokio::sync::mpsc::Sender<()>, mpsc::Receiver<()>);
@@ -35,7 +35,7 @@ async fn a_silent_sender_does_not_block_the_next_restore() {
     let silent = tokio::spawn(async move { sender.restore_from(part).await });
     stalled.recv().await.unwrap();
     mailbox.restore_from(Cursor::new(bytes)).await.unwrap();
-    assert_eq!(count(&mailbox).await, 4);
+    assert_eq!(mailbox.count().await, 4);
     drop(release);
     assert!(!silent.await.unwrap().unwrap_err().outcome_unknown());
 }
@@ -59,7 +59,7 @@ async fn a_stream_that_is_not_one_whole_backup_changes_nothing() {
     ] {
         let error = mailbox.restore_from(Cursor::new(bytes)).await.unwrap_err();
         assert!(matches!(&error, Error::Invalid(reason) if reason.contains(why)), "{why}: {error}");
-        assert_eq!(count(&mailbox).await, 2);
+        assert_eq!(mailbox.count().await, 2);
     }
 }
 
@@ -99,21 +99,19 @@ impl Store for Picky {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_one_member_cannot_read_stops_no_node() {
     let root = tempfile::tempdir().unwrap();
-    let (first, addr) = crate::raftctl::start(1, root.path(), false, None);
-    let config = Config { heartbeat: Config::default().heartbeat, ..config() };
-    let config = Config { data_dir: Some(root.path().join("2")), ..config };
-    let raft = Raft::new("127.0.0.1:0", Picky::default(), logger(), config).unwrap();
-    let (own, mailbox) = (raft.listen_addr().unwrap().to_owned(), raft.mailbox());
-    let second = Running { mailbox, task: tokio::spawn(raft.join(2, own, None, addr)) };
+    let first = crate::raftctl::start(1, root.path(), false, None);
+    let config = crate::raftctl::config_of(2, root.path(), false);
+    let raft = Raft::new(ANY_PORT, Picky::default(), logger(), config).unwrap();
+    let second = raft.spawn_join(2, &first.addr);
     second.voters(2).await;
-    first.mailbox.put("stays").await;
+    first.put("stays").await;
     for (command, sender) in [("refuse", &first), ("panic", &second)] {
         let (_other, stranger) = running(1, |_| Journal::default()).await;
         stranger.put(command).await;
         stranger.put("more").await;
-        let error = sender.mailbox.restore_foreign(back_up(&stranger).await).await.unwrap_err();
+        let error = sender.restore_foreign(back_up(&stranger).await).await.unwrap_err();
         let Error::Invalid(reason) = &error else { panic!("{error}") };
-        assert!(reason.contains("node 2") && reason.contains("an unknown format"), "{reason}");
+        assert_contains(&reason, &["node 2", "an unknown format"]);
         assert_eq!((first.count().await, second.count().await), (1, 1));
     }
     first.crash().await;
