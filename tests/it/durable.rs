@@ -147,33 +147,56 @@ async fn an_idle_cluster_restarts_without_a_restore() {
 }
 
 /// A durable Store that does not use `Mark`. It tracks the index of its last command itself, and
-/// includes it in its snapshots.
+/// includes it in its snapshots. Its state is the number of commands. Clones share their disk.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ByHand(Arc<Mutex<(Index, usize)>>);
+pub(crate) struct ByHand {
+    disk: Arc<Mutex<Counted>>,
+    /// `applied` returns None below this index.
+    hides_below: Index,
+}
+
+#[derive(Debug, Default)]
+struct Counted {
+    index: Index,
+    commands: u64,
+    restores: usize,
+}
+
+impl ByHand {
+    pub(crate) fn hiding_index_below(hides_below: Index) -> Self {
+        Self { hides_below, ..Self::default() }
+    }
+
+    fn disk(&self) -> MutexGuard<'_, Counted> {
+        self.disk.lock().unwrap()
+    }
+}
 
 #[async_trait]
 impl Store for ByHand {
     async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
-        self.0.lock().unwrap().0 = batch.last().unwrap().index;
+        self.disk().index = batch.last().unwrap().index;
+        self.disk().commands += batch.len() as u64;
         batch.iter().map(|_| Ok(Vec::new())).collect()
     }
 
     async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
-        Ok(Vec::new())
+        Ok(self.disk().commands.to_le_bytes().to_vec())
     }
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
-        Ok(self.0.lock().unwrap().0.to_le_bytes().to_vec())
+        let disk = self.disk();
+        Ok(bincode::serialize(&(disk.index, disk.commands))?)
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        let restores = self.0.lock().unwrap().1 + 1;
-        *self.0.lock().unwrap() = (number(snapshot), restores);
+        let (mut disk, (index, commands)) = (self.disk(), bincode::deserialize(snapshot)?);
+        *disk = Counted { index, commands, restores: disk.restores + 1 };
         Ok(())
     }
 
     fn applied(&self) -> Option<Index> {
-        Some(self.0.lock().unwrap().0)
+        Some(self.disk().index).filter(|index| *index >= self.hides_below)
     }
 }
 
@@ -187,7 +210,7 @@ async fn a_store_that_lacks_no_command_is_not_restored() {
     let fourth = cluster.add(4).unwrap();
     fourth.voters(4).await;
     fourth.query(Vec::new()).await.unwrap();
-    let restores = || stores.values().map(|s| s.0.lock().unwrap().1).collect::<Vec<_>>();
+    let restores = || stores.values().map(|s| s.disk().restores).collect::<Vec<_>>();
     catch_up(&mut cluster).await;
     let before = restores();
     assert!(before[3] > 0, "a new member is sent a snapshot: {before:?}");
@@ -294,35 +317,11 @@ async fn a_store_without_snapshots_is_refused_at_the_first_start() {
     assert_contains(&error, &["neither Store::capture nor Store::snapshot"]);
 }
 
-/// A Store whose `applied` returns None until it has applied a command.
-#[derive(Default)]
-struct Late(Option<Index>);
-
-#[async_trait]
-impl Store for Late {
-    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
-        self.0 = batch.last().map(|last| last.index);
-        batch.iter().map(|_| Ok(Vec::new())).collect()
-    }
-
-    async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
-        Ok(Vec::new())
-    }
-
-    async fn snapshot(&self) -> Result<Vec<u8>> {
-        Ok(Vec::new())
-    }
-
-    fn applied(&self) -> Option<Index> {
-        self.0
-    }
-}
-
 /// If the idempotency key reached the log, it would stop every replica.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
     let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path(), Late::default());
+    let node = start(dir.path(), ByHand::hiding_index_below(1));
     node.put("x").await;
     assert_err!(node.propose_once("key", "x").await, Error::Invalid(_));
     node.stop().await;

@@ -20,7 +20,7 @@ use crate::support::{
 mod admin;
 
 /// Runs the admin example, and returns its exit code and output.
-fn admin(args: &[&str]) -> std::result::Result<(u8, String), String> {
+fn admin(args: &[&str]) -> Result<(u8, String), String> {
     let args = ["admin"].iter().chain(args).map(OsString::from);
     let mut output = Vec::new();
     let code = admin::run(args, &mut output).map_err(|e| e.to_string())?;

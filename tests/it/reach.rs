@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
 
 use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::transport::{Handler, Transport, TransportError};
-use raftline::{Committed, Config, MemberStatus, Raft, Result, Store, async_trait, pb};
+use raftline::transport::{Transport, TransportError};
+use raftline::{Config, MemberStatus, Raft, Result, Store, async_trait, pb};
 use slog::{Level, Logger};
 
+use crate::durable::ByHand;
 use crate::support::{
     Calls, Hooks, Journal, Lines, Running, Spawn, addrs, assert_contains, crash_all, hooked,
     logger, number, on_disk, within_limit,
@@ -23,63 +23,6 @@ const SILENT: &str = "silent:1";
 /// tests read them often.
 fn at(dir: &Path) -> Config {
     Config { snapshot_entries: 10, log_segment_size: 64 << 10, ..on_disk(dir) }
-}
-
-/// The commands that a Store has on its disk, and the index of the last one.
-type Disk = Arc<Mutex<(u64, Journal)>>;
-
-/// A Store with persistent state. It implements `applied` only if `has_index` is set.
-struct Kept {
-    disk: Disk,
-    has_index: bool,
-}
-
-impl Kept {
-    fn journal(&self) -> Journal {
-        self.disk.lock().unwrap().1.clone()
-    }
-}
-
-#[async_trait]
-impl Store for Kept {
-    async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
-        let mut journal = self.journal();
-        let answer = journal.apply(message).await;
-        self.disk.lock().unwrap().1 = journal;
-        answer
-    }
-
-    async fn query(&self, query: &[u8]) -> Result<Vec<u8>> {
-        self.journal().query(query).await
-    }
-
-    async fn snapshot(&self) -> Result<Vec<u8>> {
-        let applied = self.disk.lock().unwrap().0;
-        Ok([&applied.to_le_bytes()[..], &self.journal().snapshot().await?].concat())
-    }
-
-    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        let (applied, commands) = snapshot.split_at(8);
-        let mut journal = Journal::default();
-        journal.restore(commands).await?;
-        *self.disk.lock().unwrap() = (number(applied), journal);
-        Ok(())
-    }
-
-    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
-        let mut answers = Vec::new();
-        for command in batch {
-            answers.push(self.apply(command.data).await);
-        }
-        if self.has_index {
-            self.disk.lock().unwrap().0 = batch.last().map_or(0, |c| c.index);
-        }
-        answers
-    }
-
-    fn applied(&self) -> Option<u64> {
-        self.has_index.then(|| self.disk.lock().unwrap().0)
-    }
 }
 
 /// Makes calls to [`SILENT`] hang for ever, ignoring their timeout.
@@ -278,9 +221,9 @@ async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it() {
     let room = Room::new();
-    let disks: Vec<Disk> = (0..3).map(|_| Disk::default()).collect();
+    let stores: [ByHand; 3] = Default::default();
     let peers = addrs(3);
-    let store = |id: u64| Kept { disk: disks[id as usize - 1].clone(), has_index: true };
+    let store = |id: u64| stores[id as usize - 1].clone();
     let mut nodes: Vec<_> = (1..=3).map(|id| room.start(id, store(id), logger(), &peers)).collect();
     let members = nodes[0].voters(3).await.members;
     nodes[0].put("kept").await;
@@ -308,11 +251,10 @@ async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_keeps_its_state_and_forgets_applied_is_put_back_and_told_so() {
     let room = Room::new();
-    let disk = Disk::default();
+    let store = ByHand::hiding_index_below(u64::MAX);
     for start in 0..3 {
         let lines = Lines::default();
-        let store = Kept { disk: disk.clone(), has_index: false };
-        let node = room.start(1, store, lines.logger(), &[]);
+        let node = room.start(1, store.clone(), lines.logger(), &[]);
         if start == 0 {
             node.put("once").await;
         }
