@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io::{Seek, Write};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::Request;
 use tonic::codegen::http;
 
-use crate::control::{data_root, free_addr};
+use crate::control::{Killed, data_root, free_addr};
 use crate::echo::{Blob, Codec, Echo, PATH};
 use crate::load::quantile;
 
@@ -49,7 +49,7 @@ fn sync_rounds(mut file: &File) -> Vec<u32> {
         .collect()
 }
 
-fn runtime(single_thread: bool) -> tokio::runtime::Runtime {
+pub(crate) fn runtime(single_thread: bool) -> tokio::runtime::Runtime {
     let mut builder = if single_thread {
         tokio::runtime::Builder::new_current_thread()
     } else {
@@ -62,15 +62,6 @@ pub(crate) fn serve_echo(addr: &str, single_thread: bool) {
     let addr = addr.parse().unwrap();
     let server = tonic::transport::Server::builder().tcp_nodelay(true).add_service(Echo);
     runtime(single_thread).block_on(server.serve(addr)).unwrap();
-}
-
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 /// p50 round trip, in microseconds, of a message of 128 bytes over a bidirectional stream. As in a

@@ -7,6 +7,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use raftline::NodeId;
+use serde_json::Value;
 
 use crate::certificates;
 use crate::node::Command;
@@ -17,7 +18,7 @@ pub(crate) const TLS: &str = "--tls";
 pub(crate) struct Proc {
     pub(crate) id: NodeId,
     pub(crate) addr: String,
-    child: Child,
+    child: Killed,
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
 }
@@ -39,25 +40,33 @@ impl Proc {
         self.stdin.flush().unwrap();
     }
 
-    pub(crate) fn answer(&mut self) -> serde_json::Value {
+    pub(crate) fn answer(&mut self) -> Value {
         let mut line = String::new();
         self.stdout.read_line(&mut line).unwrap();
         serde_json::from_str(&line)
             .unwrap_or_else(|e| panic!("node {} answered {line:?}: {e}", self.id))
     }
 
-    pub(crate) fn ask(&mut self, command: &Command) -> serde_json::Value {
+    pub(crate) fn ask(&mut self, command: &Command) -> Value {
         self.tell(command);
         self.answer()
     }
 
-    pub(crate) fn status(&mut self) -> serde_json::Value {
+    pub(crate) fn status(&mut self) -> Value {
         self.ask(&Command::Status)
+    }
+
+    /// Waits until the status satisfies `wanted`. Panics at the deadline.
+    pub(crate) fn wait(&mut self, what: &str, deadline: Instant, wanted: impl Fn(&Value) -> bool) {
+        while !wanted(&self.status()) {
+            assert!(Instant::now() < deadline, "{what}: {}", self.status());
+            std::thread::sleep(Duration::from_millis(5));
+        }
     }
 
     /// CPU time used so far, in seconds.
     pub(crate) fn cpu(&self) -> f64 {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap();
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.0.id())).unwrap();
         let fields: Vec<&str> = stat[stat.rfind(')').unwrap() + 2..].split(' ').collect();
         let ticks = |i: usize| fields[i].parse::<f64>().unwrap();
         (ticks(11) + ticks(12)) / 100.0
@@ -65,18 +74,14 @@ impl Proc {
 
     /// The numbers of voluntary context switches and of write system calls so far.
     pub(crate) fn counters(&self) -> [u64; 2] {
-        let dir = format!("/proc/{}", self.child.id());
-        let number = |text: &str, name: &str| -> u64 {
-            let line = text.lines().find(|l| l.starts_with(name)).unwrap();
-            line.split_whitespace().nth(1).unwrap().parse().unwrap()
-        };
+        let dir = format!("/proc/{}", self.child.0.id());
         let threads = std::fs::read_dir(format!("{dir}/task")).unwrap();
         // Skip threads that exit during the scan.
         let status =
             threads.filter_map(|t| std::fs::read_to_string(t.unwrap().path().join("status")).ok());
-        let switches = status.map(|s| number(&s, "voluntary_ctxt_switches:")).sum();
+        let switches = status.map(|s| proc_field(&s, "voluntary_ctxt_switches:")).sum();
         let io = std::fs::read_to_string(format!("{dir}/io")).unwrap();
-        [switches, number(&io, "syscw:")]
+        [switches, proc_field(&io, "syscw:")]
     }
 
     /// Peak memory in MiB.
@@ -90,22 +95,31 @@ impl Proc {
     }
 
     fn mib(&self, field: &str) -> f64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
-        let line = status.lines().find(|l| l.starts_with(field)).unwrap();
-        line.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() / 1024.0
+        let status =
+            std::fs::read_to_string(format!("/proc/{}/status", self.child.0.id())).unwrap();
+        proc_field(&status, field) as f64 / 1024.0
     }
 
     pub(crate) fn kill(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.child.0.kill().unwrap();
+        self.child.0.wait().unwrap();
     }
 }
 
-impl Drop for Proc {
+/// A process that is killed when this is dropped.
+pub(crate) struct Killed(pub(crate) Child);
+
+impl Drop for Killed {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
+}
+
+/// The number that follows `name` in a file of `/proc`.
+pub(crate) fn proc_field(text: &str, name: &str) -> u64 {
+    let line = text.lines().find(|l| l.starts_with(name)).unwrap();
+    line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
 impl Cluster {
@@ -169,18 +183,13 @@ impl Cluster {
         let mut child = process.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let stdin = child.stdin.take().unwrap();
         let stdout = BufReader::new(child.stdout.take().unwrap());
-        Proc { id, addr, child, stdin, stdout }
+        Proc { id, addr, child: Killed(child), stdin, stdout }
     }
 
     /// Waits until the status of every node satisfies `wanted`.
-    pub(crate) fn wait(&mut self, what: &str, wanted: impl Fn(&serde_json::Value) -> bool) {
-        let begin = Instant::now();
-        for node in &mut self.nodes {
-            while !wanted(&node.status()) {
-                assert!(begin.elapsed() < Duration::from_secs(120), "{what}: {}", node.status());
-                std::thread::sleep(Duration::from_millis(5));
-            }
-        }
+    pub(crate) fn wait(&mut self, what: &str, wanted: impl Fn(&Value) -> bool) {
+        let deadline = Instant::now() + Duration::from_secs(120);
+        self.nodes.iter_mut().for_each(|node| node.wait(what, deadline, &wanted));
     }
 
     /// Waits until all nodes agree on a leader, and returns its index in `nodes`.

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::io::Write;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::{Config, Durability, Mailbox, Raft, Result, Store, Tls, async_trait};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::database::{Database, SLOWEST_APPLY_US};
@@ -31,7 +33,7 @@ pub(crate) struct NodeArgs {
     memory: bool,
     /// The folder with the certificates.
     #[arg(long)]
-    tls: Option<std::path::PathBuf>,
+    tls: Option<PathBuf>,
     /// The Store discards all writes.
     #[arg(long)]
     no_store: bool,
@@ -135,16 +137,11 @@ impl Store for Kv {
 }
 
 pub(crate) fn run(args: NodeArgs) {
-    let mut builder = if args.single_thread {
-        tokio::runtime::Builder::new_current_thread()
-    } else {
-        tokio::runtime::Builder::new_multi_thread()
-    };
-    let runtime = builder.enable_all().build().unwrap();
+    let runtime = crate::ceilings::runtime(args.single_thread);
     if args.metrics {
         runtime.block_on(async { crate::metrics::install() }).unwrap();
     }
-    let folder = std::path::Path::new(&args.dir).join("database");
+    let folder = Path::new(&args.dir).join("database");
     if args.database {
         return runtime.block_on(serve(args, Database::open(&folder).unwrap(), load::command));
     }
@@ -160,13 +157,10 @@ pub(crate) type Writing = fn(u64, usize) -> Vec<u8>;
 
 async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {
     let durability = if args.memory { Durability::Volatile } else { Durability::Fsync };
-    let file = |dir: &std::path::PathBuf, name| dir.join(name);
-    let tls = args
-        .tls
-        .as_ref()
-        .map(|dir| Tls::new(file(dir, "cert.pem"), file(dir, "key.pem"), file(dir, "ca.pem")));
+    let files =
+        |dir: PathBuf| Tls::new(dir.join("cert.pem"), dir.join("key.pem"), dir.join("ca.pem"));
     let config = Config {
-        tls,
+        tls: args.tls.map(files),
         data_dir: Some(args.dir.into()),
         durability,
         own_thread: !args.shared_runtime,
@@ -211,21 +205,16 @@ async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {
     }
 }
 
-async fn obey(
-    mailbox: &Mailbox,
-    writers: &Writers,
-    writing: Writing,
-    command: Command,
-) -> serde_json::Value {
+async fn obey(mailbox: &Mailbox, writers: &Writers, writing: Writing, command: Command) -> Value {
     match command {
         Command::Status => match mailbox.status().await {
             Ok(status) => serde_json::to_value(status).unwrap(),
-            Err(e) => serde_json::json!({ "error": e.to_string() }),
+            Err(e) => json!({ "error": e.to_string() }),
         },
         Command::Load(cell) => serde_json::to_value(load::run(mailbox, &cell).await).unwrap(),
         Command::Write { clients } => {
             writers.start(mailbox, clients, writing);
-            serde_json::Value::Null
+            Value::Null
         }
         Command::Lap => serde_json::to_value(writers.lap()).unwrap(),
         Command::SlowestApply => match SLOWEST_APPLY_US.swap(0, Relaxed) {
@@ -236,7 +225,7 @@ async fn obey(
         Command::Fill { count, size, batch } => fill(mailbox, count, size, batch, writing).await,
         Command::Big { size } => {
             let outcome = mailbox.propose(vec![7u8; size]).await;
-            serde_json::json!({ "outcome": match outcome {
+            json!({ "outcome": match outcome {
                 Ok(_) => "applied".to_owned(),
                 Err(e) => e.to_string(),
             }})
@@ -244,25 +233,19 @@ async fn obey(
     }
 }
 
-async fn probe(mailbox: &Mailbox) -> serde_json::Value {
+async fn probe(mailbox: &Mailbox) -> Value {
     let begin = Instant::now();
     for tries in 1u64.. {
         if mailbox.propose(vec![0u8; 16]).await.is_ok() {
             let ms = begin.elapsed().as_secs_f64() * 1e3;
-            return serde_json::json!({ "tries": tries, "ms": ms });
+            return json!({ "tries": tries, "ms": ms });
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    serde_json::Value::Null
+    Value::Null
 }
 
-async fn fill(
-    mailbox: &Mailbox,
-    count: u64,
-    size: usize,
-    batch: usize,
-    writing: Writing,
-) -> serde_json::Value {
+async fn fill(mailbox: &Mailbox, count: u64, size: usize, batch: usize, writing: Writing) -> Value {
     let begin = Instant::now();
     let (mut next, mut slowest) = (0, Duration::ZERO);
     while next < count {
@@ -274,5 +257,5 @@ async fn fill(
         }
         (next, slowest) = (end, slowest.max(called.elapsed()));
     }
-    serde_json::json!({ "seconds": begin.elapsed().as_secs_f64(), "slowest_ms": slowest.as_secs_f64() * 1e3 })
+    json!({ "seconds": begin.elapsed().as_secs_f64(), "slowest_ms": slowest.as_secs_f64() * 1e3 })
 }

@@ -12,6 +12,7 @@ use crate::load::{Cell, KEYS, Outcome, command};
 
 const STEP: Duration = Duration::from_millis(1);
 
+#[derive(Default)]
 struct Seen {
     accepted: Histogram,
     refused: Histogram,
@@ -25,14 +26,8 @@ struct Seen {
 pub(crate) async fn run(mailbox: &Mailbox, cell: &Cell) -> Outcome {
     let begin = Instant::now() + Duration::from_millis(cell.warm_ms);
     let end = begin + Duration::from_millis(cell.run_ms);
-    let seen = Arc::new(Seen {
-        accepted: Histogram::default(),
-        refused: Histogram::default(),
-        refusals: AtomicU64::new(0),
-        failures: AtomicU64::new(0),
-        per_second: (0..=cell.run_ms / 1000).map(|_| AtomicU64::new(0)).collect(),
-        first_error: std::sync::Mutex::default(),
-    });
+    let per_second = (0..=cell.run_ms / 1000).map(|_| AtomicU64::new(0)).collect();
+    let seen = Arc::new(Seen { per_second, ..Seen::default() });
     let over = Arc::new(AtomicBool::new(false));
     let (started, mut offered, mut key) = (Instant::now(), 0u64, 1u64);
     let mut steps = tokio::time::interval(STEP);
@@ -63,12 +58,8 @@ pub(crate) async fn run(mailbox: &Mailbox, cell: &Cell) -> Outcome {
     }
     over.store(true, Ordering::Relaxed);
     let spent = started.elapsed().as_secs_f64();
-    let per_second: Vec<u64> = seen
-        .per_second
-        .iter()
-        .map(|n| n.load(Ordering::Relaxed))
-        .take((cell.run_ms / 1000) as usize)
-        .collect();
+    let full_seconds = seen.per_second.iter().take((cell.run_ms / 1000) as usize);
+    let per_second: Vec<u64> = full_seconds.map(|n| n.load(Ordering::Relaxed)).collect();
     let ops = per_second.iter().sum::<u64>();
     Outcome {
         ops,

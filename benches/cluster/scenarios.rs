@@ -204,14 +204,9 @@ pub(crate) fn join() {
         let begin = Instant::now();
         let via = cluster.nodes[leader].addr.clone();
         let mut joiner = cluster.spawn(4, free_addr(), Some(via));
-        loop {
-            let s = joiner.status();
-            if s["applied"].as_u64().is_some_and(|a| a >= goal) && s["role"] == "follower" {
-                break;
-            }
-            assert!(begin.elapsed() < Duration::from_secs(120), "never caught up: {s}");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        joiner.wait("never caught up", begin + Duration::from_secs(120), |s| {
+            s["applied"].as_u64().is_some_and(|a| a >= goal) && s["role"] == "follower"
+        });
         println!(
             "{what}: an empty node holds it and votes after {:.2} s",
             begin.elapsed().as_secs_f64()

@@ -14,14 +14,8 @@ fn outcome(answer: serde_json::Value) -> Outcome {
 }
 
 fn closed(clients: usize, seconds: u64) -> Cell {
-    Cell {
-        clients,
-        payload: PAYLOAD,
-        batch: 1,
-        warm_ms: 1000,
-        run_ms: seconds * 1000,
-        ..Cell::default()
-    }
+    let (warm_ms, run_ms) = (1000, seconds * 1000);
+    Cell { clients, payload: PAYLOAD, batch: 1, warm_ms, run_ms, ..Cell::default() }
 }
 
 fn latencies(o: &Outcome) -> String {
@@ -34,11 +28,15 @@ fn number(node: &mut Proc, field: &str) -> u64 {
     node.status()[field].as_u64().unwrap()
 }
 
+fn median(counts: &[u64]) -> f64 {
+    let mut sorted = counts.to_vec();
+    sorted.sort_unstable();
+    sorted[sorted.len() / 2] as f64
+}
+
 /// The throughput of the slowest full second, as a fraction of the median.
 fn worst_second(o: &Outcome) -> f64 {
-    let mut sorted = o.per_second.clone();
-    sorted.sort_unstable();
-    sorted[0] as f64 / sorted[sorted.len() / 2] as f64
+    *o.per_second.iter().min().unwrap() as f64 / median(&o.per_second)
 }
 
 pub(crate) fn steady(seconds: u64) {
@@ -105,18 +103,10 @@ pub(crate) fn join_under_load() {
     std::thread::sleep(Duration::from_secs(9));
     let begin = Instant::now();
     let mut joiner = cluster.spawn(4, free_addr(), Some(via));
-    while joiner.status()["role"] != "follower" {
-        assert!(begin.elapsed() < Duration::from_secs(60), "it never votes: {}", joiner.status());
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    joiner.wait("it never votes", begin + Duration::from_secs(60), |s| s["role"] == "follower");
     let took = begin.elapsed().as_secs_f64();
     let o = outcome(cluster.nodes[leader].answer());
     println!("64 clients while a node joins 100 MB of state, in {took:.1} s: {}", latencies(&o));
-    let median = |seconds: &[u64]| {
-        let mut sorted = seconds.to_vec();
-        sorted.sort_unstable();
-        sorted[sorted.len() / 2] as f64
-    };
     let (usual, after) = (median(&o.per_second[..7]), median(&o.per_second[12..19]));
     let seconds: Vec<String> =
         o.per_second.iter().map(|n| format!("{:.2}", *n as f64 / usual)).collect();

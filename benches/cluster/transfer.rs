@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::control::{Cluster, Proc, free_addr};
+use crate::control::{Cluster, Proc, free_addr, proc_field};
 use crate::load::Outcome;
 use crate::node::Command;
 use crate::relay::Relay;
@@ -100,8 +100,7 @@ pub(crate) fn run(args: &TransferArgs) {
 /// Allocates all available memory except `gib` GiB.
 fn take_memory_but(gib: u64) -> Vec<u8> {
     let info = std::fs::read_to_string("/proc/meminfo").unwrap();
-    let line = info.lines().find(|line| line.starts_with("MemAvailable:")).unwrap();
-    let kib: u64 = line.split_whitespace().nth(1).unwrap().parse().unwrap();
+    let kib = proc_field(&info, "MemAvailable:");
     std::hint::black_box(vec![1; (kib << 10).saturating_sub(gib << 30) as usize])
 }
 

@@ -158,12 +158,9 @@ async fn run(work: Arc<Workload>, client: Numbered, mut rng: Rng) -> Result<(), 
     let mut life = 0;
     while !work.stop.load(Ordering::Relaxed) {
         // Connect first: a request that cannot be sent does not belong in the history.
-        match timeout(PATIENCE, client.open()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) | Err(_) => {
-                sleep(PAUSE).await;
-                continue;
-            }
+        if !matches!(timeout(PATIENCE, client.open()).await, Ok(Ok(()))) {
+            sleep(PAUSE).await;
+            continue;
         }
         let (slot, key, seen) = work.pick(&mut rng);
         let op = work.draw(&mut rng, reads, seen);
@@ -213,12 +210,21 @@ pub(crate) async fn read(
             },
             Err(e) => e.to_string(),
         };
-        if patience.is_over() {
-            let what = format!("node {node} did not tell {key} within {PATIENT:?}: {last}");
-            return Err(what.into());
-        }
+        patience.check(format_args!("node {node} did not return {key} in {PATIENT:?}: {last}"))?;
         sleep(PAUSE).await;
     }
+}
+
+/// Writes a value, and retries until that succeeds. This is not recorded in the history.
+///
+/// # Errors
+/// If the node accepts no write in time.
+pub(crate) async fn put(client: &mut Client, path: &str, value: &[u8]) -> Result<(), Failure> {
+    let mut patience = Patience::new(PATIENT);
+    while !client.request("PUT", path, value).await.is_ok_and(|r| r.status == 200) {
+        patience.check(format_args!("no write of {path} succeeds"))?;
+    }
+    Ok(())
 }
 
 /// Reads a key from the node's local state (a stale read). This is not recorded in the history.
@@ -240,9 +246,7 @@ pub(crate) async fn read_own(
             Ok(response) => response.text(),
             Err(e) => e.to_string(),
         };
-        if patience.is_over() {
-            return Err(format!("node {node} does not tell its {key}: {last}").into());
-        }
+        patience.check(format_args!("node {node} does not return its {key}: {last}"))?;
         sleep(PAUSE).await;
     }
 }
@@ -281,17 +285,9 @@ pub(crate) async fn perform(
         Ok(Ok(response)) => understand(&op, &response)
             .map_err(|e| format!("{method} {path} on node {node}: {e}"))?,
     };
-    let record = Record {
-        client: number,
-        node,
-        key: key.to_owned(),
-        op,
-        invoked,
-        returned,
-        outcome: outcome.clone(),
-    };
-    history.push(record);
-    Ok(outcome)
+    let (key, result) = (key.to_owned(), outcome.clone());
+    history.push(Record { client: number, node, key, op, invoked, returned, outcome });
+    Ok(result)
 }
 
 fn understand(op: &Op, response: &Response) -> Result<Outcome, Failure> {

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::Failure;
 use crate::client::Client;
-use crate::network::Network;
+use crate::network::{self, Network};
 use crate::patience::Patience;
 use crate::process::{Process, Recipe};
 use crate::proxy::Pids;
@@ -33,25 +33,23 @@ pub(crate) const SETTINGS: &str = r#"{
 /// One node.
 #[derive(Debug)]
 pub(crate) struct Node {
-    pub(crate) id: u64,
-    pub(crate) http: String,
-    pub(crate) data: PathBuf,
-    /// Its Raft listen address. `peers` holds the addresses at which it reaches the other nodes.
-    pub(crate) listen: String,
-    pub(crate) peers: Vec<String>,
+    pub(crate) place: Place,
     recipe: Recipe,
     process: Option<Process>,
 }
 
 /// The addresses, data directory and command prefix of a node.
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Place {
     pub(crate) id: u64,
     pub(crate) prefix: Vec<String>,
+    /// Its Raft listen address.
     pub(crate) listen: String,
     pub(crate) advertise: String,
     pub(crate) http: String,
     pub(crate) data: PathBuf,
+    /// The addresses at which it reaches the other nodes. [`Cluster::new`] fills them in.
+    pub(crate) peers: Vec<String>,
 }
 
 /// All nodes and the network between them.
@@ -65,7 +63,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a cluster with [`SETTINGS`]. No node is started yet.
+    /// Creates a cluster with the library configuration in `json`. No node is started yet.
     ///
     /// # Errors
     /// When the settings cannot be written.
@@ -73,47 +71,25 @@ impl Cluster {
         places: Vec<Place>,
         program: &Path,
         dir: &Path,
-        network: Network,
-        pids: Pids,
-    ) -> Result<Self, Failure> {
-        let mut cluster = Self::with_settings(places, program, dir, network, pids, SETTINGS)?;
-        // Every second node uses the shared runtime. With this variable set, all of them do.
-        let all = std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_some();
-        for id in cluster.ids().into_iter().filter(|id| all || id.is_multiple_of(2)) {
-            cluster.equip(id, program, &[SHARED])?;
-        }
-        Ok(cluster)
-    }
-
-    /// Creates a cluster with the library configuration in `json`. No node is started yet.
-    ///
-    /// # Errors
-    /// When the settings cannot be written.
-    pub(crate) fn with_settings(
-        places: Vec<Place>,
-        program: &Path,
-        dir: &Path,
-        network: Network,
+        kind: network::Kind,
         pids: Pids,
         json: &str,
     ) -> Result<Self, Failure> {
         let settings = dir.join("settings.json");
         std::fs::write(&settings, json)?;
         let addrs: Vec<_> = places.iter().map(|p| p.advertise.clone()).collect();
-        let node = |place: Place| {
-            let mut args: Vec<String> = ["node", "--id"].map(str::to_owned).into();
-            args.push(place.id.to_string());
-            let mut flag = |name: &str, value: &str| {
-                args.extend([name.to_owned(), value.to_owned()]);
-            };
+        let network = Network::new(kind, places.iter().map(|p| p.id).collect());
+        let node = |mut place: Place| {
+            let mut args = vec!["node".to_owned()];
+            let mut flag = |name: &str, value: &str| args.extend([name, value].map(str::to_owned));
+            flag("--id", &place.id.to_string());
             flag("--raft-addr", &place.listen);
             flag("--advertise-addr", &place.advertise);
             flag("--http-addr", &place.http);
             flag("--config", &settings.to_string_lossy());
             flag("--data-dir", &place.data.to_string_lossy());
-            let others = addrs.iter().filter(|addr| **addr != place.advertise);
-            let peers: Vec<_> = others.cloned().collect();
-            for peer in &peers {
+            place.peers = addrs.iter().filter(|addr| **addr != place.advertise).cloned().collect();
+            for peer in &place.peers {
                 flag("--peer", peer);
             }
             let recipe = Recipe {
@@ -124,11 +100,19 @@ impl Cluster {
                 flags: Vec::new(),
                 log: dir.join(format!("node-{}.log", place.id)),
             };
-            let Place { id, listen, http, data, .. } = place;
-            Node { id, http, data, listen, peers, recipe, process: None }
+            Node { place, recipe, process: None }
         };
         let nodes = places.into_iter().map(node).collect();
         Ok(Self { nodes, program: program.to_owned(), network, pids })
+    }
+
+    /// Makes every second node use the shared runtime, or all if `RAFTLINE_SHARED_RUNTIME` is set.
+    pub(crate) fn with_mixed_runtimes(mut self) -> Self {
+        let all = std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_some();
+        for node in self.nodes.iter_mut().filter(|n| all || n.place.id.is_multiple_of(2)) {
+            node.recipe.flags = vec![SHARED.to_owned()];
+        }
+        self
     }
 
     /// Starts all nodes, which bootstrap a cluster together. Returns when all are voters.
@@ -159,21 +143,21 @@ impl Cluster {
     }
 
     pub(crate) fn ids(&self) -> Vec<u64> {
-        self.nodes.iter().map(|n| n.id).collect()
+        self.nodes.iter().map(|n| n.place.id).collect()
     }
 
     /// The id and HTTP address of each node.
     pub(crate) fn faces(&self) -> Vec<(u64, String)> {
-        self.nodes.iter().map(|n| (n.id, n.http.clone())).collect()
+        self.nodes.iter().map(|n| (n.place.id, n.place.http.clone())).collect()
     }
 
     /// The ids of the running nodes, including paused ones.
     pub(crate) fn up(&self) -> Vec<u64> {
-        self.nodes.iter().filter(|n| n.process.is_some()).map(|n| n.id).collect()
+        self.nodes.iter().filter(|n| n.process.is_some()).map(|n| n.place.id).collect()
     }
 
-    fn node(&mut self, id: u64) -> Result<&mut Node, Failure> {
-        let node = self.nodes.iter_mut().find(|n| n.id == id);
+    pub(crate) fn node(&mut self, id: u64) -> Result<&mut Node, Failure> {
+        let node = self.nodes.iter_mut().find(|n| n.place.id == id);
         Ok(node.ok_or_else(|| format!("there is no node {id}"))?)
     }
 
@@ -263,7 +247,7 @@ impl Cluster {
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else { continue };
             if let Some(status) = process.ended()? {
-                let (id, log) = (node.id, node.recipe.log.display());
+                let (id, log) = (node.place.id, node.recipe.log.display());
                 return Err(format!("node {id} ended by itself ({status}); see {log}").into());
             }
         }
@@ -276,20 +260,14 @@ impl Cluster {
     /// # Errors
     /// If it is not running, or does not exit in time.
     pub(crate) async fn wait_for_end(&mut self, id: u64) -> Result<(bool, String), Failure> {
-        let mut patience = Patience::new(PATIENCE);
         let node = self.node(id)?;
-        let log = node.recipe.log.clone();
-        while let Some(process) = &mut node.process {
-            if let Some(status) = process.ended()? {
-                drop(self.take(id)?);
-                return Ok((status.success(), std::fs::read_to_string(log)?));
-            }
-            if patience.is_over() {
-                return Err(format!("node {id} goes on although it should have ended").into());
-            }
-            sleep(PAUSE).await;
-        }
-        Err(format!("node {id} did not run").into())
+        let process = node.process.as_mut().ok_or_else(|| format!("node {id} did not run"))?;
+        let status = process.wait(PATIENCE).await?;
+        let status =
+            status.ok_or_else(|| format!("node {id} goes on although it should have ended"))?;
+        let log = std::fs::read_to_string(&node.recipe.log)?;
+        drop(self.take(id)?);
+        Ok((status.success(), log))
     }
 
     /// The node that reports itself as leader in the highest term. Nodes that do not answer within
@@ -310,13 +288,11 @@ impl Cluster {
         let mut patience = Patience::new(limit);
         loop {
             self.alive()?;
-            match self.leader(STATUS).await {
-                Some(id) => return Ok(id),
-                None if patience.is_over() => {
-                    return Err(format!("no leader within {limit:?}").into());
-                }
-                None => sleep(PAUSE).await,
+            if let Some(id) = self.leader(STATUS).await {
+                return Ok(id);
             }
+            patience.check(format_args!("no leader within {limit:?}"))?;
+            sleep(PAUSE).await;
         }
     }
 
@@ -331,17 +307,15 @@ impl Cluster {
         condition: impl Fn(&Value) -> bool,
     ) -> Result<Value, Failure> {
         let mut patience = Patience::new(PATIENCE);
-        let http = self.node(id)?.http.clone();
+        let http = self.node(id)?.place.http.clone();
         loop {
             self.alive()?;
-            match status(&http, STATUS).await {
+            let last = match status(&http, STATUS).await {
                 Some(status) if condition(&status) => return Ok(status),
-                last if patience.is_over() => {
-                    let last = last.map_or("none".to_owned(), |s| s.to_string());
-                    return Err(format!("node {id} is not {what} in time: {last}").into());
-                }
-                _ => sleep(PAUSE).await,
-            }
+                last => last.unwrap_or_default(),
+            };
+            patience.check(format_args!("node {id} is not {what} in time: {last}"))?;
+            sleep(PAUSE).await;
         }
     }
 }

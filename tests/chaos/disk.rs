@@ -91,11 +91,8 @@ pub(crate) async fn run(
         for _ in 0..ROUNDS_FULL {
             // The other nodes form a quorum, so writes must still succeed.
             write(cluster, &history, &mut written, &mut tried).await?;
-            ended = match cluster.alive() {
-                Ok(()) => None,
-                Err(_) => Some(cluster.wait_for_end(victim).await?),
-            };
-            if ended.is_some() {
+            if cluster.alive().is_err() {
+                ended = Some(cluster.wait_for_end(victim).await?);
                 break;
             }
         }
@@ -151,9 +148,7 @@ async fn write(
                 patience.renew();
             }
         }
-        if patience.is_over() {
-            return Err("the nodes with space left do not take writes".into());
-        }
+        patience.check("the nodes with space left do not take writes")?;
         sleep(Duration::from_millis(1)).await;
     }
     Ok(())

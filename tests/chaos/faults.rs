@@ -191,16 +191,16 @@ async fn strike(kind: Kind, cluster: &mut Cluster, rng: &mut Rng) -> Result<Stri
     let majority = &order[..order.len() / 2 + 1];
     let cut = if rng.one_in(3) { Mode::Refuse } else { Mode::Hold };
     match kind {
-        Kind::KillLeader => kill(cluster, first),
-        Kind::KillFollower => kill(cluster, second),
-        Kind::KillMajority => kill(cluster, majority),
-        Kind::KillAll => kill(cluster, &order),
-        Kind::PauseLeader => pause(cluster, first),
-        Kind::PauseFollower => pause(cluster, second),
-        Kind::PauseMajority => pause(cluster, majority),
-        Kind::PauseAll => pause(cluster, &order),
-        Kind::StopLeader => stop(cluster, first[0]).await,
-        Kind::StopFollower => stop(cluster, second[0]).await,
+        Kind::KillLeader => signal(cluster, first, Cluster::kill),
+        Kind::KillFollower => signal(cluster, second, Cluster::kill),
+        Kind::KillMajority => signal(cluster, majority, Cluster::kill),
+        Kind::KillAll => signal(cluster, &order, Cluster::kill),
+        Kind::PauseLeader => signal(cluster, first, Cluster::pause),
+        Kind::PauseFollower => signal(cluster, second, Cluster::pause),
+        Kind::PauseMajority => signal(cluster, majority, Cluster::pause),
+        Kind::PauseAll => signal(cluster, &order, Cluster::pause),
+        Kind::StopLeader => cluster.stop(first[0]).await.map(|()| format!("{first:?}")),
+        Kind::StopFollower => cluster.stop(second[0]).await.map(|()| format!("{second:?}")),
         Kind::CutLeader => change(cluster, cut, |a, b| a == order[0] || b == order[0]),
         Kind::CutFollower => change(cluster, cut, |a, b| a == order[1] || b == order[1]),
         Kind::CutInTwo => {
@@ -232,23 +232,11 @@ fn shuffle(ids: &mut [u64], rng: &mut Rng) {
     }
 }
 
-fn kill(cluster: &mut Cluster, ids: &[u64]) -> Result<String, Failure> {
-    for id in ids {
-        cluster.kill(*id)?;
-    }
-    Ok(format!("{ids:?}"))
-}
+type Signal = fn(&mut Cluster, u64) -> Result<(), Failure>;
 
-fn pause(cluster: &mut Cluster, ids: &[u64]) -> Result<String, Failure> {
-    for id in ids {
-        cluster.pause(*id)?;
-    }
+fn signal(cluster: &mut Cluster, ids: &[u64], send: Signal) -> Result<String, Failure> {
+    ids.iter().try_for_each(|id| send(cluster, *id))?;
     Ok(format!("{ids:?}"))
-}
-
-async fn stop(cluster: &mut Cluster, id: u64) -> Result<String, Failure> {
-    cluster.stop(id).await?;
-    Ok(format!("[{id}]"))
 }
 
 /// Sets `mode` on the links that `chosen` selects. Returns a description.

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::Failure;
 use crate::client::Client;
+use crate::clients::put;
 use crate::cluster::Cluster;
 use crate::patience::Patience;
 use crate::places;
@@ -108,8 +109,8 @@ pub(crate) async fn run(
 
 /// Whether the node's identity file records that it belongs to a cluster (docs/wal-format.md).
 fn belongs(cluster: &Cluster, id: u64) -> bool {
-    let node = cluster.nodes.iter().find(|n| n.id == id);
-    let bytes = node.and_then(|n| std::fs::read(n.data.join("identity")).ok());
+    let node = cluster.nodes.iter().find(|n| n.place.id == id);
+    let bytes = node.and_then(|n| std::fs::read(n.place.data.join("identity")).ok());
     bytes.and_then(|b| b.get(12).copied()).is_some_and(|flags| flags & 1 == 1)
 }
 
@@ -117,13 +118,7 @@ fn belongs(cluster: &Cluster, id: u64) -> bool {
 async fn write_and_read(cluster: &Cluster) -> Result<(), Failure> {
     for (writer, http) in cluster.faces() {
         let (path, value) = (format!("/kv/from-{writer}"), format!("value {writer}"));
-        let mut client = Client::new(http);
-        let mut patience = Patience::new(PATIENCE);
-        while !client.request("PUT", &path, value.as_bytes()).await.is_ok_and(|r| r.status == 200) {
-            if patience.is_over() {
-                return Err(format!("node {writer} takes no write").into());
-            }
-        }
+        put(&mut Client::new(http), &path, value.as_bytes()).await?;
         for (reader, http) in cluster.faces() {
             let mut client = Client::new(http);
             let mut patience = Patience::new(PATIENCE);
@@ -131,14 +126,10 @@ async fn write_and_read(cluster: &Cluster) -> Result<(), Failure> {
                 match client.request("GET", &path, b"").await {
                     Ok(read) if read.status == 200 && read.body == value.as_bytes() => break,
                     Ok(read) if read.status == 200 || read.status == 404 => {
-                        return Err(
-                            format!("node {reader} does not have what {writer} wrote").into()
-                        );
+                        let lost = format!("node {reader} does not have what {writer} wrote");
+                        return Err(lost.into());
                     }
-                    last if patience.is_over() => {
-                        return Err(format!("node {reader} answers no read: {last:?}").into());
-                    }
-                    _ => {}
+                    last => patience.check(format_args!("node {reader} fails reads: {last:?}"))?,
                 }
             }
         }

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::Failure;
 
 /// A client request. Every written value is unique.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Op {
     Get,
     Put { value: String },

@@ -19,52 +19,38 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 #[cfg(target_os = "linux")]
-#[path = "../../examples/kv/client.rs"]
-#[expect(dead_code, reason = "the kv example uses the rest")]
-mod client;
-#[cfg(target_os = "linux")]
-mod clients;
-#[cfg(target_os = "linux")]
-mod cluster;
-#[cfg(target_os = "linux")]
-mod disk;
-#[cfg(target_os = "linux")]
-mod faults;
-#[cfg(target_os = "linux")]
-mod found;
-#[cfg(target_os = "linux")]
-mod history;
-#[cfg(target_os = "linux")]
-mod link;
-#[cfg(target_os = "linux")]
-mod namespaces;
-#[cfg(target_os = "linux")]
-mod network;
-#[cfg(target_os = "linux")]
-mod once;
-#[cfg(target_os = "linux")]
-mod patience;
-#[cfg(target_os = "linux")]
-mod places;
-#[cfg(target_os = "linux")]
-mod process;
-#[cfg(target_os = "linux")]
-mod proxy;
-#[cfg(target_os = "linux")]
-mod resources;
-#[cfg(target_os = "linux")]
-mod run;
-#[cfg(target_os = "linux")]
-mod scenarios;
-#[cfg(target_os = "linux")]
-mod slow;
-#[cfg(target_os = "linux")]
-mod upgrade;
-#[cfg(target_os = "linux")]
-mod verdict;
+#[path = "."]
+mod linux {
+    #[path = "../../examples/kv/client.rs"]
+    #[expect(dead_code, reason = "the kv example uses the rest")]
+    pub(crate) mod client;
+    pub(crate) mod clients;
+    pub(crate) mod cluster;
+    pub(crate) mod disk;
+    pub(crate) mod faults;
+    pub(crate) mod found;
+    pub(crate) mod history;
+    pub(crate) mod link;
+    pub(crate) mod namespaces;
+    pub(crate) mod network;
+    pub(crate) mod once;
+    pub(crate) mod patience;
+    pub(crate) mod places;
+    pub(crate) mod process;
+    pub(crate) mod proxy;
+    pub(crate) mod resources;
+    pub(crate) mod run;
+    pub(crate) mod scenarios;
+    pub(crate) mod slow;
+    pub(crate) mod upgrade;
+    pub(crate) mod verdict;
+}
 
 #[cfg(target_os = "linux")]
-use scenarios::{Failure, main};
+use linux::{
+    scenarios::{Failure, main},
+    *,
+};
 
 #[cfg(not(target_os = "linux"))]
 fn main() -> std::process::ExitCode {

@@ -56,27 +56,24 @@ impl Network {
 
     /// Resets the open connections of a link. Does nothing without proxies.
     pub(crate) fn reset(&self, from: u64, to: u64) {
-        match &self.kind {
-            Kind::Proxies(proxies) => proxies.reset(from, to),
-            Kind::Namespaces(_) | Kind::Plain => {}
+        if let Some(proxies) = self.proxies() {
+            proxies.reset(from, to);
         }
     }
 
     /// The proxied links that never carried a connection, so that their faults tested nothing.
     pub(crate) fn unused(&self) -> Vec<(u64, u64)> {
-        match &self.kind {
-            Kind::Proxies(proxies) => proxies.unused(),
-            // Traffic between namespaces cannot bypass its link.
-            Kind::Namespaces(_) | Kind::Plain => Vec::new(),
-        }
+        // Traffic between namespaces cannot bypass its link.
+        self.proxies().map(Proxies::unused).unwrap_or_default()
     }
 
     /// The number of chunks that were delivered out of order.
     pub(crate) fn late(&self) -> usize {
-        match &self.kind {
-            Kind::Proxies(proxies) => proxies.late(),
-            Kind::Namespaces(_) | Kind::Plain => 0,
-        }
+        self.proxies().map_or(0, Proxies::late)
+    }
+
+    fn proxies(&self) -> Option<&Proxies> {
+        if let Kind::Proxies(proxies) = &self.kind { Some(proxies) } else { None }
     }
 
     /// Opens every link.

@@ -1,6 +1,9 @@
 //! Timeouts that tolerate a busy machine.
 
+use std::fmt::Display;
 use std::time::{Duration, Instant};
+
+use crate::Failure;
 
 /// The most time that one poll counts towards the timeout. A longer gap means that the machine
 /// stalled, which stalled the nodes too.
@@ -27,6 +30,14 @@ impl Patience {
         self.spent += now.saturating_duration_since(self.last).min(LOOK);
         self.last = now;
         self.spent > self.limit
+    }
+
+    /// Call this at every poll, or [`Self::is_over`].
+    ///
+    /// # Errors
+    /// With this message, if the timeout has expired.
+    pub(crate) fn check(&mut self, message: impl Display) -> Result<(), Failure> {
+        if self.is_over() { Err(message.to_string().into()) } else { Ok(()) }
     }
 
     /// Restarts the timeout after progress.

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::Failure;
-use crate::cluster::{Cluster, Place};
+use crate::cluster::{Cluster, Place, SETTINGS};
 use crate::namespaces::Namespaces;
-use crate::network::{Kind, Network};
-use crate::proxy::{Door, Pids, Proxies};
+use crate::network::Kind;
+use crate::proxy::{Pids, Proxies};
 
 /// Below the ephemeral port range, so that no outgoing connection takes the port of a node while it
 /// is down.
@@ -24,25 +24,9 @@ pub(crate) async fn on_loopback(
     dir: &Path,
     seed: u64,
 ) -> Result<Cluster, Failure> {
-    let mut ports = free_ports();
-    let mut addr = || ports.next().map(|p| format!("127.0.0.1:{p}")).ok_or("no free ports");
-    let mut places = Vec::new();
-    for id in 1..=nodes {
-        places.push(Place {
-            id,
-            prefix: Vec::new(),
-            listen: addr()?,
-            advertise: addr()?,
-            http: addr()?,
-            data: dir.join(format!("node-{id}")),
-        });
-    }
-    let door = |p: &Place| Door { id: p.id, proxy: p.advertise.clone(), target: p.listen.clone() };
-    let doors: Vec<_> = places.iter().map(door).collect();
-    let pids = Pids::default();
-    let proxies = Proxies::start(&doors, &pids, seed).await?;
-    let network = Network::new(Kind::Proxies(proxies), (1..=nodes).collect());
-    Cluster::new(places, program, dir, network, pids)
+    let (places, pids) = (on_free_ports(nodes, dir, true)?, Pids::default());
+    let kind = Kind::Proxies(Proxies::start(&places, &pids, seed).await?);
+    Ok(Cluster::new(places, program, dir, kind, pids, SETTINGS)?.with_mixed_runtimes())
 }
 
 /// Nodes in one network namespace each.
@@ -51,17 +35,13 @@ pub(crate) async fn on_loopback(
 /// If the namespaces cannot be created.
 pub(crate) fn in_namespaces(nodes: u64, program: &Path, dir: &Path) -> Result<Cluster, Failure> {
     let spaces = Namespaces::new((1..=nodes).collect())?;
-    let place = |id| Place {
-        id,
-        prefix: spaces.prefix(id),
-        listen: format!("{}:5000", spaces.addr(id)),
-        advertise: format!("{}:5000", spaces.addr(id)),
-        http: format!("{}:8000", spaces.addr(id)),
-        data: dir.join(format!("node-{id}")),
+    let place = |id| {
+        let (raft, http) =
+            (format!("{}:5000", spaces.addr(id)), format!("{}:8000", spaces.addr(id)));
+        Place { prefix: spaces.prefix(id), ..place(id, dir, raft, http) }
     };
-    let places = (1..=nodes).map(place).collect();
-    let network = Network::new(Kind::Namespaces(spaces), (1..=nodes).collect());
-    Cluster::new(places, program, dir, network, Pids::default())
+    let (places, kind) = ((1..=nodes).map(place).collect(), Kind::Namespaces(spaces));
+    Ok(Cluster::new(places, program, dir, kind, Pids::default(), SETTINGS)?.with_mixed_runtimes())
 }
 
 /// Nodes on loopback without proxies. `elsewhere` moves the data directory of one node.
@@ -74,12 +54,12 @@ pub(crate) fn plain(
     dir: &Path,
     elsewhere: (u64, &Path),
 ) -> Result<Cluster, Failure> {
-    let mut places = bare(nodes, dir)?;
+    let mut places = on_free_ports(nodes, dir, false)?;
     for place in places.iter_mut().filter(|place| place.id == elsewhere.0) {
         place.data = elsewhere.1.join(format!("node-{}", place.id));
     }
-    let network = Network::new(Kind::Plain, (1..=nodes).collect());
-    Cluster::new(places, program, dir, network, Pids::default())
+    let cluster = Cluster::new(places, program, dir, Kind::Plain, Pids::default(), SETTINGS)?;
+    Ok(cluster.with_mixed_runtimes())
 }
 
 /// Nodes on loopback without proxies, with these settings.
@@ -92,27 +72,25 @@ pub(crate) fn with_settings(
     dir: &Path,
     settings: &str,
 ) -> Result<Cluster, Failure> {
-    let network = Network::new(Kind::Plain, (1..=nodes).collect());
-    let places = bare(nodes, dir)?;
-    Cluster::with_settings(places, program, dir, network, Pids::default(), settings)
+    let places = on_free_ports(nodes, dir, false)?;
+    Cluster::new(places, program, dir, Kind::Plain, Pids::default(), settings)
 }
 
-fn bare(nodes: u64, dir: &Path) -> Result<Vec<Place>, Failure> {
+/// A node that advertises its listen address.
+fn place(id: u64, dir: &Path, listen: String, http: String) -> Place {
+    let data = dir.join(format!("node-{id}"));
+    Place { id, advertise: listen.clone(), listen, http, data, ..Place::default() }
+}
+
+/// Nodes on loopback. If they are `proxied`, each advertises a third port.
+fn on_free_ports(nodes: u64, dir: &Path, proxied: bool) -> Result<Vec<Place>, Failure> {
     let mut ports = free_ports();
     let mut addr = || ports.next().map(|p| format!("127.0.0.1:{p}")).ok_or("no free ports");
-    let mut places = Vec::new();
-    for id in 1..=nodes {
-        let listen = addr()?;
-        places.push(Place {
-            id,
-            prefix: Vec::new(),
-            advertise: listen.clone(),
-            listen,
-            http: addr()?,
-            data: dir.join(format!("node-{id}")),
-        });
-    }
-    Ok(places)
+    let place = |id| -> Result<Place, Failure> {
+        let place = place(id, dir, addr()?, addr()?);
+        Ok(if proxied { Place { advertise: addr()?, ..place } } else { place })
+    };
+    (1..=nodes).map(place).collect()
 }
 
 fn free_ports() -> impl Iterator<Item = u16> {

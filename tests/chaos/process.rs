@@ -105,17 +105,23 @@ impl Process {
     /// If it does not exit within `limit`, or exits with an error.
     pub(crate) async fn stop(mut self, limit: Duration) -> Result<(), Failure> {
         self.signal(Signal::TERM)?;
-        let mut patience = Patience::new(limit);
-        loop {
-            match self.child.try_wait()? {
-                Some(status) if status.success() => return Ok(()),
-                Some(status) => return Err(format!("asked to stop, it ended with {status}").into()),
-                None if patience.is_over() => {
-                    return Err(format!("asked to stop, it ran on for {limit:?}").into());
-                }
-                None => tokio::time::sleep(Duration::from_millis(10)).await,
-            }
+        match self.wait(limit).await? {
+            Some(status) if status.success() => Ok(()),
+            Some(status) => Err(format!("asked to stop, it ended with {status}").into()),
+            None => Err(format!("asked to stop, it ran on for {limit:?}").into()),
         }
+    }
+
+    /// Waits for the process to exit. None if it still runs after `limit`.
+    ///
+    /// # Errors
+    /// If the status cannot be queried.
+    pub(crate) async fn wait(&mut self, limit: Duration) -> Result<Option<ExitStatus>, Failure> {
+        let mut patience = Patience::new(limit);
+        while self.ended()?.is_none() && !patience.is_over() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        self.ended()
     }
 
     fn signal(&self, signal: Signal) -> Result<(), Failure> {

@@ -15,7 +15,9 @@ use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::Failure;
+use crate::cluster::Place;
 use crate::link::{Mode, State, carry};
+use crate::resources::{Socket, sockets};
 
 /// Process ids of the running nodes, by node id.
 pub(crate) type Pids = Arc<Mutex<HashMap<u64, u32>>>;
@@ -39,28 +41,20 @@ pub(crate) struct Proxies {
     _tasks: JoinSet<()>,
 }
 
-/// A node's real listen address (`target`), and the proxy address that it advertises.
-#[derive(Clone, Debug)]
-pub(crate) struct Door {
-    pub(crate) id: u64,
-    pub(crate) proxy: String,
-    pub(crate) target: String,
-}
-
 impl Proxies {
-    /// Listens in front of every node.
+    /// Listens in front of every node, at the address that it advertises.
     ///
     /// # Errors
     /// When an address is taken.
-    pub(crate) async fn start(doors: &[Door], pids: &Pids, seed: u64) -> Result<Self, Failure> {
-        let ids: Vec<_> = doors.iter().map(|d| d.id).collect();
+    pub(crate) async fn start(places: &[Place], pids: &Pids, seed: u64) -> Result<Self, Failure> {
+        let ids: Vec<_> = places.iter().map(|p| p.id).collect();
         let pairs = ids.iter().flat_map(|a| ids.iter().map(|b| (*a, *b))).filter(|(a, b)| a != b);
         let links: Links = Arc::new(pairs.map(|pair| (pair, Arc::default())).collect());
         let mut tasks = JoinSet::new();
-        for door in doors {
-            let listener = TcpListener::bind(door.proxy.as_str()).await?;
-            let rng = Rng::new(seed ^ door.id);
-            tasks.spawn(accept(listener, door.clone(), pids.clone(), Arc::clone(&links), rng));
+        for place in places {
+            let listener = TcpListener::bind(place.advertise.as_str()).await?;
+            let rng = Rng::new(seed ^ place.id);
+            tasks.spawn(accept(listener, place.clone(), pids.clone(), Arc::clone(&links), rng));
         }
         Ok(Self { links, _tasks: tasks })
     }
@@ -91,7 +85,7 @@ impl Proxies {
     }
 }
 
-async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut rng: Rng) {
+async fn accept(listener: TcpListener, place: Place, pids: Pids, links: Links, mut rng: Rng) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -99,9 +93,9 @@ async fn accept(listener: TcpListener, door: Door, pids: Pids, links: Links, mut
                 // Out of descriptors, or already closed. The node will reconnect.
                 let Ok((stream, _)) = accepted else { continue };
                 for (source, stream) in with_diallers(stream, &listener, pids.clone()).await {
-                    let Some(link) = links.get(&(source, door.id)) else { continue };
+                    let Some(link) = links.get(&(source, place.id)) else { continue };
                     let rng = Rng::new(rng.next_u64());
-                    let (target, link) = (door.target.clone(), Arc::clone(link));
+                    let (target, link) = (place.listen.clone(), Arc::clone(link));
                     link.connections.fetch_add(1, Ordering::Relaxed);
                     connections.spawn(async move {
                         // An error here closes both ends, and the nodes must handle that.
@@ -133,23 +127,18 @@ async fn with_diallers(
     while let Some(Ok((stream, _))) = listener.accept().now_or_never() {
         streams.push(stream);
     }
-    let look_up = move || {
-        let table = std::fs::read_to_string("/proc/net/tcp").expect("Linux lists its connections");
+    let identify = move || {
+        let table = sockets(std::process::id()).expect("Linux lists its connections");
         streams.into_iter().filter_map(|s| Some((dialler(&s, &table, &pids)?, s))).collect()
     };
-    tokio::task::spawn_blocking(look_up).await.expect("the table is read")
+    tokio::task::spawn_blocking(identify).await.expect("the table is read")
 }
 
 /// The node that opened a connection. None if its process has exited.
-fn dialler(stream: &TcpStream, table: &str, pids: &Pids) -> Option<u64> {
+fn dialler(stream: &TcpStream, table: &HashMap<String, Socket>, pids: &Pids) -> Option<u64> {
     let port = stream.peer_addr().ok()?.port();
     let own = stream.local_addr().ok()?.port();
-    let inode = table.lines().skip(1).find_map(|line| {
-        let fields: Vec<_> = line.split_whitespace().collect();
-        let ends = (fields.get(1)?.rsplit_once(':')?.1, fields.get(2)?.rsplit_once(':')?.1);
-        let ends = (u16::from_str_radix(ends.0, 16).ok()?, u16::from_str_radix(ends.1, 16).ok()?);
-        (ends == (port, own)).then(|| fields.get(9).map(|inode| (*inode).to_owned())).flatten()
-    })?;
+    let (inode, _) = table.iter().find(|(_, s)| (s.local, s.remote) == (port, own))?;
     let wanted = format!("socket:[{inode}]");
     let pids = pids.lock().unwrap_or_else(PoisonError::into_inner).clone();
     pids.into_iter().find(|(_, pid)| owns(*pid, &wanted)).map(|(id, _)| id)

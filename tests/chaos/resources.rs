@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
 use crate::clients::PER_NODE;
+use crate::cluster::Place;
 use crate::proxy::Pids;
 
 const BETWEEN: Duration = Duration::from_millis(150);
@@ -139,23 +140,11 @@ impl Seen {
     }
 }
 
-/// A node to watch.
-#[derive(Clone, Debug)]
-pub(crate) struct Watched {
-    pub(crate) id: u64,
-    pub(crate) http: String,
-    pub(crate) data: PathBuf,
-    /// Path of the node binary.
-    pub(crate) program: PathBuf,
-    /// Its Raft listen address.
-    pub(crate) listen: String,
-    /// The addresses at which it reaches the other nodes.
-    pub(crate) peers: Vec<String>,
-}
-
-/// Samples the nodes until `stop` fires. Publishes the number of leader changes in `changes`.
+/// Samples the nodes until `stop` fires. `program` is the path of their binary.
+/// Publishes the number of leader changes in `changes`.
 pub(crate) async fn watch(
-    nodes: Vec<Watched>,
+    nodes: Vec<Place>,
+    program: PathBuf,
     pids: Pids,
     changes: Arc<AtomicUsize>,
     mut stop: tokio::sync::oneshot::Receiver<()>,
@@ -166,7 +155,7 @@ pub(crate) async fn watch(
         for (node, client) in nodes.iter().zip(&mut clients) {
             let pid = pids.lock().unwrap_or_else(PoisonError::into_inner).get(&node.id).copied();
             // Dead nodes use only disk space. Paused nodes do not answer the status request.
-            if let Some(used) = pid.and_then(|pid| node.sample(pid)) {
+            if let Some(used) = pid.and_then(|pid| node.sample(pid, &program)) {
                 seen.peak = seen.peak.max(used);
                 seen.samples += 1;
             }
@@ -186,11 +175,11 @@ pub(crate) async fn watch(
     seen
 }
 
-impl Watched {
+impl Place {
     /// Measures memory and descriptors. None unless the process runs the node binary both before
     /// and after the measurement.
-    fn sample(&self, pid: u32) -> Option<Peak> {
-        let runs = || is_same(Path::new(&format!("/proc/{pid}/exe")), &self.program);
+    fn sample(&self, pid: u32, program: &Path) -> Option<Peak> {
+        let runs = || is_same(Path::new(&format!("/proc/{pid}/exe")), program);
         if !runs() {
             return None;
         }
@@ -230,14 +219,14 @@ impl Watched {
 
 /// One row of `/proc/net/tcp`.
 #[derive(Clone, Copy, Debug)]
-struct Socket {
-    local: u16,
-    remote: u16,
+pub(crate) struct Socket {
+    pub(crate) local: u16,
+    pub(crate) remote: u16,
     listens: bool,
 }
 
 /// The TCP sockets that a process sees, by inode.
-fn sockets(pid: u32) -> Option<HashMap<String, Socket>> {
+pub(crate) fn sockets(pid: u32) -> Option<HashMap<String, Socket>> {
     let table = std::fs::read_to_string(format!("/proc/{pid}/net/tcp")).ok()?;
     let socket = |line: &str| {
         let fields: Vec<_> = line.split_whitespace().collect();

@@ -19,7 +19,7 @@ use crate::cluster::Cluster;
 use crate::faults::{Kind, Timeline, deal};
 use crate::history::{Op, Outcome, Record, longest_gap, save};
 use crate::patience::Patience;
-use crate::resources::{Seen, Watched, limits, watch};
+use crate::resources::{Seen, limits, watch};
 use crate::verdict::judge;
 
 /// Approximate duration of a fault plus the pause after it. Used to pace the clients.
@@ -84,18 +84,9 @@ pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, F
     let tasks = work.spawn(&cluster.faces(), &mut rng);
     let (stop, stopped) = oneshot::channel();
     let changes = Arc::<AtomicUsize>::default();
-    let watched = cluster.nodes.iter().map(|n| Watched {
-        id: n.id,
-        http: n.http.clone(),
-        data: n.data.clone(),
-        program: cluster.program.clone(),
-        listen: n.listen.clone(),
-        peers: n.peers.clone(),
-    });
-    let watching = {
-        let (nodes, pids) = (watched.collect(), cluster.pids.clone());
-        tokio::spawn(watch(nodes, pids, Arc::clone(&changes), stopped))
-    };
+    let places = cluster.nodes.iter().map(|node| node.place.clone()).collect();
+    let (program, pids) = (cluster.program.clone(), cluster.pids.clone());
+    let watching = tokio::spawn(watch(places, program, pids, Arc::clone(&changes), stopped));
 
     let mut timeline = Timeline::default();
     let mistreated =
@@ -152,9 +143,7 @@ async fn mistreat(
         sleep(PAUSE).await;
     }
     work.stop();
-    while let Some(done) = clients.join_next().await {
-        done??;
-    }
+    finish(clients).await?;
     Ok(longest)
 }
 
@@ -164,23 +153,25 @@ async fn again(cluster: &mut Cluster, work: &Workload) -> Result<Duration, Failu
     let (healed, before) = (Instant::now(), work.acknowledged.load(Ordering::Relaxed));
     while work.acknowledged.load(Ordering::Relaxed) == before {
         cluster.alive()?;
-        if patience.is_over() {
-            return Err(format!("no write was acknowledged within {AGAIN:?} of healing").into());
-        }
+        patience.check(format_args!("no write was acknowledged within {AGAIN:?} of healing"))?;
         sleep(PAUSE).await;
     }
     Ok(healed.elapsed())
 }
 
+/// Waits for the clients to finish their last operations.
+pub(crate) async fn finish(mut clients: JoinSet<Result<(), Failure>>) -> Result<(), Failure> {
+    while let Some(done) = clients.join_next().await {
+        done??;
+    }
+    Ok(())
+}
+
 /// Fails if a client has exited early, which it does after an invalid response.
 pub(crate) fn ended(clients: &mut JoinSet<Result<(), Failure>>) -> Result<(), Failure> {
-    match clients.try_join_next() {
-        None => Ok(()),
-        Some(done) => {
-            done??;
-            Err("a client ended by itself".into())
-        }
-    }
+    let Some(done) = clients.try_join_next() else { return Ok(()) };
+    done??;
+    Err("a client ended by itself".into())
 }
 
 /// The second phase: kills and restarts all nodes. They must elect a leader, accept writes and
@@ -208,9 +199,7 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
                     break;
                 }
             }
-            if patience.is_over() {
-                return Err(format!("node {node} took no fresh write within {WRITE:?}").into());
-            }
+            patience.check(format_args!("node {node} took no fresh write within {WRITE:?}"))?;
             sleep(PAUSE).await;
         }
     }
@@ -247,14 +236,9 @@ async fn converged(
         own.push(held);
     }
     for (held, node) in own.iter().zip(&ids) {
-        if let Some((key, value)) =
-            held.iter().find(|(key, value)| contents.get(*key) != Some(value))
-        {
-            let leader = contents.get(key);
-            return Err(format!(
-                "node {node} did not converge: {key} is {value:?} there and {leader:?} in truth"
-            )
-            .into());
+        if let Some((key, own)) = held.iter().find(|(key, own)| contents.get(*key) != Some(own)) {
+            let read = contents.get(key);
+            return Err(format!("node {node} diverges: its {key} is {own:?}, not {read:?}").into());
         }
     }
     Ok(())

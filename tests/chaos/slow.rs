@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use crate::Failure;
 use crate::client::Client;
-use crate::cluster::{Cluster, PATIENCE};
+use crate::clients::put;
+use crate::cluster::PATIENCE;
 use crate::link::Mode;
-use crate::patience::Patience;
 use crate::places;
 
 /// Link speed in bytes per second: 2 Mbit/s.
@@ -30,7 +30,11 @@ pub(crate) async fn run(program: &Path, dir: &Path, seed: u64) -> Result<String,
     let late = 3;
     cluster.stop(late).await?;
     let leader = cluster.wait_for_leader(PATIENCE).await?;
-    write(&cluster, leader).await?;
+    let mut client = Client::new(&cluster.node(leader)?.place.http);
+    let value = vec![b'x'; SIZE];
+    for n in 0..VALUES {
+        put(&mut client, &format!("/kv/{n}"), &value).await?;
+    }
     let applied = |s: &Value| s["applied"].as_u64().unwrap_or(0);
     let all = applied(&cluster.wait_until(leader, "leading", |s| s["role"] == "leader").await?);
     for other in [1, 2] {
@@ -48,23 +52,4 @@ pub(crate) async fn run(program: &Path, dir: &Path, seed: u64) -> Result<String,
         "a snapshot of {} MB in {took:.1?}, the link takes {least:.1?}",
         VALUES * SIZE / 1_000_000
     ))
-}
-
-async fn write(cluster: &Cluster, leader: u64) -> Result<(), Failure> {
-    let http = cluster.faces().into_iter().find(|(id, _)| *id == leader).map(|(_, http)| http);
-    let mut client = Client::new(http.unwrap_or_default());
-    let value = vec![b'x'; SIZE];
-    for n in 0..VALUES {
-        let mut patience = Patience::new(PATIENCE);
-        while !client
-            .request("PUT", &format!("/kv/{n}"), &value)
-            .await
-            .is_ok_and(|r| r.status == 200)
-        {
-            if patience.is_over() {
-                return Err(format!("node {leader} takes no write").into());
-            }
-        }
-    }
-    Ok(())
 }

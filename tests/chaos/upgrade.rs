@@ -21,7 +21,7 @@ use crate::history::{longest_gap, save};
 use crate::patience::Patience;
 use crate::places;
 use crate::process::{Process, Recipe};
-use crate::run::{ended, recover};
+use crate::run::{ended, finish, recover};
 use crate::verdict::judge;
 
 const NODES: u64 = 3;
@@ -74,14 +74,6 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
     ))
 }
 
-/// Waits for the clients to finish their last operations.
-async fn finish(mut clients: JoinSet<Result<(), Failure>>) -> Result<(), Failure> {
-    while let Some(done) = clients.join_next().await {
-        done??;
-    }
-    Ok(())
-}
-
 /// Returns a failure once writes stall for too long, or a client gets an invalid response.
 async fn never_stops(work: &Workload, clients: &mut JoinSet<Result<(), Failure>>) -> Failure {
     let (mut patience, mut before) = (Patience::new(ELECTION), 0);
@@ -94,8 +86,7 @@ async fn never_stops(work: &Workload, clients: &mut JoinSet<Result<(), Failure>>
             patience.renew();
             before = now;
         } else if patience.is_over() {
-            return format!("no write was acknowledged for {ELECTION:?}, after {now} of them")
-                .into();
+            return format!("no write was acknowledged for {ELECTION:?}, after {now}").into();
         }
         sleep(PAUSE).await;
     }
@@ -180,8 +171,7 @@ async fn go_back(cluster: &mut Cluster, old: &Path, dir: &Path) -> Result<(), Fa
             true => cluster.kill(id)?,
             false => cluster.stop(id).await?,
         }
-        let data = cluster.nodes.iter().find(|n| n.id == id).map(|n| n.data.clone());
-        let data = data.ok_or("there is no such node")?;
+        let data = cluster.node(id)?.place.data.clone();
         let copy = dir.join(format!("copy-{id}"));
         for (path, bytes) in contents(&data)? {
             let to = copy.join(path.strip_prefix(&data)?);
@@ -229,18 +219,9 @@ async fn start_in_vain(old: &Path, id: u64, data: &Path, dir: &Path) -> Result<S
     let (prefix, flags, program) = (Vec::new(), Vec::new(), old.to_owned());
     let mut process =
         Process::start(&Recipe { id, prefix, program, args, flags, log: log.clone() })?;
-    let mut patience = Patience::new(PATIENCE);
-    loop {
-        match process.ended()? {
-            Some(status) if status.success() => {
-                return Err(format!("{} ended as if nothing were wrong", old.display()).into());
-            }
-            Some(_) => break,
-            None if patience.is_over() => {
-                return Err(format!("{} runs on {}", old.display(), data.display()).into());
-            }
-            None => sleep(PAUSE).await,
-        }
+    let status = process.wait(PATIENCE).await?;
+    if status.ok_or_else(|| format!("{} runs on {}", old.display(), data.display()))?.success() {
+        return Err(format!("{} ended as if nothing were wrong", old.display()).into());
     }
     let said = std::fs::read_to_string(log)?;
     Ok(said.lines().rfind(|line| line.contains("error: ")).unwrap_or_default().to_owned())

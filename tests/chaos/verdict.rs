@@ -18,15 +18,7 @@ struct Registers;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Command {
     key: String,
-    op: Write,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Write {
-    Put(String),
-    Delete,
-    Append(String),
-    CompareAndSet { expected: Option<String>, value: String },
+    op: Op,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,13 +41,14 @@ impl Model for Registers {
         let existed = state.is_some();
         let mut changed = true;
         match &write.op {
-            Write::Put(value) => *state = Some(value.clone()),
-            Write::Delete => {
+            Op::Get => changed = false,
+            Op::Put { value } => *state = Some(value.clone()),
+            Op::Delete => {
                 changed = existed;
                 *state = None;
             }
-            Write::Append(value) => state.get_or_insert_default().push_str(value),
-            Write::CompareAndSet { expected, value } => {
+            Op::Append { value } => state.get_or_insert_default().push_str(value),
+            Op::CompareAndSet { expected, value } => {
                 changed = state == expected;
                 if changed {
                     *state = Some(value.clone());
@@ -108,13 +101,9 @@ pub(crate) fn judge(records: &[Record]) -> Result<String, Failure> {
 
 fn operation(record: &Record) -> Operation<Command, String, Answer> {
     let key = record.key.clone();
-    let write = |op| Call::Write(Command { key: key.clone(), op });
     let call = match record.op.clone() {
-        Op::Get => Call::Read(key.clone()),
-        Op::Put { value } => write(Write::Put(value)),
-        Op::Delete => write(Write::Delete),
-        Op::Append { value } => write(Write::Append(value)),
-        Op::CompareAndSet { expected, value } => write(Write::CompareAndSet { expected, value }),
+        Op::Get => Call::Read(key),
+        op => Call::Write(Command { key, op }),
     };
     let outcome = match record.outcome.clone() {
         Outcome::Written { index, existed, changed } => {
