@@ -61,6 +61,17 @@ pub fn run_with(options: Options, open: impl FnMut() -> Box<dyn LogStorage>) {
     suite.walks(options);
 }
 
+/// The batches of one random call of `append`.
+pub(crate) fn random_batches(rng: &mut Rng, model: &Recovered, largest: u64) -> Vec<LogBatch> {
+    let mut after = model.clone();
+    let batches = (0..=rng.below(3)).map(|_| {
+        let batch = random_batch(rng, &after, largest);
+        apply(&mut after, &batch);
+        batch
+    });
+    batches.collect()
+}
+
 /// A random batch that a node might write. It fits the log that `model` describes.
 pub(crate) fn random_batch(rng: &mut Rng, model: &Recovered, largest: u64) -> LogBatch {
     let mut batch = LogBatch::default();
@@ -69,8 +80,7 @@ pub(crate) fn random_batch(rng: &mut Rng, model: &Recovered, largest: u64) -> Lo
     let term = model.hard_state.term.max(1);
     if rng.one_in(12) {
         let position = Position { index: compacted.index + rng.below(20), term };
-        batch.reset = Some(position);
-        batch.snapshot = Some(SnapshotRecord { position, installing: true });
+        batch = record(position, true);
         compacted = position;
         last = position.index;
     }
@@ -134,13 +144,15 @@ pub(crate) fn apply_compaction(model: &mut Recovered, through: Position) {
     }
 }
 
-fn entry(index: Index, term: Term, data: &'static str) -> Entry {
-    Entry { index, term, data: Bytes::from_static(data.as_bytes()), ..Entry::default() }
+/// The record of a snapshot. The record of a received snapshot also drops the log below it.
+pub(crate) fn record(position: Position, received: bool) -> LogBatch {
+    let snapshot = Some(SnapshotRecord { position, installing: received });
+    LogBatch { reset: received.then_some(position), snapshot, ..LogBatch::default() }
 }
 
 fn entries(from: Index, to: Index, term: Term) -> LogBatch {
-    let entries = (from..=to).map(|i| entry(i, term, "entry")).collect();
-    LogBatch { entries, ..LogBatch::default() }
+    let entry = |index| Entry { index, term, data: "entry".into(), ..Entry::default() };
+    LogBatch { entries: (from..=to).map(entry).collect(), ..LogBatch::default() }
 }
 
 struct Suite<F> {
@@ -225,9 +237,7 @@ impl<F: FnMut() -> Box<dyn LogStorage>> Suite<F> {
         self.reopen_both_ways("membership");
         self.append(&[entries(1, 3, 1)]);
         self.reopen_both_ways("entries");
-        let snapshot =
-            SnapshotRecord { position: Position { index: 2, term: 1 }, installing: false };
-        self.append(&[LogBatch { snapshot: Some(snapshot), ..LogBatch::default() }]);
+        self.append(&[record(Position { index: 2, term: 1 }, false)]);
         self.reopen_both_ways("snapshot");
         self.append(&[LogBatch { membership: Some(Bytes::new()), ..LogBatch::default() }]);
         self.reopen_both_ways("empty membership");
@@ -273,8 +283,7 @@ impl<F: FnMut() -> Box<dyn LogStorage>> Suite<F> {
     fn compacts(&mut self) {
         self.refuses("above the snapshot", |log| log.compact(Position { index: 5, term: 1 }));
         let position = Position { index: 17, term: 4 };
-        let snapshot = SnapshotRecord { position, installing: false };
-        self.append(&[LogBatch { snapshot: Some(snapshot), ..LogBatch::default() }]);
+        self.append(&[record(position, false)]);
         self.compact(Position { index: 5, term: 1 });
         self.reopen_both_ways("compact");
         self.compact(Position { index: 5, term: 1 });
@@ -289,13 +298,12 @@ impl<F: FnMut() -> Box<dyn LogStorage>> Suite<F> {
     /// A reset drops everything. The log continues above its position.
     fn resets(&mut self) {
         let position = Position { index: 100, term: 5 };
-        let mut batch = entries(101, 104, 5);
-        batch.reset = Some(position);
-        batch.snapshot = Some(SnapshotRecord { position, installing: true });
-        self.append(&[batch]);
+        self.append(&[LogBatch {
+            entries: entries(101, 104, 5).entries,
+            ..record(position, true)
+        }]);
         self.reopen_both_ways("reset");
-        let snapshot = SnapshotRecord { position, installing: false };
-        self.append(&[LogBatch { snapshot: Some(snapshot), ..LogBatch::default() }]);
+        self.append(&[record(position, false)]);
         self.append(&[LogBatch { reset: Some(position), ..LogBatch::default() }]);
         self.reopen_both_ways("reset below the last entry");
         let low = LogBatch { reset: Some(Position { index: 1, term: 1 }), ..LogBatch::default() };
@@ -312,15 +320,7 @@ impl<F: FnMut() -> Box<dyn LogStorage>> Suite<F> {
                     let below = s.position.index.saturating_sub(rng.below(4));
                     self.compact(Position { index: below, term: s.position.term });
                 }
-                Some(_) | None => {
-                    let mut after = self.model.clone();
-                    let mut batches = Vec::new();
-                    for _ in 0..=rng.below(3) {
-                        batches.push(random_batch(&mut rng, &after, 3000));
-                        apply(&mut after, &batches[batches.len() - 1]);
-                    }
-                    self.append(&batches);
-                }
+                Some(_) | None => self.append(&random_batches(&mut rng, &self.model, 3000)),
             }
             if rng.one_in(3) {
                 let close = rng.one_in(2);

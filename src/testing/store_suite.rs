@@ -180,13 +180,8 @@ pub fn check<S: Store>(
     query: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,
     seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
 ) {
-    let found = match again::seed() {
-        Some(seed) => find(new, command, query, [seed]),
-        None => find(new, command, query, seeds),
-    };
-    if let Err(broken) = found {
-        panic!("{broken}");
-    }
+    find(new, command, query, or_given(seeds.into_iter()))
+        .unwrap_or_else(|broken| panic!("{broken}"));
 }
 
 /// Like [`check`], but returns the failure instead of panicking. Ignores `RAFTLINE_SEED`.
@@ -218,13 +213,8 @@ pub fn check_durable<S: Store>(
     query: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,
     seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
 ) {
-    let found = match again::seed() {
-        Some(seed) => find_durable(open, command, query, [seed]),
-        None => find_durable(open, command, query, seeds),
-    };
-    if let Err(broken) = found {
-        panic!("{broken}");
-    }
+    find_durable(open, command, query, or_given(seeds.into_iter()))
+        .unwrap_or_else(|broken| panic!("{broken}"));
 }
 
 /// Like [`check_durable`], but returns the failure instead of panicking. Ignores `RAFTLINE_SEED`.
@@ -239,6 +229,12 @@ pub fn find_durable<S: Store>(
 ) -> Result<(), Broken> {
     let seeds = seeds.into_iter();
     bounded(patience(), move |calls| suite::run(open, true, command, query, seeds, calls))
+}
+
+/// These seeds, or only that of `RAFTLINE_SEED` if it is set.
+fn or_given(seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = u64> {
+    let given = again::seed();
+    given.into_iter().chain(seeds.take_while(move |_| given.is_none()))
 }
 
 /// Runs the suite under a watchdog. A call that hangs violates [`Law::Total`].

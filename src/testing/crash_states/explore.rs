@@ -3,16 +3,15 @@
 //! *life* is one process, from its start to its crash.
 
 use std::collections::HashSet;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use super::choices::choices;
 use super::life::{Allowed, Life};
-use super::report::{Counts, panic_text};
+use super::report::{Counts, catching};
 use super::script::{Step, random_step};
 use crate::rng::Rng;
 use crate::testing::vfs::FaultyVfs;
-use crate::testing::vfs::disk::{Choice, Disk, Fate, Op};
+use crate::testing::vfs::disk::{Choice, Disk, Op};
 
 /// How thorough the search is.
 #[derive(Clone, Copy, Debug)]
@@ -42,52 +41,17 @@ pub(super) struct Explorer {
     pub(super) counts: Counts,
     /// The hashes of all disks that were recovered.
     pub(super) images: HashSet<u64>,
-    /// The number of crash states, indexed by the number of the process that crashed.
-    by_life: [u64; 8],
-    by_fate: [u64; 6],
-    tails: u64,
-}
-
-fn fate_slot(fate: Fate) -> usize {
-    match fate {
-        Fate::Kept => 0,
-        Fate::Lost => 1,
-        Fate::Zero => 2,
-        Fate::Garbage => 3,
-        Fate::Torn(_) | Fate::TornFront(_) => 4,
-        Fate::Flip(_) => 5,
-    }
 }
 
 impl Explorer {
     pub(super) fn new(seed: u64, segment: u64, effort: Effort) -> Self {
-        Self {
-            rng: Rng::new(seed),
-            effort,
-            segment,
-            lie: None,
-            counts: Counts::default(),
-            images: HashSet::new(),
-            by_life: [0; 8],
-            by_fate: [0; 6],
-            tails: 0,
-        }
+        let (counts, images) = Default::default();
+        Self { rng: Rng::new(seed), effort, segment, lie: None, counts, images }
     }
 
     /// Runs a workload and tries its crash states. Without a script, the workload is random.
     pub(super) fn explore(&mut self, disk: Disk, script: Option<&[Step]>) -> Result<(), String> {
-        let result = self.live(disk, Allowed::nothing(), script, 0);
-        let fates =
-            [Fate::Kept, Fate::Lost, Fate::Zero, Fate::Garbage, Fate::Torn(0), Fate::Flip(0)];
-        for fate in fates {
-            self.counts.add(fate.name(), self.by_fate[fate_slot(fate)]);
-        }
-        let [first, second, later @ ..] = self.by_life;
-        self.counts.add("after the first life", first);
-        self.counts.add("after the second", second);
-        self.counts.add("after a later one", later.iter().sum());
-        self.counts.add("tails dropped", self.tails);
-        result
+        self.live(disk, Allowed::nothing(), script, 0)
     }
 
     /// Runs one process on this disk, and tries a power loss after each of its changes.
@@ -101,9 +65,7 @@ impl Explorer {
         let vfs = FaultyVfs::recording(disk.clone());
         vfs.state().lie = self.lie;
         let mut life = Life::new(&vfs, self.segment, allowed);
-        let lived =
-            catch_unwind(AssertUnwindSafe(|| self.take_steps(&mut life, script, life_number)))
-                .unwrap_or_else(|panic| Err(panic_text(&*panic)));
+        let lived = catching(|| self.take_steps(&mut life, script, life_number));
         let marks = std::mem::take(&mut life.marks);
         let [started, refused] = life.full;
         self.counts.add("starts on a full disk", started);
@@ -164,7 +126,7 @@ impl Explorer {
                 }
                 self.images.insert(fingerprint);
                 for fate in &choice.fates {
-                    self.by_fate[fate_slot(*fate)] += 1;
+                    self.counts.add(fate.name(), 1);
                 }
                 self.check(state, allowed, life_number).map_err(|e| told(&choice, e))?;
             }
@@ -182,14 +144,10 @@ impl Explorer {
     /// Checks that a crash state recovers, twice in a row. Sometimes continues the workload from
     /// it.
     fn check(&mut self, state: Disk, allowed: &Allowed, life_number: usize) -> Result<(), String> {
-        if let Some(count) = self.by_life.get_mut(life_number) {
-            *count += 1;
-        }
-        let segment = self.segment;
-        let recover = || recover(&state, segment, allowed);
-        let (found, dropped) = catch_unwind(AssertUnwindSafe(recover))
-            .unwrap_or_else(|panic| Err(panic_text(&*panic)))?;
-        self.tails += u64::from(dropped);
+        let lives = ["after the first life", "after the second", "after a later one"];
+        self.counts.add(lives[life_number.min(2)], 1);
+        let (found, dropped) = catching(|| recover(&state, self.segment, allowed))?;
+        self.counts.add("tails dropped", dropped.into());
         if life_number + 1 < self.effort.lives && self.rng.one_in(self.effort.dig) {
             self.live(state, found, None, life_number + 1)?;
         }

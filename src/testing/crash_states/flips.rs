@@ -62,13 +62,18 @@ impl Image {
         self.disk.paths().map(|p| p.to_path_buf()).collect()
     }
 
+    /// A copy of the files, in which one has other contents.
+    fn with_file(&self, path: &Path, bytes: Vec<u8>) -> FaultyVfs {
+        let vfs = FaultyVfs::on(self.disk.clone());
+        vfs.set_contents(path, bytes);
+        vfs
+    }
+
     /// Flips one bit of a file and checks the result.
     fn flip(&self, path: &Path, bit: usize, counts: &mut Counts) -> Result<(), String> {
         let mut bytes = self.disk.contents(path).ok_or("the file is missing")?.to_vec();
         bytes[bit / 8] ^= 1 << (bit % 8);
-        let mut disk = self.disk.clone();
-        disk.put(path, bytes);
-        let vfs = FaultyVfs::on(disk);
+        let vfs = self.with_file(path, bytes);
         let verdict = if path.starts_with(SNAPSHOT_DIR) {
             self.check_snapshots(&vfs, path)
         } else {
@@ -133,20 +138,14 @@ impl Image {
             let Some(bytes) = self.disk.contents(&path).and_then(with_unknown_record) else {
                 continue;
             };
-            let mut disk = self.disk.clone();
-            disk.put(&path, bytes);
-            let vfs = FaultyVfs::on(disk);
-            match load(&vfs, self.segment) {
+            match load(&self.with_file(&path, bytes), self.segment) {
                 Err(StorageError::Foreign { .. }) => {
                     counts.add("log: record of a newer release, refused", 1);
                 }
                 Ok((found, _)) if found == *self.allowed.log() => {}
                 other => {
-                    let name = path.display();
-                    return Err(format!(
-                        "{}: {name} ends with a newer record: {other:?}",
-                        self.name
-                    ));
+                    let (image, file) = (&self.name, path.display());
+                    return Err(format!("{image}: {file} ends with a newer record: {other:?}"));
                 }
             }
         }

@@ -5,12 +5,12 @@
 
 use super::life::{Allowed, End, LOG_DIR, Life, SNAPSHOT_DIR};
 use super::report::{Counts, Outcome, run_cases};
-use super::script::{Step, identity, scripts};
+use super::script::{Step, identity, scripts, vote};
 use super::{Options, Report, SEGMENTS, split_case};
 use crate::error::StorageError;
-use crate::log::{LogBatch, LogStorage};
+use crate::log::LogStorage;
 use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
-use crate::types::{HardState, Position};
+use crate::types::Position;
 
 const FAULTS: [(Fault, &str); 4] = [
     (Fault::Io, "IO error"),
@@ -39,15 +39,10 @@ impl Rig<'_> {
     fn run(&self, vfs: &FaultyVfs) -> Result<Allowed, String> {
         let mut life = Life::new(vfs, self.segment, Allowed::nothing());
         life.injects_faults = false;
-        if let Err(end) = life.open() {
-            return self.stopped(life, end, vfs);
+        match life.open().and_then(|()| self.steps.iter().try_for_each(|step| life.run(step))) {
+            Ok(()) => Ok(life.allowed.clone()),
+            Err(end) => self.stopped(life, end, vfs),
         }
-        for step in self.steps {
-            if let Err(end) = life.run(step) {
-                return self.stopped(life, end, vfs);
-            }
-        }
-        Ok(life.allowed.clone())
     }
 
     /// Checks the log after a failure: the error names the file. If it was an error of the log, the
@@ -66,10 +61,8 @@ impl Rig<'_> {
         }
         let Some(wal) = &mut life.wal else { return Ok(life.allowed.clone()) };
         let calls = vfs.calls();
-        let hard_state = Some(HardState { term: 9, vote: 9, commit: 0 });
-        let batch = LogBatch { hard_state, ..LogBatch::default() };
         let results = [
-            wal.append(&[batch]),
+            wal.append(&[vote(9, 9)]),
             wal.compact(Position { index: 1, term: 1 }),
             wal.identify(&identity(9)),
             wal.close(),
@@ -94,9 +87,7 @@ impl Rig<'_> {
         let log = life.allowed.log();
         if log.identity.is_some() {
             let term = log.hard_state.term + 1;
-            let hard_state = Some(HardState { term, vote: 3, commit: 0 });
-            let batch = LogBatch { hard_state, ..LogBatch::default() };
-            life.run(&Step::Append(vec![batch])).map_err(End::describe)?;
+            life.run(&Step::Append(vec![vote(term, 3)])).map_err(End::describe)?;
         }
         let found = life.allowed.clone();
         drop(life);

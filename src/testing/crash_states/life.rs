@@ -4,13 +4,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::script::{Step, identity, record};
+use super::script::{Step, identity};
 use crate::error::StorageError;
 use crate::log::wal::{Wal, WalOptions};
 use crate::log::{LogBatch, LogStorage, Recovered};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
-use crate::testing::log_suite::{apply, apply_compaction};
+use crate::testing::log_suite::{apply, apply_compaction, record};
 use crate::testing::vfs::FaultyVfs;
 use crate::types::{BackupId, ConfState, Index, Membership, Position, SnapshotMeta};
 use crate::vfs::{self, Vfs};
@@ -22,7 +22,7 @@ const BACKUP: BackupId = BackupId { membership: 1, number: 7 };
 const BACKED_UP: Position = Position { index: 20, term: 1 };
 
 /// What recovery may find after a crash.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Allowed {
     /// The states in which the log may be: first the last acknowledged one, then those that the
     /// running call passes through.
@@ -39,13 +39,7 @@ pub(super) struct Allowed {
 
 impl Allowed {
     pub(super) fn nothing() -> Self {
-        Self {
-            logs: vec![Recovered::default()],
-            kept: Vec::new(),
-            written: Vec::new(),
-            noted: false,
-            backup: false,
-        }
+        Self { logs: vec![Recovered::default()], ..Self::default() }
     }
 
     /// The last acknowledged state of the log.

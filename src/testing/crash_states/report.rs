@@ -1,12 +1,13 @@
 //! Counts and results of a check, and the threads that run its cases.
 
-use crate::lock::lock;
-use std::any::Any;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
+
+use crate::lock::lock;
+use crate::store::panic_text;
 
 /// Counters by name.
 #[derive(Clone, Debug, Default)]
@@ -70,11 +71,10 @@ pub(crate) struct Outcome {
     pub(crate) failure: Option<String>,
 }
 
-/// The text of a panic.
-pub(super) fn panic_text(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-    format!("panicked: {}", text.unwrap_or("(no text)"))
+/// Runs a check, and turns its panic into a failure.
+pub(super) fn catching<T>(check: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    let caught = catch_unwind(AssertUnwindSafe(check));
+    caught.map_err(|panic| format!("panicked: {}", panic_text(&*panic)))?
 }
 
 /// Runs cases on `jobs` threads until all have run, enough different disks were recovered, or one
@@ -100,9 +100,8 @@ pub(crate) fn run_cases(
             if case >= cases.end {
                 return;
             }
-            let outcome = catch_unwind(AssertUnwindSafe(|| run(case))).unwrap_or_else(|panic| {
-                Outcome { failure: Some(panic_text(&*panic)), ..Outcome::default() }
-            });
+            let outcome = catching(|| Ok(run(case)))
+                .unwrap_or_else(|what| Outcome { failure: Some(what), ..Outcome::default() });
             let (report, images) = &mut *lock();
             report.cases += 1;
             report.counts.merge(&outcome.counts);

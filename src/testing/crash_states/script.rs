@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use super::life::Allowed;
 use crate::log::wal::{Wal, WalOptions};
-use crate::log::{LogBatch, LogStorage, SnapshotRecord};
+use crate::log::{LogBatch, LogStorage};
 use crate::rng::Rng;
-use crate::testing::log_suite::random_batch;
+use crate::testing::log_suite::{random_batches, record};
 use crate::testing::vfs::FaultyVfs;
 use crate::types::{
     ClusterId, Entry, HardState, Identity, Incarnation, Index, Position, RaftId, Term,
@@ -73,12 +73,6 @@ pub(crate) fn vote(term: Term, vote: RaftId) -> LogBatch {
 
 fn membership(bytes: &'static [u8]) -> LogBatch {
     LogBatch { membership: Some(Bytes::from_static(bytes)), ..LogBatch::default() }
-}
-
-/// The record of a snapshot. The record of a received snapshot also drops the log below it.
-pub(super) fn record(position: Position, received: bool) -> LogBatch {
-    let snapshot = Some(SnapshotRecord { position, installing: received });
-    LogBatch { reset: received.then_some(position), snapshot, ..LogBatch::default() }
 }
 
 fn one(batch: LogBatch) -> Step {
@@ -271,13 +265,5 @@ pub(super) fn random_step(rng: &mut Rng, allowed: &Allowed) -> Step {
         12 => Some(Step::Receive(at(last + 1 + rng.below(9), log.hard_state.term.max(1)))),
         _ => None,
     };
-    choice.unwrap_or_else(|| {
-        let mut after = log.clone();
-        let batches = (0..=rng.below(3)).map(|_| {
-            let batch = random_batch(rng, &after, 900);
-            crate::testing::log_suite::apply(&mut after, &batch);
-            batch
-        });
-        Step::Append(batches.collect())
-    })
+    choice.unwrap_or_else(|| Step::Append(random_batches(rng, log, 900)))
 }

@@ -82,22 +82,15 @@ pub fn log_open(data: &[u8]) {
 
 fn check(vfs: &MemVfs) {
     let before = files(vfs);
-    let first = load(&vfs.fork());
-    let found = |r: &Result<(Wal, Recovered), StorageError>| match r {
-        Ok((_, recovered)) => Ok(recovered.clone()),
-        Err(e) => Err(e.to_string()),
-    };
-    let second = load(vfs);
-    assert_eq!(found(&first), found(&second), "the same files gave two results");
+    let found = |vfs| load(vfs).map(|(_, recovered)| recovered).map_err(|e| e.to_string());
+    let fork = vfs.fork();
+    let (first, second) = (found(&fork), found(vfs));
+    assert_eq!(first, second, "the same files gave two results");
     let recovered = match second {
-        Ok((wal, recovered)) => {
-            drop(wal);
-            recovered
-        }
+        Ok(recovered) => recovered,
         Err(error) => {
-            assert!(!error.to_string().is_empty());
-            assert_eq!(files(vfs), before, "files were changed and then refused: {error}");
-            return;
+            assert!(!error.is_empty());
+            return assert_eq!(files(vfs), before, "files were changed and then refused: {error}");
         }
     };
     consistent(&recovered);

@@ -20,6 +20,34 @@ pub use records::records;
 pub use snapshot::snapshot_stream;
 pub use wire::wire;
 
+use crate::types::{ClusterId, ConfState, Incarnation, Index, Member, Membership};
+
+/// The membership of a snapshot file: two voters, without the records of its members.
+fn bare_membership(index: Index) -> Membership {
+    Membership {
+        cluster_id: ClusterId::from_u128(9),
+        index,
+        conf_state: ConfState { voters: vec![1, 2], ..ConfState::default() },
+        members: Vec::new(),
+        next_raft_id: 3,
+        protocol: 1,
+    }
+}
+
+/// A membership with the records of nodes 1 to `count`, each with this metadata.
+fn membership_of(count: u64, conf_state: ConfState, metadata: &'static str) -> Membership {
+    let member = |n: u64| Member {
+        node_id: n,
+        raft_id: n,
+        incarnation: Incarnation::from_u128(n.into()),
+        addr: format!("n{n}:1"),
+        metadata: metadata.into(),
+        learner_only: false,
+    };
+    let members = (1..=count).map(member).collect();
+    Membership { conf_state, members, next_raft_id: 6, ..bare_membership(5) }
+}
+
 /// The runtime on which timers are registered. No timer ever fires, because everything that a
 /// future waits for is already there.
 fn runtime() -> &'static tokio::runtime::Runtime {

@@ -14,12 +14,12 @@ use prost::Message as _;
 use tonic::Status;
 
 use super::input::Input;
-use super::runtime;
+use super::{bare_membership, runtime};
 use crate::pb;
 use crate::snapshot::dir::SnapshotDir;
 use crate::transport::grpc::snapshot::body;
 use crate::transport::shape::decode;
-use crate::types::{ClusterId, ConfState, Membership, Position, SnapshotMeta};
+use crate::types::{Position, SnapshotMeta};
 use crate::vfs::{MemVfs, OpenMode, Vfs};
 use pb::chunk::Part;
 
@@ -35,17 +35,6 @@ pub fn snapshot_stream(data: &[u8]) {
         0 | 1 => transfer(&mut input),
         2 => changed_file(&mut input),
         _ => drop(read_file(input.rest())),
-    }
-}
-
-fn membership(index: u64) -> Membership {
-    Membership {
-        cluster_id: ClusterId::from_u128(9),
-        index,
-        conf_state: ConfState { voters: vec![1, 2], ..ConfState::default() },
-        members: Vec::new(),
-        next_raft_id: 3,
-        protocol: 1,
     }
 }
 
@@ -89,23 +78,15 @@ fn transfer(input: &mut Input<'_>) {
     let claimed = input.number(0);
     let index = input.number(5);
     let chunks = chunks(input);
-    let sent: Vec<u8> = chunks
-        .iter()
-        .flatten()
-        .filter_map(|c| match &c.part {
-            Some(Part::Data(data)) => Some(&data[..]),
-            Some(Part::Start(_)) | None => None,
-        })
-        .flatten()
-        .copied()
-        .collect();
+    let data = |chunk: &Result<pb::Chunk, Status>| match chunk {
+        Ok(pb::Chunk { part: Some(Part::Data(data)) }) => data.clone(),
+        _ => Bytes::new(),
+    };
+    let sent: Vec<u8> = chunks.iter().flat_map(data).collect();
     let size = if lies & 1 == 0 { sent.len() as u64 } else { claimed };
     let crc32 = if lies & 2 == 0 { crc32fast::hash(&sent) } else { claimed as u32 };
-    let whole = chunks.iter().all(|c| {
-        let data = c.as_ref().ok().and_then(|c| c.part.as_ref());
-        matches!(data, Some(Part::Data(data)) if !data.is_empty())
-    });
-    let meta = SnapshotMeta { position: POSITION, membership: membership(index), size, crc32 };
+    let whole = chunks.iter().all(|chunk| !data(chunk).is_empty());
+    let meta = SnapshotMeta { position: POSITION, membership: bare_membership(index), size, crc32 };
     let vfs = MemVfs::default();
     let taken = receive(&open(&vfs), meta.clone(), chunks);
     let right = whole
@@ -148,7 +129,7 @@ fn changed_file(input: &mut Input<'_>) {
     let vfs = MemVfs::default();
     let dir = open(&vfs);
     let body = input.blob();
-    let mut writer = dir.create(POSITION, membership(5)).unwrap_or_else(|e| panic!("{e}"));
+    let mut writer = dir.create(POSITION, bare_membership(5)).unwrap_or_else(|e| panic!("{e}"));
     writer.write(body).unwrap_or_else(|e| panic!("{e}"));
     writer.finish().unwrap_or_else(|e| panic!("{e}"));
     let mut bytes = contents(&vfs);
@@ -206,7 +187,7 @@ fn read_file(bytes: &[u8]) -> Option<Vec<u8>> {
     let vfs = MemVfs::default();
     let dir = open(&vfs);
     // The file gets the name of a real snapshot, but other contents.
-    let writer = dir.create(POSITION, membership(1)).unwrap_or_else(|e| panic!("{e}"));
+    let writer = dir.create(POSITION, bare_membership(1)).unwrap_or_else(|e| panic!("{e}"));
     writer.finish().unwrap_or_else(|e| panic!("{e}"));
     let path = Path::new(DIR).join(&names(&vfs)[0]);
     let mut file = vfs.open(&path, OpenMode::Write).unwrap_or_else(|e| panic!("{e}"));

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-use super::gate::Seen;
 use super::{TARGETS, Target, gate};
 use crate::rng::Rng;
+use crate::store::panic_text;
 
 /// How many random inputs each function gets.
 const RANDOM: u64 = 300;
@@ -32,10 +32,7 @@ fn inputs(target: &str) -> BTreeMap<String, Vec<u8>> {
 
 /// Runs one input. Returns the text of a panic.
 fn run(target: Target, data: &[u8]) -> Result<(), String> {
-    catch_unwind(AssertUnwindSafe(|| target(data))).map_err(|e| {
-        let text = e.downcast_ref::<String>().map(String::as_str);
-        text.or(e.downcast_ref::<&str>().copied()).unwrap_or("a panic").to_owned()
-    })
+    catch_unwind(AssertUnwindSafe(|| target(data))).map_err(|panic| panic_text(&*panic))
 }
 
 #[test]
@@ -81,35 +78,10 @@ fn bless(target: &str, seeds: &BTreeMap<String, Vec<u8>>) {
 /// If the corpus never led to a leader, the fuzzer would hardly find one.
 #[test]
 fn the_corpus_of_the_gate_sees_every_role() {
-    let mut sum = [0u64; 17];
-    for data in inputs("gate").values() {
-        for (total, n) in sum.iter_mut().zip(counts(gate::run(data))) {
-            *total += n;
-        }
+    let runs: Vec<_> = inputs("gate").values().map(|d| serde_json::json!(gate::run(d))).collect();
+    for name in runs[0].as_object().expect("counters by name").keys() {
+        assert!(runs.iter().any(|seen| seen[name] != 0), "never met: {name}");
     }
-    assert!(!sum.contains(&0), "{sum:?} of {:?}", Seen::default());
-}
-
-fn counts(s: Seen) -> [u64; 17] {
-    [
-        s.follower,
-        s.pre_candidate,
-        s.candidate,
-        s.leader,
-        s.learner,
-        s.joiner,
-        s.joint,
-        s.installing,
-        s.stepped,
-        s.refused,
-        s.crashes,
-        s.ended,
-        s.applied,
-        s.changes,
-        s.reads,
-        s.captured,
-        s.overwritten,
-    ]
 }
 
 #[test]

@@ -11,7 +11,7 @@ use futures::FutureExt as _;
 use prost::Message as _;
 use tonic::Status;
 
-use super::runtime;
+use super::{membership_of, runtime};
 use crate::config::Config;
 use crate::driver::group::Group;
 use crate::driver::requests::handler::PeerHandler;
@@ -23,9 +23,7 @@ use crate::transport::grpc::status;
 use crate::transport::shape::{Shaped, decode};
 use crate::transport::wire::{Frame, serve};
 use crate::transport::{Handler, check_welcome, convert};
-use crate::types::{
-    ClusterId, ConfState, Identity, Incarnation, Member, Membership, Message, RaftId,
-};
+use crate::types::{ClusterId, ConfState, Identity, Incarnation, Membership, Message, RaftId};
 
 /// Fuzzes the decoders of peer messages. The first byte selects the kind of message.
 pub fn wire(data: &[u8]) {
@@ -181,25 +179,6 @@ fn refusal(details: Bytes) {
 
 const OURS: RaftId = 1;
 
-fn members() -> Membership {
-    let member = |n: u64| Member {
-        node_id: n,
-        raft_id: n,
-        incarnation: Incarnation::from_u128(u128::from(n)),
-        addr: format!("n{n}:1"),
-        metadata: Bytes::new(),
-        learner_only: false,
-    };
-    Membership {
-        cluster_id: ClusterId::from_u128(9),
-        index: 5,
-        conf_state: ConfState { voters: vec![1, 2, 3], ..ConfState::default() },
-        members: vec![member(1), member(2), member(3)],
-        next_raft_id: 6,
-        protocol: 1,
-    }
-}
-
 /// A hello from member 2 to this node.
 pub(super) fn ours() -> pb::Hello {
     let name = |n: u128| Bytes::copy_from_slice(&Incarnation::from_u128(n).to_bytes());
@@ -226,9 +205,10 @@ fn handler(role: Role) -> PeerHandler {
         cluster: Some((ClusterId::from_u128(9), OURS)),
         boot: 4,
     };
+    let conf_state = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
     group.host.update_view(|view| {
         view.identity = Some(identity);
-        view.membership = Some(members());
+        view.membership = Some(membership_of(3, conf_state, ""));
     });
     group.status.send_modify(|s| s.role = role);
     PeerHandler::new(group)

@@ -64,17 +64,14 @@ fn due<M: Model>(tasks: &[Task<'_, M>]) -> Vec<OpId> {
 }
 
 fn from<S: std::fmt::Debug>(starts: &[Reached<S>], before: usize) -> String {
-    let shown: Vec<String> = starts
-        .iter()
-        .map(|start| {
-            let mut text = format!("{:?}", start.state);
-            if let Some((end, _)) = text.char_indices().nth(STATE_SHOWN) {
-                text.truncate(end);
-                text.push_str("..");
-            }
-            text
-        })
-        .collect();
+    let show = |start: &Reached<S>| {
+        let text = format!("{:?}", start.state);
+        match text.char_indices().nth(STATE_SHOWN) {
+            Some((end, _)) => format!("{}..", &text[..end]),
+            None => text,
+        }
+    };
+    let shown: Vec<String> = starts.iter().map(show).collect();
     let which = if starts.len() == 1 { "the only state" } else { "the only states" };
     match before {
         0 => String::new(),

@@ -73,6 +73,10 @@ impl<'a, M: Model> Check<'a, M> {
         self.history.operations().iter().enumerate().map(|(n, op)| (OpId(n), op))
     }
 
+    fn op(&self, id: OpId) -> &'a OperationOf<M> {
+        &self.history.operations()[id.0]
+    }
+
     /// Applies the log and checks every read at its index.
     fn replay(&mut self) -> Result<(), Violation> {
         let mut reads: Vec<(Index, OpId)> =
@@ -95,20 +99,20 @@ impl<'a, M: Model> Check<'a, M> {
     }
 
     fn check_read(&mut self, id: OpId, seen: usize, state: &M::State) -> Result<(), Violation> {
-        let Some(op) = self.history.operations().get(id.0) else { return Ok(()) };
+        let op = self.op(id);
         let (Call::Read(read), Some(answer)) = (&op.call, op.answer()) else { return Ok(()) };
         let right = self.model.query(state, read);
         if !self.model.agrees(answer, &right) {
             return Err(self.wrong_read(id, seen, &right));
         }
-        let place = Some(2 * seen as u64 + 1);
-        self.place(id, op, place, place);
+        let place = 2 * seen as u64 + 1;
+        self.place(id, place, place);
         Ok(())
     }
 
-    fn place(&mut self, id: OpId, op: &OperationOf<M>, lowest: Option<u64>, highest: Option<u64>) {
-        let returned = op.answer().and(op.returned);
-        let lowest = lowest.unwrap_or(0);
+    fn place(&mut self, id: OpId, lowest: u64, highest: u64) {
+        let op = self.op(id);
+        let (returned, highest) = (op.answer().and(op.returned), Some(highest));
         self.placed.push(Placed { op: id, invoked: op.invoked, returned, lowest, highest });
     }
 
@@ -131,7 +135,7 @@ impl<'a, M: Model> Check<'a, M> {
         let mut taken = vec![false; self.log.len()];
         for key in order {
             let (Some(ops), found) = (calls.get(&key), at.get(&key)) else { continue };
-            let Some(found) = found else { return Err(self.lost(ops[0], key.0)) };
+            let Some(found) = found else { return Err(self.lost(ops[0], key)) };
             self.match_group(ops, found, &mut taken)?;
         }
         Ok((0..self.log.len()).filter(|&n| !taken[n]).collect())
@@ -147,20 +151,14 @@ impl<'a, M: Model> Check<'a, M> {
     ) -> Result<(), Violation> {
         let mut choices: Vec<(Vec<usize>, OpId)> = Vec::new();
         for &id in ops {
-            let Some(op) = self.history.operations().get(id.0) else { continue };
-            let agreeing: Vec<usize> = match op.answer() {
-                Some(seen) => found
-                    .iter()
-                    .copied()
-                    .filter(|&n| self.model.agrees(seen, &self.answers[n]))
-                    .collect(),
-                None => Vec::new(),
-            };
+            let seen = self.op(id).answer();
+            let agrees = |&n: &usize| seen.is_some_and(|s| self.model.agrees(s, &self.answers[n]));
+            let agreeing: Vec<usize> = found.iter().copied().filter(agrees).collect();
             let (Some(&lowest), Some(&highest)) = (agreeing.first(), agreeing.last()) else {
                 return Err(self.wrong_write(id, found));
             };
-            let place = |n: usize| Some(2 * (n as u64 + 1));
-            self.place(id, op, place(lowest), place(highest));
+            let place = |n: usize| 2 * (n as u64 + 1);
+            self.place(id, place(lowest), place(highest));
             choices.push((agreeing, id));
         }
         let mut owner: HashMap<usize, usize> = HashMap::new();
@@ -190,40 +188,25 @@ impl<'a, M: Model> Check<'a, M> {
             let Some(entry) = self.log.get(n) else { continue };
             let call = unknown.get_mut(&entry.write).and_then(Vec::pop);
             let Some((_, id)) = call else { return Err(self.unexplained(entry)) };
-            let Some(op) = self.history.operations().get(id.0) else { continue };
             // If an entry holds several equal commands, any of them may belong to this call.
             let last = self.log.partition_point(|e| e.index <= entry.index);
-            self.place(id, op, Some(2 * (n as u64 + 1)), Some(2 * last as u64));
+            self.place(id, 2 * (n as u64 + 1), 2 * last as u64);
         }
         Ok(())
     }
 
     fn violation(&self, rule: Rule, operations: Vec<OpId>, text: String) -> Violation {
-        let key = operations
-            .first()
-            .and_then(|id| self.model.partition(&self.history.operations().get(id.0)?.call));
+        let key = operations.first().and_then(|id| self.model.partition(&self.op(*id).call));
         let explanation = text + &lines::<M>(self.history, &operations);
         Violation { rule, key, operations, explanation }
     }
 
-    fn lost(&self, id: OpId, index: Index) -> Violation {
-        let op = self.history.operations().get(id.0);
-        let write = op.and_then(|op| match &op.call {
-            Call::Write(write) => Some(write),
-            Call::Read(_) => None,
-        });
-        let elsewhere: Vec<String> = self
-            .log
-            .iter()
-            .filter(|entry| Some(&entry.write) == write)
-            .map(|entry| entry.index.to_string())
-            .collect();
-        let text = match elsewhere.is_empty() {
-            true => format!("the command of {id} is nowhere in the log"),
-            false => format!(
-                "the command of {id} is not at index {index}, but at {}",
-                elsewhere.join(", ")
-            ),
+    fn lost(&self, id: OpId, (index, write): (Index, &M::Write)) -> Violation {
+        let copies = self.log.iter().filter(|entry| entry.write == *write);
+        let elsewhere: Vec<String> = copies.map(|entry| entry.index.to_string()).collect();
+        let text = match elsewhere.join(", ").as_str() {
+            "" => format!("the command of {id} is nowhere in the log"),
+            others => format!("the command of {id} is not at index {index}, but at {others}"),
         };
         self.violation(Rule::LostWrite, vec![id], text)
     }
@@ -274,7 +257,7 @@ impl<'a, M: Model> Check<'a, M> {
 
     /// The index nearest to `seen` at which the answer of a read would be right.
     fn right_at(&self, id: OpId, seen: usize) -> Option<Index> {
-        let op = self.history.operations().get(id.0)?;
+        let op = self.op(id);
         let (Call::Read(read), Some(answer)) = (&op.call, op.answer()) else { return None };
         let mut state = self.model.initial();
         let mut best =
@@ -293,7 +276,7 @@ impl<'a, M: Model> Check<'a, M> {
 
     /// Formats the last commands before log position `n` that the operation could have seen.
     fn before(&self, id: OpId, n: usize) -> String {
-        let key = self.history.operations().get(id.0).and_then(|op| self.model.partition(&op.call));
+        let key = self.model.partition(&self.op(id).call);
         let of_key = |entry: &&LogEntry<M::Write>| {
             let other = self.model.partition(&Call::Write(entry.write.clone()));
             key.is_none() || other.is_none() || other == key
@@ -324,11 +307,7 @@ fn find_own(
             continue;
         }
         visited.push(n);
-        let free = match owner.get(&n).copied() {
-            None => true,
-            Some(other) => find_own(other, choices, owner, visited),
-        };
-        if free {
+        if owner.get(&n).copied().is_none_or(|other| find_own(other, choices, owner, visited)) {
             owner.insert(n, call);
             return true;
         }

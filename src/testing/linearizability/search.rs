@@ -308,12 +308,7 @@ impl<'a, 's, M: Model> Search<'a, 's, M> {
         if !self.agrees(task, &answer) {
             return None;
         }
-        self.take(Cursor::Due(node));
-        if self.is_new(&after) {
-            return Some(after);
-        }
-        self.give_back(Cursor::Due(node));
-        None
+        self.take_if_new(Cursor::Due(node), after)
     }
 
     fn try_open(&mut self, n: usize, state: &M::State) -> Option<M::State> {
@@ -327,11 +322,16 @@ impl<'a, 's, M: Model> Search<'a, 's, M> {
         if after == *state {
             return None;
         }
-        self.take(Cursor::Open(n));
+        self.take_if_new(Cursor::Open(n), after)
+    }
+
+    /// Takes a write that leads to the state `after`, unless the search has been there before.
+    fn take_if_new(&mut self, cursor: Cursor, after: M::State) -> Option<M::State> {
+        self.take(cursor);
         if self.is_new(&after) {
             return Some(after);
         }
-        self.give_back(Cursor::Open(n));
+        self.give_back(cursor);
         None
     }
 

@@ -31,14 +31,12 @@ pub(super) fn check_parts<M: Model>(
 ) -> Verdict {
     let mut undecided = None;
     for (key, ops) in parts(model, history) {
-        let tasks: Vec<Task<'_, M>> = ops
-            .iter()
-            .filter_map(|&id| {
-                let op = history.operations().get(id.0)?;
-                let (begin, end) = span(id, op);
-                Some(Task { op: id, call: &op.call, answer: op.answer(), begin, end })
-            })
-            .collect();
+        let task = |id: OpId| {
+            let op = &history.operations()[id.0];
+            let (begin, end) = span(id, op);
+            Task { op: id, call: &op.call, answer: op.answer(), begin, end }
+        };
+        let tasks: Vec<Task<'_, M>> = ops.into_iter().map(task).collect();
         match search(model, &tasks, limits.steps) {
             Found::Order => {}
             Found::NoOrder(_) => {

@@ -69,8 +69,8 @@ pub(super) fn run<S: Store>(
         };
         let progress = Rc::new(Progress { calls: calls.clone(), seed, step: Cell::new(0) });
         let open = &mut open;
-        let files = Files::default();
-        let mut suite = Suite { open, durable, opened, script, rng, progress, files };
+        let (files, trace) = Default::default();
+        let mut suite = Suite { open, durable, opened, script, rng, progress, files, trace };
         let done = runtime.block_on(suite.all());
         opened = suite.opened;
         let step = suite.progress.step.get();
@@ -80,6 +80,7 @@ pub(super) fn run<S: Store>(
 }
 
 /// The results of the first Store, with which all others are compared.
+#[derive(Default)]
 struct Trace {
     empty: View,
     /// The answers to each entry.
@@ -108,6 +109,8 @@ struct Suite<'a, F> {
     rng: Rng,
     progress: Rc<Progress>,
     files: Files,
+    /// The results of the first Store. Empty until `first_life` has run.
+    trace: Trace,
 }
 
 /// The first difference between two lists of answers: its index, and a text.
@@ -127,15 +130,15 @@ fn difference(expected: &[Answer], found: &[Answer]) -> Option<(usize, String)> 
 
 impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     async fn all(&mut self) -> Result<(), Fault> {
-        let trace = self.first_life().await?;
-        self.twin(&trace).await.map_err(clock_or_chance)?;
+        self.trace = self.first_life().await?;
+        self.twin().await.map_err(clock_or_chance)?;
         if !self.durable {
             self.twin_state().await.map_err(clock_or_chance)?;
         }
-        self.left_alone(&trace).await?;
-        self.asked_much(&trace).await?;
-        self.in_batches(&trace).await?;
-        let snapshots = self.snapshots(&trace).await?;
+        self.left_alone().await?;
+        self.asked_much().await?;
+        self.in_batches().await?;
+        let snapshots = self.snapshots().await?;
         let last = self.script.entries.len();
         for n in 0..=RESTORES {
             let cut = match n {
@@ -143,14 +146,14 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
                 _ => self.rng.below(last as u64 + 1) as usize,
             };
             let Some(snapshot) = snapshots.get(cut) else { continue };
-            self.restored(&trace, snapshot, cut).await?;
-            self.replaced(&trace, snapshot, cut).await?;
-            self.written_late(&trace, cut).await?;
+            self.restored(snapshot, cut).await?;
+            self.replaced(snapshot, cut).await?;
+            self.written_late(cut).await?;
         }
         if self.durable {
-            return self.crashes_durable(&trace).await;
+            return self.crashes_durable().await;
         }
-        self.crashes_in_memory(&trace, &snapshots).await?;
+        self.crashes_in_memory(&snapshots).await?;
         self.files.verdict().map_or(Ok(()), |text| Err((Law::AppliedIsTrue, text)))
     }
 
@@ -158,6 +161,14 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         self.opened += 1;
         self.at(0);
         self.open_store(0, 0).await
+    }
+
+    /// A new Store that has restored the snapshot of this number of entries.
+    async fn restore_new(&mut self, snapshot: &[u8], cut: usize) -> Result<Replica<S>, Fault> {
+        let mut store = self.fresh().await?;
+        self.at(cut);
+        store.restore(snapshot, self.index(cut)).await?;
+        Ok(store)
     }
 
     async fn open_store(&mut self, claimed: Index, given: Index) -> Result<Replica<S>, Fault> {
@@ -188,15 +199,17 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         Err((law, format!("the query {query} {text}")))
     }
 
+    /// Checks that a Store has the state that the first one had after this number of entries.
+    async fn same_state(&self, law: Law, store: &Replica<S>, entries: usize) -> Result<(), Fault> {
+        self.same_view(law, self.trace.view(entries), &store.view(&self.script.queries).await?)
+    }
+
     /// Checks that the answers to the entries in this range equal those of the first Store.
-    fn same_answers(
-        &self,
-        law: Law,
-        trace: &Trace,
-        (from, to): (usize, usize),
-        found: &[Answer],
-    ) -> Result<(), Fault> {
-        let Some((at, text)) = difference(&trace.answers(from, to), found) else { return Ok(()) };
+    fn same_answers(&self, law: Law, range: (usize, usize), found: &[Answer]) -> Result<(), Fault> {
+        let (from, to) = range;
+        let Some((at, text)) = difference(&self.trace.answers(from, to), found) else {
+            return Ok(());
+        };
         let command = self.slice(from, to).iter().flat_map(Entry::committed).nth(at);
         let command = command
             .map_or_else(String::new, |c| format!("{} at {}", shown(c.data), c.context.index));
@@ -228,17 +241,16 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     }
 
     /// Repeats the calls of the first Store exactly.
-    async fn twin(&mut self, trace: &Trace) -> Result<(), Fault> {
+    async fn twin(&mut self) -> Result<(), Fault> {
         let mut store = self.fresh().await?;
         let empty = store.view(&self.script.queries).await?;
-        let empty = self.same_view(Law::StartsEmpty, &trace.empty, &empty);
+        let empty = self.same_view(Law::StartsEmpty, &self.trace.empty, &empty);
         empty.map_err(|(law, text)| (law, format!("{text}. {KEPT}")))?;
         for (n, entry) in self.script.entries.iter().enumerate() {
             self.at(n + 1);
             let answers = store.one_by_one(entry).await?;
-            self.same_answers(Law::Deterministic, trace, (n, n + 1), &answers)?;
-            let view = store.view(&self.script.queries).await?;
-            self.same_view(Law::Deterministic, trace.view(n + 1), &view)?;
+            self.same_answers(Law::Deterministic, (n, n + 1), &answers)?;
+            self.same_state(Law::Deterministic, &store, n + 1).await?;
         }
         Ok(())
     }
@@ -247,9 +259,7 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     /// time in its state may reveal it to clients only much later.
     async fn twin_state(&mut self) -> Result<(), Fault> {
         let first = self.whole_life().await?;
-        let mut restored = self.fresh().await?;
-        self.at(self.script.entries.len());
-        restored.restore(&first, self.index(self.step())).await?;
+        let restored = self.restore_new(&first, self.script.entries.len()).await?;
         // Some Stores serialize the same state differently each time. They cannot be compared.
         if counts(&restored.snapshot().await?) != counts(&first) {
             return Ok(());
@@ -276,37 +286,34 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     }
 
     /// Asks no queries before the end.
-    async fn left_alone(&mut self, trace: &Trace) -> Result<(), Fault> {
+    async fn left_alone(&mut self) -> Result<(), Fault> {
         let mut store = self.fresh().await?;
         for (n, entry) in self.script.entries.iter().enumerate() {
             self.at(n + 1);
             let answers = store.one_by_one(entry).await?;
-            self.same_answers(Law::QueryIsPure, trace, (n, n + 1), &answers)?;
+            self.same_answers(Law::QueryIsPure, (n, n + 1), &answers)?;
         }
-        let view = store.view(&self.script.queries).await?;
-        self.same_view(Law::QueryIsPure, trace.view(self.step()), &view)
+        self.same_state(Law::QueryIsPure, &store, self.step()).await
     }
 
     /// Asks each query twice, and all queries at the same time.
-    async fn asked_much(&mut self, trace: &Trace) -> Result<(), Fault> {
+    async fn asked_much(&mut self) -> Result<(), Fault> {
         let mut store = self.fresh().await?;
-        let queries = &self.script.queries;
         for (n, entry) in self.script.entries.iter().enumerate() {
             self.at(n + 1);
             let answers = store.one_by_one(entry).await?;
-            self.same_answers(Law::QueryIsPure, trace, (n, n + 1), &answers)?;
+            self.same_answers(Law::QueryIsPure, (n, n + 1), &answers)?;
             for _ in 0..2 {
-                let view = store.view(queries).await?;
-                self.same_view(Law::QueryIsPure, trace.view(n + 1), &view)?;
+                self.same_state(Law::QueryIsPure, &store, n + 1).await?;
             }
-            let view = store.view_together(queries).await?;
-            self.same_view(Law::QueriesRunTogether, trace.view(n + 1), &view)?;
+            let view = store.view_together(&self.script.queries).await?;
+            self.same_view(Law::QueriesRunTogether, self.trace.view(n + 1), &view)?;
         }
         Ok(())
     }
 
     /// Applies entries in batches, with the log split in different ways.
-    async fn in_batches(&mut self, trace: &Trace) -> Result<(), Fault> {
+    async fn in_batches(&mut self) -> Result<(), Fault> {
         for longest in [1, 5, self.script.entries.len() as u64] {
             let mut store = self.fresh().await?;
             while self.step() < self.script.entries.len() {
@@ -314,64 +321,53 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
                 let to = from + 1 + self.rng.below(longest) as usize;
                 self.at(to.min(self.script.entries.len()));
                 let answers = store.batch(self.slice(from, self.step())).await?;
-                self.same_answers(Law::BatchIsOneByOne, trace, (from, self.step()), &answers)?;
-                let view = store.view(&self.script.queries).await?;
-                self.same_view(Law::BatchIsOneByOne, trace.view(self.step()), &view)?;
+                self.same_answers(Law::BatchIsOneByOne, (from, self.step()), &answers)?;
+                self.same_state(Law::BatchIsOneByOne, &store, self.step()).await?;
             }
         }
         Ok(())
     }
 
     /// Takes a snapshot of the empty Store and after every entry, and returns them.
-    async fn snapshots(&mut self, trace: &Trace) -> Result<Vec<Vec<u8>>, Fault> {
+    async fn snapshots(&mut self) -> Result<Vec<Vec<u8>>, Fault> {
         let mut store = self.fresh().await?;
         let mut snapshots = vec![store.snapshot().await?];
         for (n, entry) in self.script.entries.iter().enumerate() {
             self.at(n + 1);
             let answers = store.one_by_one(entry).await?;
-            self.same_answers(Law::SnapshotIsPure, trace, (n, n + 1), &answers)?;
+            self.same_answers(Law::SnapshotIsPure, (n, n + 1), &answers)?;
             snapshots.push(store.snapshot().await?);
-            let view = store.view(&self.script.queries).await?;
-            self.same_view(Law::SnapshotIsPure, trace.view(n + 1), &view)?;
+            self.same_state(Law::SnapshotIsPure, &store, n + 1).await?;
         }
         Ok(snapshots)
     }
 
     /// A new Store restores a snapshot, and another one restores a snapshot of that Store. Both
     /// then apply the rest.
-    async fn restored(&mut self, trace: &Trace, snapshot: &[u8], cut: usize) -> Result<(), Fault> {
-        let mut store = self.fresh().await?;
-        self.at(cut);
-        store.restore(snapshot, self.index(cut)).await?;
-        let view = store.view(&self.script.queries).await?;
-        self.same_view(Law::RestoreIsExact, trace.view(cut), &view)?;
+    async fn restored(&mut self, snapshot: &[u8], cut: usize) -> Result<(), Fault> {
+        let mut store = self.restore_new(snapshot, cut).await?;
+        self.same_state(Law::RestoreIsExact, &store, cut).await?;
         let again = store.snapshot().await?;
-        let mut second = self.fresh().await?;
-        self.at(cut);
-        second.restore(&again, self.index(cut)).await?;
-        let view = second.view(&self.script.queries).await?;
-        self.same_view(Law::SnapshotAgain, trace.view(cut), &view)?;
-        self.go_on(trace, &mut store, cut, Law::RestoredGoesOn).await?;
-        self.go_on(trace, &mut second, cut, Law::SnapshotAgain).await
+        let mut second = self.restore_new(&again, cut).await?;
+        self.same_state(Law::SnapshotAgain, &second, cut).await?;
+        self.go_on(&mut store, cut, Law::RestoredGoesOn).await?;
+        self.go_on(&mut second, cut, Law::SnapshotAgain).await
     }
 
     /// Captures the state at `cut`, but serializes it only after the remaining entries are applied.
-    async fn written_late(&mut self, trace: &Trace, cut: usize) -> Result<(), Fault> {
+    async fn written_late(&mut self, cut: usize) -> Result<(), Fault> {
         let mut store = self.fresh().await?;
         store.batch(self.slice(0, cut)).await?;
         self.at(cut);
         let capture = store.capture().await?;
-        self.go_on(trace, &mut store, cut, Law::SnapshotIsPure).await?;
+        self.go_on(&mut store, cut, Law::SnapshotIsPure).await?;
         let snapshot = store.write(capture).await?;
-        let mut second = self.fresh().await?;
-        self.at(cut);
-        second.restore(&snapshot, self.index(cut)).await?;
-        let view = second.view(&self.script.queries).await?;
-        self.same_view(Law::ViewStaysAsItIs, trace.view(cut), &view)
+        let second = self.restore_new(&snapshot, cut).await?;
+        self.same_state(Law::ViewStaysAsItIs, &second, cut).await
     }
 
     /// A Store with another history restores a snapshot.
-    async fn replaced(&mut self, trace: &Trace, snapshot: &[u8], cut: usize) -> Result<(), Fault> {
+    async fn replaced(&mut self, snapshot: &[u8], cut: usize) -> Result<(), Fault> {
         let mut store = self.fresh().await?;
         let index = self.index(cut);
         for entry in self.script.others.iter().filter(|entry| entry.index < index || !self.durable)
@@ -380,51 +376,38 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         }
         self.at(cut);
         store.restore(snapshot, index).await?;
-        let view = store.view(&self.script.queries).await?;
-        self.same_view(Law::RestoreReplaces, trace.view(cut), &view)?;
+        self.same_state(Law::RestoreReplaces, &store, cut).await?;
         if self.durable {
             // The disk must hold the snapshot, too, or `applied` must show that it does not.
             store = self.crash(store, index).await?;
             if store.claimed < index {
                 store.restore(snapshot, index).await?;
             }
-            let view = store.view(&self.script.queries).await?;
-            self.same_view(Law::CrashRecovers, trace.view(cut), &view)?;
+            self.same_state(Law::CrashRecovers, &store, cut).await?;
         }
-        self.go_on(trace, &mut store, cut, Law::RestoreReplaces).await
+        self.go_on(&mut store, cut, Law::RestoreReplaces).await
     }
 
     /// Applies the remaining entries.
-    async fn go_on(
-        &mut self,
-        trace: &Trace,
-        store: &mut Replica<S>,
-        cut: usize,
-        law: Law,
-    ) -> Result<(), Fault> {
+    async fn go_on(&mut self, store: &mut Replica<S>, cut: usize, law: Law) -> Result<(), Fault> {
         let last = self.script.entries.len();
         for n in cut..last {
             self.at(n + 1);
             let answers = store.batch(self.slice(n, n + 1)).await?;
-            self.same_answers(law, trace, (n, n + 1), &answers)?;
+            self.same_answers(law, (n, n + 1), &answers)?;
         }
         self.at(last);
-        let view = store.view(&self.script.queries).await?;
-        self.same_view(law, trace.view(last), &view)
+        self.same_state(law, store, last).await
     }
 
     /// Crashes after random calls, and recovers from the newest snapshot and the log.
-    async fn crashes_in_memory(
-        &mut self,
-        trace: &Trace,
-        snapshots: &[Vec<u8>],
-    ) -> Result<(), Fault> {
+    async fn crashes_in_memory(&mut self, snapshots: &[Vec<u8>]) -> Result<(), Fault> {
         let mut store = self.fresh().await?;
         let mut kept: Option<usize> = None;
         for n in 0..self.script.entries.len() {
             let answers = store.batch(self.slice(n, n + 1)).await?;
             self.at(n + 1);
-            self.same_answers(Law::CrashRecovers, trace, (n, n + 1), &answers)?;
+            self.same_answers(Law::CrashRecovers, (n, n + 1), &answers)?;
             if self.rng.one_in(3) {
                 kept = Some(n + 1);
             }
@@ -439,9 +422,8 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             }
             self.at(n + 1);
             let answers = store.batch(self.slice(from, n + 1)).await?;
-            self.same_answers(Law::CrashRecovers, trace, (from, n + 1), &answers)?;
-            let view = store.view(&self.script.queries).await?;
-            self.same_view(Law::CrashRecovers, trace.view(n + 1), &view)?;
+            self.same_answers(Law::CrashRecovers, (from, n + 1), &answers)?;
+            self.same_state(Law::CrashRecovers, &store, n + 1).await?;
         }
         Ok(())
     }
@@ -454,7 +436,7 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     }
 
     /// Crashes after every call, and applies the log above the index that `applied` returns.
-    async fn crashes_durable(&mut self, trace: &Trace) -> Result<(), Fault> {
+    async fn crashes_durable(&mut self) -> Result<(), Fault> {
         let mut store = self.fresh().await?;
         store = self.crash(store, 0).await?;
         let mut held = 0;
@@ -463,12 +445,11 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             self.at(to.min(self.script.entries.len()));
             let given = self.index(self.step());
             let answers = store.batch(self.slice(held, self.step())).await?;
-            self.same_answers(Law::CrashRecovers, trace, (held, self.step()), &answers)?;
+            self.same_answers(Law::CrashRecovers, (held, self.step()), &answers)?;
             store = self.crash(store, given).await?;
             let entries = &self.script.entries;
             held = entries.partition_point(|entry| entry.index <= store.claimed);
-            let view = store.view(&self.script.queries).await?;
-            self.same_view(Law::CrashRecovers, trace.view(held), &view)?;
+            self.same_state(Law::CrashRecovers, &store, held).await?;
         }
         store.batch(self.slice(held, self.step())).await?;
         // The log may end with entries that hold no command.
@@ -477,8 +458,7 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         if store.claimed == end {
             store = self.crash(store, end).await?;
         }
-        let view = store.view(&self.script.queries).await?;
-        self.same_view(Law::CrashRecovers, trace.view(self.step()), &view)?;
+        self.same_state(Law::CrashRecovers, &store, self.step()).await?;
         if store.store.applied().is_none() {
             let text = "applied is None: this store is not durable, use check".to_owned();
             return Err((Law::AppliedIsTrue, text));

@@ -343,17 +343,8 @@ struct Fickle;
 
 #[async_trait]
 impl Store for Fickle {
-    async fn apply(&mut self, _message: &[u8]) -> Result<Vec<u8>> {
-        Ok(Vec::new())
-    }
     async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
         Ok(Vec::new())
-    }
-    async fn snapshot(&self) -> Result<Vec<u8>> {
-        Ok(Vec::new())
-    }
-    async fn restore(&mut self, _snapshot: &[u8]) -> Result<()> {
-        Ok(())
     }
     fn check(_message: &[u8]) -> Result<()> {
         static CALLS: AtomicU64 = AtomicU64::new(0);

@@ -21,6 +21,7 @@ const MAX_STEPS: usize = 400;
 
 /// How often each situation occurred. The tests require that all of them do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(test, derive(serde::Serialize))]
 pub(super) struct Seen {
     pub(super) follower: u64,
     pub(super) pre_candidate: u64,

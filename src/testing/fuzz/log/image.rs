@@ -8,16 +8,15 @@ use bytes::Bytes;
 use crc32fast::Hasher;
 
 use super::{files, load, write};
-use crate::log::{LogBatch, LogStorage, SnapshotRecord};
+use crate::log::{LogBatch, LogStorage};
+use crate::testing::crash_states::script::{at, identity, vote};
 use crate::testing::fuzz::input::Input;
-use crate::types::{
-    ClusterId, Entry, HardState, Identity, Incarnation, Index, Position, RaftId, Term,
-};
+use crate::testing::log_suite::record;
+use crate::types::{Entry, Index, Position, Term};
 use crate::vfs::MemVfs;
 
 const SEGMENT_HEADER: usize = 80;
 const FRAME_HEADER: usize = 48;
-const INCARNATION: u128 = 0xfeed_beef;
 const MAX_CHANGES: usize = 32;
 /// The most bytes that all files together may have.
 const MAX_BYTES: usize = 64 << 10;
@@ -58,10 +57,7 @@ impl Image {
             0 => bytes.iter_mut().skip(at).take(1).for_each(|b| *b ^= 1 << (at % 8)),
             1 => overwrite(&mut bytes, at, input.blob()),
             2 => bytes.truncate(at),
-            3 => {
-                let more = input.blob();
-                bytes.extend_from_slice(more);
-            }
+            3 => bytes.extend_from_slice(input.blob()),
             4 => return,
             5 => {
                 let copy = segment_name(input.byte());
@@ -110,7 +106,7 @@ impl Image {
                 sign_identity(bytes);
                 salt.update(bytes.get(24..40).unwrap_or_default());
             }
-            None => salt.update(&INCARNATION.to_be_bytes()),
+            None => salt.update(&identity(1).incarnation.to_bytes()),
         }
         let salt = salt.finalize();
         let generation = |bytes: &[u8]| u64_at(bytes, 32).unwrap_or(0);
@@ -204,24 +200,14 @@ fn entries(from: Index, to: Index, term: Term, size: usize) -> LogBatch {
     LogBatch { entries: entries.collect(), ..LogBatch::default() }
 }
 
-fn vote(term: Term, vote: RaftId) -> LogBatch {
-    let hard_state = Some(HardState { term, vote, commit: 0 });
-    LogBatch { hard_state, ..LogBatch::default() }
-}
-
 fn snapshot(index: Index, term: Term, installing: bool) -> LogBatch {
-    let position = Position { index, term };
-    let reset = installing.then_some(position);
-    let snapshot = Some(SnapshotRecord { position, installing });
-    let membership = Some(Bytes::from_static(b"members"));
-    LogBatch { reset, snapshot, membership, ..LogBatch::default() }
+    LogBatch { membership: Some("members".into()), ..record(at(index, term), installing) }
 }
 
 /// Logs as the real code writes them, with each kind of record, several segments, and clean and
 /// unclean ends.
 fn scripts() -> Vec<Vec<Step>> {
     let one = |batch| Step::Append(vec![batch]);
-    let at = |index, term| Position { index, term };
     vec![
         vec![one(vote(1, 1)), one(entries(1, 3, 1, 20)), one(entries(2, 2, 2, 10))],
         vec![
@@ -255,14 +241,8 @@ fn scripts() -> Vec<Vec<Step>> {
 fn run(script: &[Step]) -> Image {
     let vfs = MemVfs::default();
     write(&vfs, &BTreeMap::new());
-    let identity = Identity {
-        node_id: 1,
-        incarnation: Incarnation::from_u128(INCARNATION),
-        cluster: Some((ClusterId::from_u128(9), 4)),
-        boot: 1,
-    };
     let (mut wal, _) = load(&vfs).unwrap_or_else(|e| panic!("{e}"));
-    wal.identify(&identity).unwrap_or_else(|e| panic!("{e}"));
+    wal.identify(&identity(1)).unwrap_or_else(|e| panic!("{e}"));
     for step in script {
         match step {
             Step::Append(batches) => wal.append(batches),

@@ -8,6 +8,7 @@ use prost::Message as _;
 use super::random;
 use crate::node::envelope::{self, Packer};
 use crate::pb;
+use crate::testing::fuzz::membership_of;
 use crate::testing::fuzz::wire::ours;
 use crate::transport::recorder;
 use crate::transport::wire::Frame;
@@ -32,28 +33,14 @@ fn tagged(kind: u8, message: &impl prost::Message) -> Vec<u8> {
 }
 
 fn membership() -> Membership {
-    let member = |n: u64| Member {
-        node_id: n,
-        raft_id: n,
-        incarnation: Incarnation::from_u128(n.into()),
-        addr: format!("n{n}:1"),
-        metadata: Bytes::from_static(b"m"),
-        learner_only: false,
+    let conf_state = ConfState {
+        voters: vec![1, 2],
+        learners: vec![3],
+        voters_outgoing: vec![1, 4],
+        learners_next: vec![4],
+        auto_leave: false,
     };
-    Membership {
-        cluster_id: ClusterId::from_u128(9),
-        index: 5,
-        conf_state: ConfState {
-            voters: vec![1, 2],
-            learners: vec![3],
-            voters_outgoing: vec![1, 4],
-            learners_next: vec![4],
-            auto_leave: false,
-        },
-        members: (1..=4).map(member).collect(),
-        next_raft_id: 6,
-        protocol: 1,
-    }
+    membership_of(4, conf_state, "m")
 }
 
 fn header() -> pb::SnapshotHeader {
@@ -62,7 +49,7 @@ fn header() -> pb::SnapshotHeader {
 }
 
 fn message(msg_type: u32) -> pb::Message {
-    let entry = |index| pb::Entry { index, term: 2, data: Bytes::from_static(b"e"), ..entry0() };
+    let entry = |index| pb::Entry { index, term: 2, data: "e".into(), ..pb::Entry::default() };
     pb::Message {
         msg_type,
         to: 1,
@@ -75,10 +62,6 @@ fn message(msg_type: u32) -> pb::Message {
         snapshot: (msg_type == 7).then(header),
         ..pb::Message::default()
     }
-}
-
-fn entry0() -> pb::Entry {
-    pb::Entry::default()
 }
 
 fn wire() -> Vec<Vec<u8>> {

@@ -1,7 +1,7 @@
 //! Generated histories. Those of an object that is really linearizable pass all checks. For a
 //! changed history, the checks give the same verdict as a brute-force search over all orders.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::{Operation, OperationOf, Outcome, check_log};
 use super::*;
@@ -108,10 +108,7 @@ fn run(rng: &mut Rng, shape: Shape) -> Run {
 
 /// The reference check: tries every order of every subset of the operations.
 fn brute_force(history: &KvHistory) -> bool {
-    fn orders(
-        left: &[OperationOf<Kv>],
-        state: &std::collections::BTreeMap<String, String>,
-    ) -> bool {
+    fn orders(left: &[OperationOf<Kv>], state: &BTreeMap<String, String>) -> bool {
         if left.iter().all(|op| op.answer().is_none()) {
             return true;
         }

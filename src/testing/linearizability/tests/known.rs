@@ -12,6 +12,18 @@ fn broken(verdict: &Verdict, rule: Rule) -> String {
     violation.to_string()
 }
 
+fn cas(expected: Option<&str>, value: &str) -> Call<KvWrite, KvRead> {
+    let expected = expected.map(str::to_owned);
+    Call::Write(KvWrite::Cas { key: "k".into(), expected, value: value.into() })
+}
+
+/// Asserts that both checks without the log find no order.
+#[track_caller]
+fn assert_no_order<M: Model>(model: &M, history: &HistoryOf<M>) {
+    broken(&values(model, history), Rule::NoOrder);
+    broken(&indices(model, history), Rule::NoOrder);
+}
+
 #[test]
 fn overlapping_writes_may_take_effect_in_either_order() {
     for last in ["a", "b"] {
@@ -98,8 +110,7 @@ fn a_lost_update_is_found() {
     let mut history = KvHistory::new();
     ok(&mut history, (10, 20), put("a"), KvAnswer::Done, 2);
     ok(&mut history, (30, 40), get(), KvAnswer::Value(None), 2);
-    broken(&values(&Kv, &history), Rule::NoOrder);
-    broken(&indices(&Kv, &history), Rule::NoOrder);
+    assert_no_order(&Kv, &history);
     broken(&check_log(&Kv, &history, &[]), Rule::LostWrite);
     broken(&check_log(&Kv, &history, &log(&[(2, put("a"))])), Rule::WrongAnswer);
     let mut write = KvHistory::new();
@@ -112,15 +123,11 @@ fn a_lost_update_is_found() {
 
 #[test]
 fn two_compare_and_sets_of_one_value_cannot_both_succeed() {
-    let cas = |value: &str| {
-        Call::Write(KvWrite::Cas { key: "k".into(), expected: None, value: value.into() })
-    };
     let mut history = KvHistory::new();
-    ok(&mut history, (10, 50), cas("a"), KvAnswer::Swapped(true), 2);
-    ok(&mut history, (20, 40), cas("b"), KvAnswer::Swapped(true), 3);
-    broken(&values(&Kv, &history), Rule::NoOrder);
-    broken(&indices(&Kv, &history), Rule::NoOrder);
-    let log = log(&[(2, cas("a")), (3, cas("b"))]);
+    ok(&mut history, (10, 50), cas(None, "a"), KvAnswer::Swapped(true), 2);
+    ok(&mut history, (20, 40), cas(None, "b"), KvAnswer::Swapped(true), 3);
+    assert_no_order(&Kv, &history);
+    let log = log(&[(2, cas(None, "a")), (3, cas(None, "b"))]);
     let text = broken(&check_log(&Kv, &history, &log), Rule::WrongAnswer);
     assert!(text.contains("#1 is answered Swapped(false)"), "{text}");
 }
@@ -141,8 +148,7 @@ fn an_unknown_write_may_take_effect_late_or_never() {
     // The write may take effect once, but not twice.
     ok(&mut history, (90, 100), put("d"), KvAnswer::Done, 6);
     ok(&mut history, (110, 120), get(), value("b"), 7);
-    broken(&values(&Kv, &history), Rule::NoOrder);
-    broken(&indices(&Kv, &history), Rule::NoOrder);
+    assert_no_order(&Kv, &history);
     let twice = log(&[(2, put("a")), (4, put("b")), (6, put("d")), (7, put("b"))]);
     let text = broken(&check_log(&Kv, &history, &twice), Rule::UnexplainedCommand);
     assert!(text.contains("more often than it was called"), "{text}");
@@ -152,16 +158,12 @@ fn an_unknown_write_may_take_effect_late_or_never() {
 
 #[test]
 fn a_rejection_without_an_index_is_recorded_as_unknown() {
-    let swap = |old: &str, new: &str| {
-        let expected = Some(old.to_owned());
-        Call::Write(KvWrite::Cas { key: "k".into(), expected, value: new.into() })
-    };
     let mut history = KvHistory::new();
     ok(&mut history, (10, 20), put("a"), KvAnswer::Done, 2);
-    let rejected = history.invoke(1, swap("x", "b"), 30);
+    let rejected = history.invoke(1, cas(Some("x"), "b"), 30);
     history.unknown(rejected, 40);
     ok(&mut history, (50, 60), get(), value("a"), 3);
-    let writes = log(&[(2, put("a")), (3, swap("x", "b"))]);
+    let writes = log(&[(2, put("a")), (3, cas(Some("x"), "b"))]);
     check_log(&Kv, &history, &writes).assert_linearizable();
     indices(&Kv, &history).assert_linearizable();
     // All other errors are still detected.
@@ -181,8 +183,7 @@ fn an_unknown_write_has_no_effect_before_it_was_invoked() {
     ok(&mut history, (10, 20), get(), value("a"), 2);
     let late = history.invoke(1, put("a"), 30);
     history.unknown(late, 40);
-    broken(&values(&Kv, &history), Rule::NoOrder);
-    broken(&indices(&Kv, &history), Rule::NoOrder);
+    assert_no_order(&Kv, &history);
     broken(&check_log(&Kv, &history, &log(&[(2, put("a"))])), Rule::RealTime);
 }
 
@@ -194,8 +195,7 @@ fn an_unknown_write_that_is_applied_twice_is_found() {
     history.unknown(lost, 20);
     let read = history.invoke(2, Call::Read(ReadCounter { key: "k".into() }), 30);
     history.ok_at(read, CounterAnswer::Value(2), 5, 40);
-    broken(&values(&Counter, &history), Rule::NoOrder);
-    broken(&indices(&Counter, &history), Rule::NoOrder);
+    assert_no_order(&Counter, &history);
     let entry = |index| LogEntry { index, write: Add { key: "k".into(), amount: 1 } };
     let verdict = check_log(&Counter, &history, &[entry(3), entry(4)]);
     broken(&verdict, Rule::UnexplainedCommand);
@@ -207,8 +207,7 @@ fn a_write_that_was_not_applied_must_not_be_seen() {
     let refused = history.invoke(1, put("a"), 10);
     history.not_applied(refused, 20);
     ok(&mut history, (30, 40), get(), value("a"), 3);
-    broken(&values(&Kv, &history), Rule::NoOrder);
-    broken(&indices(&Kv, &history), Rule::NoOrder);
+    assert_no_order(&Kv, &history);
     let text = broken(&check_log(&Kv, &history, &log(&[(3, put("a"))])), Rule::UnexplainedCommand);
     assert!(text.contains("said not to be applied"), "{text}");
     broken(&check_log(&Kv, &history, &[]), Rule::WrongAnswer);
