@@ -35,7 +35,7 @@ pub(crate) fn free_addr() -> String {
 
 impl Proc {
     /// Sends a command. [`Proc::answer`] reads the response.
-    pub(crate) fn tell(&mut self, command: &Command) {
+    pub(crate) fn send(&mut self, command: &Command) {
         writeln!(self.stdin, "{}", serde_json::to_string(command).unwrap()).unwrap();
         self.stdin.flush().unwrap();
     }
@@ -48,7 +48,7 @@ impl Proc {
     }
 
     pub(crate) fn ask(&mut self, command: &Command) -> Value {
-        self.tell(command);
+        self.send(command);
         self.answer()
     }
 
@@ -196,12 +196,12 @@ impl Cluster {
     pub(crate) fn leader(&mut self) -> usize {
         let begin = Instant::now();
         loop {
-            let said: Vec<u64> =
+            let leaders: Vec<u64> =
                 self.nodes.iter_mut().map(|n| n.status()["leader_id"].as_u64().unwrap()).collect();
-            if said[0] != 0 && said.iter().all(|l| *l == said[0]) {
-                return self.nodes.iter().position(|n| n.id == said[0]).unwrap();
+            if leaders[0] != 0 && leaders.iter().all(|l| *l == leaders[0]) {
+                return self.nodes.iter().position(|n| n.id == leaders[0]).unwrap();
             }
-            assert!(begin.elapsed() < Duration::from_secs(60), "no leader: {said:?}");
+            assert!(begin.elapsed() < Duration::from_secs(60), "no leader: {leaders:?}");
             std::thread::sleep(Duration::from_millis(5));
         }
     }

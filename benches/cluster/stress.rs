@@ -99,7 +99,7 @@ pub(crate) fn join_under_load() {
     let leader = cluster.leader();
     cluster.nodes[leader].ask(&Command::Fill { count: 100, size: 1 << 20, batch: 10 });
     let via = cluster.nodes[leader].addr.clone();
-    cluster.nodes[leader].tell(&Command::Load(closed(64, 20)));
+    cluster.nodes[leader].send(&Command::Load(closed(64, 20)));
     std::thread::sleep(Duration::from_secs(9));
     let begin = Instant::now();
     let mut joiner = cluster.spawn(4, free_addr(), Some(via));

@@ -19,7 +19,7 @@ const JOB: usize = 1000;
 /// How often status and memory are read.
 const POLL: Duration = Duration::from_millis(20);
 /// Timeout of each phase.
-const PATIENCE: Duration = Duration::from_secs(3600);
+const TIMEOUT: Duration = Duration::from_secs(3600);
 
 #[derive(clap::Args)]
 pub(crate) struct TransferArgs {
@@ -160,7 +160,7 @@ impl Run {
             if over(&all) {
                 break;
             }
-            assert!(self.lap_began.elapsed() < PATIENCE, "{name}: {all:?}");
+            assert!(self.lap_began.elapsed() < TIMEOUT, "{name}: {all:?}");
             std::thread::sleep(POLL);
         }
         let lap: Outcome = serde_json::from_value(nodes[0].ask(&Command::Lap)).unwrap();

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_contained_panic_is_told_and_nobody_elses_is_kept_back() {
+    fn a_contained_panic_is_returned_and_no_other_is_suppressed() {
         let caught = contained(|| panic!("as it must")).expect_err("a panic");
         assert_eq!(caught.text, "as it must");
         assert!(caught.place.is_some_and(|p| p.contains("contain.rs:")), "it says where");

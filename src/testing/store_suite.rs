@@ -239,10 +239,10 @@ fn or_given(seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = u64> {
 
 /// Runs the suite under a watchdog. A call that hangs violates [`Law::Total`].
 fn bounded(
-    patience: Duration,
+    limit: Duration,
     suite: impl FnOnce(&Calls) -> Result<(), Broken> + Send + 'static,
 ) -> Result<(), Broken> {
-    watched(patience, suite).unwrap_or_else(|Hang { place: (seed, step), text }| {
+    watched(limit, suite).unwrap_or_else(|Hang { place: (seed, step), text }| {
         let step = usize::try_from(step).unwrap_or(usize::MAX);
         Err(Broken { law: Law::Total, seed, step, detail: text })
     })

@@ -15,10 +15,10 @@ use std::time::Duration;
 use super::text::shown_all;
 
 /// How long a call may take, unless the environment sets another limit.
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEFAULT_LIMIT: Duration = Duration::from_secs(60);
 /// Polling interval of the watchdog. The limit is counted in polls, so a suspended machine or a
 /// stopped process uses up only one.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL: Duration = Duration::from_millis(250);
 /// How many bytes of a call's commands are kept for the report.
 const MOST_BYTES: usize = 4096;
 
@@ -91,7 +91,7 @@ impl Calls {
         lock(&self.0.call)
     }
 
-    fn hang(&self, patience: Duration) -> Hang {
+    fn hang(&self, limit: Duration) -> Hang {
         let call = self.lock();
         let begins = std::iter::once(&0).chain(&call.ends);
         let all = begins.zip(&call.ends).filter_map(|(from, to)| call.bytes.get(*from..*to));
@@ -103,7 +103,7 @@ impl Calls {
         if call.more > 0 {
             text.push_str(" and more");
         }
-        let seconds = patience.as_secs_f64();
+        let seconds = limit.as_secs_f64();
         text.push_str(&format!(
             " does not come back: waited for it for {seconds} s (RAFTLINE_PATIENCE sets the seconds)"
         ));
@@ -115,7 +115,7 @@ impl Calls {
 /// debugger, or to wait less for a Store that is known to hang.
 #[expect(clippy::panic, reason = "a test that is told nonsense must say so")]
 pub(super) fn patience() -> Duration {
-    let Ok(text) = std::env::var("RAFTLINE_PATIENCE") else { return PATIENCE };
+    let Ok(text) = std::env::var("RAFTLINE_PATIENCE") else { return DEFAULT_LIMIT };
     match text.parse::<u64>() {
         Ok(seconds) if seconds > 0 => Duration::from_secs(seconds),
         Ok(_) | Err(_) => panic!("RAFTLINE_PATIENCE={text} is not a number of seconds"),
@@ -127,7 +127,7 @@ pub(super) fn patience() -> Duration {
 /// # Errors
 /// If a recorded call has not returned within this time.
 pub(super) fn watched<T: Send + 'static>(
-    patience: Duration,
+    limit: Duration,
     work: impl FnOnce(&Calls) -> T + Send + 'static,
 ) -> Result<T, Hang> {
     let calls = Calls::default();
@@ -142,11 +142,11 @@ pub(super) fn watched<T: Send + 'static>(
             _ = done.send(work(&theirs));
         })
         .expect("a test process can have one thread more");
-    let look = LOOK.min(patience);
-    let looks = (patience.as_nanos() / look.as_nanos().max(1)).max(1);
+    let poll = POLL.min(limit);
+    let polls = (limit.as_nanos() / poll.as_nanos().max(1)).max(1);
     let (mut seen, mut idle) = (0, 0);
     loop {
-        match ended.recv_timeout(look) {
+        match ended.recv_timeout(poll) {
             Ok(output) => {
                 // Wait for the thread's destructors too, and propagate their panics.
                 if let Err(panic) = thread.join() {
@@ -163,8 +163,8 @@ pub(super) fn watched<T: Send + 'static>(
         let turns = calls.0.turns.load(Ordering::Acquire);
         idle = if turns == seen && turns % 2 == 1 { idle + 1 } else { 0 };
         seen = turns;
-        if idle >= looks {
-            return Err(calls.hang(patience));
+        if idle >= polls {
+            return Err(calls.hang(limit));
         }
     }
 }
@@ -204,8 +204,9 @@ mod tests {
 
     #[test]
     fn a_panic_of_the_work_is_the_callers() {
-        let ran =
-            std::panic::catch_unwind(|| watched(PATIENCE, |_| resume_unwind(Box::new("mine"))));
+        let ran = std::panic::catch_unwind(|| {
+            watched(DEFAULT_LIMIT, |_| resume_unwind(Box::new("mine")))
+        });
         let panic = ran.map(|_: Result<(), Hang>| ()).expect_err("a panic");
         assert_eq!(panic.downcast_ref::<&str>(), Some(&"mine"));
     }

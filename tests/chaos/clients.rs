@@ -11,8 +11,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::Failure;
 use crate::client::{Client, Response};
+use crate::deadline::Deadline;
 use crate::history::{History, Op, Outcome, Record};
-use crate::patience::Patience;
 
 /// Number of keys in use at a time.
 const KEYS: u64 = 8;
@@ -21,9 +21,9 @@ const PER_KEY: usize = 100;
 /// Number of clients per node.
 pub(crate) const PER_NODE: usize = 4;
 /// Client timeout. It is longer than the node's own request timeout.
-const PATIENCE: Duration = Duration::from_millis(2_500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// Total time for which a read is retried.
-const PATIENT: Duration = Duration::from_secs(60);
+const RETRY_LIMIT: Duration = Duration::from_secs(60);
 /// Delay before retrying an unavailable node.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -158,7 +158,7 @@ async fn run(work: Arc<Workload>, client: Numbered, mut rng: Rng) -> Result<(), 
     let mut life = 0;
     while !work.stop.load(Ordering::Relaxed) {
         // Connect first: a request that cannot be sent does not belong in the history.
-        if !matches!(timeout(PATIENCE, client.open()).await, Ok(Ok(()))) {
+        if !matches!(timeout(REQUEST_TIMEOUT, client.open()).await, Ok(Ok(()))) {
             sleep(PAUSE).await;
             continue;
         }
@@ -200,7 +200,7 @@ pub(crate) async fn read(
     node: u64,
     key: &str,
 ) -> Result<Option<String>, Failure> {
-    let mut patience = Patience::new(PATIENT);
+    let mut deadline = Deadline::new(RETRY_LIMIT);
     loop {
         *number -= 1;
         let last = match client.open().await {
@@ -210,7 +210,8 @@ pub(crate) async fn read(
             },
             Err(e) => e.to_string(),
         };
-        patience.check(format_args!("node {node} did not return {key} in {PATIENT:?}: {last}"))?;
+        deadline
+            .check(format_args!("node {node} did not return {key} in {RETRY_LIMIT:?}: {last}"))?;
         sleep(PAUSE).await;
     }
 }
@@ -220,9 +221,9 @@ pub(crate) async fn read(
 /// # Errors
 /// If the node accepts no write in time.
 pub(crate) async fn put(client: &mut Client, path: &str, value: &[u8]) -> Result<(), Failure> {
-    let mut patience = Patience::new(PATIENT);
+    let mut deadline = Deadline::new(RETRY_LIMIT);
     while !client.request("PUT", path, value).await.is_ok_and(|r| r.status == 200) {
-        patience.check(format_args!("no write of {path} succeeds"))?;
+        deadline.check(format_args!("no write of {path} succeeds"))?;
     }
     Ok(())
 }
@@ -236,7 +237,7 @@ pub(crate) async fn read_own(
     node: u64,
     key: &str,
 ) -> Result<Option<String>, Failure> {
-    let mut patience = Patience::new(PATIENT);
+    let mut deadline = Deadline::new(RETRY_LIMIT);
     loop {
         let last = match client.request("GET", &format!("/kv/{key}?stale"), b"").await {
             Ok(response) if response.status == 200 => {
@@ -246,7 +247,7 @@ pub(crate) async fn read_own(
             Ok(response) => response.text(),
             Err(e) => e.to_string(),
         };
-        patience.check(format_args!("node {node} does not return its {key}: {last}"))?;
+        deadline.check(format_args!("node {node} does not return its {key}: {last}"))?;
         sleep(PAUSE).await;
     }
 }
@@ -277,7 +278,7 @@ pub(crate) async fn perform(
     };
     let path = format!("/kv/{key}{query}");
     let invoked = history.now();
-    let answer = timeout(PATIENCE, client.request(method, &path, body.as_bytes())).await;
+    let answer = timeout(REQUEST_TIMEOUT, client.request(method, &path, body.as_bytes())).await;
     let returned = history.now();
     let outcome = match answer {
         // The request or the response was lost, or timed out.

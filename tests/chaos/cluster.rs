@@ -10,13 +10,13 @@ use tokio::time::{sleep, timeout};
 
 use crate::Failure;
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::network::{self, Network};
-use crate::patience::Patience;
 use crate::process::{Process, Recipe};
 use crate::proxy::Pids;
 
 /// Default timeout when waiting for a node to reach a state.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
 /// Timeout of one status request, which is then retried.
 const STATUS: Duration = Duration::from_secs(1);
@@ -119,7 +119,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If the cluster does not form in time.
-    pub(crate) async fn found(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn bootstrap(&mut self) -> Result<(), Failure> {
         for id in self.ids() {
             self.start(id)?;
         }
@@ -147,7 +147,7 @@ impl Cluster {
     }
 
     /// The id and HTTP address of each node.
-    pub(crate) fn faces(&self) -> Vec<(u64, String)> {
+    pub(crate) fn http_addrs(&self) -> Vec<(u64, String)> {
         self.nodes.iter().map(|n| (n.place.id, n.place.http.clone())).collect()
     }
 
@@ -213,7 +213,7 @@ impl Cluster {
         }
         self.wait_until(id, "answering", |_| true).await?;
         let Some(process) = self.take(id)? else { return Ok(()) };
-        Ok(process.stop(PATIENCE).await.map_err(|e| format!("node {id}: {e}"))?)
+        Ok(process.stop(TIMEOUT).await.map_err(|e| format!("node {id}: {e}"))?)
     }
 
     /// Pauses a node with SIGSTOP.
@@ -262,7 +262,7 @@ impl Cluster {
     pub(crate) async fn wait_for_end(&mut self, id: u64) -> Result<(bool, String), Failure> {
         let node = self.node(id)?;
         let process = node.process.as_mut().ok_or_else(|| format!("node {id} did not run"))?;
-        let status = process.wait(PATIENCE).await?;
+        let status = process.wait(TIMEOUT).await?;
         let status =
             status.ok_or_else(|| format!("node {id} goes on although it should have ended"))?;
         let log = std::fs::read_to_string(&node.recipe.log)?;
@@ -273,10 +273,11 @@ impl Cluster {
     /// The node that reports itself as leader in the highest term. Nodes that do not answer within
     /// `limit` are ignored.
     pub(crate) async fn leader(&self, limit: Duration) -> Option<u64> {
-        let faces = self.faces();
-        let all = join_all(faces.iter().map(|(_, http)| status(http, limit))).await;
+        let http_addrs = self.http_addrs();
+        let all = join_all(http_addrs.iter().map(|(_, http)| status(http, limit))).await;
         let leads = |status: Value| (status["role"] == "leader").then(|| status["term"].as_u64());
-        let terms = all.into_iter().zip(&faces).filter_map(|(s, (id, _))| Some((leads(s?)??, *id)));
+        let terms =
+            all.into_iter().zip(&http_addrs).filter_map(|(s, (id, _))| Some((leads(s?)??, *id)));
         terms.max().map(|(_, id)| id)
     }
 
@@ -285,13 +286,13 @@ impl Cluster {
     /// # Errors
     /// When there is none in time.
     pub(crate) async fn wait_for_leader(&mut self, limit: Duration) -> Result<u64, Failure> {
-        let mut patience = Patience::new(limit);
+        let mut deadline = Deadline::new(limit);
         loop {
             self.alive()?;
             if let Some(id) = self.leader(STATUS).await {
                 return Ok(id);
             }
-            patience.check(format_args!("no leader within {limit:?}"))?;
+            deadline.check(format_args!("no leader within {limit:?}"))?;
             sleep(PAUSE).await;
         }
     }
@@ -306,7 +307,7 @@ impl Cluster {
         what: &str,
         condition: impl Fn(&Value) -> bool,
     ) -> Result<Value, Failure> {
-        let mut patience = Patience::new(PATIENCE);
+        let mut deadline = Deadline::new(TIMEOUT);
         let http = self.node(id)?.place.http.clone();
         loop {
             self.alive()?;
@@ -314,7 +315,7 @@ impl Cluster {
                 Some(status) if condition(&status) => return Ok(status),
                 last => last.unwrap_or_default(),
             };
-            patience.check(format_args!("node {id} is not {what} in time: {last}"))?;
+            deadline.check(format_args!("node {id} is not {what} in time: {last}"))?;
             sleep(PAUSE).await;
         }
     }

@@ -13,10 +13,10 @@ use tokio::time::sleep;
 use crate::Failure;
 use crate::client::Client;
 use crate::clients::{perform, read};
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, TIMEOUT};
+use crate::deadline::Deadline;
 use crate::history::{History, Op, Outcome, save};
-use crate::patience::Patience;
-use crate::verdict::judge;
+use crate::verdict::verify;
 
 /// Several times `Config::disk_reserve`, so that the empty disk does not count as low on space.
 const SIZE: &str = "size=32m";
@@ -81,7 +81,7 @@ pub(crate) async fn run(
     disk: &Small,
     dir: &Path,
 ) -> Result<String, Failure> {
-    cluster.found().await?;
+    cluster.bootstrap().await?;
     let history = History::new();
     let (mut written, mut tried) = (0, 0);
     for round in 0..ROUNDS {
@@ -111,14 +111,14 @@ pub(crate) async fn run(
         if ended.is_some() {
             cluster.start(victim)?;
         }
-        cluster.wait_for_leader(PATIENCE).await?;
+        cluster.wait_for_leader(TIMEOUT).await?;
     }
     write(cluster, &history, &mut written, &mut tried).await?;
     let read = read_back(cluster, &history).await;
     let records = history.records();
     save(&records, &dir.join("history.jsonl"))?;
     read?;
-    let verdict = judge(&records)?;
+    let verdict = verify(&records)?;
     Ok(format!("{ROUNDS} times full, {written} writes acknowledged, all there; {verdict}"))
 }
 
@@ -130,11 +130,12 @@ async fn write(
     written: &mut usize,
     tried: &mut usize,
 ) -> Result<(), Failure> {
-    let faces = cluster.faces();
-    let mut clients: Vec<_> = faces.iter().map(|(_, addr)| Client::new(addr.as_str())).collect();
-    let (mut done, mut patience) = (0, Patience::new(PATIENCE));
+    let http_addrs = cluster.http_addrs();
+    let mut clients: Vec<_> =
+        http_addrs.iter().map(|(_, addr)| Client::new(addr.as_str())).collect();
+    let (mut done, mut deadline) = (0, Deadline::new(TIMEOUT));
     while done < WRITES {
-        for (client, (node, _)) in clients.iter_mut().zip(&faces) {
+        for (client, (node, _)) in clients.iter_mut().zip(&http_addrs) {
             if client.open().await.is_err() {
                 continue;
             }
@@ -145,10 +146,10 @@ async fn write(
             if matches!(outcome, Outcome::Written { .. }) {
                 *written += 1;
                 done += 1;
-                patience.renew();
+                deadline.renew();
             }
         }
-        patience.check("the nodes with space left do not take writes")?;
+        deadline.check("the nodes with space left do not take writes")?;
         sleep(Duration::from_millis(1)).await;
     }
     Ok(())
@@ -160,7 +161,7 @@ async fn read_back(cluster: &mut Cluster, history: &History) -> Result<(), Failu
     keys.sort();
     keys.dedup();
     let mut number = usize::MAX;
-    for (node, addr) in cluster.faces() {
+    for (node, addr) in cluster.http_addrs() {
         cluster.wait_until(node, "in touch with a leader", |s| s["leader_id"] != 0).await?;
         let mut client = Client::new(addr);
         for key in &keys {

@@ -134,8 +134,8 @@ impl Timeline {
     ) -> Result<(), Failure> {
         cluster.alive()?;
         let hold = SHORTEST + Duration::from_millis(rng.below(1_500));
-        let told = strike(kind, cluster, rng).await?;
-        self.note(now(), kind, &told);
+        let text = strike(kind, cluster, rng).await?;
+        self.note(now(), kind, &text);
         match kind {
             Kind::Reset => reset(cluster, rng, hold, || true).await,
             Kind::Reorder => {
@@ -149,8 +149,8 @@ impl Timeline {
         if rng.one_in(4) {
             let kind =
                 [Kind::KillLeader, Kind::KillFollower, Kind::PauseLeader][rng.below(3) as usize];
-            let told = strike(kind, cluster, rng).await?;
-            self.note(now(), kind, &format!("{told}, on top"));
+            let text = strike(kind, cluster, rng).await?;
+            self.note(now(), kind, &format!("{text}, on top"));
         }
         sleep(hold / 2).await;
         cluster.alive()?;
@@ -159,9 +159,9 @@ impl Timeline {
         Ok(())
     }
 
-    fn note(&mut self, at: Duration, kind: Kind, told: &str) {
+    fn note(&mut self, at: Duration, kind: Kind, text: &str) {
         *self.counts.entry(kind).or_default() += 1;
-        self.entries.push((at, format!("{kind}: {told}")));
+        self.entries.push((at, format!("{kind}: {text}")));
     }
 }
 
@@ -247,10 +247,10 @@ fn change(
 ) -> Result<String, Failure> {
     let mut links = cluster.network.links();
     links.retain(|(from, to)| chosen(*from, *to));
-    let mut told = Vec::new();
+    let mut text = Vec::new();
     for (from, to) in links {
         cluster.network.set(from, to, mode)?;
-        told.push(format!("{from}>{to}"));
+        text.push(format!("{from}>{to}"));
     }
-    Ok(format!("{mode:?} {}", told.join(" ")))
+    Ok(format!("{mode:?} {}", text.join(" ")))
 }

@@ -21,20 +21,20 @@
 #[cfg(target_os = "linux")]
 #[path = "."]
 mod linux {
+    pub(crate) mod bootstrap;
     #[path = "../../examples/kv/client.rs"]
     #[expect(dead_code, reason = "the kv example uses the rest")]
     pub(crate) mod client;
     pub(crate) mod clients;
     pub(crate) mod cluster;
+    pub(crate) mod deadline;
     pub(crate) mod disk;
     pub(crate) mod faults;
-    pub(crate) mod found;
     pub(crate) mod history;
     pub(crate) mod link;
     pub(crate) mod namespaces;
     pub(crate) mod network;
     pub(crate) mod once;
-    pub(crate) mod patience;
     pub(crate) mod places;
     pub(crate) mod process;
     pub(crate) mod proxy;

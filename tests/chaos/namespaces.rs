@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use crate::Failure;
 
-const NOBODY: &str = "02:77:ff:ff:ff:ff";
+const UNUSED_MAC: &str = "02:77:ff:ff:ff:ff";
 
 /// The namespaces of a run, deleted when dropped.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Namespaces {
         }
         for from in &all.ids {
             for to in all.ids.iter().filter(|to| *to != from) {
-                all.mend(*from, *to)?;
+                all.reconnect(*from, *to)?;
             }
         }
         Ok(all)
@@ -75,14 +75,14 @@ impl Namespaces {
     /// # Errors
     /// If the `ip` command fails.
     pub(crate) fn cut(&self, from: u64, to: u64) -> Result<(), Failure> {
-        self.neighbour(from, to, NOBODY)
+        self.neighbour(from, to, UNUSED_MAC)
     }
 
     /// Undoes [`Self::cut`].
     ///
     /// # Errors
     /// If the `ip` command fails.
-    pub(crate) fn mend(&self, from: u64, to: u64) -> Result<(), Failure> {
+    pub(crate) fn reconnect(&self, from: u64, to: u64) -> Result<(), Failure> {
         self.neighbour(from, to, &hardware(to))
     }
 
@@ -120,6 +120,6 @@ fn ip(args: &[&str]) -> Result<(), Failure> {
     if output.status.success() {
         return Ok(());
     }
-    let told = String::from_utf8_lossy(&output.stderr);
-    Err(format!("ip {}: {}", args.join(" "), told.trim()).into())
+    let text = String::from_utf8_lossy(&output.stderr);
+    Err(format!("ip {}: {}", args.join(" "), text.trim()).into())
 }

@@ -38,7 +38,7 @@ impl Network {
         self.touched.insert((from, to));
         match (&self.kind, mode) {
             (Kind::Proxies(proxies), mode) => proxies.set(from, to, mode),
-            (Kind::Namespaces(ns), Mode::Open) => ns.mend(from, to)?,
+            (Kind::Namespaces(ns), Mode::Open) => ns.reconnect(from, to)?,
             (Kind::Namespaces(ns), Mode::Hold | Mode::Refuse) => ns.cut(from, to)?,
             (Kind::Plain, Mode::Open) => {}
             (Kind::Namespaces(_) | Kind::Plain, mode) => {

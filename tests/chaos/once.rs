@@ -17,8 +17,8 @@ use tokio::time::sleep;
 
 use crate::Failure;
 use crate::client::Client;
-use crate::cluster::{Cluster, PATIENCE};
-use crate::patience::Patience;
+use crate::cluster::{Cluster, TIMEOUT};
+use crate::deadline::Deadline;
 use crate::places;
 
 const NODES: u64 = 3;
@@ -60,12 +60,12 @@ impl Appended {
 
 /// Reads a client's value, with retries because a restarted node may not be ready yet.
 async fn read(node: &mut Client, client: u64) -> Result<String, Failure> {
-    let mut patience = Patience::new(PATIENCE);
+    let mut deadline = Deadline::new(TIMEOUT);
     loop {
         let answer = node.request("GET", &format!("/kv/{client}"), b"").await?;
         match answer.status {
             200 => return Ok(String::from_utf8(answer.body)?),
-            503 | 504 if !patience.is_over() => sleep(PAUSE).await,
+            503 | 504 if !deadline.is_over() => sleep(PAUSE).await,
             _ => return Err(answer.text().into()),
         }
     }
@@ -82,12 +82,12 @@ pub(crate) async fn run(
     seed: u64,
 ) -> Result<String, Failure> {
     let mut cluster = places::with_settings(NODES, program, dir, SETTINGS)?;
-    cluster.found().await?;
-    let faces: Vec<String> = cluster.faces().into_iter().map(|(_, http)| http).collect();
+    cluster.bootstrap().await?;
+    let http_addrs: Vec<String> = cluster.http_addrs().into_iter().map(|(_, http)| http).collect();
     let counts = Arc::new(Counts::default());
     let mut tasks = JoinSet::new();
     for number in 0..clients {
-        tasks.spawn(append(number, faces.clone(), counts.clone(), Rng::new(seed ^ number)));
+        tasks.spawn(append(number, http_addrs.clone(), counts.clone(), Rng::new(seed ^ number)));
     }
     let killed = tokio::select! {
         killed = kill_leaders(&mut cluster, seconds, Rng::new(seed)) => killed?,
@@ -102,7 +102,7 @@ pub(crate) async fn run(
         appended.push(ended??);
     }
     cluster.wait_for_voters().await?;
-    for http in &faces {
+    for http in &http_addrs {
         let mut client = Client::new(http);
         for appended in &appended {
             appended.check(&read(&mut client, appended.client).await?)?;
@@ -120,7 +120,7 @@ async fn kill_leaders(cluster: &mut Cluster, seconds: u64, mut rng: Rng) -> Resu
     let (began, mut killed) = (Instant::now(), 0);
     while began.elapsed() < Duration::from_secs(seconds) {
         sleep(Duration::from_millis(1000 + rng.below(3000))).await;
-        let leader = cluster.wait_for_leader(PATIENCE).await?;
+        let leader = cluster.wait_for_leader(TIMEOUT).await?;
         if rng.one_in(4) {
             cluster.pause(leader)?;
         } else {

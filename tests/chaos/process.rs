@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Failure;
-use crate::patience::Patience;
+use crate::deadline::Deadline;
 
 /// The command line and log file of a node.
 #[derive(Clone, Debug)]
@@ -117,8 +117,8 @@ impl Process {
     /// # Errors
     /// If the status cannot be queried.
     pub(crate) async fn wait(&mut self, limit: Duration) -> Result<Option<ExitStatus>, Failure> {
-        let mut patience = Patience::new(limit);
-        while self.ended()?.is_none() && !patience.is_over() {
+        let mut deadline = Deadline::new(limit);
+        while self.ended()?.is_none() && !deadline.is_over() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         self.ended()

@@ -16,11 +16,11 @@ use crate::Failure;
 use crate::client::Client;
 use crate::clients::{PER_NODE, Workload, perform, read, read_own};
 use crate::cluster::Cluster;
+use crate::deadline::Deadline;
 use crate::faults::{Kind, Timeline, deal};
 use crate::history::{Op, Outcome, Record, longest_gap, save};
-use crate::patience::Patience;
 use crate::resources::{Seen, limits, watch};
-use crate::verdict::judge;
+use crate::verdict::verify;
 
 /// Approximate duration of a fault plus the pause after it. Used to pace the clients.
 const FAULT: Duration = Duration::from_millis(3_000);
@@ -74,14 +74,14 @@ pub(crate) struct Summary {
 /// # Errors
 /// If a guarantee is violated.
 pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, Failure> {
-    cluster.found().await?;
+    cluster.bootstrap().await?;
     let mut rng = Rng::new(plan.seed);
     let clients = cluster.nodes.len() * PER_NODE;
     let length = FAULT * u32::try_from(plan.faults).unwrap_or(u32::MAX);
     let think = length * u32::try_from(clients).unwrap_or(u32::MAX)
         / u32::try_from(plan.ops.max(1)).unwrap_or(u32::MAX);
     let work = Arc::new(Workload::new(think));
-    let tasks = work.spawn(&cluster.faces(), &mut rng);
+    let tasks = work.spawn(&cluster.http_addrs(), &mut rng);
     let (stop, stopped) = oneshot::channel();
     let changes = Arc::<AtomicUsize>::default();
     let places = cluster.nodes.iter().map(|node| node.place.clone()).collect();
@@ -89,9 +89,9 @@ pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, F
     let watching = tokio::spawn(watch(places, program, pids, Arc::clone(&changes), stopped));
 
     let mut timeline = Timeline::default();
-    let mistreated =
-        mistreat(plan, cluster, &work, &mut timeline, &mut rng, (&changes, tasks)).await;
-    let recovered = match mistreated {
+    let injected =
+        inject_faults(plan, cluster, &work, &mut timeline, &mut rng, (&changes, tasks)).await;
+    let recovered = match injected {
         Ok(again) => recover(cluster, &work).await.map(|recovery| (again, recovery)),
         Err(e) => Err(e),
     };
@@ -102,7 +102,7 @@ pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, F
     write_timeline(&timeline, &plan.dir.join("timeline.txt"))?;
     let recovery = recovered?;
     within_limits(&seen, cluster.nodes.len())?;
-    let verdict = judge(&records)?;
+    let verdict = verify(&records)?;
     let summary = summary(cluster, &records, &timeline, &seen, recovery, verdict);
     worth_it(plan, cluster, &records, &summary)?;
     Ok(summary)
@@ -110,7 +110,7 @@ pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, F
 
 /// The first phase: injects faults one after another while the clients run. Returns the longest
 /// time from healing to the next acknowledged write.
-async fn mistreat(
+async fn inject_faults(
     plan: &Plan,
     cluster: &mut Cluster,
     work: &Arc<Workload>,
@@ -149,11 +149,11 @@ async fn mistreat(
 
 /// Waits for the next acknowledged write, and returns how long that took.
 async fn again(cluster: &mut Cluster, work: &Workload) -> Result<Duration, Failure> {
-    let mut patience = Patience::new(AGAIN);
+    let mut deadline = Deadline::new(AGAIN);
     let (healed, before) = (Instant::now(), work.acknowledged.load(Ordering::Relaxed));
     while work.acknowledged.load(Ordering::Relaxed) == before {
         cluster.alive()?;
-        patience.check(format_args!("no write was acknowledged within {AGAIN:?} of healing"))?;
+        deadline.check(format_args!("no write was acknowledged within {AGAIN:?} of healing"))?;
         sleep(PAUSE).await;
     }
     Ok(healed.elapsed())
@@ -180,13 +180,14 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
     for id in cluster.up() {
         cluster.kill(id)?;
     }
-    let (started, mut patience) = (Instant::now(), Patience::new(WRITE));
+    let (started, mut deadline) = (Instant::now(), Deadline::new(WRITE));
     cluster.heal()?;
     cluster.wait_for_leader(LEADER).await?;
-    let faces = cluster.faces();
-    let mut clients: Vec<_> = faces.iter().map(|(_, addr)| Client::new(addr.as_str())).collect();
+    let http_addrs = cluster.http_addrs();
+    let mut clients: Vec<_> =
+        http_addrs.iter().map(|(_, addr)| Client::new(addr.as_str())).collect();
     let mut number = usize::MAX;
-    for ((node, _), client) in faces.iter().zip(&mut clients) {
+    for ((node, _), client) in http_addrs.iter().zip(&mut clients) {
         loop {
             let op = Op::Put { value: format!("fresh{number}.") };
             let key = format!("fresh-{node}");
@@ -199,7 +200,7 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
                     break;
                 }
             }
-            patience.check(format_args!("node {node} took no fresh write within {WRITE:?}"))?;
+            deadline.check(format_args!("node {node} took no fresh write within {WRITE:?}"))?;
             sleep(PAUSE).await;
         }
     }
@@ -319,6 +320,6 @@ fn summary(
 }
 
 fn write_timeline(timeline: &Timeline, path: &Path) -> Result<(), Failure> {
-    let line = |(at, told): &(Duration, String)| format!("{:9.3} s  {told}\n", at.as_secs_f64());
+    let line = |(at, text): &(Duration, String)| format!("{:9.3} s  {text}\n", at.as_secs_f64());
     Ok(std::fs::write(path, timeline.entries.iter().map(line).collect::<String>())?)
 }

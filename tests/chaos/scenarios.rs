@@ -11,7 +11,7 @@ use raftline::testing::rng::Rng;
 
 use crate::faults::Kind;
 use crate::run::{Plan, Summary};
-use crate::{disk, found, namespaces, once, places, process, run, slow, upgrade};
+use crate::{bootstrap, disk, namespaces, once, places, process, run, slow, upgrade};
 
 /// The error type of this program.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -145,7 +145,7 @@ async fn everything(args: &Args, what: &What, seed: u64) -> Result<(), Failure> 
         let done = perform(&scenario, &program, &dir, seed).await;
         let took = started.elapsed().as_secs_f64();
         let line = match done {
-            Ok(told) => format!("{}: {told}; {took:.0} s", name(&scenario)),
+            Ok(summary) => format!("{}: {summary}; {took:.0} s", name(&scenario)),
             Err(e) => {
                 failed += 1;
                 let (name, again) = (name(&scenario), again(&scenario, seed));
@@ -204,7 +204,7 @@ fn name(scenario: &What) -> String {
     match scenario {
         What::Run { nodes, .. } => format!("{nodes} nodes behind proxies"),
         What::Namespaces { nodes, .. } => format!("{nodes} nodes in namespaces"),
-        What::Found { .. } => "founding".to_owned(),
+        What::Found { .. } => "bootstrap".to_owned(),
         What::DiskFull => "full disk".to_owned(),
         What::SlowLink => "slow link".to_owned(),
         What::Once { .. } => "exactly once".to_owned(),
@@ -228,16 +228,16 @@ async fn perform(
         }
         What::Run { nodes, ops, faults } => {
             let mut cluster = places::on_loopback(nodes, program, dir, seed).await?;
-            Ok(told(&run::run(&plan(ops, faults, Kind::all()), &mut cluster).await?))
+            Ok(describe(&run::run(&plan(ops, faults, Kind::all()), &mut cluster).await?))
         }
         What::Namespaces { nodes, ops, faults } => {
             if let Some(why) = namespaces::Namespaces::missing() {
                 return Ok(format!("SKIPPED, the kernel's own network was NOT tested: {why}"));
             }
             let mut cluster = places::in_namespaces(nodes, program, dir)?;
-            Ok(told(&run::run(&plan(ops, faults, Kind::CUTS.to_vec()), &mut cluster).await?))
+            Ok(describe(&run::run(&plan(ops, faults, Kind::CUTS.to_vec()), &mut cluster).await?))
         }
-        What::Found { times } => found_often(times, program, dir, seed).await,
+        What::Found { times } => bootstrap_often(times, program, dir, seed).await,
         What::DiskFull => {
             let small = match disk::Small::mount(&dir.join("small")) {
                 Ok(small) => small,
@@ -255,17 +255,17 @@ async fn perform(
 
 /// Bootstraps clusters of three and five nodes, `times` times each. Removes the directories of
 /// successful runs.
-async fn found_often(
+async fn bootstrap_often(
     times: usize,
     program: &Path,
     dir: &Path,
     seed: u64,
 ) -> Result<String, Failure> {
-    let (mut rng, mut told) = (Rng::new(seed), found::Told::default());
+    let (mut rng, mut stats) = (Rng::new(seed), bootstrap::Stats::default());
     for round in 0..times {
         for nodes in [3, 5] {
             let dir = dir.join(format!("{round}-{nodes}"));
-            let done = found::run(nodes, program, &dir, &mut rng, &mut told).await;
+            let done = bootstrap::run(nodes, program, &dir, &mut rng, &mut stats).await;
             done.map_err(|e| format!("round {round} of {nodes} nodes: {e}; {}", dir.display()))?;
             std::fs::remove_dir_all(&dir)?;
         }
@@ -273,15 +273,15 @@ async fn found_often(
     Ok(format!(
         "{} times one cluster; {} kills, {} of them before the node belonged to it; all together \
          {:.1} s after the last start at most",
-        told.clusters,
-        told.kills,
-        told.before,
-        told.longest.as_secs_f64(),
+        stats.clusters,
+        stats.kills,
+        stats.before,
+        stats.longest.as_secs_f64(),
     ))
 }
 
 /// Formats the summary of a run as one line.
-fn told(s: &Summary) -> String {
+fn describe(s: &Summary) -> String {
     let faults: Vec<_> = s.faults.iter().map(|(kind, n)| format!("{kind} {n}")).collect();
     format!(
         "{} nodes, {} operations checked: {} ok, {} not applied, {} unknown; {} faults ({}); {} \

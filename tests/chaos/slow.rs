@@ -9,14 +9,14 @@ use tokio::time::Instant;
 use crate::Failure;
 use crate::client::Client;
 use crate::clients::put;
-use crate::cluster::PATIENCE;
+use crate::cluster::TIMEOUT;
 use crate::link::Mode;
 use crate::places;
 
 /// Link speed in bytes per second: 2 Mbit/s.
 const RATE: u64 = 250_000;
 /// Number of values written. This is more than the log retains, and transferring them takes nearly
-/// half of [`PATIENCE`]. A transfer that is aborted and restarted therefore times out.
+/// half of [`TIMEOUT`]. A transfer that is aborted and restarted therefore times out.
 const VALUES: usize = 330;
 const SIZE: usize = 20 << 10;
 
@@ -26,10 +26,10 @@ const SIZE: usize = 20 << 10;
 /// If the node does not catch up in time, or catches up too fast to have used the slow link.
 pub(crate) async fn run(program: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
     let mut cluster = places::on_loopback(3, program, dir, seed).await?;
-    cluster.found().await?;
+    cluster.bootstrap().await?;
     let late = 3;
     cluster.stop(late).await?;
-    let leader = cluster.wait_for_leader(PATIENCE).await?;
+    let leader = cluster.wait_for_leader(TIMEOUT).await?;
     let mut client = Client::new(&cluster.node(leader)?.place.http);
     let value = vec![b'x'; SIZE];
     for n in 0..VALUES {

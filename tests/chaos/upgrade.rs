@@ -16,13 +16,13 @@ use tokio::time::sleep;
 
 use crate::Failure;
 use crate::clients::Workload;
-use crate::cluster::{Cluster, PATIENCE, SETTINGS};
+use crate::cluster::{Cluster, SETTINGS, TIMEOUT};
+use crate::deadline::Deadline;
 use crate::history::{longest_gap, save};
-use crate::patience::Patience;
 use crate::places;
 use crate::process::{Process, Recipe};
 use crate::run::{ended, finish, recover};
-use crate::verdict::judge;
+use crate::verdict::verify;
 
 const NODES: u64 = 3;
 /// Think time between two operations of a client.
@@ -42,10 +42,10 @@ const REMEDIES: [&str; 2] = ["start the release that wrote it", "start this node
 /// If writes stall, a write is lost, or the earlier release starts on data that it cannot read.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
     let mut cluster = places::with_settings(NODES, old, dir, SETTINGS)?;
-    cluster.found().await?;
+    cluster.bootstrap().await?;
     let mut rng = Rng::new(seed);
     let work = Arc::new(Workload::new(THINK));
-    let mut clients = work.spawn(&cluster.faces(), &mut rng);
+    let mut clients = work.spawn(&cluster.http_addrs(), &mut rng);
     let replaced = tokio::select! {
         replaced = replace_all(&mut cluster, &work, (old, new), &mut rng) => replaced,
         stopped = never_stops(&work, &mut clients) => Err(stopped),
@@ -63,7 +63,7 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
     let records = work.history.records();
     save(&records, &dir.join("history.jsonl"))?;
     recovered?;
-    let verdict = judge(&records)?;
+    let verdict = verify(&records)?;
     go_back(&mut cluster, old, dir).await?;
     Ok(format!(
         "{} operations, {} writes acknowledged, none for {:.1} s at most; {verdict}; {} does not start on newer data",
@@ -76,16 +76,16 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
 
 /// Returns a failure once writes stall for too long, or a client gets an invalid response.
 async fn never_stops(work: &Workload, clients: &mut JoinSet<Result<(), Failure>>) -> Failure {
-    let (mut patience, mut before) = (Patience::new(ELECTION), 0);
+    let (mut deadline, mut before) = (Deadline::new(ELECTION), 0);
     loop {
         if let Err(e) = ended(clients) {
             return e;
         }
         let now = work.acknowledged.load(Ordering::Relaxed);
         if now != before {
-            patience.renew();
+            deadline.renew();
             before = now;
-        } else if patience.is_over() {
+        } else if deadline.is_over() {
             return format!("no write was acknowledged for {ELECTION:?}, after {now}").into();
         }
         sleep(PAUSE).await;
@@ -155,7 +155,7 @@ async fn replace(
     cluster.equip(id, program, flags)?;
     cluster.start(id)?;
     let applied = |s: &Value| s["applied"].as_u64().unwrap_or(0);
-    let leader = cluster.wait_for_leader(PATIENCE).await?;
+    let leader = cluster.wait_for_leader(TIMEOUT).await?;
     let all = applied(&cluster.wait_until(leader, "answering", |_| true).await?);
     cluster.wait_until(id, "where the others are", |s| applied(s) >= all).await?;
     write(work).await;
@@ -180,9 +180,9 @@ async fn go_back(cluster: &mut Cluster, old: &Path, dir: &Path) -> Result<(), Fa
         }
         for data in [copy, data] {
             let before = contents(&data)?;
-            let said = start_in_vain(old, id, &data, dir).await?;
-            if !REMEDIES.iter().any(|remedy| said.contains(remedy)) {
-                return Err(format!("on newer data it says none of {REMEDIES:?}: {said}").into());
+            let error = start_in_vain(old, id, &data, dir).await?;
+            if !REMEDIES.iter().any(|remedy| error.contains(remedy)) {
+                return Err(format!("on newer data it says none of {REMEDIES:?}: {error}").into());
             }
             if contents(&data)? != before {
                 return Err(format!("it changed {} before it refused it", data.display()).into());
@@ -219,10 +219,10 @@ async fn start_in_vain(old: &Path, id: u64, data: &Path, dir: &Path) -> Result<S
     let (prefix, flags, program) = (Vec::new(), Vec::new(), old.to_owned());
     let mut process =
         Process::start(&Recipe { id, prefix, program, args, flags, log: log.clone() })?;
-    let status = process.wait(PATIENCE).await?;
+    let status = process.wait(TIMEOUT).await?;
     if status.ok_or_else(|| format!("{} runs on {}", old.display(), data.display()))?.success() {
         return Err(format!("{} ended as if nothing were wrong", old.display()).into());
     }
-    let said = std::fs::read_to_string(log)?;
-    Ok(said.lines().rfind(|line| line.contains("error: ")).unwrap_or_default().to_owned())
+    let log = std::fs::read_to_string(log)?;
+    Ok(log.lines().rfind(|line| line.contains("error: ")).unwrap_or_default().to_owned())
 }

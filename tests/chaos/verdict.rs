@@ -4,7 +4,7 @@
 //! indices are wrong.
 
 use raftline::testing::linearizability::{
-    Call, History, HistoryOf, Limits, Model, Operation, Outcome as Judged, Verdict, check_indices,
+    Call, History, HistoryOf, Limits, Model, Operation, Outcome as Checked, Verdict, check_indices,
     check_values,
 };
 
@@ -80,7 +80,7 @@ impl Model for Registers {
 /// If the check by indices finds no valid order, or the check by values finds a violation. On a
 /// busy machine, many lost answers can leave the check by values undecided for a key. That is
 /// reported but is no error, because the order found by indices already proves linearizability.
-pub(crate) fn judge(records: &[Record]) -> Result<String, Failure> {
+pub(crate) fn verify(records: &[Record]) -> Result<String, Failure> {
     let mut history: HistoryOf<Registers> = History::new();
     for record in records {
         history.push(operation(record));
@@ -107,13 +107,13 @@ fn operation(record: &Record) -> Operation<Command, String, Answer> {
     };
     let outcome = match record.outcome.clone() {
         Outcome::Written { index, existed, changed } => {
-            Judged::Ok { answer: Answer::Written { existed, changed }, index: Some(index) }
+            Checked::Ok { answer: Answer::Written { existed, changed }, index: Some(index) }
         }
         Outcome::Read { index, value } => {
-            Judged::Ok { answer: Answer::Value(value), index: Some(index) }
+            Checked::Ok { answer: Answer::Value(value), index: Some(index) }
         }
-        Outcome::NotApplied => Judged::NotApplied,
-        Outcome::Unknown => Judged::Unknown,
+        Outcome::NotApplied => Checked::NotApplied,
+        Outcome::Unknown => Checked::Unknown,
     };
     Operation {
         client: record.client as u64,

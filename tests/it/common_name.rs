@@ -29,13 +29,13 @@ impl Hooks for Resolver {
     }
 }
 
-struct Room {
+struct Rack {
     network: MemoryNetwork,
     dns: Dns,
     config: Config,
 }
 
-impl Room {
+impl Rack {
     fn new(bootstrap_expect: Option<usize>) -> Self {
         let config = Config { bootstrap_expect, ..volatile() };
         Self { network: MemoryNetwork::new(5), dns: Dns::default(), config }
@@ -52,20 +52,20 @@ impl Room {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn founding_members_that_lost_their_disks_found_nothing_while_others_call_them() {
-    let room = Room::new(Some(2));
-    room.name_leads_to(&[1, 2, 3, 4, 5]);
-    let mut nodes: Vec<_> = (1..=5).map(|id| room.start(id)).collect();
+async fn initial_members_that_lost_their_disks_do_not_bootstrap_while_others_call_them() {
+    let rack = Rack::new(Some(2));
+    rack.name_leads_to(&[1, 2, 3, 4, 5]);
+    let mut nodes: Vec<_> = (1..=5).map(|id| rack.start(id)).collect();
     one_cluster(&nodes, 5).await;
     nodes[0].put("x").await;
     crash_all(nodes.drain(..2)).await;
-    room.name_leads_to(&[]);
-    let wiped = [room.start(1), room.start(2)];
+    rack.name_leads_to(&[]);
+    let wiped = [rack.start(1), rack.start(2)];
     wiped[0].reports("takes this node for a member").await;
-    room.name_leads_to(&[1, 2]);
+    rack.name_leads_to(&[1, 2]);
     wiped[1].reports("waiting for node 1 at n1:1, which bootstraps").await;
     wiped[0].reports("all initial members are running").await;
-    room.name_leads_to(&[1, 2, 3]);
+    rack.name_leads_to(&[1, 2, 3]);
     for node in wiped {
         assert_eq!(node.count().await, 1);
     }
@@ -74,23 +74,23 @@ async fn founding_members_that_lost_their_disks_found_nothing_while_others_call_
 /// Until the name resolves to one of these nodes, it might belong to a single machine that is down
 /// and already has a cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_found_only_when_the_name_leads_to_them() {
-    let mut room = Room::new(Some(4));
-    room.config.peers = addrs(4);
-    let nodes = [1, 2, 3, 4].map(|id| room.start(id));
+async fn nodes_bootstrap_only_when_the_name_resolves_to_them() {
+    let mut rack = Rack::new(Some(4));
+    rack.config.peers = addrs(4);
+    let nodes = [1, 2, 3, 4].map(|id| rack.start(id));
     nodes[0].reports("all initial members are running; all:1 has not resolved to any").await;
-    room.name_leads_to(&[1, 2]);
+    rack.name_leads_to(&[1, 2]);
     one_cluster([&nodes[0], &nodes[3]], 4).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_advertise_the_common_name_are_told_even_if_dns_is_late() {
-    let mut room = Room::new(None);
-    room.config.advertise_addr = Some(NAME.to_owned());
-    let nodes = [room.start(1), room.start(2)];
+async fn nodes_that_advertise_the_common_name_report_it_even_if_dns_is_late() {
+    let mut rack = Rack::new(None);
+    rack.config.advertise_addr = Some(NAME.to_owned());
+    let nodes = [rack.start(1), rack.start(2)];
     let clusters = [nodes[0].voters(1).await.cluster_id, nodes[1].voters(1).await.cluster_id];
-    room.name_leads_to(&[1, 2]);
+    rack.name_leads_to(&[1, 2]);
     nodes[0].reports(&clusters[1]).await;
     nodes[1].reports(&clusters[0]).await;
-    assert_contains(room.start(3).error().await, &["also leads to other machines"]);
+    assert_contains(rack.start(3).error().await, &["also leads to other machines"]);
 }

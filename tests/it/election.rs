@@ -92,7 +92,7 @@ async fn members_come_and_go_without_a_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_is_elected_before_enough_members_are_there() {
+async fn no_leader_is_elected_before_enough_members_are_there() {
     let network = MemoryNetwork::new(7);
     let start = |id| node(&network, id, 3).spawn_start(id, &addrs(3));
     let mut nodes = vec![start(1), start(2)];
@@ -109,7 +109,7 @@ async fn nobody_is_elected_before_enough_members_are_there() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_would_found_with_too_few_is_told_what_to_do() {
+async fn a_bootstrap_with_too_few_members_fails_with_the_remedy() {
     let network = MemoryNetwork::new(7);
     let refused = node(&network, 1, 3).spawn_lead(1).error().await;
     assert_contains(&refused, &["min_members", "give start the addresses of at least 3 nodes"]);

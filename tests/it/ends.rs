@@ -63,8 +63,8 @@ async fn shutdown_finishes_what_is_in_flight_and_refuses_the_rest() {
         async move { mailbox.shutdown().await }
     });
     // Poll until the shutdown begins. Earlier proposals time out behind the hanging one.
-    let impatient = mailbox.with_timeout(Duration::from_millis(5));
-    while !matches!(impatient.propose("x").await, Err(Error::ShuttingDown)) {}
+    let hurried = mailbox.with_timeout(Duration::from_millis(5));
+    while !matches!(hurried.propose("x").await, Err(Error::ShuttingDown)) {}
     go.add_permits(1);
     waiting.await.unwrap().unwrap();
     stopping.await.unwrap().unwrap();
@@ -140,7 +140,7 @@ fn a_node_is_built_outside_a_runtime_and_bad_values_are_named() {
 }
 
 #[tokio::test]
-async fn an_empty_node_that_is_sent_to_itself_says_so_at_once() {
+async fn an_empty_node_that_joins_through_itself_fails_at_once() {
     let root = tempfile::tempdir().unwrap();
     let raft = listen(on_disk(root.path().join("n")));
     let own = raft.listen_addr().unwrap().to_owned();

@@ -53,7 +53,7 @@ async fn fill(node: &Mailbox) -> u64 {
 /// With 0 bytes free, the node uses the preallocated space in its log files, except for the
 /// reserve. It can still restart, and accepts proposals again by itself once space is freed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_on_a_full_disk_refuses_in_time_starts_again_and_goes_on_once_there_is_room() {
+async fn a_node_on_a_full_disk_refuses_in_time_restarts_and_continues_once_space_is_free() {
     let disk = FaultyVfs::new();
     let node = start(&disk);
     node.put("first").await;
@@ -80,7 +80,7 @@ async fn a_node_on_a_full_disk_refuses_in_time_starts_again_and_goes_on_once_the
 /// Unix only: not every Windows file system can delete a directory with open files.
 #[cfg(unix)]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_directory_was_deleted_ends_and_says_so() {
+async fn a_node_whose_directory_was_deleted_stops_with_the_cause() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data");
     let node = listen(on_disk(&dir)).spawn_lead(1);

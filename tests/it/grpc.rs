@@ -53,7 +53,7 @@ async fn every_node_of_three_proposes_and_reads_its_own_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn health_says_why_a_member_cannot_be_reached() {
+async fn health_reports_why_a_member_cannot_be_reached() {
     let (_root, mut nodes) = three().await;
     nodes.pop().unwrap().crash().await;
     let status = nodes[0].reports("refused").await;
@@ -68,7 +68,7 @@ async fn health_says_why_a_member_cannot_be_reached() {
 
 /// The node is asked to bootstrap alone, while the others still count it as a member.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_lost_its_directory_founds_no_second_cluster() {
+async fn a_member_that_lost_its_directory_bootstraps_no_second_cluster() {
     let (root, mut nodes) = three().await;
     let addr = nodes.pop().unwrap().crash().await;
     std::fs::remove_dir_all(root.path().join("3")).unwrap();

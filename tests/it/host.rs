@@ -63,7 +63,7 @@ fn a_mailbox_works_outside_of_tokio_and_without_timers() {
 }
 
 #[test]
-fn a_node_that_is_started_without_timers_says_how_to_build_the_runtime() {
+fn a_node_that_is_started_without_timers_explains_how_to_build_the_runtime() {
     type Start = fn(Raft<Journal>) -> BoxFuture<'static, Result<()>>;
     let starts: [Start; 3] = [
         |raft| Box::pin(raft.start(1, Vec::<String>::new())),

@@ -252,7 +252,7 @@ fn a_database_that_is_open_cannot_be_opened_again() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn the_file_gives_its_room_back_in_steps_and_grows_with_zeros() {
+fn the_file_frees_its_space_in_steps_and_grows_with_zeros() {
     use redb::StorageBackend;
     const MIB: u64 = 1 << 20;
     let dir = tempfile::tempdir().unwrap();

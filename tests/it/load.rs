@@ -73,9 +73,9 @@ async fn outcomes_stay_true_on_a_network_that_loses_and_reorders() {
     let sure: u64 = outcomes.iter().map(|o| o.0).sum();
     let maybe: u64 = outcomes.iter().map(|o| o.1).sum();
     cluster.heal();
-    let patient = cluster.mailbox(1).unwrap().with_timeout(Duration::from_secs(20));
+    let unhurried = cluster.mailbox(1).unwrap().with_timeout(Duration::from_secs(20));
     let count =
-        number(&patient.query(Vec::new()).await.unwrap_or_else(|e| panic!("seed {seed}: {e}")));
+        number(&unhurried.query(Vec::new()).await.unwrap_or_else(|e| panic!("seed {seed}: {e}")));
     assert!((sure..=sure + maybe).contains(&count), "seed {seed}: {sure} {count} {maybe}");
     assert!(sure > 0, "seed {seed}: nothing came through");
 }
@@ -101,11 +101,11 @@ async fn without_a_majority_a_proposal_times_out_and_a_stale_read_still_answers(
     cluster.crash(leader).await.unwrap();
     cluster.crash(other).await.unwrap();
     follower.until(|s| s.leader_id == 0).await;
-    let impatient = follower.with_timeout(Duration::from_millis(200));
-    let error = impatient.propose("y").await.unwrap_err();
+    let hurried = follower.with_timeout(Duration::from_millis(200));
+    let error = hurried.propose("y").await.unwrap_err();
     assert!(!error.outcome_unknown(), "nothing was appended: {error}");
-    assert!(impatient.query(Vec::new()).await.is_err());
-    let stale = impatient.query_with(Vec::new(), Consistency::Stale).await.unwrap();
+    assert!(hurried.query(Vec::new()).await.is_err());
+    let stale = hurried.query_with(Vec::new(), Consistency::Stale).await.unwrap();
     assert_eq!(number(&stale.data), 1);
     cluster.restart(leader).unwrap();
     assert_eq!(follower.count().await, 1, "it was not applied later");

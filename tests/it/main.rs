@@ -3,13 +3,13 @@
 
 mod backup;
 mod basics;
+mod bootstrap;
 mod calls;
 mod certificates;
 mod common_name;
 mod durable;
 mod election;
 mod ends;
-mod founding;
 mod full_disk;
 mod grpc;
 mod host;

@@ -43,7 +43,7 @@ async fn the_last_voter_cannot_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_node_ends_and_says_so() {
+async fn a_removed_node_stops_with_the_cause() {
     let (mut cluster, [leader, removed, _]) = trio(config()).await;
     let led = cluster.mailbox(leader).unwrap();
     insist(|| led.remove(removed)).await;
@@ -53,7 +53,7 @@ async fn a_removed_node_ends_and_says_so() {
 /// The node never receives its own removal. As a former leader, it already has open connections to
 /// the others.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_node_that_did_not_hear_of_it_is_told_when_it_speaks() {
+async fn a_node_that_missed_its_removal_learns_of_it_when_it_sends() {
     let (mut cluster, [removed, leader, _]) = trio(config()).await;
     cluster.mailbox(removed).unwrap().transfer_leadership(leader).await.unwrap();
     let led = cluster.mailbox(leader).unwrap();
@@ -130,7 +130,7 @@ async fn voters(mailbox: &Mailbox) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_voter_is_added_in_one_call_that_tells_how_far_it_is() {
+async fn a_voter_is_added_in_one_call_that_reports_its_progress() {
     let (mut cluster, [_, follower, _]) = trio(config()).await;
     let asked = cluster.mailbox(follower).unwrap();
     let progress = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
@@ -244,7 +244,7 @@ async fn a_second_node_under_the_id_of_a_healthy_one_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_refusal_says_why_and_what_to_do() {
+async fn each_refusal_has_a_reason_and_a_remedy() {
     let (mut cluster, [leader, down, third]) = trio(config()).await;
     // Make the calls on a follower.
     let asked = cluster.mailbox(third).unwrap();

@@ -134,7 +134,7 @@ async fn a_panic_of_the_log_is_contained_and_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_that_hangs_is_told_of_whoever_waits_for_it() {
+async fn a_log_that_hangs_is_reported_on_whichever_thread_it_is_written() {
     for local in EVERYWHERE {
         let (node, log) = with_fault(HANG, local, config()).await;
         let waiting = node.spawn_propose("late");
@@ -170,7 +170,7 @@ async fn a_panic_of_the_event_loop_is_contained_and_named() {
 
 /// The node joined, but crashed before it received its first snapshot.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_that_has_joined_and_holds_nothing_says_whom_it_needs() {
+async fn a_directory_that_has_joined_and_holds_nothing_reports_which_peers_it_needs() {
     let cluster = ClusterId::from_u128(9);
     let joined = |known: &str| {
         let mut log = MemoryLog::new();

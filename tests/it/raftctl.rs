@@ -90,7 +90,7 @@ async fn a_follower_shows_the_view_of_the_leader_and_takes_orders() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_status_tells_what_only_a_follower_knows() {
+async fn the_status_shows_what_only_a_follower_knows() {
     let dir = tempfile::tempdir().unwrap();
     let first = start(1, dir.path(), false, None);
     let second = start(2, dir.path(), false, Some(&first));

@@ -37,12 +37,12 @@ impl Hooks for BlackHole {
 }
 
 /// Machines on one network, each with its directory.
-struct Room {
+struct Rack {
     network: MemoryNetwork,
     root: tempfile::TempDir,
 }
 
-impl Room {
+impl Rack {
     fn new() -> Self {
         Self { network: MemoryNetwork::new(5), root: tempfile::tempdir().unwrap() }
     }
@@ -110,10 +110,10 @@ fn is_bootstrap(path: &Path) -> bool {
 
 /// Writes to node 1 alone until it has `count` snapshots, then crashes it. Returns the number of
 /// commands.
-async fn written(room: &Room, count: usize) -> u64 {
-    let node = room.single();
+async fn written(rack: &Rack, count: usize) -> u64 {
+    let node = rack.single();
     let mut last = number(&node.put("first").await);
-    while snapshots(&room.dir(1)).len() < count {
+    while snapshots(&rack.dir(1)).len() < count {
         last = number(&node.put("more").await);
     }
     node.crash().await;
@@ -121,18 +121,18 @@ async fn written(room: &Room, count: usize) -> u64 {
 }
 
 /// Writes to node 1 alone until its log is compacted beyond index 1, then stops it.
-async fn compacted(room: &Room) {
-    let config = Config { snapshot_trailing_entries: 1, ..at(&room.dir(1)) };
-    let node = room.raft(1, Journal::default(), logger(), config).spawn_lead(1);
+async fn compacted(rack: &Rack) {
+    let config = Config { snapshot_trailing_entries: 1, ..at(&rack.dir(1)) };
+    let node = rack.raft(1, Journal::default(), logger(), config).spawn_lead(1);
     // Few enough commands to fit into one log segment.
     for _ in 0..25 {
         node.put("command").await;
     }
-    while image(&room.dir(1)).keys().any(|path| is_bootstrap(path)) {
+    while image(&rack.dir(1)).keys().any(|path| is_bootstrap(path)) {
         tokio::task::yield_now().await;
     }
     node.stop().await;
-    let report = raftline::offline::inspect(room.dir(1)).unwrap();
+    let report = raftline::offline::inspect(rack.dir(1)).unwrap();
     assert!(report.log.compacted.index > 1, "{report}");
 }
 
@@ -140,25 +140,25 @@ async fn compacted(room: &Room) {
 /// recovers because the log is complete, even after an earlier start that restored a snapshot.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapshot() {
-    let room = Room::new();
-    let count = written(&room, 2).await;
-    let node = room.single();
+    let rack = Rack::new();
+    let count = written(&rack, 2).await;
+    let node = rack.single();
     assert_eq!(node.count().await, count);
     node.stop().await;
-    let report = raftline::offline::inspect(room.dir(1)).unwrap();
+    let report = raftline::offline::inspect(rack.dir(1)).unwrap();
     let named = report.snapshots.iter().find(|s| s.relied).unwrap();
     std::fs::write(&named.path, "cut short").unwrap();
     for _ in 0..2 {
         let lines = Lines::default();
         // Make sure that no periodic snapshot is due.
-        let config = Config { snapshot_entries: 10_000, ..at(&room.dir(1)) };
-        let node = room.raft(1, Journal::default(), lines.logger(), config).spawn_lead(1);
+        let config = Config { snapshot_entries: 10_000, ..at(&rack.dir(1)) };
+        let node = rack.raft(1, Journal::default(), lines.logger(), config).spawn_lead(1);
         assert_eq!(node.count().await, count);
         assert!(lines.has(Level::Warning, "a snapshot is damaged or missing"));
         lines.until(Level::Info, "snapshot taken").await;
         assert!(lines.has(Level::Info, "writing a snapshot"));
         node.crash().await;
-        for file in snapshots(&room.dir(1)) {
+        for file in snapshots(&rack.dir(1)) {
             std::fs::remove_file(file).unwrap();
         }
     }
@@ -167,9 +167,9 @@ async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapsho
 /// A supervisor would restart a failing node again and again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was() {
-    let room = Room::new();
-    compacted(&room).await;
-    let dir = room.dir(1);
+    let rack = Rack::new();
+    compacted(&rack).await;
+    let dir = rack.dir(1);
     let whole = image(&dir);
     let ends = |end: &str| -> Vec<PathBuf> {
         whole.keys().filter(|path| path.to_string_lossy().ends_with(end)).cloned().collect()
@@ -189,7 +189,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
         }
         let before = image(&dir);
         for _ in 0..100 {
-            let raft = room.raft(1, Journal::default(), logger(), at(&dir));
+            let raft = rack.raft(1, Journal::default(), logger(), at(&dir));
             assert_contains(raft.spawn_start(id, &[]).error().await, &[message]);
         }
         assert_eq!(image(&dir), before, "{message}");
@@ -197,7 +197,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
             std::fs::write(path, &whole[path]).unwrap();
         }
     }
-    let node = room.single();
+    let node = rack.single();
     node.voters(1).await;
     node.stop().await;
 }
@@ -205,14 +205,14 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
 /// A refused start leaves no trace in an empty directory, so the node can still join any cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
-    let room = Room::new();
-    let node = room.single();
+    let rack = Rack::new();
+    let node = rack.single();
     node.voters(1).await;
     for _ in 0..100 {
-        let config = Config { peers: vec![addr(1)], ..at(&room.dir(2)) };
-        let error = room.raft(2, Journal::default(), logger(), config).lead(2).await.unwrap_err();
+        let config = Config { peers: vec![addr(1)], ..at(&rack.dir(2)) };
+        let error = rack.raft(2, Journal::default(), logger(), config).lead(2).await.unwrap_err();
         assert!(matches!(error, raftline::Error::ClusterExists { .. }), "{error}");
-        assert_eq!(image(&room.dir(2)), BTreeMap::new());
+        assert_eq!(image(&rack.dir(2)), BTreeMap::new());
     }
     node.stop().await;
 }
@@ -220,19 +220,19 @@ async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
 /// At one start, the volume of the data directory is not mounted, but that of the Store is.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it() {
-    let room = Room::new();
+    let rack = Rack::new();
     let stores: [ByHand; 3] = Default::default();
     let peers = addrs(3);
     let store = |id: u64| stores[id as usize - 1].clone();
-    let mut nodes: Vec<_> = (1..=3).map(|id| room.start(id, store(id), logger(), &peers)).collect();
+    let mut nodes: Vec<_> = (1..=3).map(|id| rack.start(id, store(id), logger(), &peers)).collect();
     let members = nodes[0].voters(3).await.members;
     nodes[0].put("kept").await;
     assert_eq!(nodes[2].count().await, 1);
     nodes.pop().unwrap().stop().await;
 
-    let (here, away) = (room.dir(3), room.root.path().join("away"));
+    let (here, away) = (rack.dir(3), rack.root.path().join("away"));
     std::fs::rename(&here, &away).unwrap();
-    let unmounted = room.start(3, store(3), logger(), &peers);
+    let unmounted = rack.start(3, store(3), logger(), &peers);
     let error = unmounted.error().await;
     assert_contains(&error, &["Mount the volume", "Store::applied"]);
     assert_contains(&error, &["empty both the directory and the Store"]);
@@ -240,7 +240,7 @@ async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it
 
     std::fs::remove_dir(&here).unwrap();
     std::fs::rename(&away, &here).unwrap();
-    let mounted = room.start(3, store(3), logger(), &peers);
+    let mounted = rack.start(3, store(3), logger(), &peers);
     let again = mounted.voters(3).await.members;
     let who = |all: &[MemberStatus]| all.iter().map(|m| m.incarnation.clone()).collect::<Vec<_>>();
     assert_eq!(who(&again), who(&members), "it is the member that it was");
@@ -249,12 +249,12 @@ async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it
 
 /// The whole log is replayed, so without a reset its commands would be applied to the Store twice.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_keeps_its_state_and_forgets_applied_is_put_back_and_told_so() {
-    let room = Room::new();
+async fn a_store_that_keeps_its_state_without_applied_is_reset_with_a_warning() {
+    let rack = Rack::new();
     let store = ByHand::hiding_index_below(u64::MAX);
     for start in 0..3 {
         let lines = Lines::default();
-        let node = room.start(1, store.clone(), lines.logger(), &[]);
+        let node = rack.start(1, store.clone(), lines.logger(), &[]);
         if start == 0 {
             node.put("once").await;
         }
@@ -268,16 +268,16 @@ async fn a_store_that_keeps_its_state_and_forgets_applied_is_put_back_and_told_s
 /// A new node must not wait for the unresponsive member, whose calls never return.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_silent_keeps_no_newcomer_waiting() {
-    let room = Room::new();
-    let node = room.single();
+    let rack = Rack::new();
+    let node = rack.single();
     node.put("kept").await;
     node.add_learner(9, SILENT).await.unwrap();
 
-    let config = Config { peers: vec![addr(1)], ..at(&room.dir(2)) };
-    let joined = room.raft(2, Journal::default(), logger(), config).spawn_join(2, SILENT);
+    let config = Config { peers: vec![addr(1)], ..at(&rack.dir(2)) };
+    let joined = rack.raft(2, Journal::default(), logger(), config).spawn_join(2, SILENT);
     assert_eq!(within_limit(joined.count()).await, 1);
 
-    let started = room.start(3, Journal::default(), logger(), &[SILENT.to_owned(), addr(1)]);
+    let started = rack.start(3, Journal::default(), logger(), &[SILENT.to_owned(), addr(1)]);
     assert_eq!(within_limit(started.count()).await, 1);
     crash_all([started, joined, node]).await;
 }

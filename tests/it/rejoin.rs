@@ -11,12 +11,12 @@ use crate::support::{
     Calls, Journal, Running, Spawn, assert_contains, config, insist, logger, one_cluster,
 };
 
-struct Room {
+struct Rack {
     network: MemoryNetwork,
     root: tempfile::TempDir,
 }
 
-impl Room {
+impl Rack {
     fn new() -> Self {
         Self { network: MemoryNetwork::new(3), root: tempfile::tempdir().unwrap() }
     }
@@ -56,16 +56,16 @@ async fn leave(node: Running) {
 /// With an empty directory, the empty peer list would bootstrap a second cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn r25_a_node_that_left_comes_back_with_its_database_and_founds_nothing() {
-    let (room, disk) = (Room::new(), Disk::default());
-    let first = room.after_a_leave([Disk::default().open(), disk.open()]).await;
+    let (rack, disk) = (Rack::new(), Disk::default());
+    let first = rack.after_a_leave([Disk::default().open(), disk.open()]).await;
     for commands in 2..=3 {
         first.put("x").await;
-        let second = room.start(2, "b", disk.open(), &[]);
+        let second = rack.start(2, "b", disk.open(), &[]);
         one_cluster([&second, &first], 2).await;
         assert_eq!(second.count().await, commands);
         second.stop().await;
         let restores = disk.restores();
-        let second = room.start(2, "b", disk.open(), &[]);
+        let second = rack.start(2, "b", disk.open(), &[]);
         assert_eq!((second.count().await, disk.restores()), (commands, restores));
         leave(second).await;
     }
@@ -73,8 +73,8 @@ async fn r25_a_node_that_left_comes_back_with_its_database_and_founds_nothing() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_removed_while_it_was_down_comes_back() {
-    let room = Room::new();
-    let start = |id, machine| room.start(id, machine, Journal::default(), &["a", "b", "c"]);
+    let rack = Rack::new();
+    let start = |id, machine| rack.start(id, machine, Journal::default(), &["a", "b", "c"]);
     let (first, second, third) = (start(1, "a"), start(2, "b"), start(3, "c"));
     third.put("x").await;
     third.stop().await;
@@ -89,26 +89,26 @@ async fn a_node_that_was_removed_while_it_was_down_comes_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r25_the_log_stays_if_the_cluster_refuses_the_node() {
-    let room = Room::new();
-    let first = room.after_a_leave([Journal::default(), Journal::default()]).await;
-    let before = room.last_index("b");
-    let other = room.start(2, "c", Journal::default(), &["a"]);
+    let rack = Rack::new();
+    let first = rack.after_a_leave([Journal::default(), Journal::default()]).await;
+    let before = rack.last_index("b");
+    let other = rack.start(2, "c", Journal::default(), &["a"]);
     one_cluster([&other, &first], 2).await;
-    let error = room.start(2, "b", Journal::default(), &["a"]).error().await;
+    let error = rack.start(2, "b", Journal::default(), &["a"]).error().await;
     assert_contains(&error, &["is a member already"]);
-    assert_eq!(room.last_index("b"), before);
+    assert_eq!(rack.last_index("b"), before);
 }
 
 /// The node crashed just after it had written its new identity. Then all others were lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_keeps_the_log_that_was_about_to_be_deleted() {
-    let room = Room::new();
-    let start = |id, machine| room.start(id, machine, Journal::default(), &["a", "b"]);
+    let rack = Rack::new();
+    let start = |id, machine| rack.start(id, machine, Journal::default(), &["a", "b"]);
     let (first, second) = (start(1, "a"), start(2, "b"));
     first.put("x").await;
     first.crash().await;
     second.crash().await;
-    let dir = room.root.path().join("b");
+    let dir = rack.root.path().join("b");
     std::fs::copy(dir.join("identity"), dir.join("identity.next")).unwrap();
     offline::recover(&dir, &RecoverOptions::default()).unwrap();
     assert_eq!(start(2, "b").count().await, 1);

@@ -192,7 +192,7 @@ async fn a_snapshot_that_a_release_had_not_restored_is_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_agreed_to_found_with_a_release_wait_for_the_last_one() {
+async fn nodes_that_agreed_to_bootstrap_under_a_release_wait_for_the_last_one() {
     for released in Released::all("founding") {
         let agreed = released.report(1).agreed.unwrap();
         assert_eq!(released.report(2).agreed.as_ref(), Some(&agreed));
@@ -210,7 +210,7 @@ async fn nodes_that_agreed_to_found_with_a_release_wait_for_the_last_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_a_release_was_told_is_removed_is_told_again() {
+async fn a_node_that_was_removed_under_a_release_is_refused_again() {
     for released in Released::all("removed") {
         let stays = released.start(1, addr);
         assert_contains(released.start(2, addr).error().await, &["removed"]);

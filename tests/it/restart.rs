@@ -147,7 +147,7 @@ async fn a_directory_of_another_node_is_refused_by_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_node_does_not_found_a_second_cluster() {
+async fn an_empty_node_does_not_bootstrap_a_second_cluster() {
     let root = tempfile::tempdir().unwrap();
     let node = resume(1, ANY_PORT, root.path());
     node.put("x").await;
@@ -246,7 +246,7 @@ async fn a_directory_lets_one_node_in_at_a_time_from_the_start() {
 /// Release 0.1 reads only version 1, and must refuse newer data. So segment headers record the
 /// version.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_files_say_which_protocol_version_a_reader_needs() {
+async fn the_files_record_which_protocol_version_a_reader_needs() {
     for (max_protocol, version) in [(None, 3), (Some(2), 2), (Some(1), 1)] {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("1");

@@ -10,7 +10,7 @@ fn about(s: &Status, id: u64) -> &MemberStatus {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_tells_of_every_member_and_a_follower_of_its_leader() {
+async fn a_leader_reports_every_member_and_a_follower_its_leader() {
     let (cluster, [leader, follower, third]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
     mailbox.put("x").await;
@@ -85,7 +85,7 @@ async fn a_node_has_a_reason_from_its_first_moment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_is_cut_off_says_whom_it_misses() {
+async fn a_node_that_is_cut_off_reports_the_unreachable_voters() {
     let (cluster, [leader, others @ ..]) = trio(config()).await;
     cluster.partition(&[&[leader], &others]);
     let cut = cluster.mailbox(leader).unwrap();
@@ -101,7 +101,7 @@ async fn a_node_that_is_cut_off_says_whom_it_misses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stopped_node_says_so() {
+async fn a_stopped_node_reports_that_it_has_stopped() {
     let mut cluster = journals(1, config()).await;
     let watch = cluster.mailbox(1).unwrap().watch();
     cluster.stop(1).await.unwrap();

@@ -82,7 +82,7 @@ async fn a_running_cluster_changes_to_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_certificate_is_for_another_host_says_so_itself() {
+async fn a_node_reports_that_its_certificate_is_for_another_host() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     let tls = certificates(&root.join("tls"), "kv-9");
@@ -120,7 +120,7 @@ async fn a_leader_whose_ca_is_removed_is_replaced_and_gets_no_more_writes() {
 }
 
 #[test]
-fn a_certificate_that_is_not_there_is_told_at_once() {
+fn a_missing_certificate_is_reported_at_once() {
     let tls = Some(Tls::new("/nowhere/cert.pem", "/nowhere/key.pem", "/nowhere/ca.pem"));
     let config = Config { tls, ..config() };
     let raft = Raft::new(ANY_PORT, Journal::default(), logger(), config);

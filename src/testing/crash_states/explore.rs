@@ -109,7 +109,7 @@ impl Explorer {
                 self.counts.add(op.kind(), 1);
             }
             let (mark, allowed) = allowed_at(marks, at);
-            let told = |choice: &Choice, error: String| {
+            let context = |choice: &Choice, error: String| {
                 let from = at.saturating_sub(4);
                 format!(
                     "{error}\n  after a loss of power in life {life_number} after change {at} of \
@@ -128,14 +128,14 @@ impl Explorer {
                 for fate in &choice.fates {
                     self.counts.add(fate.name(), 1);
                 }
-                self.check(state, allowed, life_number).map_err(|e| told(&choice, e))?;
+                self.check(state, allowed, life_number).map_err(|e| context(&choice, e))?;
             }
             let kills = life_number + 1 < self.effort.lives && self.rng.one_in(self.effort.kill);
             if kills {
                 // Only the process ends, not the machine, so the page cache stays.
                 self.counts.add("kills", 1);
                 self.live(disk.clone(), allowed.clone(), None, life_number + 1)
-                    .map_err(|e| told(&Choice::default(), format!("{e}\n  after a kill")))?;
+                    .map_err(|e| context(&Choice::default(), format!("{e}\n  after a kill")))?;
             }
         }
         Ok(())
@@ -178,7 +178,7 @@ fn recover(disk: &Disk, segment: u64, allowed: &Allowed) -> Result<(Allowed, boo
 fn allowed_at(marks: &[(usize, Arc<Allowed>)], at: usize) -> (usize, &Allowed) {
     let until = marks.partition_point(|(from, _)| *from <= at);
     let here = marks[..until].iter().enumerate().rev();
-    let settled = here.take_while(|(_, (from, _))| *from == at).find(|(_, (_, a))| a.is_idle());
-    let (number, (_, allowed)) = settled.unwrap_or((until - 1, &marks[until - 1]));
+    let idle = here.take_while(|(_, (from, _))| *from == at).find(|(_, (_, a))| a.is_idle());
+    let (number, (_, allowed)) = idle.unwrap_or((until - 1, &marks[until - 1]));
     (number, allowed)
 }

@@ -91,21 +91,21 @@ impl Image {
         let opened = load(vfs, self.segment);
         let is_identity = path.ends_with("identity");
         match opened {
-            Err(StorageError::Corrupt { path: told, offset, reason, remedy }) => {
-                let length = vfs.contents(&told).map_or(0, |bytes| bytes.len() as u64);
-                if remedy.is_empty() || reason.is_empty() || !told.starts_with(LOG_DIR) {
-                    return Err(format!("refused without remedy or file: {}", told.display()));
+            Err(StorageError::Corrupt { path: named, offset, reason, remedy }) => {
+                let length = vfs.contents(&named).map_or(0, |bytes| bytes.len() as u64);
+                if remedy.is_empty() || reason.is_empty() || !named.starts_with(LOG_DIR) {
+                    return Err(format!("refused without remedy or file: {}", named.display()));
                 }
                 if offset > length {
                     return Err(format!("refused at offset {offset} of {length}"));
                 }
-                Ok(match (is_identity, told == path) {
+                Ok(match (is_identity, named == path) {
                     (true, _) => "identity: refused",
                     (false, true) => "log: refused in its file",
                     (false, false) => "log: refused by its neighbour",
                 })
             }
-            Err(StorageError::Foreign { path: told, .. }) if told == path => Ok(if is_identity {
+            Err(StorageError::Foreign { path: named, .. }) if named == path => Ok(if is_identity {
                 "identity: refused as foreign"
             } else {
                 "log: refused as foreign"
@@ -175,10 +175,10 @@ impl Image {
             match dir.open_snapshot(*position).and_then(|reader| reader.read_all()) {
                 Ok(bytes) if bytes == body(*position) => {}
                 Ok(_) => return Err("other bytes were believed".to_owned()),
-                Err(StorageError::Corrupt { path: told, .. }) if told == path => {
+                Err(StorageError::Corrupt { path: named, .. }) if named == path => {
                     return Ok("snapshot: refused");
                 }
-                Err(StorageError::Foreign { path: told, .. }) if told == path => {
+                Err(StorageError::Foreign { path: named, .. }) if named == path => {
                     return Ok("snapshot: refused as foreign");
                 }
                 Err(other) => return Err(format!("unexpected: {other}")),

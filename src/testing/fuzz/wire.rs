@@ -148,8 +148,8 @@ fn response(response: pb::Response) {
         Some(pb::response::Kind::Refused(refused)) => {
             let error = answers::error(&refused, 9, 8);
             let _ = (answers::may_retry(&error), answers::leader(&refused));
-            let told = answers::refuse(&error, None);
-            let there = answers::error(&told, 9, 8);
+            let sent = answers::refuse(&error, None);
+            let there = answers::error(&sent, 9, 8);
             assert_eq!(there.outcome(), error.outcome(), "an outcome changed: {error} to {there}");
         }
         Some(pb::response::Kind::Joined(j)) => {

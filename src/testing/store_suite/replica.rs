@@ -91,7 +91,7 @@ impl<S: Store> Replica<S> {
         let (given, asked) = (answers.len(), batch.len());
         let answers: Vec<Answer> = answers.iter().map(Answer::from).collect();
         for (answer, c) in answers.iter().zip(&batch) {
-            judged(answer, c.data)?;
+            check_answer(answer, c.data)?;
         }
         if given != asked {
             let batch = shown_all(commands());
@@ -115,7 +115,7 @@ impl<S: Store> Replica<S> {
                 contained(&self.progress, self.pace, "apply", [command.data], call).await?;
             let answer = applied.first().map(Answer::from);
             let answer = answer.unwrap_or_else(|| Answer::Failed("it gives no answer".to_owned()));
-            judged(&answer, command.data)?;
+            check_answer(&answer, command.data)?;
             answers.push(answer);
         }
         Ok(answers)
@@ -218,7 +218,7 @@ async fn contained<'a, T>(
 }
 
 /// Fails on any error except a rejection, because such an error would stop the node.
-fn judged(answer: &Answer, command: &[u8]) -> Result<(), Fault> {
+fn check_answer(answer: &Answer, command: &[u8]) -> Result<(), Fault> {
     let Answer::Failed(reason) = answer else { return Ok(()) };
     // The default `apply_batch` has caught the panic.
     let place = last_place().map(|place| format!(" (at {place})")).unwrap_or_default();

@@ -71,7 +71,7 @@ fn renames_and_removals_wait_for_their_directory() {
 }
 
 #[test]
-fn the_call_that_is_told_to_fail_does() {
+fn the_call_with_a_planned_fault_fails() {
     let (vfs, path) = with_file(b"0123");
     let mut file = vfs.open(&path, OpenMode::Write).unwrap();
     vfs.fail_at(2, Fault::Full);
@@ -129,7 +129,7 @@ fn an_unsynced_change_of_length_may_leave_garbage_in_its_range() {
 }
 
 #[test]
-fn a_disk_with_an_end_takes_what_fits_and_has_room_again_after_a_removal() {
+fn a_limited_disk_takes_what_fits_and_a_removal_frees_space() {
     let (vfs, path) = with_file(&[7; 100]);
     let dir = Path::new(DIR);
     vfs.leave_room(Some(50));

@@ -95,9 +95,9 @@ fn run(rng: &mut Rng, shape: Shape) -> Run {
         };
         op.returned = Some(p.returned);
         if !p.lost {
-            let told = !matches!(answer, KvAnswer::Value(_)) || rng.one_in(2);
+            let is_shown = !matches!(answer, KvAnswer::Value(_)) || rng.one_in(2);
             let is_read = matches!(op.call, Call::Read(_));
-            let answer = if told || is_read { answer } else { KvAnswer::Done };
+            let answer = if is_shown || is_read { answer } else { KvAnswer::Done };
             op.outcome = Outcome::Ok { answer, index: Some(at) };
         }
     }
@@ -196,12 +196,12 @@ fn histories_of_a_linearizable_object_pass() {
         let mut rng = Rng::new(seed);
         for shape in [TINY, LARGE] {
             let run = run(&mut rng, shape);
-            let said = [
+            let verdicts = [
                 values(&Kv, &run.history),
                 indices(&Kv, &run.history),
                 check_log(&Kv, &run.history, &run.log),
             ];
-            for (n, verdict) in said.iter().enumerate() {
+            for (n, verdict) in verdicts.iter().enumerate() {
                 assert!(verdict.is_linearizable(), "seed {seed}, check {n}: {verdict}");
             }
         }
@@ -212,7 +212,7 @@ fn histories_of_a_linearizable_object_pass() {
 /// the checks with indices find everything that this search finds; and all of them accept a correct
 /// history.
 #[test]
-fn a_changed_history_is_illegal_exactly_when_the_brute_force_says_so() {
+fn a_changed_history_gets_the_verdict_of_the_brute_force_search() {
     let (mut illegal, mut harmless, mut by_index, mut by_log) = (0, 0, 0, 0);
     let mut seen = BTreeSet::new();
     for seed in 0..2_000 {
@@ -220,15 +220,15 @@ fn a_changed_history_is_illegal_exactly_when_the_brute_force_says_so() {
         let run = run(&mut rng, TINY);
         let Some((what, history)) = mutate(&mut rng, &run) else { continue };
         let truth = brute_force(&history);
-        let said = values(&Kv, &history);
-        assert_eq!(said.is_linearizable(), truth, "seed {seed}, {what}: {said}\n{history:?}");
-        assert_eq!(said.is_illegal(), !truth, "seed {seed}, {what}: {said}");
+        let verdict = values(&Kv, &history);
+        assert_eq!(verdict.is_linearizable(), truth, "seed {seed}, {what}: {verdict}\n{history:?}");
+        assert_eq!(verdict.is_illegal(), !truth, "seed {seed}, {what}: {verdict}");
         let (indices, log) = (indices(&Kv, &history), check_log(&Kv, &history, &run.log));
         if !truth {
             illegal += 1;
             seen.insert(what);
-            assert!(indices.is_illegal(), "seed {seed}, {what}: {indices}\n{said}");
-            assert!(log.is_illegal(), "seed {seed}, {what}: {log}\n{said}");
+            assert!(indices.is_illegal(), "seed {seed}, {what}: {indices}\n{verdict}");
+            assert!(log.is_illegal(), "seed {seed}, {what}: {log}\n{verdict}");
         } else {
             harmless += 1;
         }

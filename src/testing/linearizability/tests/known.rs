@@ -220,7 +220,7 @@ fn a_command_that_nobody_called_is_found() {
 }
 
 #[test]
-fn equal_commands_of_one_entry_are_told_apart_by_their_answers() {
+fn equal_commands_of_one_entry_are_distinguished_by_their_answers() {
     let add = || Call::Write(Add { key: "k".into(), amount: 1 });
     let history = |answers: [CounterAnswer; 3]| {
         let mut history = HistoryOf::<Counter>::new();

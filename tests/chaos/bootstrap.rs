@@ -11,7 +11,7 @@ use crate::Failure;
 use crate::client::Client;
 use crate::clients::put;
 use crate::cluster::Cluster;
-use crate::patience::Patience;
+use crate::deadline::Deadline;
 use crate::places;
 
 /// An election timeout of 200 ms.
@@ -24,11 +24,11 @@ const KILLS: u64 = 900;
 /// A killed node restarts within this many milliseconds.
 const AGAIN: u64 = 250;
 /// Total time for which a write or a read is retried.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Statistics over all bootstrap runs.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct Stats {
     pub(crate) clusters: usize,
     pub(crate) kills: usize,
     /// Kills of nodes that did not belong to a cluster yet.
@@ -75,7 +75,7 @@ pub(crate) async fn run(
     program: &Path,
     dir: &Path,
     rng: &mut Rng,
-    told: &mut Told,
+    stats: &mut Stats,
 ) -> Result<(), Failure> {
     std::fs::create_dir_all(dir)?;
     let mut cluster = places::with_settings(nodes, program, dir, SETTINGS)?;
@@ -86,14 +86,14 @@ pub(crate) async fn run(
             Happening::Start(id) => cluster.start(id)?,
             Happening::Kill(id) => {
                 cluster.kill(id)?;
-                told.kills += 1;
-                told.before += usize::from(!belongs(&cluster, id));
+                stats.kills += 1;
+                stats.before += usize::from(!belongs(&cluster, id));
             }
         }
     }
     let started = Instant::now();
     cluster.wait_for_voters().await?;
-    told.longest = told.longest.max(started.elapsed());
+    stats.longest = stats.longest.max(started.elapsed());
     let mut ids = Vec::new();
     for id in cluster.ids() {
         let status = cluster.wait_until(id, "following a leader", |s| s["leader_id"] != 0).await?;
@@ -103,7 +103,7 @@ pub(crate) async fn run(
         return Err(format!("there is more than one cluster: {ids:?}").into());
     }
     write_and_read(&cluster).await?;
-    told.clusters += 1;
+    stats.clusters += 1;
     Ok(())
 }
 
@@ -116,12 +116,12 @@ fn belongs(cluster: &Cluster, id: u64) -> bool {
 
 /// Writes a value through each node, and reads it back from all nodes.
 async fn write_and_read(cluster: &Cluster) -> Result<(), Failure> {
-    for (writer, http) in cluster.faces() {
+    for (writer, http) in cluster.http_addrs() {
         let (path, value) = (format!("/kv/from-{writer}"), format!("value {writer}"));
         put(&mut Client::new(http), &path, value.as_bytes()).await?;
-        for (reader, http) in cluster.faces() {
+        for (reader, http) in cluster.http_addrs() {
             let mut client = Client::new(http);
-            let mut patience = Patience::new(PATIENCE);
+            let mut deadline = Deadline::new(TIMEOUT);
             loop {
                 match client.request("GET", &path, b"").await {
                     Ok(read) if read.status == 200 && read.body == value.as_bytes() => break,
@@ -129,7 +129,7 @@ async fn write_and_read(cluster: &Cluster) -> Result<(), Failure> {
                         let lost = format!("node {reader} does not have what {writer} wrote");
                         return Err(lost.into());
                     }
-                    last => patience.check(format_args!("node {reader} fails reads: {last:?}"))?,
+                    last => deadline.check(format_args!("node {reader} fails reads: {last:?}"))?,
                 }
             }
         }

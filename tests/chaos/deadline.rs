@@ -7,19 +7,19 @@ use crate::Failure;
 
 /// The most time that one poll counts towards the timeout. A longer gap means that the machine
 /// stalled, which stalled the nodes too.
-const LOOK: Duration = Duration::from_secs(1);
+const MAX_STEP: Duration = Duration::from_secs(1);
 
 /// A timeout that discounts stalls of this process. It only distinguishes "late" from "never", so
 /// limits are many times what a healthy cluster needs. Actual durations are reported, but time
 /// bounds are checked in the simulator, whose clock does not depend on the machine.
 #[derive(Debug)]
-pub(crate) struct Patience {
+pub(crate) struct Deadline {
     limit: Duration,
     spent: Duration,
     last: Instant,
 }
 
-impl Patience {
+impl Deadline {
     pub(crate) fn new(limit: Duration) -> Self {
         Self { limit, spent: Duration::ZERO, last: Instant::now() }
     }
@@ -27,7 +27,7 @@ impl Patience {
     /// Whether the timeout has expired. Call this at every poll.
     pub(crate) fn is_over(&mut self) -> bool {
         let now = Instant::now();
-        self.spent += now.saturating_duration_since(self.last).min(LOOK);
+        self.spent += now.saturating_duration_since(self.last).min(MAX_STEP);
         self.last = now;
         self.spent > self.limit
     }

@@ -18,13 +18,13 @@ use crate::support::{
 };
 
 /// Machines with disks, and the network between them.
-struct Room {
+struct Rack {
     network: MemoryNetwork,
     disks: BTreeMap<u64, (MemoryLog, MemVfs)>,
     config: Config,
 }
 
-impl Room {
+impl Rack {
     fn new() -> Self {
         Self { network: MemoryNetwork::new(7), disks: BTreeMap::new(), config: config() }
     }
@@ -55,13 +55,13 @@ impl Room {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_that_start_at_once_found_one_cluster_and_resume_whatever_they_are_given() {
-    let mut room = Room::new();
-    let nodes = room.start_all(3);
+async fn three_nodes_bootstrap_one_cluster_and_resume_it_whatever_their_lists_are() {
+    let mut rack = Rack::new();
+    let nodes = rack.start_all(3);
     let cluster = one_cluster(&nodes, 3).await;
     assert_eq!(number(&nodes[1].put("x").await), 1);
     stop_all(nodes).await;
-    let again = [room.start(1, &[]), room.start(2, &[addr(9)]), room.start(3, &addrs(5))];
+    let again = [rack.start(1, &[]), rack.start(2, &[addr(9)]), rack.start(3, &addrs(5))];
     for node in again {
         assert_eq!(node.voters(3).await.cluster_id, cluster);
         assert_eq!(node.count().await, 1);
@@ -69,11 +69,11 @@ async fn three_that_start_at_once_found_one_cluster_and_resume_whatever_they_are
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_a_founding_member_is_missing_the_others_wait_and_say_for_whom() {
-    let mut room = Room::new();
+async fn while_an_initial_member_is_missing_the_others_wait_and_name_it() {
+    let mut rack = Rack::new();
     // A node's own address may be left out of its list.
-    let first = room.start(1, &[addr(2), addr(3)]);
-    let second = room.start(2, &addrs(3));
+    let first = rack.start(1, &[addr(2), addr(3)]);
+    let second = rack.start(2, &addrs(3));
     for node in [&first, &second] {
         node.reports("2 of 3 initial members are running").await;
         node.reports("waiting for n3:1 (no answer)").await;
@@ -83,31 +83,31 @@ async fn while_a_founding_member_is_missing_the_others_wait_and_say_for_whom() {
         assert!(matches!(error, Error::NotReady { .. }) && error.is_retryable(), "{error}");
         assert_contains(&error, &["waiting for n3:1 (no answer)"]);
     }
-    let third = room.start(3, &[addr(1), addr(2), addr(3)]);
+    let third = rack.start(3, &[addr(1), addr(2), addr(3)]);
     let cluster = one_cluster([&third, &first], 3).await;
     // A new node joins the existing cluster, although its list differs.
-    let fourth = room.start(4, &addrs(4));
+    let fourth = rack.start(4, &addrs(4));
     assert_eq!(fourth.voters(4).await.cluster_id, cluster);
     assert_eq!(number(&fourth.put("x").await), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partition_delays_founding_and_never_doubles_it() {
-    let mut room = Room::new();
-    room.network.cut(&addr(1), &addr(3));
-    let nodes = room.start_all(3);
+async fn a_partition_delays_the_bootstrap_and_never_doubles_it() {
+    let mut rack = Rack::new();
+    rack.network.cut(&addr(1), &addr(3));
+    let nodes = rack.start_all(3);
     nodes[0].reports("n3:1 (no answer)").await;
     nodes[2].reports("n1:1 (no answer)").await;
     nodes[1].reports("waiting for node 1 at n1:1").await;
-    room.network.heal();
+    rack.network.heal();
     one_cluster(&nodes, 3).await;
 }
 
 /// Moves members between machines while the cluster is down; `exchange` lists (from, to). They need
 /// each other's votes, but each stored address now leads to the node itself or to another member.
 async fn members_find_each_other_after(exchange: &[(u64, u64)], of: u64, lagging: bool) {
-    let mut room = Room::new();
-    let mut nodes = room.start_all(of);
+    let mut rack = Rack::new();
+    let mut nodes = rack.start_all(of);
     let cluster = one_cluster(&nodes, of as usize).await;
     if lagging {
         nodes.pop().unwrap().crash().await;
@@ -116,9 +116,9 @@ async fn members_find_each_other_after(exchange: &[(u64, u64)], of: u64, lagging
     nodes[0].put("x").await;
     crash_all(nodes).await;
     let moved: Vec<_> =
-        exchange.iter().map(|(id, to)| (*to, room.disks.remove(id).unwrap())).collect();
-    room.disks.extend(moved);
-    let started: Vec<_> = exchange.iter().map(|(id, to)| room.start_as(*id, *to, &[])).collect();
+        exchange.iter().map(|(id, to)| (*to, rack.disks.remove(id).unwrap())).collect();
+    rack.disks.extend(moved);
+    let started: Vec<_> = exchange.iter().map(|(id, to)| rack.start_as(*id, *to, &[])).collect();
     for node in started {
         assert_eq!(node.voters(of as usize).await.cluster_id, cluster);
         assert_eq!(node.count().await, 1);
@@ -145,21 +145,21 @@ async fn two_of_four_that_exchanged_their_addresses_elect_one_of_them() {
 /// joined, so it does not know node 4, and it has moved since. Node 1 knows both.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_that_moved_is_found_by_one_that_joined_meanwhile() {
-    let mut room = Room::new();
-    let nodes = room.start_all(3);
+    let mut rack = Rack::new();
+    let nodes = rack.start_all(3);
     let [first, second, third] = <[_; 3]>::try_from(nodes).ok().unwrap();
     one_cluster([&first, &second, &third], 3).await;
     third.crash().await;
-    let fourth = room.start(4, &addrs(3));
+    let fourth = rack.start(4, &addrs(3));
     fourth.voters(4).await;
-    let fifth = room.start(5, &addrs(3));
+    let fifth = rack.start(5, &addrs(3));
     one_cluster([&first, &second, &fourth], 5).await;
     first.crash().await;
     fourth.put("x").await;
     crash_all([second, fourth, fifth]).await;
-    let disk = room.disks.remove(&3).unwrap();
-    room.disks.insert(9, disk);
-    let back = [room.start(1, &[]), room.start(4, &[]), room.start_as(3, 9, &[])];
+    let disk = rack.disks.remove(&3).unwrap();
+    rack.disks.insert(9, disk);
+    let back = [rack.start(1, &[]), rack.start(4, &[]), rack.start_as(3, 9, &[])];
     for node in back {
         node.voters(5).await;
         assert_eq!(node.count().await, 1);
@@ -169,12 +169,12 @@ async fn one_that_moved_is_found_by_one_that_joined_meanwhile() {
 /// If a node of another cluster runs at a member's address, the health of the leader reports it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stranger_at_the_address_of_a_member_is_named_in_the_health() {
-    let mut room = Room::new();
-    let mut nodes = room.start_all(3);
+    let mut rack = Rack::new();
+    let mut nodes = rack.start_all(3);
     one_cluster(&nodes, 3).await;
     nodes.pop().unwrap().crash().await;
-    room.disks.remove(&3);
-    let stranger = room.start(3, &[addr(3)]);
+    rack.disks.remove(&3);
+    let stranger = rack.start(3, &[addr(3)]);
     let theirs = stranger.voters(1).await.cluster_id;
     let message = format!("rejected at the address of node 3: n3:1 says: this is cluster {theirs}");
     // Only the leader sends messages to that address.
@@ -184,18 +184,18 @@ async fn a_stranger_at_the_address_of_a_member_is_named_in_the_health() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn those_that_crash_while_they_found_go_on_with_it() {
-    let mut room = Room::new();
+async fn nodes_that_crash_during_the_bootstrap_continue_it() {
+    let mut rack = Rack::new();
     let mut clusters = Vec::new();
     for round in 0..10u32 {
-        room.disks.clear();
-        let nodes = room.start_all(3);
+        rack.disks.clear();
+        let nodes = rack.start_all(3);
         // Crash at a different point of the bootstrap in each round.
         for _ in 0..round * 40 {
             tokio::task::yield_now().await;
         }
         crash_all(nodes).await;
-        let nodes: Vec<_> = (1..=3).rev().map(|id| room.start(id, &addrs(3))).collect();
+        let nodes: Vec<_> = (1..=3).rev().map(|id| rack.start(id, &addrs(3))).collect();
         // Check all nodes before crashing any, because a node left alone cannot catch up.
         let cluster = one_cluster(&nodes, 3).await;
         crash_all(nodes).await;
@@ -205,45 +205,45 @@ async fn those_that_crash_while_they_found_go_on_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn so_many_as_are_expected_found_although_a_seed_is_down() {
-    let mut room = Room::new();
-    room.config.bootstrap_expect = Some(3);
+async fn the_expected_number_of_nodes_bootstraps_although_a_seed_is_down() {
+    let mut rack = Rack::new();
+    rack.config.bootstrap_expect = Some(3);
     let seeds = addrs(4);
-    let nodes: Vec<_> = [2, 4].map(|id| room.start(id, &seeds)).into();
+    let nodes: Vec<_> = [2, 4].map(|id| rack.start(id, &seeds)).into();
     nodes[0].reports("2 of 3 initial members are running").await;
-    let third = room.start(1, &seeds);
+    let third = rack.start(1, &seeds);
     let cluster = one_cluster([&third, &nodes[0], &nodes[1]], 3).await;
     // This seed starts too late to be an initial member, so it joins.
-    let late = room.start(3, &seeds);
+    let late = rack.start(3, &seeds);
     assert_eq!(late.voters(4).await.cluster_id, cluster);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn those_that_were_given_different_lists_refuse_each_other() {
-    let mut room = Room::new();
-    let first = room.start(1, &addrs(3));
-    let second = room.start(2, &addrs(2));
+    let mut rack = Rack::new();
+    let first = rack.start(1, &addrs(3));
+    let second = rack.start(2, &addrs(2));
     for error in [first.error().await, second.error().await] {
         assert_contains(&error, &["has the initial members [n1:1, n2:1, n3:1]"]);
         assert_contains(&error, &["has the initial members [n1:1, n2:1]"]);
         assert_contains(&error, &["Start every node with the same list"]);
     }
-    let first = room.start(1, &addrs(3));
-    room.config.bootstrap_expect = Some(3);
-    let second = room.start(2, &addrs(3));
+    let first = rack.start(1, &addrs(3));
+    rack.config.bootstrap_expect = Some(3);
+    let second = rack.start(2, &addrs(3));
     for error in [first.error().await, second.error().await] {
         assert_contains(&error, &["config: bootstrap_expect: ", "has bootstrap_expect = 3"]);
     }
-    room.config.bootstrap_expect = Some(4);
-    let error = room.start(3, &[addr(1)]).error().await;
+    rack.config.bootstrap_expect = Some(4);
+    let error = rack.start(3, &[addr(1)]).error().await;
     assert_contains(&error, &["name 3 to 5 seed addresses, not 1"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_with_one_id_are_refused_with_both_addresses() {
-    let mut room = Room::new();
-    let first = room.start(1, &addrs(3));
-    let twin = room.start_as(1, 2, &addrs(3));
+    let mut rack = Rack::new();
+    let first = rack.start(1, &addrs(3));
+    let twin = rack.start_as(1, 2, &addrs(3));
     for error in [first.error().await, twin.error().await] {
         assert_contains(&error, &["node id 1 is used by", "n1:1", "n2:1"]);
         assert_contains(&error, &["give every node an id of its own"]);
@@ -251,11 +251,11 @@ async fn two_nodes_with_one_id_are_refused_with_both_addresses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_list_of_its_own_address_alone_founds_alone() {
-    let mut room = Room::new();
+async fn a_node_that_lists_only_itself_bootstraps_alone() {
+    let mut rack = Rack::new();
     for list in [vec![], vec![addr(1)]] {
-        room.disks.clear();
-        let node = room.start(1, &list);
+        rack.disks.clear();
+        let node = rack.start(1, &list);
         node.voters(1).await;
         assert_eq!(number(&node.put("x").await), 1);
         node.stop().await;
@@ -265,31 +265,31 @@ async fn a_list_of_its_own_address_alone_founds_alone() {
 /// If one node calls `lead` while others wait to bootstrap, they join it. There is still only one
 /// cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_leads_warns_of_those_that_did_not_answer() {
-    let mut room = Room::new();
-    room.config.peers = vec![addr(2), addr(3)];
-    let second = room.start(2, &addrs(3));
+async fn lead_warns_of_peers_that_did_not_answer() {
+    let mut rack = Rack::new();
+    rack.config.peers = vec![addr(2), addr(3)];
+    let second = rack.start(2, &addrs(3));
     second.reports("n1:1 (no answer)").await;
     let lines = Lines::default();
-    let first = room.node(1, lines.logger()).spawn_lead(1);
+    let first = rack.node(1, lines.logger()).spawn_lead(1);
     one_cluster([&first, &second], 2).await;
     assert!(lines.has(slog::Level::Warning, "although not every address answered"));
     assert!(lines.has(slog::Level::Warning, "although other nodes are starting"));
     assert!(lines.has(slog::Level::Warning, "Raft::start"));
     // In the opposite order, when the cluster already exists, `lead` is refused.
-    assert_err!(room.node(3, logger()).lead(3).await, Error::ClusterExists { .. });
+    assert_err!(rack.node(3, logger()).lead(3).await, Error::ClusterExists { .. });
 }
 
 /// A node that agreed to a bootstrap may already count as a member, so it refuses `lead` and
 /// `join`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_that_agreed_to_found_with_others_is_bound_to_it() {
-    let mut room = Room::new();
-    let nodes = room.start_all(3);
+async fn a_directory_that_agreed_to_a_bootstrap_is_bound_to_it() {
+    let mut rack = Rack::new();
+    let nodes = rack.start_all(3);
     nodes[0].voters(3).await;
-    let before = room.disks[&2].0.clone().load().unwrap();
+    let before = rack.disks[&2].0.clone().load().unwrap();
     // Change the membership, so that the others no longer hand out the bootstrap record.
-    let fourth = room.start(4, &addrs(3));
+    let fourth = rack.start(4, &addrs(3));
     fourth.voters(4).await;
     crash_all(nodes.into_iter().chain([fourth])).await;
     // Rebuild the log of node 2 as it was after it agreed, but before it learned the result.
@@ -300,14 +300,14 @@ async fn a_directory_that_agreed_to_found_with_others_is_bound_to_it() {
     log.identify(&identity).unwrap();
     let batch = LogBatch { membership: Some(agreed), ..Default::default() };
     log.append(&[batch]).unwrap();
-    room.disks.insert(2, (log, MemVfs::default()));
-    let joined = room.node(2, logger()).join(2, addr(2), None, addr(1)).await;
-    let led = room.node(2, logger()).lead(2).await;
+    rack.disks.insert(2, (log, MemVfs::default()));
+    let joined = rack.node(2, logger()).join(2, addr(2), None, addr(1)).await;
+    let led = rack.node(2, logger()).lead(2).await;
     for error in [joined, led].map(|ended| ended.unwrap_err().to_string()) {
         assert_contains(&error, &["agreed to bootstrap a cluster with n1:1, n3:1"]);
         assert_contains(&error, &["continue with Raft::start"]);
     }
-    let nodes: Vec<_> = (1..=4).map(|id| room.start(id, &addrs(3))).collect();
+    let nodes: Vec<_> = (1..=4).map(|id| rack.start(id, &addrs(3))).collect();
     one_cluster(&nodes, 4).await;
     assert_eq!(number(&nodes[1].put("x").await), 1);
 }
@@ -328,13 +328,13 @@ async fn an_address_that_is_none_is_refused_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_cannot_join_says_why_until_it_can() {
-    let mut room = Room::new();
-    let joining = room.node(2, logger()).spawn_join(2, &addr(1));
+async fn a_node_that_cannot_join_reports_why_until_it_can() {
+    let mut rack = Rack::new();
+    let joining = rack.node(2, logger()).spawn_join(2, &addr(1));
     joining.reports("cannot join through n1:1 yet").await;
     let hurried = joining.with_timeout(Duration::from_millis(1));
     assert_fails(hurried.propose("x").await, "cannot join through n1:1 yet");
-    let first = room.start(1, &[]);
+    let first = rack.start(1, &[]);
     first.voters(2).await;
     joining.voters(2).await;
     assert_eq!(joining.watch().borrow().waiting, "");
