@@ -22,7 +22,7 @@ const PER_KEY: usize = 100;
 pub(crate) const PER_NODE: usize = 4;
 /// Client timeout. It is longer than the node's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
-/// Total time for which a read is retried.
+/// Total time for which a read or a write is retried.
 const RETRY_LIMIT: Duration = Duration::from_secs(60);
 /// Delay before retrying an unavailable node.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -210,8 +210,7 @@ pub(crate) async fn read(
             },
             Err(e) => e.to_string(),
         };
-        deadline
-            .check(format_args!("node {node} did not return {key} in {RETRY_LIMIT:?}: {last}"))?;
+        deadline.check(format_args!("node {node} does not return {key} in time: {last}"))?;
         sleep(PAUSE).await;
     }
 }

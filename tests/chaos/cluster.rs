@@ -273,11 +273,10 @@ impl Cluster {
     /// The node that reports itself as leader in the highest term. Nodes that do not answer within
     /// `limit` are ignored.
     pub(crate) async fn leader(&self, limit: Duration) -> Option<u64> {
-        let http_addrs = self.http_addrs();
-        let all = join_all(http_addrs.iter().map(|(_, http)| status(http, limit))).await;
+        let nodes = self.http_addrs();
+        let all = join_all(nodes.iter().map(|(_, http)| status(http, limit))).await;
         let leads = |status: Value| (status["role"] == "leader").then(|| status["term"].as_u64());
-        let terms =
-            all.into_iter().zip(&http_addrs).filter_map(|(s, (id, _))| Some((leads(s?)??, *id)));
+        let terms = all.into_iter().zip(&nodes).filter_map(|(s, (id, _))| Some((leads(s?)??, *id)));
         terms.max().map(|(_, id)| id)
     }
 

@@ -130,12 +130,11 @@ async fn write(
     written: &mut usize,
     tried: &mut usize,
 ) -> Result<(), Failure> {
-    let http_addrs = cluster.http_addrs();
-    let mut clients: Vec<_> =
-        http_addrs.iter().map(|(_, addr)| Client::new(addr.as_str())).collect();
+    let nodes = cluster.http_addrs();
+    let mut clients: Vec<_> = nodes.iter().map(|(_, addr)| Client::new(addr.as_str())).collect();
     let (mut done, mut deadline) = (0, Deadline::new(TIMEOUT));
     while done < WRITES {
-        for (client, (node, _)) in clients.iter_mut().zip(&http_addrs) {
+        for (client, (node, _)) in clients.iter_mut().zip(&nodes) {
             if client.open().await.is_err() {
                 continue;
             }

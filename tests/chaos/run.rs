@@ -183,11 +183,10 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
     let (started, mut deadline) = (Instant::now(), Deadline::new(WRITE));
     cluster.heal()?;
     cluster.wait_for_leader(LEADER).await?;
-    let http_addrs = cluster.http_addrs();
-    let mut clients: Vec<_> =
-        http_addrs.iter().map(|(_, addr)| Client::new(addr.as_str())).collect();
+    let nodes = cluster.http_addrs();
+    let mut clients: Vec<_> = nodes.iter().map(|(_, addr)| Client::new(addr.as_str())).collect();
     let mut number = usize::MAX;
-    for ((node, _), client) in http_addrs.iter().zip(&mut clients) {
+    for ((node, _), client) in nodes.iter().zip(&mut clients) {
         loop {
             let op = Op::Put { value: format!("fresh{number}.") };
             let key = format!("fresh-{node}");

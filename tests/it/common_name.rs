@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex};
 
 use raftline::Config;
 use raftline::testing::cluster::addr;
-use raftline::transport::Transport;
 use raftline::transport::memory::MemoryNetwork;
 
 use crate::support::{

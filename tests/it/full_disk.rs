@@ -12,8 +12,7 @@ use raftline::{
 };
 
 use crate::support::{
-    Calls, Journal, Running, Spawn, assert_contains, isolated, listen, number, on_disk,
-    within_limit,
+    Calls, Journal, Running, Spawn, assert_contains, isolated, number, on_disk, within_limit,
 };
 
 const DIR: &str = "/data";
@@ -83,7 +82,7 @@ async fn a_node_on_a_full_disk_refuses_in_time_restarts_and_continues_once_space
 async fn a_node_whose_directory_was_deleted_stops_with_the_cause() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data");
-    let node = listen(on_disk(&dir)).spawn_lead(1);
+    let node = isolated(Journal::default(), on_disk(&dir)).spawn_lead(1);
     node.put("kept").await;
     std::fs::remove_dir_all(&dir).unwrap();
     while node.propose("lost").await.is_ok() {}
@@ -195,7 +194,8 @@ async fn a_node_without_file_descriptors_refuses_writes_and_recovers_by_itself()
     let needs_a_segment = node.spawn_propose(vec![7; 200_000]);
     node.reports("no free file descriptors").await;
     let refused = node.propose("refused").await.unwrap_err();
-    assert!(refused.is_retryable() && refused.to_string().contains("descriptors"), "{refused}");
+    assert!(refused.is_retryable(), "{refused}");
+    assert_contains(refused, &["descriptors"]);
     disk.set_out_of_files(false);
     assert_eq!(number(&needs_a_segment.await.unwrap().unwrap()), 2);
     node.until(|s| !s.health.contains("no free file descriptors")).await;

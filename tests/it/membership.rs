@@ -2,11 +2,11 @@
 
 use futures::StreamExt;
 use raftline::testing::cluster::{Cluster, addr};
-use raftline::{Error, Mailbox, Member, Progress, Role};
+use raftline::{Error, Mailbox, Member, Progress, Raft, Role};
 
 use crate::support::{
-    Calls, Journal, assert_contains, assert_err, config, insist, journals, logger, number, trio,
-    volatile,
+    Calls, Journal, assert_contains, assert_err, assert_fails, config, insist, journals, logger,
+    number, trio, volatile,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,10 +145,8 @@ async fn a_voter_is_added_in_one_call_that_reports_its_progress() {
     adding.await.unwrap().unwrap();
     assert_eq!(voters(&cluster.mailbox(4).unwrap()).await, [1, 2, 3, 4]);
     let progress = progress.lock().unwrap().clone();
-    assert_eq!(
-        (progress.first(), progress.last()),
-        (Some(&Progress::Expected), Some(&Progress::Done))
-    );
+    assert_eq!(progress.first(), Some(&Progress::Expected));
+    assert_eq!(progress.last(), Some(&Progress::Done));
     // Repeating the call succeeds.
     cluster.mailbox(4).unwrap().add_voter(4, addr(4)).await.unwrap();
 }
@@ -233,10 +231,8 @@ async fn a_second_node_under_the_id_of_a_healthy_one_is_refused() {
     let mut cluster = journals(2, config()).await;
     let endpoint = std::sync::Arc::new(cluster.network().endpoint("elsewhere:1"));
     let place = "elsewhere:1".to_owned();
-    let raft =
-        raftline::Raft::with_transport(endpoint, &place, Journal::default(), logger(), volatile())
-            .unwrap();
-    let message = refusal(raft.join(2, place, Some(1), addr(1)).await);
+    let raft = Raft::with_transport(endpoint, &place, Journal::default(), logger(), volatile());
+    let message = refusal(raft.unwrap().join(2, place, Some(1), addr(1)).await);
     assert_contains(&message, &["with another data directory that is still active"]);
     assert_contains(&message, &["If the id is a mistake, choose another"]);
     cluster.mailbox(2).unwrap().put("still here").await;
@@ -296,9 +292,8 @@ async fn metadata_that_would_not_fit_into_a_message_is_refused() {
     let cluster = journals(1, config).await;
     let mailbox = cluster.mailbox(1).unwrap();
     let metadata = vec![0; 40 << 10];
-    let message =
-        mailbox.update_member(1, None, Some(metadata.into())).await.unwrap_err().to_string();
-    assert_contains(&message, &["shorten the metadata, or raise Config::grpc_message_size"]);
+    let refused = mailbox.update_member(1, None, Some(metadata.into())).await;
+    assert_fails(refused, "shorten the metadata, or raise Config::grpc_message_size");
     mailbox.update_member(1, None, Some(vec![0; 30 << 10].into())).await.unwrap();
     // Old and new metadata together would exceed the limit, but the new replaces the old.
     mailbox.update_member(1, None, Some(vec![1; 30 << 10].into())).await.unwrap();

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use raftline::log::memory::MemoryLog;
 use raftline::log::{LogBatch, LogStorage, Recovered};
-use raftline::transport::Transport;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::vfs::MemVfs;
 use raftline::{ClusterId, Config, Error, Identity, Incarnation, Position, Result, StorageError};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use raftline::testing::cluster::addr;
+use raftline::transport::TransportError;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::transport::{Transport, TransportError};
 use raftline::{Config, MemberStatus, Raft, Result, Store, async_trait, pb};
 use slog::{Level, Logger};
 

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use futures::StreamExt;
 use raftline::Config;
 use raftline::log::memory::MemoryLog;
+use raftline::transport::SnapshotStream;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::transport::{Handler, SnapshotStream};
 use raftline::vfs::MemVfs;
 
 use crate::support::{Calls, Hooks, Spawn, addrs, config, hooked, over};

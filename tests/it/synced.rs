@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raftline::{Config, Mailbox, Store, offline};
+use raftline::{Config, Mailbox, offline};
 
 use crate::durable::Disk;
 use crate::support::{Calls, alone, assert_contains, cluster_of, config, within_limit};

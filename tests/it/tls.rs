@@ -7,8 +7,8 @@ use raftline::{Config, Error, Level, MemberStatus, Raft, Status, Tls};
 use crate::certificates::certificates;
 use crate::grpc::config_of;
 use crate::support::{
-    ANY_PORT, Calls, Journal, Running, Spawn, assert_err, config, listen, listen_at, logger,
-    one_cluster,
+    ANY_PORT, Calls, Journal, Running, Spawn, assert_contains, assert_err, config, listen,
+    listen_at, logger, one_cluster,
 };
 
 /// Starts a node on a free port. It joins the cluster of `seed`, or bootstraps one.
@@ -124,5 +124,6 @@ fn a_missing_certificate_is_reported_at_once() {
     let tls = Some(Tls::new("/nowhere/cert.pem", "/nowhere/key.pem", "/nowhere/ca.pem"));
     let config = Config { tls, ..config() };
     let raft = Raft::new(ANY_PORT, Journal::default(), logger(), config);
-    assert_err!(raft, Error::Config { field: "tls", reason } if reason.contains("/nowhere/cert.pem"));
+    let error = assert_err!(raft, Error::Config { field: "tls", .. });
+    assert_contains(error, &["/nowhere/cert.pem"]);
 }

@@ -12,7 +12,7 @@ use crate::testing::fuzz::membership_of;
 use crate::testing::fuzz::wire::ours;
 use crate::transport::recorder;
 use crate::transport::wire::Frame;
-use crate::types::{ClusterId, ConfState, Incarnation, Member, Membership, Position, SnapshotMeta};
+use crate::types::{ConfState, Membership, Position, SnapshotMeta};
 
 /// The seeds by file name.
 pub(super) fn of(target: &str) -> BTreeMap<String, Vec<u8>> {
