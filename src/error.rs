@@ -347,6 +347,16 @@ impl Error {
         Self::Unknown { reason: reason.into() }
     }
 
+    /// A refused membership change or leadership transfer.
+    pub(crate) fn membership(reason: impl Into<String>) -> Self {
+        Self::Membership(reason.into())
+    }
+
+    /// The log cannot be used, for example because it contradicts the Store or the leader.
+    pub(crate) fn unusable_log(reason: String) -> Self {
+        Self::Storage(StorageError::Contract(reason))
+    }
+
     /// Whether the failed call applied its command. It does not cover earlier calls with the same
     /// key.
     pub fn outcome(&self) -> Outcome {
@@ -410,10 +420,8 @@ impl Error {
 }
 
 fn hint(leader: &Option<Leader>) -> String {
-    match leader {
-        Some(l) => format!("; the leader is node {} at {}", l.id, l.addr),
-        None => String::new(),
-    }
+    let describe = |l: &Leader| format!("; the leader is node {} at {}", l.id, l.addr);
+    leader.as_ref().map(describe).unwrap_or_default()
 }
 
 #[cfg(feature = "bincode")]

@@ -53,6 +53,32 @@ impl Error {
 }
 
 #[cfg(test)]
+impl Error {
+    /// One error of each kind that a request can fail with.
+    pub(crate) fn samples() -> Vec<Self> {
+        vec![
+            Self::rejected("no"),
+            Self::Invalid("bytes".to_owned()),
+            Self::fatal("broken"),
+            Self::NotLeader { leader: None },
+            Self::NoLeader,
+            Self::NotReady { reason: "waits".to_owned() },
+            Self::Dropped,
+            Self::Overloaded { what: "x", bound: 1 },
+            Self::TooLarge { size: 2, limit: 1 },
+            Self::DiskFull { node: 1, free: 2, reserve: 3 },
+            Self::ShuttingDown,
+            Self::Timeout,
+            Self::unknown("lost"),
+            Self::ReplyLost,
+            Self::membership("no"),
+            Self::Removed { node: 1 },
+            Self::Internal { part: "x", reason: String::new() },
+        ]
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::error::Outcome;
@@ -74,32 +100,10 @@ mod tests {
 
     #[test]
     fn a_code_never_promises_more_than_the_error() {
-        let errors = [
-            Error::rejected("no"),
-            Error::Invalid("bytes".to_owned()),
-            Error::fatal("broken"),
-            Error::NotLeader { leader: None },
-            Error::NoLeader,
-            Error::NotReady { reason: "waits".to_owned() },
-            Error::Dropped,
-            Error::Overloaded { what: "x", bound: 1 },
-            Error::TooLarge { size: 2, limit: 1 },
-            Error::DiskFull { node: 1, free: 2, reserve: 3 },
-            Error::ShuttingDown,
-            Error::Timeout,
-            Error::unknown("lost"),
-            Error::ReplyLost,
-            Error::Membership("no".to_owned()),
-            Error::Removed { node: 1 },
-            Error::Internal { part: "x", reason: String::new() },
-        ];
-        for error in errors {
+        for error in Error::samples() {
             let (http, grpc) = (error.http_status(), error.grpc_code());
-            assert_eq!(
-                matches!(http, 500 | 504),
-                error.outcome() == Outcome::Unknown || matches!(error, Error::ReplyLost),
-                "{error}: {http}"
-            );
+            let may_be_applied = error.outcome_unknown() || matches!(error, Error::ReplyLost);
+            assert_eq!(matches!(http, 500 | 504), may_be_applied, "{error}: {http}");
             let retry = matches!(grpc, tonic::Code::Unavailable | tonic::Code::ResourceExhausted);
             assert!(!retry || error.outcome() == Outcome::NotApplied, "{error}: {grpc:?}");
             assert!(retry || !error.is_retryable(), "{error}: {grpc:?}");

@@ -139,7 +139,7 @@ pub(super) fn reset_time(core: &Core) -> Result<Option<Bytes>, Error> {
     }
     if !core.is_quorum(|id| clock_of(core, id).is_some_and(|c| c.abs_diff(time) <= MAX_SKEW)) {
         let reason = "no quorum of the voters agrees on the time: correct the clocks first";
-        return Err(Error::Membership(reason.to_owned()));
+        return Err(Error::membership(reason));
     }
     Ok(Some(envelope::set_time(time)))
 }

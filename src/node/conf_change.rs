@@ -14,7 +14,8 @@ use bytes::{Buf, Bytes};
 use prost::Message as _;
 
 use crate::pb;
-use crate::types::{MAX_ADDR, RaftId, eraftpb};
+use crate::types::eraftpb::{self, ConfChangeSingle, ConfChangeTransition, ConfChangeType};
+use crate::types::{MAX_ADDR, RaftId};
 
 /// The maximum number of steps in one entry.
 pub(crate) const MAX_CHANGES: usize = 64;
@@ -40,48 +41,35 @@ pub(crate) fn decode(data: &Bytes) -> Result<eraftpb::ConfChangeV2, String> {
     }
     let change =
         pb::ConfChangeV2::decode(data.clone()).map_err(|e| format!("membership change: {e}"))?;
-    if change.changes.len() > MAX_CHANGES {
-        return Err(format!(
-            "membership change with {} steps, above {MAX_CHANGES}",
-            change.changes.len()
-        ));
+    let steps = change.changes.len();
+    if steps > MAX_CHANGES {
+        return Err(format!("membership change with {steps} steps, above {MAX_CHANGES}"));
     }
-    let transition = transition(change.transition)?;
+    let transition = match change.transition {
+        0 => ConfChangeTransition::Auto,
+        1 => ConfChangeTransition::Implicit,
+        2 => ConfChangeTransition::Explicit,
+        number => return Err(format!("membership change with unknown transition {number}")),
+    };
     // Without steps, only a plain change has a meaning: it leaves the joint configuration.
-    if change.changes.is_empty() && transition != eraftpb::ConfChangeTransition::Auto {
+    if steps == 0 && transition != ConfChangeTransition::Auto {
         return Err(
             "membership change that enters a joint configuration and changes nothing".into()
         );
     }
-    let singles = change.changes.iter().map(single).collect::<Result<Vec<_>, _>>()?;
-    let mut out = eraftpb::ConfChangeV2::default();
-    out.set_transition(transition);
-    out.set_changes(singles.into());
-    out.set_context(change.context);
-    Ok(out)
+    let changes = change.changes.iter().map(decode_step).collect::<Result<_, _>>()?;
+    Ok(eraftpb::ConfChangeV2 { transition, changes, context: change.context, ..Default::default() })
 }
 
 /// The canonical bytes of a change, which are those that raft-rs writes.
 pub(crate) fn encode(change: &eraftpb::ConfChangeV2) -> Bytes {
-    use eraftpb::{ConfChangeTransition as Transition, ConfChangeType as Type};
-    let singles = change.get_changes().iter().map(|c| pb::ConfChangeSingle {
-        change_type: match c.get_change_type() {
-            Type::AddNode => 0,
-            Type::RemoveNode => 1,
-            Type::AddLearnerNode => 2,
-        },
+    let step = |c: &ConfChangeSingle| pb::ConfChangeSingle {
+        change_type: c.change_type as u32,
         node_id: c.node_id,
-    });
-    let out = pb::ConfChangeV2 {
-        transition: match change.get_transition() {
-            Transition::Auto => 0,
-            Transition::Implicit => 1,
-            Transition::Explicit => 2,
-        },
-        changes: singles.collect(),
-        context: change.context.clone(),
     };
-    out.encode_to_vec().into()
+    let (transition, context) = (change.transition as u32, change.context.clone());
+    let changes = change.changes.iter().map(step).collect();
+    pb::ConfChangeV2 { transition, changes, context }.encode_to_vec().into()
 }
 
 /// The canonical form of the data of a `ConfChangeV2` entry.
@@ -133,9 +121,7 @@ pub(crate) fn decode_context(context: &Bytes) -> Result<pb::MembershipChange, St
     if change.next_raft_id > MAX_RAFT_ID {
         return Err(format!("next raft id {} is out of range", change.next_raft_id));
     }
-    for member in &change.upsert {
-        check_member(member)?;
-    }
+    change.upsert.iter().try_for_each(check_member)?;
     Ok(change)
 }
 
@@ -150,35 +136,20 @@ fn check_member(member: &pb::Member) -> Result<(), String> {
     check_raft_id(member.raft_id)
 }
 
-fn transition(number: u32) -> Result<eraftpb::ConfChangeTransition, String> {
-    match number {
-        0 => Ok(eraftpb::ConfChangeTransition::Auto),
-        1 => Ok(eraftpb::ConfChangeTransition::Implicit),
-        2 => Ok(eraftpb::ConfChangeTransition::Explicit),
-        _ => Err(format!("membership change with unknown transition {number}")),
-    }
-}
-
-fn single(change: &pb::ConfChangeSingle) -> Result<eraftpb::ConfChangeSingle, String> {
-    check_raft_id(change.node_id)?;
-    let kind = match change.change_type {
-        0 => eraftpb::ConfChangeType::AddNode,
-        1 => eraftpb::ConfChangeType::RemoveNode,
-        2 => eraftpb::ConfChangeType::AddLearnerNode,
+fn decode_step(step: &pb::ConfChangeSingle) -> Result<ConfChangeSingle, String> {
+    check_raft_id(step.node_id)?;
+    let change_type = match step.change_type {
+        0 => ConfChangeType::AddNode,
+        1 => ConfChangeType::RemoveNode,
+        2 => ConfChangeType::AddLearnerNode,
         number => return Err(format!("membership change of unknown type {number}")),
     };
-    let mut out = eraftpb::ConfChangeSingle::default();
-    out.set_change_type(kind);
-    out.set_node_id(change.node_id);
-    Ok(out)
+    Ok(ConfChangeSingle { change_type, node_id: step.node_id, ..Default::default() })
 }
 
 fn check_raft_id(id: RaftId) -> Result<(), String> {
-    if (1..=MAX_RAFT_ID).contains(&id) {
-        Ok(())
-    } else {
-        Err(format!("raft id {id} is out of range"))
-    }
+    let in_range = (1..=MAX_RAFT_ID).contains(&id);
+    if in_range { Ok(()) } else { Err(format!("raft id {id} is out of range")) }
 }
 
 /// Counts the occurrences of field 1, `upsert`. None if the bytes are not valid protobuf.
@@ -226,10 +197,8 @@ mod tests {
     }
 
     fn change(transition: u32, steps: &[(u32, u64)], context: &[u8]) -> Bytes {
-        let changes = steps
-            .iter()
-            .map(|&(change_type, node_id)| pb::ConfChangeSingle { change_type, node_id })
-            .collect();
+        let step = |&(change_type, node_id)| pb::ConfChangeSingle { change_type, node_id };
+        let changes = steps.iter().map(step).collect();
         let context = Bytes::copy_from_slice(context);
         pb::ConfChangeV2 { transition, changes, context }.encode_to_vec().into()
     }

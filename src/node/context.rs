@@ -24,30 +24,16 @@ pub(crate) struct ReadContext {
 }
 
 impl ReadContext {
-    /// The length of an encoded context, in bytes.
-    pub(crate) const LEN: usize = 24;
-
     /// Encodes the context.
-    pub(crate) fn encode(self) -> [u8; Self::LEN] {
-        let mut out = [0; Self::LEN];
-        for (place, number) in out.chunks_exact_mut(8).zip([self.raft_id, self.nonce, self.counter])
-        {
-            place.copy_from_slice(&number.to_le_bytes());
-        }
-        out
+    pub(crate) fn encode(self) -> Vec<u8> {
+        [self.raft_id, self.nonce, self.counter].map(u64::to_le_bytes).concat()
     }
 
     /// Decodes a context. None unless there are exactly 24 bytes and the raft id is not 0.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (raft_id, rest) = bytes.split_first_chunk::<8>()?;
-        let (nonce, rest) = rest.split_first_chunk::<8>()?;
-        let counter: [u8; 8] = rest.try_into().ok()?;
-        let out = Self {
-            raft_id: u64::from_le_bytes(*raft_id),
-            nonce: u64::from_le_bytes(*nonce),
-            counter: u64::from_le_bytes(counter),
-        };
-        (out.raft_id != 0).then_some(out)
+        let (&[raft_id, nonce, counter], []) = bytes.as_chunks() else { return None };
+        let [raft_id, nonce, counter] = [raft_id, nonce, counter].map(u64::from_le_bytes);
+        (raft_id != 0).then_some(Self { raft_id, nonce, counter })
     }
 }
 
@@ -66,14 +52,10 @@ mod tests {
     }
 
     #[test]
-    fn other_lengths_and_an_asker_of_0_are_no_context() {
-        let bytes = ReadContext { raft_id: 1, nonce: 2, counter: 3 }.encode();
-        for len in 0..ReadContext::LEN {
-            assert_eq!(ReadContext::decode(&bytes[..len]), None, "{len} bytes");
+    fn other_lengths_and_raft_id_0_are_refused() {
+        for len in 0..=32 {
+            assert_eq!(ReadContext::decode(&vec![1; len]).is_some(), len == 24, "{len} bytes");
         }
-        let mut longer = bytes.to_vec();
-        longer.push(0);
-        assert_eq!(ReadContext::decode(&longer), None);
-        assert_eq!(ReadContext::decode(&[0; ReadContext::LEN]), None);
+        assert_eq!(ReadContext::decode(&[0; 24]), None);
     }
 }

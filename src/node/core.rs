@@ -16,6 +16,7 @@ use super::limits::Limits;
 use super::peers::Peers;
 use super::pipeline::{Pending, Pipeline, Released};
 use super::sessions::SessionLog;
+use crate::config::Config;
 use crate::error::{Error, Leader};
 use crate::log::LogBatch;
 use crate::log::cache::{ENTRY_OVERHEAD, LogCache};
@@ -34,6 +35,7 @@ const BOOTSTRAP_TERM: Term = 1;
 pub(super) struct Core {
     pub(super) raw: RawNode<LogCache>,
     pub(super) logger: slog::Logger,
+    pub(super) config: Config,
     pub(super) limits: Limits,
     pub(super) identity: Identity,
     /// Ticks since startup.
@@ -89,12 +91,12 @@ impl StoreQueue {
     }
 }
 
-/// The backups that the log refers to (R27).
+/// The backup files that restore entries in the log refer to (R27).
 #[derive(Debug, Default)]
 pub(super) struct Replacements {
-    /// The committed entries in the log that name a file.
+    /// The backup that each committed restore entry names, by the index of the entry.
     pub(super) entries: LiteMap<Index, BackupId>,
-    /// The files for memberships below this index have been queued for deletion.
+    /// Backups whose `BackupId::membership` is below this index have been queued for deletion.
     pub(super) deleted_below: Index,
 }
 
@@ -166,7 +168,8 @@ impl Core {
         self.membership.as_ref().map_or(OLDEST, |m| m.protocol)
     }
 
-    /// Whether checkpoints replace periodic snapshots (R26). Version 1 needs the snapshot file.
+    /// Whether checkpoints replace periodic snapshots (R26). Under protocol version 1 they do not,
+    /// because that version needs the snapshot file.
     pub(super) fn uses_checkpoints(&self) -> bool {
         self.store.syncs && self.protocol() >= V2
     }
@@ -183,6 +186,10 @@ impl Core {
     /// The voters. During joint consensus, those of the new configuration.
     pub(super) fn incoming_voters(&self) -> &[RaftId] {
         self.membership.as_ref().map_or(&[], |m| &m.conf_state.voters)
+    }
+
+    pub(super) fn is_learner(&self, id: RaftId) -> bool {
+        self.membership.as_ref().is_some_and(|m| m.conf_state.learners.contains(&id))
     }
 
     pub(super) fn is_joint(&self) -> bool {
@@ -258,7 +265,7 @@ impl Core {
     /// leader appends an entry of its term, so an entry after the bootstrap term proves that there
     /// was an election, even after a restart or after members have left.
     pub(super) fn awaits_members(&self) -> Option<usize> {
-        let min = self.limits.min_members;
+        let min = self.config.min_members;
         let voters = self.membership.as_ref()?.conf_state.voters.len();
         let elected = self.raw.raft.raft_log.last_term() > BOOTSTRAP_TERM;
         (voters < min && !elected).then_some(min)
@@ -280,9 +287,10 @@ impl Core {
         self.is_leader() || !hold || zoo::has(Bug::TickAlways)
     }
 
-    /// Whether the disk is stalled (R12): a write is pending and none has completed for more than a
-    /// heartbeat interval; or every write takes that long, and the backlog is so old that another
-    /// leader would do better.
+    /// Whether the disk is stalled (R12). Either a write is pending and none has completed for more
+    /// than a heartbeat interval, or every write takes that long and the oldest has waited for more
+    /// than four election timeouts. The latter does not count for a sole voter, which has no
+    /// successor.
     pub(super) fn is_disk_stalled(&self) -> bool {
         let Limits { heartbeat_tick: each, election_tick, .. } = self.limits;
         self.pipeline.stalled_for(self.tick) > each
@@ -307,10 +315,8 @@ impl Core {
 impl Core {
     /// Proposes these entries to the engine in one message.
     pub(super) fn propose(&mut self, entries: Vec<eraftpb::Entry>) -> Result<(), Error> {
-        let mut m = eraftpb::Message::default();
-        m.set_msg_type(eraftpb::MessageType::MsgPropose);
-        m.from = self.raft_id();
-        m.set_entries(entries.into());
+        let (msg_type, from) = (eraftpb::MessageType::MsgPropose, self.raft_id());
+        let m = eraftpb::Message { msg_type, from, entries: entries.into(), ..Default::default() };
         self.raw.step(m).map_err(|_| Error::NotLeader { leader: None })
     }
 
@@ -349,7 +355,12 @@ impl Core {
         number
     }
 
-    /// Adds a batch to the pipeline. Returns what need not wait for it.
+    /// Writes the current hard state in a batch of its own, and returns the number of that batch.
+    pub(super) fn persist_hard_state(&mut self) -> u64 {
+        self.persist(LogBatch { hard_state: Some(self.hard_state()), ..LogBatch::default() }, None)
+    }
+
+    /// Adds a batch to the pipeline. Returns the work that need not wait until it is durable.
     pub(super) fn track(&mut self, batch: &LogBatch, pending: Pending) -> Released {
         let first = batch.entries.first().map(|e| e.index);
         self.pipeline.push(Pending {

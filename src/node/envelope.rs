@@ -44,8 +44,8 @@ pub(crate) const MAX_KEY: usize = 1024;
 pub(crate) enum Envelope {
     /// The empty entry that a new leader appends.
     Empty,
-    /// Packed commands, which [`marked_commands`] iterates over, and the leader's notes: their
-    /// sequence numbers, the timestamp and the version of the program.
+    /// Packed commands, which [`marked_commands`] iterates over, and the metadata that the leader
+    /// added ("notes"): sequence numbers, the timestamp and the version of the user's program.
     Commands(Bytes, pb::Notes),
     /// A `pb::MembershipChange` that changes only addresses or metadata.
     Membership(Bytes),
@@ -144,35 +144,34 @@ fn version_byte(protocol: u32) -> u8 {
     u8::try_from(protocol).expect("invariant: protocol versions are below 256")
 }
 
+fn payload(protocol: u32, kind: u8, body: &[u8]) -> Bytes {
+    [&[version_byte(protocol), kind], body].concat().into()
+}
+
 /// The payload of a membership update. Every release reads it.
 pub(crate) fn membership(change: &[u8]) -> Bytes {
-    let mut data = Vec::with_capacity(change.len() + HEADER);
-    data.extend_from_slice(&[version_byte(protocol::OLDEST), MEMBERSHIP]);
-    data.extend_from_slice(change);
-    data.into()
+    payload(protocol::OLDEST, MEMBERSHIP, change)
 }
 
 /// The payload of the entry that raises the protocol version of the cluster.
 pub(crate) fn raise(version: u32) -> Bytes {
-    let release = Release::of(version).0.to_le_bytes();
-    [&[version_byte(version), RAISE], &release[..]].concat().into()
+    payload(version, RAISE, &Release::of(version).0.to_le_bytes())
 }
 
 /// The payload of the entry that replaces the state by a backup.
 pub(crate) fn replace(BackupId { membership, number }: BackupId) -> Bytes {
-    let header = [version_byte(V2), REPLACE];
-    [&header[..], &membership.to_le_bytes(), &number.to_le_bytes()].concat().into()
+    payload(V2, REPLACE, [membership, number].map(u64::to_le_bytes).as_flattened())
 }
 
 /// The payload of the entry that sets the agreed time back.
 pub(crate) fn set_time(millis: u64) -> Bytes {
-    [&[version_byte(VITALS), TIME], &millis.to_le_bytes()[..]].concat().into()
+    payload(VITALS, TIME, &millis.to_le_bytes())
 }
 
-fn backup_id(body: &[u8]) -> Option<BackupId> {
-    let (membership, number) = body.split_first_chunk()?;
-    let number = u64::from_le_bytes(number.try_into().ok()?);
-    Some(BackupId { membership: u64::from_le_bytes(*membership), number })
+/// The `N` little-endian numbers in `body`. None if it has another length.
+fn numbers<const N: usize>(body: &[u8]) -> Option<[u64; N]> {
+    let (chunks, []) = body.as_chunks() else { return None };
+    Some(<[[u8; 8]; N]>::try_from(chunks).ok()?.map(u64::from_le_bytes))
 }
 
 /// Decodes the payload of a normal entry.
@@ -199,28 +198,32 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
     let (version, body) = (u32::from(version), data.slice(HEADER..));
     match (version, kind) {
         _ if version > speaks => {
-            let release = Release(if kind == RAISE { first_u32(&body) } else { 0 });
-            return Err(format!("the entry {}", protocol::too_new(version, speaks, release)));
+            let release = body.first_chunk().filter(|_| kind == RAISE);
+            let release = Release(release.map_or(0, |bytes| u32::from_le_bytes(*bytes)));
+            Err(format!("the entry {}", protocol::too_new(version, speaks, release)))
         }
-        (protocol::OLDEST, MEMBERSHIP) => return Ok(Envelope::Membership(body)),
-        (V2.., RAISE) => return Ok(Envelope::Raise(version)),
+        (protocol::OLDEST, MEMBERSHIP) => Ok(Envelope::Membership(body)),
+        (V2.., RAISE) => Ok(Envelope::Raise(version)),
         (V2.., REPLACE) => {
-            return Ok(Envelope::Replace(
-                backup_id(&body).ok_or("the name of a backup is damaged")?,
-            ));
+            let [membership, number] = numbers(&body).ok_or("the name of a backup is damaged")?;
+            Ok(Envelope::Replace(BackupId { membership, number }))
         }
         (VITALS.., TIME) => {
-            let millis = body[..].try_into().map_err(|_| "the agreed time is damaged")?;
-            return Ok(Envelope::Time(u64::from_le_bytes(millis)));
+            let [millis] = numbers(&body).ok_or("the agreed time is damaged")?;
+            Ok(Envelope::Time(millis))
         }
         (protocol::OLDEST, COMMANDS) => {
             count_commands(&body, false)?;
-            return Ok(Envelope::Commands(body, pb::Notes::default()));
+            Ok(Envelope::Commands(body, pb::Notes::default()))
         }
-        (V2.., COMMANDS) => {}
-        _ => return Err(format!("an entry of protocol version {version} has no kind {kind}")),
+        (V2.., COMMANDS) => read_with_notes(&body),
+        _ => Err(format!("an entry of protocol version {version} has no kind {kind}")),
     }
-    let (commands, notes) = split(&body).ok_or("packed commands end early")?;
+}
+
+/// Decodes the commands and the notes of an entry of version 2 or later.
+fn read_with_notes(body: &Bytes) -> Result<Envelope, String> {
+    let (commands, notes) = split(body).ok_or("packed commands end early")?;
     let notes = pb::Notes::decode(notes).map_err(|e| format!("the notes of an entry: {e}"))?;
     let count = count_commands(commands, true)?;
     let counts = notes.runs.iter().map(|r| u64::from(r.count));
@@ -230,10 +233,6 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
     }
     let commands = body.slice(LENGTH..LENGTH + commands.len());
     Ok(Envelope::Commands(commands, notes))
-}
-
-fn first_u32(body: &[u8]) -> u32 {
-    body.first_chunk::<4>().map_or(0, |bytes| u32::from_le_bytes(*bytes))
 }
 
 /// Validates and counts packed commands. `keys`: commands may start with an idempotency key.

@@ -56,7 +56,8 @@ pub(crate) enum Event {
     SyncDeclined,
     /// Replace the state of all members by a backup that each of them holds.
     ReplaceState { backup: BackupId, reply: Reply<Applied> },
-    /// The leader steps down into this term, so that later terms exceed those of another cluster.
+    /// Before a backup is restored: a leader below this term steps down into it, so that later
+    /// terms exceed those of the cluster that the backup came from.
     RaiseTerm { term: Term },
     /// The entries that were read back from this index on, or why there are none.
     LogRead(Index, Result<Vec<Entry>, String>),

@@ -65,17 +65,13 @@ impl Transfer {
         self.resigns.drain(..).for_each(|reply| reply.send(Ok(())));
     }
 
-    fn end_unknown(self, why: &str) {
-        for reply in self.replies.into_iter().chain(self.resigns) {
-            reply.send(Err(Error::unknown(why)));
-        }
+    fn fail(self, error: impl Fn() -> Error) {
+        self.replies.into_iter().chain(self.resigns).for_each(|reply| reply.send(Err(error())));
     }
+}
 
-    fn end_failed(self, why: &str) {
-        for reply in self.replies.into_iter().chain(self.resigns) {
-            reply.send(Err(Error::Membership(format!("leadership was not transferred: {why}"))));
-        }
-    }
+fn not_transferred(why: &str) -> Error {
+    Error::Membership(format!("leadership was not transferred: {why}"))
 }
 
 impl Leadership {
@@ -129,13 +125,13 @@ impl Leadership {
         let Some(mut transfer) = self.transfer.take_if(|_| leader != 0) else { return };
         if core.is_leader() {
             // The engine dropped the transfer when this node stepped down.
-            return transfer.end_failed("this node was elected again");
+            return transfer.fail(|| not_transferred("this node was elected again"));
         }
         transfer.answer_resigns();
         if leader == transfer.to {
             transfer.replies.into_iter().for_each(|reply| reply.send(Ok(())));
         } else {
-            transfer.end_failed("another node was elected");
+            transfer.fail(|| not_transferred("another node was elected"));
         }
     }
 
@@ -150,7 +146,7 @@ impl Leadership {
             // The target may already have received `MsgTimeoutNow`, and may still take over.
             let why = "the target did not become leader within an election timeout; the transfer \
                 may still succeed";
-            transfer.end_unknown(why);
+            transfer.fail(|| Error::unknown(why));
         }
         for request in std::mem::take(&mut self.waiting) {
             if !request.reply.is_closed() {
@@ -182,10 +178,9 @@ impl Leadership {
         let (state, ticks) = store.state(core);
         let full = core.disk.refuses_commands();
         let calls_fail = |id| core.peers[id].calls_fail();
-        let uncallable =
-            core.incoming_voters().iter().any(|v| core.is_active(*v) && calls_fail(*v))
-                && !core
-                    .is_quorum(|id| id == core.raft_id() || core.is_active(id) && !calls_fail(id));
+        let can_call = |id| id == core.raft_id() || core.is_active(id) && !calls_fail(id);
+        let any_fail = core.incoming_voters().iter().any(|v| core.is_active(*v) && calls_fail(*v));
+        let uncallable = any_fail && !core.is_quorum(can_call);
         let (ticks, timeouts) = match state {
             _ if full || uncallable => (u64::MAX, HANGING_TIMEOUTS),
             StoreState::Current => return,
@@ -198,7 +193,8 @@ impl Leadership {
         if ticks <= timeouts * core.limits.election_tick || core.tick < self.step_down_after {
             return;
         }
-        // If no node accepts forwarded calls, leadership must not rotate forever.
+        // Skip voters that have recently stepped down because their followers could not call them.
+        // Otherwise leadership would rotate forever if no node accepts forwarded calls.
         let mut voters = core.incoming_voters().to_vec();
         voters.retain(|id| !core.peers[*id].was_uncallable());
         let best = best_voter(core, &voters).ok().filter(|id| unfit(core, *id).is_none());
@@ -253,7 +249,7 @@ impl Leadership {
             Some(unfit) if unfit.transient && core.tick < request.deadline => {
                 return self.waiting.push(request);
             }
-            Some(unfit) => return request.reply.send(Err(unfit.into_error())),
+            Some(unfit) => return request.reply.send(Err(not_transferred(&unfit.reason))),
             None => self.begin(core, target),
         }
         match &mut self.transfer {
@@ -271,9 +267,8 @@ impl Leadership {
         let mut resigns = Vec::new();
         if let Some(mut old) = self.transfer.take() {
             resigns.append(&mut old.resigns);
-            old.end_unknown(
-                "another leadership transfer was requested; this one may still succeed",
-            );
+            let why = "another leadership transfer was requested; this one may still succeed";
+            old.fail(|| Error::unknown(why));
         }
         let deadline = core.after_timeouts(1);
         self.transfer = Some(Transfer { to, deadline, replies: Vec::new(), resigns });

@@ -93,7 +93,8 @@ impl Current {
         Self { term: core.term(), index: core.last_index(), reply: None, voter: None }
     }
 
-    /// Whether an applied entry at this position decides the change, as for proposals (R14).
+    /// Whether the outcome of the change is known once the entry at this position is applied: the
+    /// entry has reached its index, or has a later term (R14).
     fn is_decided(&self, at: Position) -> bool {
         self.index <= at.index || self.term < at.term
     }
@@ -113,9 +114,8 @@ impl Changes {
     /// queued again, for the next leader.
     pub(super) fn on_role_change(&mut self, tick: u64) {
         (self.transfers, self.proposed_program) = (0, 0);
-        for (change, reply) in self.answers.take_unconfirmed() {
-            self.queue.push_back(Queued::new(change, reply, tick));
-        }
+        let unconfirmed = self.answers.take_unconfirmed().into_iter();
+        self.queue.extend(unconfirmed.map(|q| Queued::new(q.change, q.reply, tick)));
     }
 
     pub(super) fn has_queued(&self) -> bool {
@@ -154,9 +154,10 @@ impl Changes {
         }));
     }
 
-    /// Decides the pending change if the entry that was applied at this position does. `changed` is
-    /// the new membership if the entry changed it, and its record is in the batch `number`. At the
-    /// tick `deadline`, the caller is answered even if no quorum knows of the change.
+    /// An entry was applied at this position. If that settles the outcome of the proposed change,
+    /// its caller is answered, at once or through `answers`. `changed` is the new membership if the
+    /// entry changed it, and its record is in the batch `number`. At the tick `deadline`, the
+    /// caller is answered even if no quorum knows of the change.
     pub(super) fn decide(
         &mut self,
         at: Position,
@@ -180,10 +181,7 @@ impl Changes {
                 let changed = Changed::applied(m, current.voter);
                 self.answers.after_quorum_knows(reply, changed, number, deadline);
             }
-            None if ours => {
-                let reason = "the engine refused the change".to_owned();
-                reply.send(Err(Error::Membership(reason)));
-            }
+            None if ours => reply.send(Err(Error::membership("the engine refused the change"))),
             Some(_) | None => reply.send(Err(Error::Dropped)),
         }
     }
@@ -231,10 +229,10 @@ impl Changes {
                 Ok(Verdict::Unchanged(progress)) => {
                     let membership = core.membership.clone().ok_or(Error::NoLeader);
                     let answer = membership.map(|membership| Changed { membership, progress });
-                    self.answers.after_confirmation(q.change, q.reply, answer);
+                    self.answers.after_confirmation(q, answer);
                 }
                 Ok(Verdict::Wait(error)) | Err(error) => {
-                    self.answers.after_confirmation(q.change, q.reply, Err(error));
+                    self.answers.after_confirmation(q, Err(error));
                 }
             }
         }
@@ -274,11 +272,11 @@ impl Changes {
         } else {
             let reason = "the change removes the leader's vote, and none of the remaining voters \
                 took over leadership; check their health, then retry";
-            Err(Error::Membership(reason.to_owned()))
+            Err(Error::membership(reason))
         };
         match begun {
             Ok(()) => self.queue.push_back(Queued { transfers: q.transfers + 1, ..q }),
-            Err(error) => self.answers.after_confirmation(q.change, q.reply, Err(error)),
+            Err(error) => self.answers.after_confirmation(q, Err(error)),
         }
     }
 
@@ -332,7 +330,7 @@ impl Changes {
         let same = core.membership.as_ref().is_some_and(|m| m.index == backup.membership);
         if (!same && !zoo::has(Bug::BackupForOthers)) || core.is_joint() {
             let reason = "the members changed while the backup was sent to them: restore it again";
-            return reply.send(Err(Error::Membership(reason.to_owned())));
+            return reply.send(Err(Error::membership(reason)));
         }
         if proposals.append_control(core, envelope::replace(backup), reply) {
             self.current = Some(Current::last(core));
@@ -375,11 +373,10 @@ fn check_size(core: &Core, change: &pb::MembershipChange) -> Result<(), Error> {
 
 /// Appends a configuration change, and checks that the engine has not emptied the entry (H5).
 fn propose_conf(core: &mut Core, data: Bytes, context: Bytes) -> Result<(), Error> {
-    let mut entry = eraftpb::Entry { data, context, ..eraftpb::Entry::default() };
-    entry.set_entry_type(eraftpb::EntryType::EntryConfChangeV2);
-    core.propose(vec![entry])?;
+    let entry_type = eraftpb::EntryType::EntryConfChangeV2;
+    core.propose(vec![eraftpb::Entry { entry_type, data, context, ..Default::default() }])?;
     if core.raw.raft.pending_conf_index != core.last_index() {
-        return Err(Error::Membership("another change is pending; try again".to_owned()));
+        return Err(Error::membership("another change is pending; try again"));
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use super::effect::Effect;
 use super::snapshots::pins;
 use super::validate::{self, GateView, Reject, Severity};
 use super::{Node, backpressure, probe_throttle, vitals};
-use crate::error::{Error, StorageError};
+use crate::error::Error;
 use crate::log::cache;
 use crate::protocol::{self, Release};
 use crate::types::eraftpb::{EntryType, MessageType};
@@ -19,7 +19,8 @@ use crate::zoo::{self, Bug};
 pub(super) struct Inbound {
     /// The prefix of the log that this node knows to match the current leader's log.
     agreed: Agreed,
-    /// The prefix that the leader counts as acknowledged, if that is longer (H10).
+    /// The prefix that the leader takes as acknowledged by this node, according to its heartbeats.
+    /// It is only recorded if this node cannot confirm that much (H10).
     counted: Agreed,
     /// The commit index in the leader's last append.
     leader_commit: Index,
@@ -112,11 +113,11 @@ impl Inbound {
         if term != core.term() || self.counted.keeps(message, |i| term_of(core, i)).is_ok() {
             return Ok(());
         }
-        Err(Error::Storage(StorageError::Contract(format!(
+        Err(Error::unusable_log(format!(
             "the leader has seen this node acknowledge index {index}, but its log holds other \
              entries: acknowledged entries are lost, for example because the data directory was \
              restored from an older copy; empty the directory and start this node again"
-        ))))
+        )))
     }
 
     fn reject(&mut self, core: &mut Core, from: RaftId, kind: MessageType, reject: Reject) {
@@ -127,9 +128,7 @@ impl Inbound {
                 slog::warn!(core.logger, "message refused"; "from" => core.node_of(from),
                     "type" => ?kind, "reason" => %reject, "so_far" => self.refused);
             }
-            Severity::Fatal => {
-                core.fail(Error::Storage(StorageError::Contract(reject.to_string())))
-            }
+            Severity::Fatal => core.fail(Error::unusable_log(reject.to_string())),
         }
     }
 
@@ -137,14 +136,13 @@ impl Inbound {
     fn step(&mut self, core: &mut Core, mut message: Message) {
         let appended = Agreed::after(&message);
         let m = &mut message.inner;
-        let asks_vote = matches!(
-            m.get_msg_type(),
-            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
-        );
+        let kind = m.get_msg_type();
+        let asks_vote =
+            matches!(kind, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
         if zoo::has(Bug::VoteForAnyLog) && asks_vote {
             (m.index, m.log_term) = (validate::MAX_INDEX, validate::MAX_INDEX);
         }
-        let (commit, is_snapshot) = (m.commit, m.get_msg_type() == MessageType::MsgSnapshot);
+        let (commit, is_snapshot) = (m.commit, kind == MessageType::MsgSnapshot);
         // An error means that the engine does not know the sender, and has ignored the message.
         let _ = core.raw.step(message.inner);
         if let Some((term, end)) = appended.filter(|(term, _)| *term == core.term()) {
@@ -166,8 +164,8 @@ impl Node {
     pub(super) fn on_message(&mut self, from: RaftId, mut message: Message) {
         let Self { core, inbound, reads, .. } = self;
         let kind = message.inner.get_msg_type();
-        let (membership, limits) = (core.membership.as_ref(), core.limits.inbound);
-        let view = GateView::new(&core.raw.raft, from, membership, reads.nonce(), limits);
+        let (membership, max_bytes) = (core.membership.as_ref(), core.limits.max_inbound);
+        let view = GateView::new(&core.raw.raft, from, membership, reads.nonce(), max_bytes);
         let admitted = validate::admit(&mut message.inner, from, &view)
             .and_then(|()| inbound.agreed.keeps(&message, |index| term_of(core, index)));
         // If the Store is newer than a restored copy of the log, startup takes stale entries as
@@ -278,7 +276,7 @@ fn term_of(core: &Core, index: Index) -> Option<Term> {
 /// not count, because only further appends can commit or overwrite them.
 fn is_backlogged(core: &Core) -> bool {
     let unapplied = core.bytes_emitted_after(core.store.applied);
-    unapplied.max(core.pipeline.bytes()) > core.limits.max_apply_lag
+    unapplied.max(core.pipeline.bytes()) > core.config.max_apply_lag
 }
 
 /// Whether the disk lacks space for the commands in an append. Membership changes and the empty
@@ -293,16 +291,10 @@ fn exceeds_disk_space(core: &Core, append: &Message) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::eraftpb;
+    use crate::node::tests::messages;
 
-    fn append(term: Term, (index, log_term): (Index, Term), terms: &[Term]) -> Message {
-        let mut m = eraftpb::Message::default();
-        m.set_msg_type(MessageType::MsgAppend);
-        (m.term, m.index, m.log_term) = (term, index, log_term);
-        for (term, index) in terms.iter().zip(index + 1..) {
-            m.entries.push(eraftpb::Entry { term: *term, index, ..eraftpb::Entry::default() });
-        }
-        Message::new(m)
+    fn append(term: Term, before: (Index, Term), terms: &[Term]) -> Message {
+        Message::new(messages::append(2, term, before, terms))
     }
 
     #[test]
@@ -318,9 +310,7 @@ mod tests {
         ] {
             assert_eq!(agreed.keeps(&message, log).is_ok(), kept, "{message:?}");
         }
-        assert_eq!(
-            Agreed::after(&append(3, (1, 1), &[1, 3])),
-            Some((3, Position { index: 3, term: 3 }))
-        );
+        let end = Position { index: 3, term: 3 };
+        assert_eq!(Agreed::after(&append(3, (1, 1), &[1, 3])), Some((3, end)));
     }
 }

@@ -52,7 +52,6 @@ mod vitals;
 
 use self::core::Core;
 use crate::error::Leader;
-use crate::log::LogBatch;
 use crate::reply::Reply;
 use crate::zoo::{self, Bug};
 use effect::{Effect, Forward, Job};
@@ -300,9 +299,9 @@ impl Node {
         if !proposals.is_empty() {
             forward(Forward::Propose(proposals));
         }
-        changes
-            .take_queued()
-            .for_each(|(change, reply)| forward(Forward::Change { change, reply }));
+        for (change, reply) in changes.take_queued() {
+            forward(Forward::Change { change, reply });
+        }
     }
 
     /// Refuses new requests, and writes the commit index before the log is closed (R4).
@@ -312,9 +311,8 @@ impl Node {
         self.changes.stop();
         self.reads.clear();
         self.snapshots.refuse_requests("this node is stopping");
-        let now = self.core.hard_state();
-        if now != self.core.logged {
-            self.core.persist(LogBatch { hard_state: Some(now), ..LogBatch::default() }, None);
+        if self.core.hard_state() != self.core.logged {
+            self.core.persist_hard_state();
         }
     }
 
@@ -349,7 +347,8 @@ impl Node {
 
     /// Whether, right after startup, a leader may still send a newer snapshot. Restoring the local
     /// one, which can take long, would then be wasted. False once appends have brought the log up
-    /// to the leader's commit index. It may also be false if the disk has no space for them.
+    /// to the leader's commit index, or the leader has had enough time to begin a transfer. It may
+    /// also be false if the disk has no space for the appends.
     pub(crate) fn may_get_snapshot(&self) -> bool {
         let core = &self.core;
         if core.is_leader() || core.is_sole_voter() {

@@ -13,7 +13,7 @@
 //! | `preferred_since` | the peer is no longer a fit successor, or a transfer by weight begins |
 //! | `probe` | never; it is ignored in another term or at another index |
 //! | `transfer` | the driver reports the end of the transfer (H7) |
-//! | `backoff` | a transfer does not break off, this node does not lead, or the peer is removed |
+//! | `backoff` | a transfer ends uninterrupted, this node does not lead, or the peer is removed |
 //! | `pin` | see `snapshots::pins` |
 //!
 //! The record of a removed peer is dropped once it is silent and has no transfer and no pin.
@@ -72,7 +72,7 @@ impl Peer {
     }
 }
 
-/// A round of replication to one member.
+/// A catch-up round, which measures how long a member takes to reach the end of the log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Round {
     /// The last index of the log when the round began. The round ends when the member has it.
@@ -82,7 +82,7 @@ pub(super) struct Round {
     pub(super) caught_up: Option<u64>,
 }
 
-/// A probe that was sent with its entries.
+/// An append with entries that was sent to a peer in the Probe state: see `probe_throttle`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Probe {
     pub(super) term: Term,
@@ -105,7 +105,7 @@ pub(super) struct Transfer {
     pub(super) percent: Option<u8>,
 }
 
-/// Exponential backoff after transfers to a peer have broken off.
+/// Exponential backoff after snapshot transfers to a peer were interrupted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Backoff {
     /// Consecutive failures.

@@ -32,7 +32,8 @@ pub(super) struct Pending {
     pub(super) vote: bool,
     /// The tick at which the batch was queued.
     pub(super) tick: u64,
-    /// The value of `Pipeline::finished` when the batch was queued; [`Pipeline::push`] sets it.
+    /// The value of `Pipeline::finished` when the batch was queued, so that the speed of the disk
+    /// since then can be measured. [`Pipeline::push`] sets it.
     pub(super) behind: u64,
     /// The size of the entries in the batch, in bytes.
     pub(super) bytes: u64,
@@ -145,11 +146,8 @@ impl Pipeline {
     pub(super) fn push(&mut self, mut pending: Pending) -> Released {
         if self.pending.is_empty() && !pending.writes {
             self.durable = self.durable.max(pending.number);
-            return Released {
-                ready: pending.ready,
-                messages: std::mem::take(&mut pending.messages),
-                ..Released::default()
-            };
+            let Pending { ready, messages, .. } = pending;
+            return Released { ready, messages, ..Released::default() };
         }
         let behind_vote = pending.vote || self.holds_vote();
         let messages = std::mem::take(&mut pending.messages).into_iter();
@@ -167,8 +165,8 @@ impl Pipeline {
         let mut out = Released::default();
         let (mut wrote, mut bytes) = (false, 0);
         let done = |p: &Pending| p.number <= number || !p.writes;
-        while self.pending.front().is_some_and(done) {
-            let Some(p) = self.pending.pop_front() else { break };
+        let count = self.pending.iter().take_while(|p| done(p)).count();
+        for p in self.pending.drain(..count) {
             self.durable = self.durable.max(p.number);
             wrote |= p.writes;
             bytes += p.bytes;
@@ -200,45 +198,42 @@ fn may_overtake(message: &Message, behind_vote: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::eraftpb;
+    use crate::node::tests::messages::message;
+    use MessageType::{MsgAppendResponse, MsgHeartbeatResponse};
 
-    fn message(t: MessageType) -> Message {
-        let mut m = eraftpb::Message::default();
-        m.set_msg_type(t);
-        Message::new(m)
+    fn write() -> Pending {
+        Pending { writes: true, ..Pending::default() }
     }
 
-    fn pending(p: &mut Pipeline, writes: bool, vote: bool, types: &[MessageType]) -> Pending {
+    /// A Ready that writes nothing, and has one message of this type.
+    fn sending(kind: MessageType) -> Pending {
+        Pending { messages: vec![Message::new(message(kind, 2, 1))], ..Pending::default() }
+    }
+
+    /// Queues a Ready under the next number. Returns how many messages may be sent at once.
+    fn push(p: &mut Pipeline, pending: Pending) -> usize {
         let number = p.next_number();
-        let messages = types.iter().copied().map(message).collect();
-        Pending { number, ready: number, writes, vote, messages, ..Pending::default() }
+        p.push(Pending { number, ready: number, ..pending }).messages.len()
     }
 
     #[test]
     fn r2_a_ready_that_writes_nothing_waits_for_the_ones_before() {
         let mut p = Pipeline::default();
-        let first = pending(&mut p, true, false, &[]);
-        assert!(p.push(first).messages.is_empty());
-        let second = pending(&mut p, false, false, &[MessageType::MsgAppendResponse]);
-        assert!(p.push(second).messages.is_empty(), "acknowledges entries of the first");
+        assert_eq!(push(&mut p, write()), 0);
+        assert_eq!(push(&mut p, sending(MsgAppendResponse)), 0, "it acknowledges the first");
         let out = p.persisted(1, 0);
         assert_eq!((out.ready, out.messages.len()), (2, 1));
-        let third = pending(&mut p, false, false, &[MessageType::MsgAppendResponse]);
-        assert_eq!(p.push(third).messages.len(), 1);
+        assert_eq!(push(&mut p, sending(MsgAppendResponse)), 1);
         assert_eq!(p.durable(), 3);
     }
 
     #[test]
     fn r2_heartbeat_responses_overtake_entries_but_not_votes() {
-        let mut p = Pipeline::default();
-        let entries = pending(&mut p, true, false, &[]);
-        p.push(entries);
-        let beat = pending(&mut p, false, false, &[MessageType::MsgHeartbeatResponse]);
-        assert_eq!(p.push(beat).messages.len(), 1);
-        let vote = pending(&mut p, true, true, &[MessageType::MsgHeartbeatResponse]);
-        assert!(p.push(vote).messages.is_empty());
-        let beat = pending(&mut p, false, false, &[MessageType::MsgHeartbeatResponse]);
-        assert!(p.push(beat).messages.is_empty());
+        let (mut p, beat) = (Pipeline::default(), || sending(MsgHeartbeatResponse));
+        push(&mut p, write());
+        assert_eq!(push(&mut p, beat()), 1);
+        assert_eq!(push(&mut p, Pending { writes: true, vote: true, ..beat() }), 0);
+        assert_eq!(push(&mut p, beat()), 0);
         assert_eq!(p.persisted(3, 0).messages.len(), 2);
     }
 
@@ -246,10 +241,8 @@ mod tests {
     fn r12_the_oldest_write_counts_from_when_the_disk_did_something_last() {
         let mut p = Pipeline::default();
         assert_eq!(p.stalled_for(9), 0);
-        for _ in 0..2 {
-            let write = pending(&mut p, true, false, &[]);
-            p.push(write);
-        }
+        push(&mut p, write());
+        push(&mut p, write());
         assert_eq!(p.stalled_for(9), 9);
         p.persisted(1, 9);
         assert_eq!((p.stalled_for(9), p.stalled_for(12)), (0, 3), "the second is still waiting");
@@ -257,9 +250,7 @@ mod tests {
         assert!(!p.crawls(12, 12, 2) && !p.crawls(12, 11, 12));
         p.persisted(2, 12);
         assert_eq!(p.stalled_for(20), 0);
-        let mut write = pending(&mut p, true, false, &[]);
-        write.tick = 20;
-        p.push(write);
+        push(&mut p, Pending { tick: 20, ..write() });
         assert_eq!(p.stalled_for(23), 3, "nothing was to be done before");
         assert!(p.crawls(23, 2, 1), "what was done before does not count");
     }
@@ -267,14 +258,12 @@ mod tests {
     #[test]
     fn r12_a_disk_that_does_much_at_a_time_does_not_crawl() {
         let mut p = Pipeline::default();
-        for bytes in [2 * AT_ONCE, 0] {
-            let write = Pending { bytes, ..pending(&mut p, true, false, &[]) };
-            p.push(write);
-        }
+        push(&mut p, Pending { bytes: 2 * AT_ONCE, ..write() });
+        push(&mut p, write());
         assert_eq!(p.bytes(), 2 * AT_ONCE);
         p.persisted(1, 8);
         assert_eq!(p.bytes(), 0);
-        assert!(!p.crawls(8, 7, 2), "three times, and at one more");
+        assert!(!p.crawls(8, 7, 2), "three units of work are done, and one is in progress");
         assert!(p.crawls(9, 7, 2));
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn throttle(core: &mut Core, append: &mut Message) {
         return;
     }
     let bytes: u64 = append.entries.iter().map(|e| e.data.len() as u64).sum();
-    if bytes <= core.limits.max_size_per_msg / SMALL {
+    if bytes <= core.config.max_size_per_msg / SMALL {
         return;
     }
     let (term, index, sent) = (append.term, append.index, core.tick);

@@ -336,7 +336,7 @@ impl Proposals {
         if !core.is_leader() || core.raw.raft.lead_transferee.is_some() || !self.has_queued() {
             return false;
         }
-        let (node, bound) = (core.identity.node_id, core.limits.max_apply_lag);
+        let (node, bound) = (core.identity.node_id, core.config.max_apply_lag);
         if core.disk.out_of_files() {
             self.refuse_first(usize::MAX, || Error::NotReady {
                 reason: format!(
@@ -363,7 +363,7 @@ impl Proposals {
             let protocol =
                 if zoo::has(Bug::SpokenTooEarly) { core.limits.speaks } else { core.protocol() };
             let Some(time) = clocks::timestamp(core) else { break };
-            let packed = self.pack(core.limits.max_size_per_msg as usize, protocol, time);
+            let packed = self.pack(core.config.max_size_per_msg as usize, protocol, time);
             if packed.is_empty() {
                 continue;
             }

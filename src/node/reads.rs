@@ -33,10 +33,6 @@ pub(super) struct RoundTimeout {
 }
 
 impl RoundTimeout {
-    fn new(least: u64, most: u64) -> Self {
-        Self { least, most: most.max(least), ticks: least }
-    }
-
     /// Whether the answer to a round that began at the tick `started` is late.
     pub(super) fn is_over(&self, started: u64, now: u64) -> bool {
         started.saturating_add(self.ticks) < now
@@ -55,9 +51,8 @@ impl RoundTimeout {
 #[derive(Debug)]
 pub(super) struct Reads {
     pub(super) timeout: RoundTimeout,
-    raft_id: RaftId,
-    nonce: u64,
-    counter: u64,
+    /// The context that was used last.
+    context: ReadContext,
     queue: Vec<Read>,
     rounds: Vec<Round>,
     ready: BTreeMap<Index, Vec<Read>>,
@@ -65,29 +60,23 @@ pub(super) struct Reads {
 
 #[derive(Debug)]
 struct Round {
-    counter: u64,
+    context: ReadContext,
     started: u64,
     reads: Vec<Read>,
 }
 
 impl Reads {
-    /// `nonce` is unique to this run of the node. `timeout` is the minimum and the maximum timeout
-    /// of a round, in ticks.
-    pub(super) fn new(raft_id: RaftId, nonce: u64, timeout: (u64, u64)) -> Self {
-        Self {
-            timeout: RoundTimeout::new(timeout.0, timeout.1),
-            raft_id,
-            nonce,
-            counter: 0,
-            queue: Vec::new(),
-            rounds: Vec::new(),
-            ready: BTreeMap::new(),
-        }
+    /// `nonce` is unique to this run of the node. `least` and `most` bound the timeout of a round,
+    /// in ticks.
+    pub(super) fn new(raft_id: RaftId, nonce: u64, least: u64, most: u64) -> Self {
+        let timeout = RoundTimeout { least, most: most.max(least), ticks: least };
+        let context = ReadContext { raft_id, nonce, counter: 0 };
+        Self { timeout, context, queue: Vec::new(), rounds: Vec::new(), ready: BTreeMap::new() }
     }
 
     /// The number that distinguishes the contexts of this run from those of earlier runs.
     pub(super) fn nonce(&self) -> u64 {
-        self.nonce
+        self.context.nonce
     }
 
     /// Takes a read. Returns it if it can be served at once.
@@ -111,25 +100,22 @@ impl Reads {
         }
         let context = self.fresh_context();
         let reads = std::mem::take(&mut self.queue);
-        self.rounds.push(Round { counter: context.counter, started: tick, reads });
+        self.rounds.push(Round { context, started: tick, reads });
         Some(context)
     }
 
     /// A new context, also for rounds that do not serve reads.
     pub(super) fn fresh_context(&mut self) -> ReadContext {
         if !zoo::has(Bug::ReadContextReused) {
-            self.counter += 1;
+            self.context.counter += 1;
         }
-        ReadContext { raft_id: self.raft_id, nonce: self.nonce, counter: self.counter }
+        self.context
     }
 
     /// A quorum has confirmed the leader for this round. Its reads may be served once the Store has
     /// applied `index`, the read index.
     pub(super) fn on_quorum_confirmed(&mut self, context: &ReadContext, index: Index, tick: u64) {
-        if (context.raft_id, context.nonce) != (self.raft_id, self.nonce) {
-            return;
-        }
-        if let Some(i) = self.rounds.iter().position(|r| r.counter == context.counter) {
+        if let Some(i) = self.rounds.iter().position(|r| r.context == *context) {
             let round = self.rounds.remove(i);
             self.timeout.took(tick.saturating_sub(round.started));
             self.ready.entry(index).or_default().extend(round.reads);
@@ -155,7 +141,7 @@ impl Reads {
                 self.on_quorum_confirmed(&context, core.commit(), core.tick);
                 continue;
             }
-            core.raw.read_index(context.encode().to_vec());
+            core.raw.read_index(context.encode());
         }
     }
 
@@ -182,9 +168,7 @@ impl Reads {
 
     /// Queues the reads of late rounds again. Returns whether there were any.
     pub(super) fn retry_late(&mut self, now: u64) -> bool {
-        let timeout = &self.timeout;
-        let (late, on_time) = self.rounds.drain(..).partition(|r| timeout.is_over(r.started, now));
-        self.rounds = on_time;
+        let late = self.rounds.extract_if(.., |r| self.timeout.is_over(r.started, now)).collect();
         self.requeue(late)
     }
 
@@ -227,18 +211,16 @@ impl Reads {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::reply::{Waiter, reply};
+    use crate::reply::Reply;
 
-    fn read(freshness: Freshness) -> (Read, Waiter<super::super::event::Applied>) {
-        let (r, w) = reply(None);
-        (Read { query: None, freshness, reply: r }, w)
+    fn read(freshness: Freshness) -> Read {
+        Read { query: None, freshness, reply: Reply::to_nobody() }
     }
 
     #[test]
     fn h3_every_attempt_has_a_fresh_context() {
-        let mut reads = Reads::new(1, 7, (2, 10));
-        let (r, _w) = read(Freshness::Linearizable);
-        assert!(reads.push(r, 0).is_none());
+        let mut reads = Reads::new(1, 7, 2, 10);
+        assert!(reads.push(read(Freshness::Linearizable), 0).is_none());
         let first = reads.start_round(0).unwrap();
         reads.retry_all();
         let second = reads.start_round(1).unwrap();
@@ -254,13 +236,10 @@ mod tests {
     /// answers arrive in time at the first try.
     #[test]
     fn a_slow_answer_is_waited_for_longer() {
-        let mut reads = Reads::new(1, 7, (2, 10));
-        let takes = 7;
-        let mut asked = Vec::new();
-        let mut tick = 0;
+        let mut reads = Reads::new(1, 7, 2, 10);
+        let (takes, mut asked, mut tick) = (7, Vec::new(), 0);
         for needed in [3, 1] {
-            let (r, _w) = read(Freshness::Linearizable);
-            assert!(reads.push(r, 0).is_none());
+            assert!(reads.push(read(Freshness::Linearizable), 0).is_none());
             let mut tries = 0;
             while reads.take_ready(9).is_empty() {
                 if let Some(context) = reads.start_round(tick) {
@@ -284,17 +263,13 @@ mod tests {
 
     #[test]
     fn reads_share_a_round_and_rounds_are_bounded() {
-        let mut reads = Reads::new(1, 7, (2, 10));
-        let mut waiters = Vec::new();
+        let mut reads = Reads::new(1, 7, 2, 10);
         for round in 0..=MAX_ROUNDS {
             for _ in 0..10 {
-                let (r, w) = read(Freshness::Linearizable);
-                assert!(reads.push(r, 0).is_none());
-                waiters.push(w);
+                assert!(reads.push(read(Freshness::Linearizable), 0).is_none());
             }
             assert_eq!(reads.start_round(0).is_some(), round < MAX_ROUNDS);
         }
-        let early = reads.push(read(Freshness::AtLeast(5)).0, 5);
-        assert!(early.is_some());
+        assert!(reads.push(read(Freshness::AtLeast(5)), 5).is_some());
     }
 }

@@ -42,10 +42,7 @@ impl Node {
     pub(super) fn take_ready(&mut self) {
         let core = &mut self.core;
         if zoo::has(Bug::CommitAhead) {
-            core.persist(
-                LogBatch { hard_state: Some(core.hard_state()), ..Default::default() },
-                None,
-            );
+            core.persist_hard_state();
         }
         let mut rd = core.raw.ready();
         let (number, ready) = (core.pipeline.next_number(), rd.number());
@@ -163,8 +160,8 @@ impl Node {
                     apply::log_members(core, index);
                 }
             }
-            // An address does not affect votes, so its change need not wait until a quorum knows
-            // it.
+            // The caller of a configuration change waits up to an election timeout for a quorum to
+            // learn of it. An address change (a normal entry) does not affect votes: no waiting.
             let deadline = core.after_timeouts(u64::from(entry.kind != EntryKind::Normal));
             let membership = core.membership.as_ref().filter(|_| membership_changed);
             changes.decide(position, membership, number, deadline);
@@ -241,13 +238,9 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
     if entry.kind != EntryKind::Normal {
         return Ok(membership(is_new && apply::conf_change(core, entry)));
     }
-    let envelope =
-        envelope::read(&entry.data, core.limits.speaks).map_err(|reason| Error::StoreFailed {
-            index,
-            reason,
-            remedy: "Nothing is lost: the data directory is \
-            unchanged",
-        })?;
+    let remedy = "Nothing is lost: the data directory is unchanged";
+    let envelope = envelope::read(&entry.data, core.limits.speaks)
+        .map_err(|reason| Error::StoreFailed { index, reason, remedy })?;
     Ok(match envelope {
         Envelope::Empty => Content::default(),
         Envelope::Commands(commands, notes) => {

@@ -5,7 +5,7 @@ use raft_rs::ProgressState;
 use super::core::Core;
 use super::effect::Effect;
 use super::{Node, versions};
-use crate::status::{Level, MemberStatus, Replication, Role, Status, VotingRole};
+use crate::status::{Audience, Level, MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::{Index, Member, MemberRole, Membership, RaftId};
 use crate::zoo::{self, Bug};
 
@@ -68,13 +68,14 @@ impl Node {
     pub(super) fn cluster_health(&mut self) -> Level {
         let tick = self.core.tick;
         let cached = self.published.health.filter(|(at, _)| *at == tick).map(|(_, level)| level);
-        let compute = || self.facts().health_with(&self.vitals.alarms(&self.core)).level;
+        let alarms = || self.vitals.alarms(&self.core);
+        let compute = || self.facts().health_for(Audience::Program, &alarms()).level;
         let level = cached.unwrap_or_else(compute);
         self.published.health = Some((tick, level));
         level
     }
 
-    /// The status without the health text. The driver fills in the fields that are empty here.
+    /// The status without the health text. The driver fills in the fields that are not set here.
     fn facts(&self) -> Status {
         let core = &self.core;
         let hides_role = core.is_leader() && !core.is_durable_leader();
@@ -109,14 +110,9 @@ impl Node {
             disk_free: core.disk.free(),
             disk_short: core.disk.space.is_low(),
             disk_lacks: core.disk.refused_size,
-            removed: false,
-            certificate: String::new(),
-            plain_unneeded: false,
             snapshot_failure: self.snapshots.failure().to_owned(),
             awaits_members: core.awaits_members().unwrap_or(0),
-            elsewhere: String::new(),
-            waiting: String::new(),
-            health: String::new(),
+            ..Status::default()
         }
     }
 
@@ -135,7 +131,7 @@ impl Node {
         let matched = progress.map(|p| p.matched).filter(is_known);
         let held = match matched {
             None => core.election.inherited,
-            // The log of a restored cluster starts at a very high index.
+            // Count from the start of the log, which in a restored cluster is a very high index.
             Some(0) => core.compacted(),
             Some(matched) => matched,
         };
@@ -168,8 +164,7 @@ impl Node {
                 .then_some(acknowledges),
             protocol: versions.map(|v| v.protocol),
             program_version: versions.map(|v| v.program),
-            refusal: String::new(),
-            unreachable: String::new(),
+            ..MemberStatus::default()
         }
     }
 }

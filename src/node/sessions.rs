@@ -8,7 +8,7 @@ use bytes::Bytes;
 use litemap::LiteMap;
 
 use super::conf_change;
-use super::limits::Limits;
+use crate::config::Config;
 use crate::pb;
 use crate::types::sessions::{self, Sessions};
 use crate::types::{Entry, EntryKind, Index, Membership, eraftpb::ConfChangeType};
@@ -33,14 +33,9 @@ pub(super) struct SessionLog {
 
 impl SessionLog {
     /// `sessions` are those at the index `compacted`, above which the log starts.
-    pub(super) fn new(
-        sessions: Sessions,
-        compacted: Index,
-        snapshot: Index,
-        limits: &Limits,
-    ) -> Self {
-        let kept = limits.snapshot_entries.saturating_add(limits.snapshot_trailing_entries);
-        let interval = ((kept / COPIES).max(1), limits.snapshot_trailing_bytes / 4);
+    pub(super) fn new(sessions: Sessions, compacted: Index, snapshot: Index, c: &Config) -> Self {
+        let kept = c.snapshot_entries.saturating_add(c.snapshot_trailing_entries);
+        let interval = ((kept / COPIES).max(1), c.snapshot_trailing_bytes / 4);
         let mut log =
             Self { current: sessions, saved: LiteMap::new(), interval, bytes: 0, snapshot };
         log.save(compacted);
@@ -106,8 +101,9 @@ impl SessionLog {
         Ok(saved.cloned().map(Box::new))
     }
 
-    /// Records everything else about a committed entry, whose deduplicated commands are `commands`.
-    /// Returns whether that affects the status.
+    /// Updates the sessions for a committed entry, after its commands have been deduplicated: takes
+    /// over its notes, ends the sessions of removed members, and saves a copy if one is due.
+    /// `commands` are those that remain. Returns whether the status is affected.
     pub(super) fn finish_entry(
         &mut self,
         entry: &Entry,

@@ -14,7 +14,7 @@ use super::sessions::SessionLog;
 use super::snapshots::Snapshots;
 use super::versions;
 use crate::config::Config;
-use crate::error::{Error, StorageError};
+use crate::error::Error;
 use crate::log::SnapshotRecord;
 use crate::log::cache::LogCache;
 use crate::protocol;
@@ -75,12 +75,12 @@ impl Boot {
             None => self.store_applied.unwrap_or(0).max(self.compacted.index.min(1)),
         };
         if floor < self.compacted.index {
-            return Err(Error::Storage(StorageError::Contract(format!(
+            return Err(Error::unusable_log(format!(
                 "the log begins above index {}, but the state only reaches index {floor}: a \
                  snapshot is missing. Restore the whole data directory from a single backup. Start \
                  with an empty one only if other members are running",
                 self.compacted.index
-            ))));
+            )));
         }
         Ok(floor)
     }
@@ -91,8 +91,7 @@ impl Boot {
         let version = self.membership.as_ref().map_or(protocol::OLDEST, |m| m.protocol);
         if version > self.speaks {
             let reason = protocol::too_new(version, self.speaks, protocol::Release::of(version));
-            let reason = format!("its membership record {reason}");
-            return Err(Error::Storage(StorageError::Contract(reason)));
+            return Err(Error::unusable_log(format!("its membership record {reason}")));
         }
         let program = self.sessions.program();
         if config.program_version < program {
@@ -103,9 +102,8 @@ impl Boot {
 
     fn raft_id(&self) -> Result<RaftId, Error> {
         let reason = || "a node was started without a cluster".to_owned();
-        let cluster =
-            self.identity.cluster.ok_or_else(|| Error::Internal { part: "node", reason: reason() });
-        Ok(cluster?.1)
+        let raft_id = self.identity.cluster.map(|(_, raft_id)| raft_id);
+        raft_id.ok_or_else(|| Error::Internal { part: "node", reason: reason() })
     }
 
     /// The hard state, with the commit index raised to everything that is known to be committed
@@ -162,14 +160,12 @@ impl Node {
             .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })?;
         let limits = Limits::new(config, boot.speaks);
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
+        let session = SessionId { origin: raft_id, start: boot.identity.boot, token };
+        let nonce = nonce(&boot.identity, token);
         let mut node = Self {
             inbound: Default::default(),
-            proposals: Proposals::new(SessionId {
-                origin: raft_id,
-                start: boot.identity.boot,
-                token,
-            }),
-            reads: Reads::new(raft_id, nonce(&boot.identity, token), limits.round_timeout()),
+            proposals: Proposals::new(session),
+            reads: Reads::new(raft_id, nonce, 2 * limits.heartbeat_tick, limits.election_tick),
             changes: Default::default(),
             leadership: Default::default(),
             eviction: Default::default(),
@@ -180,11 +176,12 @@ impl Node {
             core: Core {
                 raw,
                 logger: logger.clone(),
+                config: config.clone(),
                 identity: boot.identity,
                 tick: 0,
                 clock: 0,
                 membership: boot.membership,
-                sessions: SessionLog::new(boot.sessions, applied, snapshots.newest(), &limits),
+                sessions: SessionLog::new(boot.sessions, applied, snapshots.newest(), config),
                 replacements: Default::default(),
                 election: Election::new(seed),
                 peers: Default::default(),
@@ -241,19 +238,19 @@ impl Node {
 /// Checks that the loaded hard state is consistent with the end of the log (H8).
 fn check_loaded(hs: &HardState, last: Position) -> Result<(), Error> {
     if hs.commit > last.index {
-        return Err(Error::Storage(StorageError::Contract(format!(
+        return Err(Error::unusable_log(format!(
             "the log ends at index {}, but index {} is known to be committed: the log is behind \
              the state. Restore the whole data directory from a single backup, or remove this node \
              from the cluster and rejoin with an empty directory",
             last.index, hs.commit
-        ))));
+        )));
     }
     if last.term > hs.term {
-        return Err(Error::Storage(StorageError::Contract(format!(
+        return Err(Error::unusable_log(format!(
             "the log holds term {}, but the recorded term is {}: the data directory is damaged. \
              Remove this node from the cluster and rejoin with an empty directory",
             last.term, hs.term
-        ))));
+        )));
     }
     Ok(())
 }

@@ -13,13 +13,7 @@ use crate::types::RaftId;
 pub(super) struct Unfit {
     /// Whether the reason may disappear soon.
     pub(super) transient: bool,
-    reason: String,
-}
-
-impl Unfit {
-    pub(super) fn into_error(self) -> Error {
-        Error::Membership(format!("leadership was not transferred: {}", self.reason))
-    }
+    pub(super) reason: String,
 }
 
 /// The best successor among the active ones of these voters. A fit voter is preferred, then one
@@ -30,7 +24,7 @@ pub(super) fn best_voter(core: &Core, voters: &[RaftId]) -> Result<RaftId, Error
     let others = voters.iter().copied().filter(|id| *id != core.raft_id() && core.is_active(*id));
     others
         .max_by_key(|id| (unfit(core, *id).is_none(), reaches_all(core, *id), core.matched(*id)))
-        .ok_or_else(|| Error::Membership(reason.to_owned()))
+        .ok_or_else(|| Error::membership(reason))
 }
 
 /// Whether a voter can reach every active member. Otherwise one would be left without a leader.

@@ -26,23 +26,12 @@ mod reject;
 #[cfg(test)]
 mod tests;
 
-use raft_rs::eraftpb::{Message, MessageType};
+use raft_rs::eraftpb::{Message, MessageType as T};
 use raft_rs::{Raft, RaftLog, StateRole, Storage};
 
-use crate::config::Config;
 use crate::types::{Index, Membership, RaftId, Term};
 
-#[cfg(test)]
-pub(crate) use leader::check_conf_state;
 pub(crate) use leader::membership_is_current;
-use leader::{
-    append_agrees_with_log, append_well_formed, campaign_wanted, heartbeat_within_log,
-    membership_entries_canonical, one_leader_per_term, snapshot_well_formed,
-};
-use member::{
-    answer_within_log, append_answer_plausible, context_ours_or_empty, read_answer, read_request,
-    vote_answer_expected, vote_well_formed,
-};
 pub(crate) use reject::{Reject, Severity};
 
 /// The largest index and term. The sum of two of them does not overflow.
@@ -57,24 +46,6 @@ pub(crate) const MAX_CONF_STATE: usize = 1 << 10;
 pub(crate) const MAX_PENDING_READS: usize = 1 << 16;
 /// The minimum size of an entry on the wire, in bytes: a term and an index.
 const MIN_ENTRY: usize = 4;
-
-/// Limits on the contents of a message, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
-    /// The largest entry.
-    pub(crate) entry: usize,
-    /// The largest sum of all entries.
-    pub(crate) message: usize,
-}
-
-impl Limits {
-    /// The limits of the transport. So entries of a member that is configured with larger limits
-    /// pass, too.
-    pub(crate) fn new(config: &Config) -> Self {
-        let message = usize::try_from(config.largest_message()).unwrap_or(usize::MAX);
-        Self { entry: message, message }
-    }
-}
 
 /// The terms of the entries in this node's log.
 pub(crate) trait Terms {
@@ -114,7 +85,8 @@ pub(crate) struct GateView<'a> {
     pub(crate) membership: Option<&'a Membership>,
     /// The nonce of this run, which every read context of this node contains.
     pub(crate) read_nonce: u64,
-    pub(crate) limits: Limits,
+    /// The largest size of all entries in a message together, in bytes.
+    pub(crate) max_bytes: usize,
 }
 
 impl<'a> GateView<'a> {
@@ -124,7 +96,7 @@ impl<'a> GateView<'a> {
         sender: RaftId,
         membership: Option<&'a Membership>,
         read_nonce: u64,
-        limits: Limits,
+        max_bytes: usize,
     ) -> Self {
         let log = &raft.raft_log;
         Self {
@@ -141,7 +113,7 @@ impl<'a> GateView<'a> {
             pending_reads: raft.pending_read_count(),
             membership,
             read_nonce,
-            limits,
+            max_bytes,
         }
     }
 
@@ -161,55 +133,44 @@ impl<'a> GateView<'a> {
 /// # Errors
 /// The first broken rule. The message must not be stepped. `Reject::severity` determines what to
 /// do.
-pub(crate) fn admit(
-    message: &mut Message,
-    sender: RaftId,
-    view: &GateView<'_>,
-) -> Result<(), Reject> {
-    known_type(message)?;
-    own_fields_only(message)?;
-    right_address(message, sender, view)?;
-    numbers_in_range(message, view)?;
-    match message.get_msg_type() {
-        MessageType::MsgAppend => {
-            append_well_formed(message, view)?;
-            one_leader_per_term(message, view)?;
-            append_agrees_with_log(message, view)?;
-            membership_entries_canonical(message)
+pub(crate) fn admit(m: &mut Message, sender: RaftId, view: &GateView<'_>) -> Result<(), Reject> {
+    known_type(m)?;
+    own_fields_only(m)?;
+    right_address(m, sender, view)?;
+    numbers_in_range(m, view)?;
+    match m.get_msg_type() {
+        T::MsgAppend => {
+            leader::append_well_formed(m, view)?;
+            leader::one_leader_per_term(m, view)?;
+            leader::append_agrees_with_log(m, view)?;
+            leader::membership_entries_canonical(m)
         }
-        MessageType::MsgHeartbeat => {
-            one_leader_per_term(message, view)?;
-            context_ours_or_empty(message)?;
-            heartbeat_within_log(message, view)
+        T::MsgHeartbeat => {
+            leader::one_leader_per_term(m, view)?;
+            member::context_ours_or_empty(m)?;
+            leader::heartbeat_within_log(m, view)
         }
-        MessageType::MsgSnapshot => {
-            one_leader_per_term(message, view)?;
-            snapshot_well_formed(message, view)
+        T::MsgSnapshot => {
+            leader::one_leader_per_term(m, view)?;
+            leader::snapshot_well_formed(m, view)
         }
-        MessageType::MsgTimeoutNow => campaign_wanted(message, view),
-        MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => vote_well_formed(message),
-        MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse => {
-            vote_answer_expected(message, view)
+        T::MsgTimeoutNow => leader::campaign_wanted(m, view),
+        T::MsgRequestVote | T::MsgRequestPreVote => member::vote_well_formed(m),
+        T::MsgRequestVoteResponse | T::MsgRequestPreVoteResponse => {
+            member::vote_answer_expected(m, view)
         }
-        MessageType::MsgAppendResponse => append_answer_plausible(message, view),
-        MessageType::MsgHeartbeatResponse => {
-            context_ours_or_empty(message)?;
-            answer_within_log(message, view)
+        T::MsgAppendResponse => member::append_answer_plausible(m, view),
+        T::MsgHeartbeatResponse => {
+            member::context_ours_or_empty(m)?;
+            member::answer_within_log(m, view)
         }
-        MessageType::MsgReadIndex => read_request(message, view),
-        MessageType::MsgReadIndexResp => {
-            one_leader_per_term(message, view)?;
-            read_answer(message, view)
+        T::MsgReadIndex => member::read_request(m, view),
+        T::MsgReadIndexResp => {
+            leader::one_leader_per_term(m, view)?;
+            member::read_answer(m, view)
         }
-        // `known_type` refuses these. They are listed so that a new type does not compile without a
-        // decision.
-        MessageType::MsgHup
-        | MessageType::MsgBeat
-        | MessageType::MsgPropose
-        | MessageType::MsgUnreachable
-        | MessageType::MsgSnapStatus
-        | MessageType::MsgCheckQuorum
-        | MessageType::MsgTransferLeader => local_type(message),
+        // `known_type` has refused all other types. A new type of the engine is refused here.
+        kind => Err(Reject::LocalType { kind }),
     }
 }
 
@@ -217,40 +178,19 @@ fn ensure(ok: bool, reject: impl FnOnce() -> Reject) -> Result<(), Reject> {
     if ok { Ok(()) } else { Err(reject()) }
 }
 
-fn local_type(message: &Message) -> Result<(), Reject> {
-    Err(Reject::LocalType { kind: message.get_msg_type() })
-}
-
 /// Rule 1: only message types that peers send. All others are local commands to the engine, which
 /// would carry out a transfer or a report from any sender. A forwarded proposal would bypass
 /// admission control.
-fn known_type(message: &Message) -> Result<(), Reject> {
-    match message.get_msg_type() {
-        MessageType::MsgAppend
-        | MessageType::MsgAppendResponse
-        | MessageType::MsgRequestVote
-        | MessageType::MsgRequestVoteResponse
-        | MessageType::MsgRequestPreVote
-        | MessageType::MsgRequestPreVoteResponse
-        | MessageType::MsgHeartbeat
-        | MessageType::MsgHeartbeatResponse
-        | MessageType::MsgSnapshot
-        | MessageType::MsgTimeoutNow
-        | MessageType::MsgReadIndex
-        | MessageType::MsgReadIndexResp => Ok(()),
-        MessageType::MsgHup
-        | MessageType::MsgBeat
-        | MessageType::MsgPropose
-        | MessageType::MsgUnreachable
-        | MessageType::MsgSnapStatus
-        | MessageType::MsgCheckQuorum
-        | MessageType::MsgTransferLeader => local_type(message),
-    }
+fn known_type(m: &Message) -> Result<(), Reject> {
+    let kind = m.get_msg_type();
+    let is_timer = matches!(kind, T::MsgHup | T::MsgBeat | T::MsgCheckQuorum);
+    let is_request = matches!(kind, T::MsgPropose | T::MsgTransferLeader);
+    let is_report = matches!(kind, T::MsgUnreachable | T::MsgSnapStatus);
+    ensure(!(is_timer || is_request || is_report), || Reject::LocalType { kind })
 }
 
 /// Rules 1 and 7: a field that raft-rs never sets in this type of message means corruption.
 fn own_fields_only(m: &Message) -> Result<(), Reject> {
-    use MessageType as T;
     ensure(m.request_snapshot == 0, || Reject::RequestsSnapshot)?;
     ensure(m.priority == 0 && m.deprecated_priority == 0, || Reject::Priority)?;
     let kind = m.get_msg_type();
@@ -292,10 +232,9 @@ fn right_address(m: &Message, sender: RaftId, view: &GateView<'_>) -> Result<(),
 /// engine, term 0 means "local", and it skips its term checks. Only ReadIndex is sent with term 0.
 fn numbers_in_range(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     let highest = view.term.saturating_add(MAX_TERM_AHEAD).min(MAX_INDEX);
-    let possible = if m.get_msg_type() == MessageType::MsgReadIndex {
-        m.term == 0
-    } else {
-        (1..=highest).contains(&m.term)
+    let possible = match m.get_msg_type() {
+        T::MsgReadIndex => m.term == 0,
+        _ => (1..=highest).contains(&m.term),
     };
     ensure(possible, || Reject::Term { term: m.term, current: view.term })?;
     let meta = m.get_snapshot().get_metadata();

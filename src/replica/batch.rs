@@ -73,14 +73,16 @@ impl<'a> Batch<'a> {
     }
 }
 
+/// The payload of a panic of the Store.
 pub(crate) type Panic = Box<dyn Any + Send>;
+/// The Store's results for a batch, one for each proposal.
 pub(crate) type Answers = Vec<Result<Vec<u8>>>;
 
 /// A batch that ends the node. Nothing counts as applied from the entry `failure.first` on.
 pub(crate) struct Failed {
     pub(crate) failure: Failure,
     reason: String,
-    /// The Store's own remedy.
+    /// The remedy that the Store's error carries, if any. It takes precedence over other advice.
     remedy: Option<&'static str>,
 }
 
@@ -207,12 +209,6 @@ pub(crate) fn panicked(call: &str, panic: &(dyn Any + Send)) -> String {
 /// An error of the Store and its causes, in one line.
 pub(crate) fn reason_of(error: Error) -> String {
     let Error::Fatal(source) = error else { return error.to_string() };
-    let mut text = source.to_string();
-    let mut cause = source.source();
-    while let Some(next) = cause {
-        text.push_str(": ");
-        text.push_str(&next.to_string());
-        cause = next.source();
-    }
-    text
+    let chain = iter::successors(Some(&*source as &(dyn StdError + 'static)), |&e| e.source());
+    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

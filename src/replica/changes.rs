@@ -59,28 +59,24 @@ pub(crate) fn to_request(change: &Change) -> request::Kind {
 /// # Errors
 /// `Membership` with the reason.
 pub(crate) fn from_pb(change: pb::Change) -> Result<Change> {
-    let change = match change.kind {
-        Some(Kind::Remove(node_id)) => Change::Remove { node_id },
-        Some(Kind::Update(m)) => Change::Announce {
-            node_id: m.node_id,
-            incarnation: incarnation(&m.incarnation)?,
-            addr: m.addr,
-        },
-        Some(Kind::AddLearner(m)) => Change::AddLearner { node_id: m.node_id, addr: m.addr },
-        Some(Kind::AddVoter(m)) => {
-            Change::AddVoter { node_id: m.node_id, addr: m.addr, added: m.added }
+    let kind = change.kind.ok_or_else(|| Error::membership("a change of an unknown kind"))?;
+    let change = match kind {
+        Kind::Remove(node_id) => Change::Remove { node_id },
+        Kind::Update(pb::Member { node_id, incarnation, addr, .. }) => {
+            Change::Announce { node_id, incarnation: decode_incarnation(&incarnation)?, addr }
         }
-        Some(Kind::Leave(d)) => {
-            Change::Leave { node_id: d.node_id, incarnation: incarnation(&d.incarnation)? }
+        Kind::AddLearner(m) => Change::AddLearner { node_id: m.node_id, addr: m.addr },
+        Kind::AddVoter(m) => Change::AddVoter { node_id: m.node_id, addr: m.addr, added: m.added },
+        Kind::Leave(pb::Departure { node_id, incarnation }) => {
+            Change::Leave { node_id, incarnation: decode_incarnation(&incarnation)? }
         }
-        Some(Kind::Promote(node_id)) => Change::Promote { node_id },
-        Some(Kind::Demote(node_id)) => Change::Demote { node_id },
-        Some(Kind::Replace(r)) => Change::Replace { old: r.old, new: r.new },
-        Some(Kind::Set(s)) => Change::SetMembers { voters: s.voters, learners: s.learners },
-        Some(Kind::Describe(d)) => {
-            Change::UpdateMember { node_id: d.node_id, addr: d.addr, metadata: d.metadata }
+        Kind::Promote(node_id) => Change::Promote { node_id },
+        Kind::Demote(node_id) => Change::Demote { node_id },
+        Kind::Replace(r) => Change::Replace { old: r.old, new: r.new },
+        Kind::Set(s) => Change::SetMembers { voters: s.voters, learners: s.learners },
+        Kind::Describe(pb::Description { node_id, addr, metadata }) => {
+            Change::UpdateMember { node_id, addr, metadata }
         }
-        None => return Err(Error::Membership("a change of an unknown kind".to_owned())),
     };
     check(&change)?;
     Ok(change)
@@ -91,21 +87,17 @@ pub(crate) fn from_pb(change: pb::Change) -> Result<Change> {
 /// # Errors
 /// As [`from_pb`].
 pub(crate) fn from_join(join: pb::Join) -> Result<Change> {
-    let change = Change::Join {
-        node_id: join.node_id,
-        incarnation: incarnation(&join.incarnation)?,
-        addr: join.addr,
-        voter: !join.learner_only,
-    };
+    let (node_id, incarnation) = (join.node_id, decode_incarnation(&join.incarnation)?);
+    let change = Change::Join { node_id, incarnation, addr: join.addr, voter: !join.learner_only };
     check(&change)?;
     Ok(change)
 }
 
-fn incarnation(bytes: &[u8]) -> Result<Incarnation> {
+fn decode_incarnation(bytes: &[u8]) -> Result<Incarnation> {
     // 0 is reserved for a member that has not joined yet.
     Incarnation::from_slice(bytes)
         .filter(|i| *i != Incarnation::from_u128(0))
-        .ok_or_else(|| Error::Membership("the incarnation is not 16 random bytes".to_owned()))
+        .ok_or_else(|| Error::membership("the incarnation is not 16 random bytes"))
 }
 
 /// The address that a change would replicate.
@@ -162,10 +154,7 @@ pub(crate) fn check(change: &Change) -> Result<()> {
 }
 
 fn check_id(node_id: NodeId) -> Result<()> {
-    if node_id != 0 {
-        return Ok(());
-    }
-    Err(Error::Membership("a node id must not be 0".to_owned()))
+    if node_id == 0 { Err(Error::membership("a node id must not be 0")) } else { Ok(()) }
 }
 
 /// Whether a member may have this address.
@@ -188,7 +177,7 @@ pub(crate) fn done(changed: &Changed) -> pb::Done {
     pb::Done { index: changed.membership.index, waits }
 }
 
-/// The progress that this answer reports.
+/// The progress of the joining node, from the leader's answer to a change.
 pub(crate) fn progress(done: &pb::Done) -> Progress {
     match &done.waits {
         None => Progress::Done,
@@ -201,6 +190,15 @@ pub(crate) fn progress(done: &pb::Done) -> Progress {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+    use crate::testing::stepped::disk;
+
+    fn over_the_wire(change: &Change) -> Result<Change> {
+        match to_request(change) {
+            request::Kind::Join(join) => from_join(join),
+            request::Kind::Change(change) => from_pb(change),
+            other => panic!("{other:?}"),
+        }
+    }
 
     #[test]
     fn every_change_survives_the_wire() {
@@ -222,50 +220,28 @@ mod tests {
             Change::UpdateMember { node_id: 9, addr: None, metadata: Some(Bytes::new()) },
         ];
         for change in changes {
-            let there = match to_request(&change) {
-                request::Kind::Join(join) => from_join(join),
-                request::Kind::Change(change) => from_pb(change),
-                other => panic!("{other:?}"),
-            };
-            assert_eq!(there.unwrap(), change);
+            assert_eq!(over_the_wire(&change).unwrap(), change);
         }
     }
 
     #[test]
     fn what_could_not_be_replicated_is_refused_in_words() {
-        let addr = "h:1".to_owned();
-        let zero = Incarnation::from_u128(0);
+        let (node_id, incarnation) = (1, Incarnation::from_u128(0));
+        let metadata = Some(vec![0; MAX_METADATA + 1].into());
+        let (voters, learners) = (vec![1; MAX_NAMED], vec![2]);
         let cases = [
             (Change::Remove { node_id: 0 }, "must not be 0"),
             (Change::Replace { old: 1, new: 0 }, "must not be 0"),
-            (
-                Change::AddVoter { node_id: 1, addr: "nowhere".to_owned(), added: false },
-                "not a host:port",
-            ),
-            (Change::Leave { node_id: 1, incarnation: zero }, "16 random bytes"),
-            (Change::AddLearner { node_id: 1, addr: String::new() }, "not a host:port"),
-            (Change::AddLearner { node_id: 1, addr: "http://h:1".to_owned() }, "not a host:port"),
-            (Change::Join { node_id: 1, incarnation: zero, addr, voter: true }, "16 random bytes"),
-            (
-                Change::UpdateMember {
-                    node_id: 1,
-                    addr: None,
-                    metadata: Some(vec![0; MAX_METADATA + 1].into()),
-                },
-                "at most 65536 bytes",
-            ),
-            (
-                Change::SetMembers { voters: vec![1; MAX_NAMED], learners: vec![2] },
-                "1025 members, above 1024",
-            ),
+            (Change::AddVoter { node_id, addr: "nowhere".into(), added: false }, "not a host:port"),
+            (Change::Leave { node_id, incarnation }, "16 random bytes"),
+            (Change::AddLearner { node_id, addr: String::new() }, "not a host:port"),
+            (Change::AddLearner { node_id, addr: "http://h:1".into() }, "not a host:port"),
+            (Change::Join { node_id, incarnation, addr: "h:1".into(), voter: true }, "16 random"),
+            (Change::UpdateMember { node_id, addr: None, metadata }, "at most 65536 bytes"),
+            (Change::SetMembers { voters, learners }, "1025 members, above 1024"),
         ];
         for (change, text) in cases {
-            let refused = match to_request(&change) {
-                request::Kind::Join(join) => from_join(join),
-                request::Kind::Change(change) => from_pb(change),
-                other => panic!("{other:?}"),
-            };
-            let error = refused.unwrap_err().to_string();
+            let error = over_the_wire(&change).unwrap_err().to_string();
             assert!(error.contains(text), "{change:?}: {error}");
         }
         let nothing = from_pb(pb::Change::default()).unwrap_err().to_string();
@@ -274,14 +250,7 @@ mod tests {
 
     #[test]
     fn progress_survives_the_wire() {
-        let membership = types::Membership {
-            cluster_id: types::ClusterId::from_u128(1),
-            index: 9,
-            conf_state: types::ConfState::default(),
-            members: Vec::new(),
-            next_raft_id: 4,
-            protocol: 1,
-        };
+        let membership = disk::membership(9, disk::voters(&[1]), 2);
         let all =
             [Progress::Done, Progress::Expected, Progress::CatchingUp { matched: 3, last: 8 }];
         for known in all {

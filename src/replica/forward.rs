@@ -4,9 +4,8 @@
 //! host connects, sends [`Forwarding::request`], and passes the result to [`Forwarding::finish`].
 //!
 //! Invariants:
-//! - a request takes effect at most once. It is claimed before it is sent, and retried only if it
-//!   certainly had no effect (R14), or if every replica recognises a duplicate (R23). Otherwise
-//!   its outcome is unknown;
+//! - a request takes effect at most once. It is retried only if it certainly had no effect (R14),
+//!   or if every replica recognises a duplicate (R23). Otherwise its outcome is unknown;
 //! - ordered commands are sent in one request after the other, and none is sent or retried once a
 //!   later one may have been applied.
 
@@ -19,7 +18,7 @@ use std::collections::VecDeque;
 use super::{changes, outcomes};
 use crate::error::{Error, Leader, Outcome, Result};
 use crate::node::effect::Forward;
-use crate::node::event::{Again, Applied, Change, Changed, Event, Proposal};
+use crate::node::event::{Again, Applied, Changed, Event, Proposal};
 use crate::pb::response::Kind as Answer;
 use crate::pb::{self, request::Kind};
 use crate::reply::Reply;
@@ -31,16 +30,10 @@ use crate::zoo::{self, Bug};
 #[derive(Debug)]
 pub(crate) struct Forwarding {
     pub(crate) leader: Leader,
-    work: Work,
-}
-
-#[derive(Debug)]
-enum Work {
-    Commands(Vec<Proposal>),
-    /// The commands of the current request, and those of the later ones.
-    Ordered(Vec<Proposal>, VecDeque<Vec<Proposal>>),
-    Change(Change, Reply<Changed>),
-    Transfer(Option<NodeId>, Reply<()>),
+    /// The next request.
+    work: Forward,
+    /// For commands that must stay in order: those of the requests after `work`. Otherwise None.
+    later: Option<VecDeque<Vec<Proposal>>>,
 }
 
 /// What the host does after a response.
@@ -65,42 +58,35 @@ pub(crate) struct Retry {
 impl Forwarding {
     /// Splits work into forwardings that run concurrently, with requests below `message_size`.
     pub(crate) fn plan(leader: &Leader, work: Forward, message_size: u64) -> Vec<Self> {
-        let new = |work| Self { leader: leader.clone(), work };
-        let proposals = match work {
-            Forward::Change { change, reply } => return vec![new(Work::Change(change, reply))],
-            Forward::Transfer { to, reply } => return vec![new(Work::Transfer(to, reply))],
-            Forward::Propose(proposals) => proposals,
-        };
+        let new = |work, later| Self { leader: leader.clone(), work, later };
+        let Forward::Propose(proposals) = work else { return vec![new(work, None)] };
         let split = |proposals| commands::split(proposals, message_size);
         let (ordered, free): (Vec<_>, Vec<_>) = proposals
             .into_iter()
             .partition(|p| p.again == Again::Never && !zoo::has(Bug::OrderIgnored));
         let (numbered, others) = free.into_iter().partition(is_numbered);
         let mut ordered = VecDeque::from(split(ordered));
-        let ordered = ordered.pop_front().map(|first| Work::Ordered(first, ordered));
-        let free = split(numbered).into_iter().chain(split(others)).map(Work::Commands);
-        free.chain(ordered).map(new).collect()
+        let ordered = ordered.pop_front().map(|first| new(Forward::Propose(first), Some(ordered)));
+        let free = split(numbered).into_iter().chain(split(others));
+        free.map(|proposals| new(Forward::Propose(proposals), None)).chain(ordered).collect()
     }
 
-    /// Claims the next request. None if all callers have given up.
+    /// Builds the next request, and marks it as sent for its callers (`Reply::begin`). None if all
+    /// of them have given up.
     ///
     /// The host connects first, so that a caller that times out while the leader is unreachable
     /// learns that nothing was done.
     pub(crate) fn request(&mut self) -> Option<Kind> {
-        let claim = |proposals: &mut Vec<Proposal>| {
-            proposals.retain(|p| p.reply.begin());
-            (!proposals.is_empty()).then(|| Kind::Propose(commands::pack(proposals)))
-        };
         match &mut self.work {
-            Work::Commands(proposals) => claim(proposals),
-            Work::Ordered(current, later) => loop {
-                if let Some(request) = claim(current) {
-                    return Some(request);
+            Forward::Propose(proposals) => loop {
+                proposals.retain(|p| p.reply.begin());
+                if !proposals.is_empty() {
+                    return Some(Kind::Propose(commands::pack(proposals)));
                 }
-                *current = later.pop_front()?;
+                *proposals = self.later.as_mut()?.pop_front()?;
             },
-            Work::Change(change, reply) => reply.begin().then(|| changes::to_request(change)),
-            Work::Transfer(to, reply) => {
+            Forward::Change { change, reply } => reply.begin().then(|| changes::to_request(change)),
+            Forward::Transfer { to, reply } => {
                 reply.begin().then(|| Kind::Transfer(pb::Transfer { to: to.unwrap_or(0) }))
             }
         }
@@ -109,7 +95,7 @@ impl Forwarding {
     /// Whether the host stops waiting for a response once another node leads. A leader that hangs
     /// or has lost power closes no connection. Only numbered commands can be sent again (R23).
     pub(crate) fn is_repeatable(&self) -> bool {
-        matches!(&self.work, Work::Commands(proposals) if proposals.iter().all(is_numbered))
+        matches!((&self.work, &self.later), (Forward::Propose(all), None) if all.iter().all(is_numbered))
     }
 
     /// Takes the response, or the reason why there is none, and answers the callers that it
@@ -120,20 +106,21 @@ impl Forwarding {
         membership: Option<&Membership>,
         max_entry_size: u64,
     ) -> Next {
-        let Self { leader, work } = self;
-        let events = match work {
-            Work::Commands(proposals) => {
+        let Self { leader, work, later } = self;
+        let events = match (work, later) {
+            (Forward::Propose(proposals), None) => {
                 let answered = commands::answers(proposals, response, max_entry_size).into_iter();
                 answered.filter_map(|(p, a)| outcomes::resolve(p, a)).map(Event::Propose).collect()
             }
-            Work::Ordered(current, mut later) => {
+            (Forward::Propose(current), Some(mut later)) => {
                 let (mut again, in_doubt) =
                     finish_ordered(commands::answers(current, response, max_entry_size));
                 if again.is_empty()
                     && !in_doubt
                     && let Some(next) = later.pop_front()
                 {
-                    return Next::Send(Self { leader, work: Work::Ordered(next, later) });
+                    let work = Forward::Propose(next);
+                    return Next::Send(Self { leader, work, later: Some(later) });
                 }
                 again.extend(later.into_iter().flatten());
                 if in_doubt {
@@ -141,11 +128,11 @@ impl Forwarding {
                 }
                 Vec::from_iter((!again.is_empty()).then(|| Event::ProposeAll(again)))
             }
-            Work::Change(change, reply) => {
+            (Forward::Change { change, reply }, _) => {
                 let answer = response.and_then(|answer| changed(answer, membership));
                 Vec::from_iter(retried(reply, answer).map(|reply| Event::Change { change, reply }))
             }
-            Work::Transfer(to, reply) => {
+            (Forward::Transfer { to, reply }, _) => {
                 let answer = response.and_then(|answer| match answer {
                     Answer::Done(_) => Ok(()),
                     other => Err(unexpected(other, 0)),
@@ -157,7 +144,8 @@ impl Forwarding {
     }
 }
 
-/// Whether `leader` was replaced, by the leader id in the local status. 0: none is known.
+/// Whether another node than `leader` leads now. `leader_id` is from the local status, and is 0 if
+/// no leader is known.
 pub(crate) fn is_replaced(leader: &Leader, leader_id: NodeId) -> bool {
     leader_id != 0 && leader_id != leader.id
 }
@@ -181,7 +169,7 @@ pub(crate) fn response(
             Err(Error::Unreachable { addr, reason })
         }
         Err(error @ TransportError::Lost { .. }) => Err(Error::unknown(error.to_string())),
-        // A peer refuses before it reads the request.
+        // A peer refuses the connection before it reads the request, so the request had no effect.
         Err(TransportError::Refused(refusal)) => {
             Err(Error::Unreachable { addr: leader.addr.clone(), reason: refusal.to_string() })
         }
@@ -202,7 +190,8 @@ fn finish_ordered(mut answered: Vec<(Proposal, Result<Applied>)>) -> (Vec<Propos
     (refused.into_iter().filter_map(|(p, answer)| outcomes::resolve(p, answer)).collect(), in_doubt)
 }
 
-/// Answers the caller, or returns its reply, unclaimed, if the request can be retried.
+/// Answers the caller. If the request can be retried, marks it as not sent and returns its reply
+/// handle instead.
 fn retried<T>(reply: Reply<T>, answer: Result<T>) -> Option<Reply<T>> {
     if answer.as_ref().is_err_and(outcomes::may_retry) && !reply.is_closed() {
         reply.retract();

@@ -14,8 +14,8 @@ use crate::reply::Reply;
 
 /// How long a follower holds jobs for which no caller waits.
 const MAX_DELAY: Duration = Duration::from_millis(2);
-/// Jobs are released once their entries reach this many bytes. The Store can apply less than that
-/// while the leader replies to its callers; more would delay the next acknowledgement.
+/// Jobs are released once their entries reach this many bytes. The Store then applies them while
+/// the leader replies to its callers. A larger backlog would delay the next acknowledgement.
 const MAX_BYTES: usize = 4 << 10;
 
 /// Jobs that the Store does not have yet.
@@ -25,7 +25,7 @@ pub(super) struct HeldJobs {
     /// The total weight of the held jobs, in bytes.
     weight: usize,
     deadline: Option<Uptime>,
-    /// The Store has not been given any job since the start.
+    /// Whether the restore after startup may still be held back. Once false, it stays false.
     is_first: bool,
 }
 

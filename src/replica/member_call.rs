@@ -108,11 +108,11 @@ impl ChangeCall {
             None => self.lost.or(self.refused).unwrap_or(Error::Timeout),
             Some((node, Progress::Expected)) => Error::unknown(format!(
                 "node {node} is a member, and its data directory has not joined yet; start it, \
-                 then ask again"
+                 then retry"
             )),
             Some((node, Progress::CatchingUp { matched, last })) => Error::unknown(format!(
                 "node {node} is a learner and has not caught up yet: it holds the log up to index \
-                 {matched} of {last}; ask again"
+                 {matched} of {last}; retry later"
             )),
             Some((_, Progress::Done)) => Error::unknown("no answer in time"),
         }

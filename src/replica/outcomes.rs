@@ -3,21 +3,19 @@
 //! Invariant: an outcome never becomes more certain in transit. What is unknown stays unknown,
 //! and a code that is not understood is unknown.
 
-use bytes::Bytes;
 use prost::Message as _;
 
 use crate::error::{Error, Leader, Outcome, Result};
 use crate::node::event::{Again, Applied, Proposal};
 use crate::pb;
 use crate::pb::refused::Code;
-use crate::types::NodeId;
 use crate::zoo::{self, Bug};
 
 /// Upper bounds for the encoding overhead of an answer, and of each outcome in it.
 const ANSWER_OVERHEAD: u64 = 1 << 10;
 const OUTCOME_OVERHEAD: usize = 16;
 
-/// The answer to a request that failed.
+/// Encodes the error of a request, with a hint to the leader.
 pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
     let code = match error {
         Error::NotLeader { .. } => Code::NotLeader,
@@ -50,10 +48,8 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         Error::Membership(m) | Error::WrongCluster(m) | Error::Unknown { reason: m } => m.clone(),
         other => other.to_string(),
     };
-    let disk = match error {
-        Error::DiskFull { node, free, reserve } => {
-            Some(pb::DiskFull { node: *node, free: *free, reserve: *reserve })
-        }
+    let disk = match *error {
+        Error::DiskFull { node, free, reserve } => Some(pb::DiskFull { node, free, reserve }),
         _ => None,
     };
     let limit = match error {
@@ -83,16 +79,13 @@ pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
     // The leader's own limit counts; older peers do not send it.
     let limit = if refused.limit == 0 { limit } else { refused.limit };
     match Code::try_from(refused.code) {
-        Ok(Code::Overloaded) if refused.disk.is_some() => {
-            let pb::DiskFull { node, free, reserve } = refused.disk.unwrap_or_default();
-            Error::DiskFull { node, free, reserve }
-        }
+        Ok(Code::Overloaded) => match refused.disk {
+            Some(pb::DiskFull { node, free, reserve }) => Error::DiskFull { node, free, reserve },
+            None => Error::Overloaded { what: "work in flight on the leader", bound: limit },
+        },
         Ok(Code::UnknownOutcome) => Error::unknown(message),
         Ok(Code::NotLeader) => Error::NotLeader { leader: leader(refused) },
         Ok(Code::NoLeader) => Error::NoLeader,
-        Ok(Code::Overloaded) => {
-            Error::Overloaded { what: "work in flight on the leader", bound: limit }
-        }
         Ok(Code::TooLarge) => Error::TooLarge { size, limit },
         Ok(Code::Dropped) => Error::Dropped,
         Ok(Code::ShuttingDown) => Error::NotLeader { leader: None },
@@ -108,7 +101,7 @@ pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
 /// The leader that a refusal names.
 pub(crate) fn leader(refused: &pb::Refused) -> Option<Leader> {
     (!refused.leader_addr.is_empty())
-        .then(|| Leader { id: refused.leader_id as NodeId, addr: refused.leader_addr.clone() })
+        .then(|| Leader { id: refused.leader_id, addr: refused.leader_addr.clone() })
 }
 
 /// The answer to forwarded proposals, limited to `most` bytes. A larger answer would be dropped,
@@ -130,7 +123,7 @@ pub(crate) fn proposed(mut outcomes: Vec<pb::Outcome>, most: u64) -> pb::respons
     pb::response::Kind::Proposed(pb::Proposed { outcomes })
 }
 
-/// The outcome of one proposal, for the node that forwarded it.
+/// Encodes the outcome of one proposal, for the node that forwarded it.
 pub(crate) fn outcome(result: Result<Applied>, leader: Option<Leader>) -> pb::Outcome {
     use pb::outcome::Kind;
     let (index, kind) = match result {
@@ -141,11 +134,11 @@ pub(crate) fn outcome(result: Result<Applied>, leader: Option<Leader>) -> pb::Ou
     pb::Outcome { index, kind: Some(kind) }
 }
 
-/// The outcome of one proposal that was forwarded.
+/// Decodes the leader's outcome for one forwarded proposal. `size` and `limit`: see [`error`].
 pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<Applied> {
     use pb::outcome::Kind;
     match outcome.kind {
-        Some(Kind::Reply(data)) => Ok(Applied { index: outcome.index, data: into_vec(data) }),
+        Some(Kind::Reply(data)) => Ok(Applied { index: outcome.index, data: data.into() }),
         Some(Kind::Rejected(reason)) => Err(Error::Rejected(reason)),
         // The leader has removed the forwarding node. Any member can take the command.
         Some(Kind::Refused(r)) if r.code() == Code::Membership => {
@@ -160,15 +153,15 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
 /// the proposal if it is to be sent again.
 pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Proposal> {
     let reply = &proposal.reply;
-    let comes_again = matches!(proposal.again, Again::Of(..));
+    let is_numbered = matches!(proposal.again, Again::Of(..));
     match &answer {
         Err(e) if may_retry(e) => reply.retract(),
-        Err(Error::Dropped) if comes_again => reply.retract(),
-        Err(Error::ReplyLost) if comes_again => {
+        Err(Error::Dropped) if is_numbered => reply.retract(),
+        Err(Error::ReplyLost) if is_numbered => {
             proposal.reply.leave_to_twin();
             return None;
         }
-        Err(e) if comes_again && e.outcome_unknown() => reply.doubt(),
+        Err(e) if is_numbered && e.outcome_unknown() => reply.doubt(),
         // This copy of the command had no effect, but an earlier one may have.
         Err(e) if reply.is_in_doubt() && e.outcome() == Outcome::NotApplied => {}
         _ => {
@@ -190,33 +183,14 @@ pub(crate) fn may_retry(error: &Error) -> bool {
     }
 }
 
-fn into_vec(data: Bytes) -> Vec<u8> {
-    data.into()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn an_outcome_never_becomes_more_certain_on_its_way() {
-        let errors = [
-            Error::unknown("lost"),
-            Error::NotLeader { leader: None },
-            Error::NoLeader,
-            Error::NotReady { reason: "waiting".to_owned() },
-            Error::Dropped,
-            Error::Overloaded { what: "x", bound: 1 },
-            Error::DiskFull { node: 1, free: 2, reserve: 3 },
-            Error::TooLarge { size: 2, limit: 1 },
-            Error::ShuttingDown,
-            Error::Timeout,
-            Error::ReplyLost,
-            Error::Membership("no".to_owned()),
-            Error::fatal("broken"),
-            Error::Internal { part: "x", reason: String::new() },
-        ];
-        for e in errors {
+        for e in Error::samples().into_iter().filter(|e| !matches!(e, Error::Rejected(_))) {
+            // A rejection is sent as an outcome, not as a refusal.
             let there = error(&refuse(&e, None), 2, 1);
             assert_eq!(there.outcome(), e.outcome(), "{e} became {there}");
         }
@@ -231,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_write_through_a_removed_node_can_be_retried_elsewhere() {
-        let refused = outcome(Err(Error::Membership("it was removed".to_owned())), None);
+        let refused = outcome(Err(Error::membership("it was removed")), None);
         let status = applied(refused, 0, 0).map_err(|e| (e.http_status(), e.is_retryable()));
         assert_eq!(status, Err((503, true)));
     }
@@ -245,14 +219,8 @@ mod tests {
         let size = respond(answer.clone()).encoded_len() as u64;
         assert!(size <= most, "{size} bytes");
         let pb::response::Kind::Proposed(p) = answer else { panic!("{answer:?}") };
-        let fits: Vec<bool> = p
-            .outcomes
-            .into_iter()
-            .map(|o| match applied(o, 0, 0) {
-                Ok(_) => true,
-                Err(e) => !e.outcome_unknown(),
-            })
-            .collect();
+        let is_known = |outcome| !applied(outcome, 0, 0).is_err_and(|e| e.outcome_unknown());
+        let fits: Vec<bool> = p.outcomes.into_iter().map(is_known).collect();
         assert_eq!(fits, [true, true, false, true, false, true]);
     }
 

@@ -79,7 +79,7 @@ pub(crate) struct Suspects {
     replay_end: Index,
     /// This node has never applied an entry from this index on.
     unapplied: Index,
-    /// The entries at which the last run failed or ended.
+    /// The entries that the Store was applying when the last run failed or was aborted.
     earlier: Option<RangeInclusive<Index>>,
     /// The notes in the directory, apart from skipped entries.
     pub(crate) notes: Vec<Note>,

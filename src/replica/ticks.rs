@@ -76,11 +76,10 @@ mod tests {
 
     #[test]
     fn a_leaders_ticks_keep_their_pace_and_a_pause_is_one_tick() {
-        let start = Uptime::ZERO;
-        let mut ticks = Ticks::new(MS * 50, start);
+        let mut ticks = Ticks::new(MS * 50, Uptime::ZERO);
         let mut is_due = |at: Duration| {
-            assert_eq!(ticks.overdue(start + at, true), 0);
-            ticks.is_due(start + at, true)
+            assert_eq!(ticks.overdue(at, true), 0);
+            ticks.is_due(at, true)
         };
         assert!(!is_due(MS * 49));
         assert!(is_due(MS * 52));
@@ -95,39 +94,39 @@ mod tests {
     struct Life {
         /// Times of all ticks.
         ticks: Vec<Duration>,
-        /// Those behind the last message.
+        /// Times of the ticks after the last message.
         silent: Vec<Duration>,
         /// How often the timer woke it.
         woken: usize,
     }
 
-    /// What happens until `end` to a node that has its timer, and hears messages half a millisecond
-    /// after these times.
-    fn live(ticks: &mut Ticks, start: Uptime, messages: &[u32], end: u32) -> Life {
-        let mut life = Life::default();
-        let mut messages = messages.iter().map(|ms| start + MS * *ms + MS / 2).peekable();
-        let mut now = start;
+    /// Simulates a follower until `end`. A message arrives half a millisecond after each of these
+    /// times, which are in milliseconds.
+    fn live(phase: u32, messages: &[u32], end: u32) -> Life {
+        let (mut ticks, mut life) = (Ticks::new(MS * 100, MS * phase), Life::default());
+        let mut messages = messages.iter().map(|ms| MS * *ms + MS / 2).peekable();
+        let mut now = Uptime::ZERO;
         loop {
             let timer = now.max(ticks.timer(false) + LATE);
             let heard = messages.next_if(|at| *at < timer);
             now = heard.unwrap_or(timer);
-            if now > start + MS * end {
+            if now > MS * end {
                 return life;
             }
             life.woken += usize::from(heard.is_none());
             if heard.is_some() {
                 let before = ticks.overdue(now, false);
-                life.ticks.extend((0..before).map(|_| now - start));
+                life.ticks.extend((0..before).map(|_| now));
                 life.silent.clear();
             }
             if ticks.is_due(now, false) {
-                life.ticks.push(now - start);
-                life.silent.push(now - start);
+                life.ticks.push(now);
+                life.silent.push(now);
             }
         }
     }
 
-    /// What a node may hear in four seconds.
+    /// Several patterns of message arrivals over four seconds, in milliseconds.
     fn messages() -> [Vec<u32>; 6] {
         let even = |n: u32| n * 100 + n * 7 % 11;
         [
@@ -145,29 +144,24 @@ mod tests {
     #[test]
     fn an_idle_follower_wakes_up_once_per_heartbeat() {
         for phase in 0..100 {
-            let start = Uptime::ZERO;
-            let mut ticks = Ticks::new(MS * 100, start + MS * phase);
             let [heartbeats, ..] = messages();
-            let life = live(&mut ticks, start, &heartbeats, 4_040);
+            let life = live(phase, &heartbeats, 4_040);
             assert!(life.woken <= 1, "{} times by the timer, phase {phase}", life.woken);
             assert!((39..=41).contains(&life.ticks.len()), "{life:?}, phase {phase}");
         }
     }
 
-    /// The n-th tick after a leader's last message comes when it would come to a node that wakes up
-    /// for each, the first two perhaps later: no election is earlier, and no two nodes get into
-    /// step.
+    /// After the leader's last message, ticks follow the node's own schedule; only the first two may
+    /// be late. So no election starts early, and nodes keep their different phases.
     #[test]
     fn silence_is_measured_in_ticks_at_its_own_times() {
         for phase in 0..100 {
-            let start = Uptime::ZERO;
-            let begin = || Ticks::new(MS * 100, start + MS * phase);
             for (i, messages) in messages().into_iter().enumerate() {
                 let at = format!("phase {phase}, messages {i}");
                 let last = messages.last().copied().unwrap_or(0);
                 let own: Vec<_> =
                     (0..=90).map(|n| phase + n * 100).filter(|ms| *ms > last).collect();
-                let had = live(&mut begin(), start, &messages, 9_099).silent;
+                let had = live(phase, &messages, 9_099).silent;
                 assert!(had.len() >= own.len() - 1, "{had:?}, {own:?}, {at}");
                 for (n, (had, own)) in had.iter().zip(own).enumerate() {
                     let (had, on_time) = (*had, MS * own + LATE);
@@ -180,15 +174,14 @@ mod tests {
 
     #[test]
     fn a_pause_of_a_follower_is_one_tick_and_keeps_its_times() {
-        let start = Uptime::ZERO;
-        let mut ticks = Ticks::new(MS * 100, start + MS * 10);
-        assert_eq!(ticks.overdue(start + MS * 50, false), 0, "not yet");
-        assert_eq!(ticks.overdue(start + MS * 150, false), 1, "before the message");
-        assert!(!ticks.is_due(start + MS * 150, false));
-        let late = start + MS * 60_000;
+        let mut ticks = Ticks::new(MS * 100, MS * 10);
+        assert_eq!(ticks.overdue(MS * 50, false), 0, "not yet");
+        assert_eq!(ticks.overdue(MS * 150, false), 1, "before the message");
+        assert!(!ticks.is_due(MS * 150, false));
+        let late = MS * 60_000;
         assert_eq!(ticks.overdue(late, false), 0, "what was sent meanwhile counts first");
         assert!(ticks.is_due(late, false));
         assert!(!ticks.is_due(late, false), "not made up for");
-        assert_eq!(ticks.timer(false), start + MS * 60_110, "not so soon");
+        assert_eq!(ticks.timer(false), MS * 60_110, "not so soon");
     }
 }

@@ -10,13 +10,14 @@
 //!   others must then be able to elect a leader without it. After an election timeout, the answer
 //!   no longer waits for that quorum.
 
+use super::Queued;
 use crate::error::Error;
 use crate::node::context::ReadContext;
 use crate::node::core::Core;
-use crate::node::event::{Change, Changed};
+use crate::node::event::Changed;
 use crate::node::reads::{Reads, RoundTimeout};
 use crate::reply::Reply;
-use crate::types::RaftId;
+use crate::types::{ConfState, Membership, RaftId};
 
 /// The maximum number of ReadIndex rounds in flight. Each one broadcasts a heartbeat.
 const MAX_ROUNDS: usize = 2;
@@ -30,12 +31,8 @@ pub(in crate::node) struct Answers {
     applied: Vec<AppliedChange>,
 }
 
-#[derive(Debug)]
-struct Unconfirmed {
-    change: Change,
-    reply: Reply<Changed>,
-    answer: Result<Changed, Error>,
-}
+/// A request, and the answer that it gets if this node still leads.
+type Unconfirmed = (Queued, Result<Changed, Error>);
 
 #[derive(Debug)]
 struct Round {
@@ -56,13 +53,10 @@ struct AppliedChange {
 
 impl AppliedChange {
     fn is_answerable(&self, core: &Core) -> bool {
-        let membership = &self.changed.membership;
-        let voters = &membership.conf_state.voters;
-        let knows = |id: &&RaftId| {
-            let progress = core.progress(**id);
-            **id == core.raft_id()
-                || progress.is_some_and(|p| p.committed_index >= membership.index)
-        };
+        let Membership { index, conf_state: ConfState { voters, .. }, .. } =
+            &self.changed.membership;
+        let has_committed = |id| core.progress(id).is_some_and(|p| p.committed_index >= *index);
+        let knows = |id: &&RaftId| **id == core.raft_id() || has_committed(**id);
         self.number <= core.pipeline.durable()
             && (core.tick >= self.deadline
                 || voters.iter().filter(knows).count() > voters.len() / 2)
@@ -71,13 +65,8 @@ impl AppliedChange {
 
 impl Answers {
     /// Sends this answer once a quorum has confirmed that this node leads.
-    pub(super) fn after_confirmation(
-        &mut self,
-        change: Change,
-        reply: Reply<Changed>,
-        answer: Result<Changed, Error>,
-    ) {
-        self.unconfirmed.push(Unconfirmed { change, reply, answer });
+    pub(super) fn after_confirmation(&mut self, request: Queued, answer: Result<Changed, Error>) {
+        self.unconfirmed.push((request, answer));
     }
 
     /// Sends this answer once the batch `number` is durable and a quorum knows of the change.
@@ -92,9 +81,9 @@ impl Answers {
     }
 
     /// Takes the requests whose answers were not confirmed. The next leader must plan them again.
-    pub(super) fn take_unconfirmed(&mut self) -> Vec<(Change, Reply<Changed>)> {
+    pub(super) fn take_unconfirmed(&mut self) -> Vec<Queued> {
         let in_flight = self.rounds.drain(..).flat_map(|round| round.answers);
-        in_flight.chain(self.unconfirmed.drain(..)).map(|u| (u.change, u.reply)).collect()
+        in_flight.chain(self.unconfirmed.drain(..)).map(|(request, _)| request).collect()
     }
 
     /// Moves the answers of late rounds to the next round. Returns whether a round was late.
@@ -102,7 +91,7 @@ impl Answers {
         let before = self.rounds.len();
         let late = self.rounds.extract_if(.., |round| timeout.is_over(round.started, now));
         self.unconfirmed.extend(late.flat_map(|round| round.answers));
-        self.unconfirmed.retain(|u| !u.reply.is_closed());
+        self.unconfirmed.retain(|(request, _)| !request.reply.is_closed());
         self.rounds.len() < before
     }
 
@@ -113,7 +102,7 @@ impl Answers {
         if may_start && !self.unconfirmed.is_empty() {
             let (context, answers) = (reads.fresh_context(), std::mem::take(&mut self.unconfirmed));
             self.rounds.push(Round { context, started: core.tick, answers });
-            core.raw.read_index(context.encode().to_vec());
+            core.raw.read_index(context.encode());
         }
     }
 
@@ -127,7 +116,7 @@ impl Answers {
         let Some(at) = self.rounds.iter().position(|r| r.context == *context) else { return };
         let round = self.rounds.remove(at);
         reads.timeout.took(tick.saturating_sub(round.started));
-        round.answers.into_iter().for_each(|u| u.reply.send(u.answer));
+        round.answers.into_iter().for_each(|(request, answer)| request.reply.send(answer));
     }
 
     /// Answers the applied changes that a quorum knows of.

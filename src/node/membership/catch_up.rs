@@ -17,7 +17,7 @@ pub(super) fn advance_rounds(core: &mut Core) {
     for id in membership.members.iter().map(|m| m.raft_id).filter(|id| *id != own) {
         let Some(progress) = core.raw.raft.prs().get(id) else { continue };
         // A voter may be silent for longer: its acknowledgements stay valid if a heartbeat is late.
-        let max_silence = match membership.conf_state.learners.contains(&id) {
+        let max_silence = match core.is_learner(id) {
             true => core.limits.heartbeat_tick * 2,
             false => core.limits.election_tick,
         };
@@ -40,18 +40,14 @@ pub(super) fn advance_rounds(core: &mut Core) {
 
 /// Promotes one learner that has caught up (R17). Returns whether a change was proposed.
 pub(super) fn promote_learner(core: &mut Core) -> bool {
-    let is_learner =
-        |id| core.membership.as_ref().is_some_and(|m| m.conf_state.learners.contains(id));
-    let mut learners = core.members().iter().filter(|m| is_learner(&m.raft_id));
+    let mut learners = core.members().iter().filter(|m| core.is_learner(m.raft_id));
     let ready = learners.find(|m| !m.learner_only && may_promote(core, m));
     let Some(id) = ready.map(|m| m.raft_id) else { return false };
     let Some(plan) = plan_now(core, |target| target.make_voter(id)) else { return false };
     core.peers.entry(id).round = None;
-    let proposed = propose(core, plan);
-    if let Err(error) = &proposed {
-        slog::warn!(core.logger, "cannot promote a learner yet"; "reason" => %error);
-    }
-    proposed.is_ok()
+    propose(core, plan)
+        .inspect_err(|e| slog::warn!(core.logger, "cannot promote a learner yet"; "reason" => %e))
+        .is_ok()
 }
 
 /// Removes one voter that has been silent for longer than `Config::remove_dead_after`. Returns
@@ -70,9 +66,7 @@ pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
         Ok(()) => slog::warn!(core.logger, "removing a voter that has been silent for too long";
             "peer" => dead.node_id, "addr" => dead.addr,
             "ticks" => core.silent_ticks_as_leader(dead.raft_id)),
-        Err(error) => {
-            slog::warn!(core.logger, "cannot remove a silent voter yet"; "reason" => %error)
-        }
+        Err(e) => slog::warn!(core.logger, "cannot remove a silent voter yet"; "reason" => %e),
     }
     proposed.is_ok()
 }

@@ -228,17 +228,15 @@ impl<'a> Planner<'a> {
             ));
         }
         let new = member(self.membership, new)?;
-        let old = match self.membership.by_node(old) {
-            Some(old) => old,
+        let Some(old) = self.membership.by_node(old) else {
             // This is probably a retry of a replacement that has succeeded. It promotes no learner.
-            None if self.votes(new) => return Ok(DONE),
-            None => {
-                return refuse(format!(
-                    "node {old} is not a member, and node {} does not vote; promote makes it a \
-                     voter",
-                    new.node_id
-                ));
+            if self.votes(new) {
+                return Ok(DONE);
             }
+            return refuse(format!(
+                "node {old} is not a member, and node {} does not vote; promote makes it a voter",
+                new.node_id
+            ));
         };
         let mut target = Target::of(self.membership);
         target.remove(old.raft_id);
@@ -256,8 +254,7 @@ impl<'a> Planner<'a> {
         for node_id in learners {
             if voters.contains(node_id) {
                 return refuse(format!(
-                    "node {node_id} is listed as both voter and learner; choose \
-                    one"
+                    "node {node_id} is listed as both voter and learner; choose one"
                 ));
             }
             target.set_learner(member(self.membership, *node_id)?);
@@ -411,7 +408,7 @@ fn joiner(node_id: NodeId, incarnation: Incarnation, addr: &str, learner_only: b
 
 fn check_new(joiner: &Member) -> Result<(), Error> {
     if joiner.node_id == 0 || joiner.addr.is_empty() {
-        return Err(Error::Membership("a member needs an id above 0 and an address".to_owned()));
+        return Err(Error::membership("a member needs an id above 0 and an address"));
     }
     Ok(())
 }

@@ -6,7 +6,6 @@
 //! - The entry counts as a membership change, so no second entry can name the same file.
 //! - A file is deleted only when no entry of the durable log names it, and no future entry can.
 
-use crate::log::LogBatch;
 use crate::node::core::Core;
 use crate::node::effect::{Effect, Job};
 use crate::types::{BackupId, Index};
@@ -30,9 +29,9 @@ pub(in crate::node) fn delete_backups(core: &mut Core) {
         if zoo::has(Bug::BackupDroppedEarly) { core.store.emitted } else { core.compacted() };
     if core.replacements.last(start) > 0 {
         core.replacements.entries.retain(|index, _| *index > start);
-        // The log does not report when a compaction is durable, but it writes this batch after it.
-        let batch = LogBatch { hard_state: Some(core.hard_state()), ..LogBatch::default() };
-        core.store.apply_barrier = core.persist(batch, None);
+        // The files may be deleted only once the compaction is durable. The log does not report
+        // that, so wait for a batch that it writes after the compaction.
+        core.store.apply_barrier = core.persist_hard_state();
     }
     let known = &mut core.replacements;
     let below = known.entries.values().next().map_or(current, |backup| backup.membership);

@@ -66,12 +66,8 @@ impl Target {
 
     /// The steps that lead from the configuration `conf`, which must not be joint, to this one.
     pub(super) fn steps(&self, conf: &ConfState) -> Vec<ConfChangeSingle> {
-        let step = |kind, id: RaftId| {
-            let mut single = ConfChangeSingle::default();
-            single.set_change_type(kind);
-            single.node_id = id;
-            single
-        };
+        let step =
+            |change_type, node_id| ConfChangeSingle { change_type, node_id, ..Default::default() };
         let voters = self.voters.iter().filter(|id| !conf.voters.contains(id));
         let learners = self.learners.iter().filter(|id| !conf.learners.contains(id));
         let stays = |id: &&RaftId| self.voters.contains(id) || self.learners.contains(id);

@@ -99,7 +99,9 @@ impl Own {
             return Some(proposal);
         }
         if self.ended {
-            proposal.reply.send(Err(Error::unknown("another start of this node was recognised")));
+            let why =
+                "the cluster has seen a newer run of this node, so the command is not retried";
+            proposal.reply.send(Err(Error::unknown(why)));
             return None;
         }
         if self.is_applied(&proposal) {
@@ -144,7 +146,8 @@ impl Own {
         }
     }
 
-    /// This node has appended an entry with these commands. Returns the key for [`Own::forget`].
+    /// This node has appended an entry with these commands. Their numbers stay unsettled until the
+    /// entry is decided. Returns the first one, to be passed to [`Own::forget`] then.
     pub(super) fn append(&mut self, proposals: &[Proposal]) -> Option<u64> {
         let mut numbers = proposals.iter().filter_map(|p| self.number_of(p));
         let first = numbers.find(|number| !self.open.contains_key(number))?;

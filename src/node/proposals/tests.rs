@@ -1,11 +1,10 @@
 //! What is packed together, and what decides a proposal.
 
+use std::time::Duration;
+
 use super::*;
 use crate::node::envelope::{Envelope, commands, open};
-use crate::node::event::Applied;
-use crate::reply::{Reply, Waiter, reply};
-use futures::FutureExt;
-use std::time::Duration;
+use crate::reply::{Waiter, reply};
 
 fn proposals() -> Proposals {
     Proposals::new(SessionId { origin: 1, start: 1, token: 1 })
@@ -16,15 +15,21 @@ fn plain(reply: Reply<Applied>) -> Proposal {
 }
 
 fn propose(p: &mut Proposals, data: &[u8]) -> Waiter<Applied> {
-    let (r, w) = reply(None);
-    let data = Bytes::copy_from_slice(data);
-    p.push(Proposal { data, keyed: false, reply: r, again: Again::Never });
-    w
+    let (reply, waiter) = reply(None);
+    p.push(Proposal { data: Bytes::copy_from_slice(data), ..plain(reply) });
+    waiter
 }
 
-fn answer(w: Waiter<Applied>) -> Result<Applied, Error> {
-    let rt = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-    rt.block_on(async { w.wait(Duration::from_secs(5)).now_or_never() }).unwrap()
+/// Registers a proposal that was appended at this term and index.
+fn appended(p: &mut Proposals, (term, index): (Term, Index)) -> Waiter<Applied> {
+    let (reply, waiter) = reply(None);
+    assert!(reply.begin());
+    p.register(term, index, vec![plain(reply)]);
+    waiter
+}
+
+fn is_dropped(mut waiter: Waiter<Applied>) -> bool {
+    matches!(waiter.answer(), Some(Err(Error::Dropped)))
 }
 
 #[test]
@@ -32,14 +37,11 @@ fn many_commands_share_an_entry_and_a_large_one_has_its_own() {
     let mut p = proposals();
     let _waiters: Vec<_> =
         [&[0u8; 10][..], &[], &[1; PACK_BYTES], &[2; 5]].map(|d| propose(&mut p, d)).into();
-    let packed = p.pack(usize::MAX, 1, 0);
-    let sizes: Vec<Vec<usize>> = packed
-        .iter()
-        .map(|e| {
-            let Ok(Envelope::Commands(body, _)) = open(&e.data) else { panic!("not commands") };
-            commands(&body).map(<[u8]>::len).collect()
-        })
-        .collect();
+    let sizes = |packed: Packed| -> Vec<usize> {
+        let Ok(Envelope::Commands(body, _)) = open(&packed.data) else { panic!("not commands") };
+        commands(&body).map(<[u8]>::len).collect()
+    };
+    let sizes = Vec::from_iter(p.pack(usize::MAX, 1, 0).into_iter().map(sizes));
     assert_eq!(sizes, [vec![10, 0], vec![PACK_BYTES], vec![5]]);
 }
 
@@ -75,33 +77,20 @@ fn a_command_with_a_key_waits_until_every_member_knows_keys() {
 #[test]
 fn an_abandoned_proposal_is_never_packed() {
     let mut p = proposals();
-    let gone = propose(&mut p, b"gone");
-    let rt = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap();
-    assert!(rt.block_on(gone.wait(Duration::from_secs(1))).is_err());
+    assert!(propose(&mut p, b"gone").give_up(Duration::ZERO).is_err());
     assert!(p.pack(usize::MAX, 1, 0).is_empty());
 }
 
 #[test]
 fn r14_only_an_applied_entry_decides() {
     let mut p = proposals();
-    let (a, wa) = reply(None);
-    let (b, wb) = reply(None);
-    let (c, wc) = reply(None);
-    [&a, &b, &c].iter().for_each(|r| assert!(r.begin()));
-    p.register(2, 7, vec![plain(a)]);
-    p.register(4, 7, vec![plain(b)]);
-    p.register(4, 9, vec![plain(c)]);
-    let mine = p.decide(4, 7);
-    assert_eq!(mine.len(), 1);
-    assert!(matches!(answer(wa), Err(Error::Dropped)));
-    mine.into_iter().for_each(|p| p.reply.send(Ok(Applied { index: 7, data: vec![1] })));
-    assert_eq!(answer(wb).unwrap().data, [1]);
+    let [old, mut new, mut covered] = [(2, 7), (4, 7), (4, 9)].map(|at| appended(&mut p, at));
+    let [winner] = p.decide(4, 7).try_into().unwrap();
+    assert!(is_dropped(old));
+    winner.reply.send(Ok(Applied { index: 7, data: vec![1] }));
+    assert_eq!(new.answer().unwrap().unwrap().data, [1]);
     p.on_snapshot(Position { index: 9, term: 4 }, &Sessions::default());
-    assert!(answer(wc).unwrap_err().outcome_unknown());
+    assert!(covered.answer().unwrap().unwrap_err().outcome_unknown());
 }
 
 /// A deposed leader in an idle cluster: maybe no entry is ever applied at the index that its
@@ -109,16 +98,11 @@ fn r14_only_an_applied_entry_decides() {
 #[test]
 fn r14_an_applied_entry_of_a_later_term_decides_what_is_above_it() {
     let mut p = proposals();
-    let (replies, mut waiters): (Vec<_>, Vec<_>) = (0..4).map(|_| reply(None)).unzip();
-    replies.iter().for_each(|r| assert!(r.begin()));
-    for (reply, (term, index)) in replies.into_iter().zip([(4, 9), (5, 9), (6, 20), (5, 30)]) {
-        p.register(term, index, vec![plain(reply)]);
-    }
+    let [a, b, _c, d] = [(4, 9), (5, 9), (6, 20), (5, 30)].map(|at| appended(&mut p, at));
     assert!(p.decide(5, 7).is_empty());
-    assert!(matches!(answer(waiters.remove(0)), Err(Error::Dropped)), "of an earlier term");
+    assert!(is_dropped(a), "of an earlier term");
     assert_eq!(p.overdue(Index::MAX), 3, "what may still be committed waits");
     p.on_snapshot(Position { index: 8, term: 6 }, &Sessions::default());
-    assert!(matches!(answer(waiters.remove(0)), Err(Error::Dropped)));
-    assert!(matches!(answer(waiters.remove(1)), Err(Error::Dropped)));
+    assert!(is_dropped(b) && is_dropped(d));
     assert_eq!(p.decide(6, 20).len(), 1);
 }

@@ -35,7 +35,7 @@ impl Checkpoint {
     /// is larger than the file, a new snapshot is cheaper.
     pub(super) fn is_file_in_use(&self, core: &Core) -> bool {
         let Some(meta) = core.cache().snapshot_meta() else { return false };
-        let limit = core.limits.snapshot_bytes.max(meta.size);
+        let limit = core.config.snapshot_bytes.max(meta.size);
         let is_cheaper = core.bytes_emitted_after(meta.position.index) <= limit;
         pins::files(core).next().is_some() || (core.tick < self.keep_until && is_cheaper)
     }

@@ -32,7 +32,7 @@ impl Pin {
     /// How many bytes of log this pin may keep.
     fn max_log_bytes(&self, core: &Core) -> u64 {
         let factor = if core.eviction_window().is_some() { EVICTED_FACTOR } else { 1 };
-        self.size.min(core.limits.max_apply_lag.saturating_mul(factor))
+        self.size.min(core.config.max_apply_lag.saturating_mul(factor))
     }
 
     fn is_needed(&self, core: &Core, to: RaftId) -> bool {
@@ -83,10 +83,9 @@ pub(in crate::node) fn withholds_entries(core: &Core, to: RaftId) -> bool {
     let (Some(pin), Some(window)) = (core.peers[to].pin, core.eviction_window()) else {
         return false;
     };
-    let is_learner = core.membership.as_ref().is_some_and(|m| m.conf_state.learners.contains(&to));
     let matched = core.matched(to).min(core.store.emitted);
     let unapplied = |applied: Index| core.cache().bytes_between(applied.max(pin.index), matched);
-    is_learner
+    core.is_learner(to)
         && core.applied_by(to).map_or(0, unapplied) > window
         && core.bytes_emitted_after(pin.index) <= pin.max_log_bytes(core) / 2
 }
@@ -124,12 +123,13 @@ pub(super) fn on_arrived(core: &mut Core, to: RaftId) {
     }
 }
 
-/// With log eviction, advances a pin with its peer until the trailing entries suffice for the peer.
+/// With log eviction, moves a pin up to the index that its peer has applied. The pin stays needed
+/// until the peer lags by no more than the trailing entries that compaction keeps anyway.
 fn follow_peer(core: &mut Core, to: RaftId) {
     let Some(progress) = core.eviction_window().and(core.progress(to)) else { return };
     let (matched, emitted) = (progress.matched, core.store.emitted);
-    let is_far = emitted.saturating_sub(matched) > core.limits.snapshot_trailing_entries
-        || core.bytes_emitted_after(matched) > core.limits.snapshot_trailing_bytes
+    let is_far = emitted.saturating_sub(matched) > core.config.snapshot_trailing_entries
+        || core.bytes_emitted_after(matched) > core.config.snapshot_trailing_bytes
         || withholds_entries(core, to);
     let applied = core.applied_by(to).filter(|_| core.peers[to].transfer.is_none());
     let applied = applied.unwrap_or(0).min(matched);

@@ -27,8 +27,8 @@ pub(super) struct Schedule {
     /// The earliest tick for a snapshot to free disk space. Such a snapshot may not help, and it
     /// keeps the Store busy.
     pub(super) pressure_after: u64,
-    /// The earliest tick for a periodic snapshot. It is delayed while a peer is about to be sent
-    /// the newest (R24).
+    /// The earliest tick for a periodic snapshot. After a snapshot was taken for a peer, the next
+    /// one waits, so that the transfer can begin and pin its file (R24).
     pub(super) periodic_after: u64,
 }
 
@@ -105,14 +105,14 @@ impl Snapshots {
 
     /// Whether the log above the snapshot at `newest` has reached a threshold.
     fn has_grown_enough(&self, core: &Core, newest: Index) -> bool {
-        let limits = &core.limits;
+        let config = &core.config;
         let bytes = match core.uses_checkpoints() {
             // A checkpoint is cheap.
-            true => limits.snapshot_bytes / 4,
+            true => config.snapshot_bytes / 4,
             // A large state is captured again only after the log has grown by as much.
-            false => limits.snapshot_bytes.max(self.newest_size),
+            false => config.snapshot_bytes.max(self.newest_size),
         };
-        core.store.emitted.saturating_sub(newest) >= staggered(core, limits.snapshot_entries)
+        core.store.emitted.saturating_sub(newest) >= staggered(core, config.snapshot_entries)
             || core.bytes_emitted_after(newest) >= staggered(core, bytes)
     }
 }

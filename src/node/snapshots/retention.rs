@@ -82,28 +82,29 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     if core.disk.is_low() {
         return snapshot;
     }
-    let (cache, limits) = (core.cache(), &core.limits);
+    let (cache, config) = (core.cache(), &core.config);
     // The trailing window is limited in entries and in bytes. A binary search finds its start.
-    let by_count = snapshot.saturating_sub(limits.snapshot_trailing_entries);
+    let by_count = snapshot.saturating_sub(config.snapshot_trailing_entries);
     let (mut low, mut high) = (by_count.max(core.compacted()), snapshot);
     // Entries that were applied during a checkpoint count towards the window.
     let end = if core.uses_checkpoints() { core.store.emitted } else { snapshot };
     while low < high {
         let middle = low + (high - low) / 2;
-        if cache.bytes_between(middle, end) > limits.snapshot_trailing_bytes {
+        if cache.bytes_between(middle, end) > config.snapshot_trailing_bytes {
             low = middle + 1;
         } else {
             high = middle;
         }
     }
     let mut through = low.max(core.replacements.last(snapshot));
-    // The sessions are not saved at a skipped entry, but they are at the snapshot (R23).
+    // An entry in `Config::skip_apply` must leave the log. The log can only start where the sessions
+    // were saved, and the snapshot is such an index (R23).
     if last_skipped(core, snapshot) > 0 {
         through = snapshot;
     }
     // Entries above a snapshot that is being sent are kept, up to a limit.
     let sending = transfer::indices(core).min().unwrap_or(through);
-    if cache.bytes_between(sending, snapshot) <= limits.snapshot_bytes {
+    if cache.bytes_between(sending, snapshot) <= config.snapshot_bytes {
         through = through.min(sending);
     }
     pins::log_start(core).map_or(through, |pinned| through.min(pinned))
@@ -118,5 +119,5 @@ pub(super) fn last_to_drop(core: &Core, limit: Index) -> Index {
 
 fn last_skipped(core: &Core, limit: Index) -> Index {
     let in_log = |index: &Index| *index > core.compacted() && *index <= limit;
-    core.limits.skip_apply.iter().copied().filter(in_log).max().unwrap_or(0)
+    core.config.skip_apply.iter().copied().filter(in_log).max().unwrap_or(0)
 }

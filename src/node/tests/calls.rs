@@ -46,13 +46,32 @@ impl Cluster {
         self.push(id, Event::Propose(Proposal { data, keyed: false, reply, again }));
     }
 
+    /// Proposes a command through node 1, and drives that node. Its messages stay in the network.
+    pub(super) fn append(&mut self, command: &str) {
+        self.propose(1, command);
+        self.drive(1);
+    }
+
     /// Replicates `count` commands through node 1, one after the other.
     pub(super) fn write(&mut self, count: usize) {
         for _ in 0..count {
-            self.propose(1, "a");
-            self.drive(1);
+            self.append("a");
             self.stabilize();
         }
+    }
+
+    /// Asks node 1 to give a member this leader weight.
+    pub(super) fn set_weight(&mut self, node_id: NodeId, weight: u64) {
+        let metadata = Some(format!("leader-weight={weight}").into());
+        self.change(1, Change::UpdateMember { node_id, addr: None, metadata }, "set weight");
+    }
+
+    /// Starts the machine of a node whose request to join was answered, unless it has one already.
+    pub(super) fn start_joiner(&mut self, call: &Call, membership: &Membership, durable: bool) {
+        let Some((id, dir)) = call.joins.filter(|(id, _)| !self.machines.contains_key(id)) else {
+            return;
+        };
+        self.add(id, membership.by_incarnation(id, dir).expect("it joined").raft_id, dir, durable);
     }
 
     pub(super) fn read(&mut self, id: NodeId, freshness: Freshness, name: &str) {

@@ -1,7 +1,8 @@
 //! R29: wrong clocks and the agreed time.
 
 use super::cluster::Cluster;
-use crate::node::event::Event;
+use crate::error::Result;
+use crate::node::event::{Applied, Event};
 use crate::reply::reply;
 use crate::status::Level;
 use crate::types::NodeId;
@@ -27,7 +28,15 @@ fn time_after_a_command(c: &mut Cluster) -> u64 {
     c.drive(1);
     c.stabilize();
     assert!(matches!(c.answers()[..], [(_, Ok(_))]), "the command waits");
-    c.node(1).core.sessions.current.time()
+    c.core(1).sessions.current.time()
+}
+
+/// Resets the agreed time through node 1.
+fn reset_time(c: &mut Cluster) -> Result<Applied> {
+    let (reply, mut waiter) = reply(None);
+    c.event(1, Event::ResetTime { reply });
+    c.tick_all(5);
+    waiter.answer().expect("an answer")
 }
 
 fn health(c: &mut Cluster, id: NodeId) -> (Level, String) {
@@ -76,14 +85,10 @@ fn r29_a_time_that_has_jumped_is_reported_and_can_be_set_back() {
     set_clocks(&mut c, &[NOW; 3]);
     c.tick_all(5);
     assert!(health(&mut c, 2).1.contains("the agreed time is 365 days ahead"));
-    let (reply, mut waiter) = reply(None);
-    c.event(1, Event::ResetTime { reply });
+    assert!(reset_time(&mut c).is_ok());
+    c.restart(3);
     c.tick_all(5);
-    assert!(matches!(waiter.answer(), Some(Ok(_))));
-    c.crash(3);
-    c.start(3).expect("it starts");
-    c.tick_all(5);
-    assert_eq!([1, 2, 3].map(|id| c.node(id).core.sessions.current.time()), [NOW; 3]);
+    assert_eq!([1, 2, 3].map(|id| c.core(id).sessions.current.time()), [NOW; 3]);
     assert_eq!(health(&mut c, 2).0, Level::Healthy);
 }
 
@@ -93,11 +98,6 @@ fn r29_the_time_is_not_set_back_to_a_clock_that_no_quorum_shares() {
     assert_eq!(time_after_a_command(&mut c), NOW);
     set_clocks(&mut c, &[NOW, NOW - YEAR]);
     c.tick_all(5);
-    let (reply, mut waiter) = reply(None);
-    c.event(1, Event::ResetTime { reply });
-    c.tick_all(5);
-    assert!(
-        matches!(waiter.answer(), Some(Err(e)) if e.to_string().contains("correct the clocks"))
-    );
-    assert_eq!(c.node(1).core.sessions.current.time(), NOW);
+    assert!(reset_time(&mut c).is_err_and(|e| e.to_string().contains("correct the clocks")));
+    assert_eq!(c.core(1).sessions.current.time(), NOW);
 }

@@ -11,6 +11,7 @@ use super::forwards::Forwards;
 use crate::config::Config;
 use crate::error::Result;
 use crate::node::Node;
+use crate::node::core::Core;
 use crate::node::effect::{Effect, Job};
 use crate::node::envelope;
 use crate::node::event::{Event, Transferred};
@@ -97,7 +98,7 @@ impl Cluster {
 
     /// Campaigns as if the election timeout had passed, even if the node may not tick.
     pub(super) fn campaign(&mut self, id: NodeId) {
-        let _ = self.node(id).core.raw.campaign();
+        let _ = self.core(id).raw.campaign();
         self.node(id).observe_role();
         self.drive(id);
     }
@@ -134,8 +135,17 @@ impl Cluster {
         self.at(id).replica.as_mut().unwrap_or_else(|| panic!("node {id} is down")).node_mut()
     }
 
+    pub(super) fn core(&mut self, id: NodeId) -> &mut Core {
+        &mut self.node(id).core
+    }
+
     pub(super) fn is_up(&self, id: NodeId) -> bool {
         self.machines.get(&id).is_some_and(|m| m.replica.is_some())
+    }
+
+    /// The nodes that have a machine, whether it is up or down.
+    pub(super) fn ids(&self) -> Vec<NodeId> {
+        self.machines.keys().copied().collect()
     }
 
     pub(super) fn up(&self) -> Vec<NodeId> {
@@ -159,6 +169,12 @@ impl Cluster {
     pub(super) fn crash(&mut self, id: NodeId) {
         self.at(id).crash();
         self.forwards.drop_calls_of(id);
+    }
+
+    /// Crashes a node and starts it again.
+    pub(super) fn restart(&mut self, id: NodeId) {
+        self.crash(id);
+        self.start(id).expect("it starts from what is on its disk");
     }
 
     /// Queues an event for the next step of a node.
@@ -362,6 +378,14 @@ impl Cluster {
     pub(super) fn tick_all(&mut self, count: usize) {
         for _ in 0..count {
             self.up().into_iter().for_each(|id| self.tick(id));
+            self.stabilize();
+        }
+    }
+
+    /// Like [`Cluster::tick_all`], but only node 1 ticks.
+    pub(super) fn tick_leader(&mut self, count: usize) {
+        for _ in 0..count {
+            self.tick(1);
             self.stabilize();
         }
     }

@@ -10,11 +10,11 @@ fn on_a_copy(store_is_durable: bool) -> (Cluster, Index) {
     c.elect(1);
     c.isolate(1);
     c.write(1);
-    let (copy, replaced) = (c.at(1).disk.clone(), c.node(1).core.last_index());
+    let (copy, replaced) = (c.at(1).disk.clone(), c.core(1).last_index());
     c.tick_all(60);
     c.cut.clear();
     c.tick_all(10);
-    assert_eq!((c.node(1).core.store.emitted, c.node(1).is_leader()), (replaced, false));
+    assert_eq!((c.core(1).store.emitted, c.node(1).is_leader()), (replaced, false));
 
     c.crash(1);
     c.at(1).disk = copy;
@@ -25,7 +25,7 @@ fn on_a_copy(store_is_durable: bool) -> (Cluster, Index) {
 
 /// Why node 1 has stopped after the next write.
 fn end_after_a_write(mut c: Cluster) -> String {
-    let leader = c.node(1).core.raw.raft.leader_id;
+    let leader = c.core(1).raw.raft.leader_id;
     c.propose(leader, "next");
     c.drive(leader);
     c.tick_all(5);
@@ -35,7 +35,7 @@ fn end_after_a_write(mut c: Cluster) -> String {
 #[test]
 fn h10_a_heartbeat_commits_no_entry_that_may_have_been_replaced() {
     let (mut c, replaced) = on_a_copy(false);
-    assert!(c.node(1).core.store.emitted < replaced);
+    assert!(c.core(1).store.emitted < replaced);
     assert!(end_after_a_write(c).contains("its log holds other entries"));
 }
 

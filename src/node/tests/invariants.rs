@@ -13,7 +13,7 @@ type Corruption = fn(&mut Core);
 fn cluster() -> Cluster {
     let mut c = Cluster::new(1).led(3);
     c.tick_all(4);
-    assert_eq!((c.node(1).core.store.applied, c.node(1).core.last_index()), (2, 2));
+    assert_eq!((c.core(1).store.applied, c.core(1).last_index()), (2, 2));
     c
 }
 
@@ -55,11 +55,10 @@ fn each_broken_invariant_stops_the_node_and_discards_its_effects() {
 #[test]
 fn the_record_of_a_removed_peer_is_dropped() {
     let mut c = cluster();
-    let (reply, _waiter) = crate::reply::reply(None);
-    c.event(1, Event::Change { change: Change::Remove { node_id: 3 }, reply });
+    c.change(1, Change::Remove { node_id: 3 }, "remove");
     c.tick_all(10);
     c.crash(3);
-    let peers = |c: &mut Cluster| c.node(1).core.peers.iter().map(|(id, _)| id).collect::<Vec<_>>();
+    let peers = |c: &mut Cluster| c.core(1).peers.iter().map(|(id, _)| id).collect::<Vec<_>>();
     assert_eq!(peers(&mut c), [1, 2, 3]);
     c.tick_all(31);
     assert_eq!(peers(&mut c), [1, 2]);

@@ -14,15 +14,14 @@ const WRITES: (usize, usize) = (30, 40);
 
 fn write(c: &mut Cluster, command: &str, count: usize) {
     for _ in 0..count {
-        c.propose(1, command);
-        c.drive(1);
+        c.append(command);
         c.stabilize();
         c.tick_all(1);
     }
 }
 
 fn in_memory(c: &mut Cluster, id: NodeId) -> u64 {
-    let cache = c.node(id).core.cache();
+    let cache = c.core(id).cache();
     cache.bytes_between(cache.unloaded_through(), cache.last())
 }
 
@@ -48,15 +47,13 @@ fn restoring() -> (Cluster, Index) {
 /// Runs the learner under load. Returns the index of the last snapshot that it has installed.
 fn catch_up(c: &mut Cluster) -> Index {
     c.at(4).store_held = false;
-    c.node(4).core.limits.snapshot_entries = u64::MAX;
+    c.core(4).config.snapshot_entries = u64::MAX;
     write(c, "c", 30);
     c.tick_all(200);
     assert_eq!(c.at(4).store.state.len(), WRITES.0 + WRITES.1 + 30);
-    assert!(
-        c.node(1).core.incoming_voters().contains(&4) && pins::log_start(&c.node(1).core).is_none()
-    );
-    assert_eq!(c.node(1).core.cache().reloaded(), []);
-    c.node(4).core.store.floor
+    assert!(c.core(1).incoming_voters().contains(&4) && pins::log_start(c.core(1)).is_none());
+    assert_eq!(c.core(1).cache().reloaded(), []);
+    c.core(4).store.floor
 }
 
 #[test]
@@ -88,7 +85,7 @@ fn r28_a_read_that_fails_is_repeated_for_a_while() {
 #[test]
 fn r28_a_learner_catches_up_under_the_next_leader() {
     let (mut c, _) = restoring();
-    c.node(1).core.raw.transfer_leader(2);
+    c.core(1).raw.transfer_leader(2);
     c.tick_all(3);
     assert_eq!(c.leader(), Some(2));
     catch_up(&mut c);

@@ -24,6 +24,7 @@ mod copies;
 mod forwards;
 mod invariants;
 mod log_eviction;
+pub(super) mod messages;
 mod probe_throttle;
 mod replay;
 mod retries;
@@ -35,10 +36,14 @@ mod text;
 mod walk;
 mod weights;
 
+use std::collections::BTreeSet;
+
 use crate::node::event::{Event, Transferred};
 use crate::testing::stepped::disk::{Write, incarnation};
-use crate::types::{Message, eraftpb};
+use crate::types::{Index, Message, RaftId, Term, eraftpb};
 use cluster::{Cluster, Load};
+
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/node/testscripts");
 
 macro_rules! scripts {
     ($($name:ident)*) => {
@@ -51,16 +56,10 @@ macro_rules! scripts {
 
         #[test]
         fn every_script_is_run() {
-            let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/node/testscripts");
-            let mut found: Vec<String> = std::fs::read_dir(dir)
-                .expect("scripts")
-                .filter_map(|f| f.expect("file").file_name().into_string().ok())
-                .filter_map(|f| Some(f.strip_suffix(".txt")?.to_owned()))
-                .collect();
-            found.sort();
-            let mut known = vec![$(stringify!($name).to_owned()),*];
-            known.sort();
-            assert_eq!(found, known);
+            let files = std::fs::read_dir(SCRIPTS).expect("scripts");
+            let found = files.map(|file| file.expect("file").file_name().display().to_string());
+            let known = [$(concat!(stringify!($name), ".txt")),*].map(str::to_owned);
+            assert_eq!(BTreeSet::from_iter(found), BTreeSet::from(known));
         }
     };
 }
@@ -138,9 +137,7 @@ scripts! {
 }
 
 fn check(name: &str) {
-    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("src/node/testscripts")
-        .join(format!("{name}.txt"));
+    let path = format!("{SCRIPTS}/{name}.txt");
     let golden = std::fs::read_to_string(&path).expect("script");
     let now = script::play(&golden);
     if std::env::var_os("RAFTLINE_BLESS").is_some() {
@@ -149,11 +146,9 @@ fn check(name: &str) {
         let differ = golden.lines().zip(now.lines()).position(|(a, b)| a != b);
         let at = differ.unwrap_or(golden.lines().count().min(now.lines().count()));
         let line = |text: &str| text.lines().nth(at).unwrap_or("(end)").to_owned();
+        let (number, expected, got) = (at + 1, line(&golden), line(&now));
         panic!(
-            "{name}.txt, line {}:\n  expected: {}\n  got:      {}\n\nwhole outcome:\n{now}",
-            at + 1,
-            line(&golden),
-            line(&now),
+            "{name}.txt:{number}:\n  expected: {expected}\n  got:      {got}\n\nwhole outcome:\n{now}"
         );
     }
 }
@@ -171,18 +166,15 @@ fn h6_a_batch_of_our_own_may_carry_the_new_term() {
     c.tick_all(4);
     // Node 1 begins to take a snapshot and steps down, as if it had seen a later term.
     c.at(1).store_held = true;
-    for command in ["a", "b", "c", "d"] {
-        c.propose(1, command);
-        c.drive(1);
-    }
-    let term = c.node(1).core.raw.raft.term;
-    c.node(1).core.raw.raft.become_follower(term, 0);
+    ["a", "b", "c", "d"].into_iter().for_each(|command| c.append(command));
+    let term = c.core(1).term();
+    c.core(1).raw.raft.become_follower(term, 0);
     c.drive(1);
     c.net.clear();
     // Node 1 is elected as the only voter, and the snapshot is ready before its next step.
     assert!(!c.at(1).jobs.is_empty(), "the snapshot is not taken yet");
     c.at(1).disk_held = true;
-    let _ = c.node(1).core.raw.campaign();
+    let _ = c.core(1).raw.campaign();
     assert!(c.node(1).is_leader());
     c.run_store(1, usize::MAX);
     c.tick(1);
@@ -200,8 +192,7 @@ fn h8_a_hard_state_of_our_own_does_not_overtake_the_log() {
     // Node 2 is sent an entry, and then a commit index that includes it, because node 3 has it.
     let mut late = Vec::new();
     for command in ["a", "b"] {
-        c.propose(1, command);
-        c.drive(1);
+        c.append(command);
         late.extend(c.stabilize_except(|p| p.to == 2));
     }
     c.at(2).disk_held = true;
@@ -209,11 +200,10 @@ fn h8_a_hard_state_of_our_own_does_not_overtake_the_log() {
     // Both messages and the request to stop arrive in one step of node 2.
     late.into_iter().for_each(|p| c.deliver(p));
     c.event(2, Event::Stop);
-    assert_eq!(c.node(2).core.raw.raft.raft_log.committed, 3);
+    assert_eq!(c.core(2).raw.raft.raft_log.committed, 3);
     // Only the first write reaches the disk.
     c.at(2).sync(1);
-    c.crash(2);
-    c.start(2).expect("it starts from what is on its disk");
+    c.restart(2);
 }
 
 /// H7: the report that a snapshot is unreadable may come after another snapshot has replaced it at
@@ -236,7 +226,7 @@ fn h7_a_late_report_condemns_no_later_snapshot() {
     }
     c.tick_all(10);
     assert_eq!(captures(&mut c), before + 1);
-    let reached = [1, 5].map(|id| c.node(id).core.store.emitted);
+    let reached = [1, 5].map(|id| c.core(id).store.emitted);
     assert_eq!(reached[0], reached[1]);
 }
 
@@ -247,11 +237,13 @@ fn h7_a_late_report_condemns_no_later_snapshot() {
 #[test]
 fn r12_a_disk_that_crawls_is_no_leaders() {
     let lasts = |every: usize, steady_load: bool| {
-        let mut c = backlog(if steady_load { 60 } else { 90 });
+        let mut c = Cluster::new(1).led(3);
+        c.at(1).disk_held = true;
+        let backlog = if steady_load { 60 } else { 90 };
+        (0..backlog).for_each(|_| c.append("a"));
         let ticks = (1..=90).find(|tick| {
             if steady_load {
-                c.propose(1, "a");
-                c.drive(1);
+                c.append("a");
             }
             c.tick_all(1);
             if tick % every == 0 {
@@ -271,17 +263,6 @@ fn r12_a_disk_that_crawls_is_no_leaders() {
         let replaced = lasts(3, steady_load).expect("another one leads");
         assert!(replaced > 40, "after {replaced} ticks, steady load: {steady_load}");
     }
-}
-
-/// Three nodes, whose leader has this many batches to write.
-fn backlog(batches: usize) -> Cluster {
-    let mut c = Cluster::new(1).led(3);
-    c.at(1).disk_held = true;
-    for _ in 0..batches {
-        c.propose(1, "a");
-        c.drive(1);
-    }
-    c
 }
 
 /// R12: entries that arrive in one step, from callers or from a leader, are written and sent in
@@ -316,19 +297,12 @@ fn r12_a_backlog_is_written_in_pieces() {
     c.stabilize();
     c.tick_all(4);
     let applied = [1, 2].map(|id| c.at(id).store.applied);
-    assert_eq!(applied, [c.node(1).core.last_index(); 2]);
+    assert_eq!(applied, [c.core(1).last_index(); 2]);
 }
 
-fn append(from: u64, term: u64, (index, log_term): (u64, u64), entries: &[(u64, u64)]) -> Event {
-    let mut m = eraftpb::Message::default();
-    m.set_msg_type(eraftpb::MessageType::MsgAppend);
-    (m.from, m.to, m.term, m.index, m.log_term, m.commit) = (from, 2, term, index, log_term, 1);
-    let entry = |(index, term): &(u64, u64)| {
-        let mut e = eraftpb::Entry::default();
-        (e.index, e.term) = (*index, *term);
-        e
-    };
-    m.set_entries(entries.iter().map(entry).collect::<Vec<_>>().into());
+/// An append to node 2 with this commit index. The other arguments are those of `messages::append`.
+fn append(from: RaftId, term: Term, before: (Index, Term), terms: &[Term], commit: Index) -> Event {
+    let m = eraftpb::Message { to: 2, commit, ..messages::append(from, term, before, terms) };
     Event::Message { from, message: Message::new(m) }
 }
 
@@ -340,22 +314,20 @@ fn append(from: u64, term: u64, (index, log_term): (u64, u64), entries: &[(u64, 
 fn h16_what_is_about_to_be_replaced_is_not_durable() {
     let mut c = Cluster::new(1).bootstrap(5, true);
     c.at(2).disk_held = true;
-    c.event(2, append(1, 2, (1, 1), &[(2, 2), (3, 2)]));
-    c.event(2, append(3, 3, (1, 1), &[(2, 3)]));
-    c.event(2, append(1, 4, (1, 1), &[(2, 2), (3, 2), (4, 4)]));
+    c.event(2, append(1, 2, (1, 1), &[2, 2], 1));
+    c.event(2, append(3, 3, (1, 1), &[3], 1));
+    c.event(2, append(1, 4, (1, 1), &[2, 2, 4], 1));
     assert_eq!(c.at(2).disk.queue.len(), 3, "three writes");
     // Nodes 1, 4 and 5 have all entries.
-    let Event::Message { from, mut message } = append(1, 4, (4, 4), &[]) else { return };
-    message.inner.commit = 4;
-    c.event(2, Event::Message { from, message });
+    c.event(2, append(1, 4, (4, 4), &[], 4));
     for _ in 0..2 {
         c.at(2).sync(1);
         c.drive(2);
-        assert_eq!(c.node(2).core.store.emitted, 1, "R3: given to the Store before it is durable");
+        assert_eq!(c.core(2).store.emitted, 1, "R3: given to the Store before it is durable");
     }
     // The disk has dropped these entries and holds the entry of node 3.
     assert_eq!(c.at(2).disk.durable.last_index(), 2);
     c.at(2).sync(1);
     c.drive(2);
-    assert_eq!((c.node(2).core.store.emitted, c.at(2).store.applied), (4, 4));
+    assert_eq!((c.core(2).store.emitted, c.at(2).store.applied), (4, 4));
 }

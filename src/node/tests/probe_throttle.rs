@@ -14,8 +14,7 @@ fn probing(bytes: usize) -> Cluster {
     let mut c = Cluster::new(1).led(3);
     c.tick_all(3);
     c.cut.insert((1, PEER));
-    c.propose(1, &"a".repeat(bytes));
-    c.drive(1);
+    c.append(&"a".repeat(bytes));
     c.stabilize();
     c.cut.clear();
     c.event(1, Event::Unreachable { peer: PEER });
@@ -43,7 +42,7 @@ fn counts(appends: &[Packet]) -> Vec<usize> {
 }
 
 fn lacks(c: &mut Cluster) -> Index {
-    c.node(1).core.last_index() - c.node(PEER).core.last_index()
+    c.core(1).last_index() - c.core(PEER).last_index()
 }
 
 #[test]
@@ -94,12 +93,11 @@ fn a_small_probe_is_repeated_with_its_entries() {
 #[test]
 fn late_rejections_of_an_earlier_probe_do_not_repeat_the_present_one() {
     let mut c = probing(LARGE);
-    c.propose(1, &"b".repeat(LARGE));
-    c.drive(1);
+    c.append(&"b".repeat(LARGE));
     c.net.retain(|packet| packet.to != PEER);
     // Like a new leader, it overestimates the peer's log.
-    let last = c.node(1).core.last_index();
-    c.node(1).core.raw.raft.mut_prs().get_mut(PEER).expect("a member").next_idx = last;
+    let last = c.core(1).last_index();
+    c.core(1).raw.raft.mut_prs().get_mut(PEER).expect("a member").next_idx = last;
     let too_far = hold_appends(&mut c, 3);
     assert_eq!(counts(&too_far), [1, 0, 0]);
     too_far.into_iter().for_each(|packet| c.deliver(packet));

@@ -20,11 +20,11 @@ fn r31_no_command_enters_the_log_before_the_store_has_replayed_it() {
     for (nodes, id) in [(1, 1), (3, 2)] {
         let mut c = restarted(nodes, id);
         c.tick_all(25);
-        let last = c.node(1).core.last_index();
+        let last = c.core(1).last_index();
         c.persist(id, "new");
         c.propose(id, "newer");
         c.tick_all(5);
-        assert_eq!(c.node(1).core.last_index(), last, "through node {id} of {nodes}");
+        assert_eq!(c.core(1).last_index(), last, "through node {id} of {nodes}");
         c.at(id).store_held = false;
         c.tick_all(5);
         assert_eq!(c.at(id).store.state, ["old", "new", "newer"]);
@@ -49,9 +49,7 @@ fn r23_a_snapshot_without_the_numbers_of_its_commands_is_refused() {
             if let Load::Snapshot(message, _) = &mut packet.load {
                 message.sessions = None;
             }
-            let to = packet.to;
-            c.deliver(packet);
-            c.drive(to);
+            c.transmit(packet, Cluster::deliver);
         }
     }
     assert_eq!(c.at(3).store.state, ["a"]);

@@ -15,8 +15,8 @@ fn a_snapshot_of_the_same_entry_is_not_taken_twice() {
     while !fresh(c.node(1)) {
         c.write(1);
     }
-    let beyond = c.node(1).core.store.emitted + 1;
-    assert!(c.node(1).core.raw.store().snapshot(beyond, 3).is_err());
+    let beyond = c.core(1).store.emitted + 1;
+    assert!(c.core(1).raw.store().snapshot(beyond, 3).is_err());
     c.at(1).store_held = true;
     c.tick_all(3);
     let asked = |effect: &Job| matches!(effect, Job::Capture { .. });
@@ -41,7 +41,7 @@ fn a_snapshot_that_does_not_get_through_is_sent_more_and_more_rarely() {
     }
     assert!((4..=8).contains(&sent), "{sent} in ten election timeouts");
     c.tick_all(60);
-    let emitted = [1, 3].map(|id| c.node(id).core.store.emitted);
+    let emitted = [1, 3].map(|id| c.core(id).store.emitted);
     assert_eq!(emitted[0], emitted[1], "it is sent again");
 }
 
@@ -52,16 +52,12 @@ fn a_snapshot_is_expected_until_the_logs_are_known_to_meet() {
     let mut c = Cluster::compacting(4).led(3);
     c.write(9);
     assert!(!c.node(1).may_get_snapshot(), "it leads");
-    c.crash(3);
-    c.start(3).expect("it starts");
+    c.restart(3);
     assert!(c.node(3).may_get_snapshot(), "no leader has been heard yet");
     c.write(1);
     c.tick_all(3);
     assert!(!c.node(3).may_get_snapshot(), "an append has continued its log");
-    c.crash(3);
-    c.start(3).expect("it starts");
-    for _ in 0..21 {
-        c.tick(3);
-    }
+    c.restart(3);
+    (0..21).for_each(|_| c.tick(3));
     assert!(!c.node(3).may_get_snapshot(), "nobody leads");
 }

@@ -2,7 +2,8 @@
 //!
 //! A script is a text file. It begins with `#` lines that state the rule. Then come blocks:
 //! commands, `---`, and their outcome, up to an empty line. `RAFTLINE_BLESS=1` writes the outcome
-//! into the file. The commands are those of [`Script::run`], which names nodes by node id.
+//! into the file. The commands are those of [`Script::run`], [`Script::run_on`] and [`change`].
+//! They name nodes by node id.
 
 use std::fmt::Write as _;
 use std::mem::take;
@@ -15,7 +16,7 @@ use crate::node::event::{Change, Event, Freshness};
 use crate::testing::stepped::disk::{addr, incarnation};
 use crate::types::{NodeId, Progress};
 
-pub(super) struct Script {
+struct Script {
     cluster: Cluster,
     out: String,
     reads: usize,
@@ -25,12 +26,10 @@ pub(super) struct Script {
 /// Runs a whole script. Returns its text with the outcome of this run.
 pub(super) fn play(script: &str) -> String {
     let mut s = Script { cluster: Cluster::new(1), out: String::new(), reads: 0, durable: false };
-    let mut whole = String::new();
     let mut blocks = script.split("\n\n");
     let head = blocks.next().unwrap_or_default().trim_end();
     assert!(head.starts_with('#'), "a script begins with its rule in words");
-    whole.push_str(head);
-    whole.push('\n');
+    let mut whole = format!("{head}\n");
     for block in blocks.filter(|b| !b.trim().is_empty()) {
         let commands: Vec<&str> =
             block.lines().take_while(|l| *l != "---").filter(|l| !l.is_empty()).collect();
@@ -45,47 +44,55 @@ pub(super) fn play(script: &str) -> String {
     whole
 }
 
-/// Selects the packets that a command applies to: `from=1 to=2 type=Append n=1`.
-#[derive(Debug, Default)]
-struct Which {
-    from: Option<NodeId>,
-    to: Option<NodeId>,
-    kind: Option<String>,
-    n: Option<usize>,
-}
-
-impl Which {
-    fn parse(words: &[&str]) -> Self {
-        let mut out = Self::default();
-        for (key, value) in words.iter().filter_map(|w| w.split_once('=')) {
-            match key {
-                "from" => out.from = value.parse().ok(),
-                "to" => out.to = value.parse().ok(),
-                "type" => out.kind = Some(value.to_owned()),
-                "n" => out.n = value.parse().ok(),
-                _ => panic!("no selector {key}"),
-            }
-        }
-        out
-    }
-
-    fn matches(&self, p: &Packet) -> bool {
-        self.from.is_none_or(|f| f == p.from)
-            && self.to.is_none_or(|t| t == p.to)
-            && self.kind.as_ref().is_none_or(|k| *k == text::kind(&p.load))
-    }
-}
-
+/// The number at this position in a command.
 fn number(words: &[&str], i: usize) -> u64 {
     words.get(i).and_then(|w| w.parse().ok()).unwrap_or_else(|| panic!("no number in {words:?}"))
 }
 
-fn list(ids: &str) -> Vec<NodeId> {
-    ids.split(',').filter_map(|id| id.parse().ok()).collect()
+/// The value of `key=value` in a command.
+fn option<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
+    words.iter().find_map(|word| word.strip_prefix(key)?.strip_prefix('='))
 }
 
-fn option(words: &[&str], key: &str) -> Option<u64> {
-    words.iter().filter_map(|w| w.split_once('=')).find(|(k, _)| *k == key)?.1.parse().ok()
+fn parse(number: &str) -> u64 {
+    number.parse().expect("a number")
+}
+
+/// Whether a packet matches the selectors of a command: `from=1 to=2 type=Append`.
+fn is_selected(words: &[&str], packet: &Packet) -> bool {
+    words.iter().filter_map(|word| word.split_once('=')).all(|(key, value)| match key {
+        "from" => packet.from == parse(value),
+        "to" => packet.to == parse(value),
+        "type" => text::kind(&packet.load) == value,
+        "n" => true,
+        _ => panic!("no selector {key}"),
+    })
+}
+
+/// The membership change of a command such as `promote 1 4`, which asks node 1 to promote node 4.
+fn change(words: &[&str]) -> Change {
+    let ids = |key| option(words, key).map_or_else(Vec::new, text::ids);
+    if words[0] == "set" {
+        return Change::SetMembers { voters: ids("voters"), learners: ids("learners") };
+    }
+    let (node_id, new_addr) = (number(words, 2), option(words, "addr").map(str::to_owned));
+    let addr = new_addr.clone().unwrap_or_else(|| addr(node_id));
+    let incarnation = incarnation(node_id, option(words, "generation").map_or(0, parse));
+    let metadata = option(words, "metadata").map(|text| text.to_owned().into());
+    let (voter, added) = (!words.contains(&"learner-only"), words.contains(&"added"));
+    match words[0] {
+        "join" => Change::Join { node_id, incarnation, addr, voter },
+        "update" => Change::Announce { node_id, incarnation, addr },
+        "add-learner" => Change::AddLearner { node_id, addr },
+        "add-voter" => Change::AddVoter { node_id, addr, added },
+        "leave" => Change::Leave { node_id, incarnation },
+        "promote" => Change::Promote { node_id },
+        "demote" => Change::Demote { node_id },
+        "replace" => Change::Replace { old: node_id, new: number(words, 3) },
+        "describe" => Change::UpdateMember { node_id, addr: new_addr, metadata },
+        "remove" => Change::Remove { node_id },
+        _ => panic!("no command {words:?}"),
+    }
 }
 
 impl Script {
@@ -94,50 +101,99 @@ impl Script {
     }
 
     fn run(&mut self, command: &str) {
-        let words: Vec<&str> = command.split_whitespace().collect();
-        let name = words[0];
-        match name {
-            "config" => self.config(&words[1..]),
+        let words: &[&str] = &Vec::from_iter(command.split_whitespace());
+        let (c, first) = (&mut self.cluster, || number(words, 1));
+        let ids: Vec<NodeId> = words.iter().filter_map(|word| word.parse().ok()).collect();
+        match words[0] {
+            "config" => self.config(words),
             "nodes" => {
                 self.durable = words.contains(&"durable");
-                self.cluster = take(&mut self.cluster).bootstrap(number(&words, 1), self.durable);
+                *c = take(c).bootstrap(first(), self.durable);
             }
-            "campaign" | "age" | "tick" | "run" | "crash" | "restart" | "restart-held"
-            | "restart-store-held" | "lose-log" | "stop" => {
-                self.clock(&words);
+            "campaign" => c.campaign(first()),
+            // The nodes have not heard from a leader for so long that they campaign at the next tick.
+            "age" => ids.into_iter().for_each(|id| c.core(id).raw.raft.election_elapsed = 19),
+            "tick" => {
+                let ids = if words[1] == "all" { c.up() } else { vec![first()] };
+                for _ in 0..words.get(2).map_or(1, |count| parse(count)) {
+                    ids.iter().for_each(|id| c.tick(*id));
+                }
             }
-            "propose" | "persist" | "queue" | "read" | "join" | "remove" | "update"
-            | "transfer" | "resign" | "give-up" | "add-learner" | "add-voter" | "promote"
-            | "demote" | "replace" | "set" | "describe" | "leave" => {
-                self.request(command, &words);
+            "run" => c.tick_all(first() as usize),
+            "beat" => {
+                c.tick(first());
+                c.tick(first());
+                c.stabilize();
             }
-            "wipe" => self.cluster.wipe(number(&words, 1)),
-            "hold-disk" | "release-disk" | "sync" | "hold-store" | "release-store" | "apply"
-            | "rot" => {
-                self.storage(&words);
+            "crash" => ids.into_iter().for_each(|id| c.crash(id)),
+            "wipe" => c.wipe(first()),
+            "lose-log" => c.at(first()).disk.durable.entries.retain(|e| e.index < ids[1]),
+            "restart" | "restart-held" | "restart-store-held" => self.restart(words[0], ids),
+            "give-up" => c.calls.retain(|call| call.name != command["give-up ".len()..]),
+            // The proposal is handled together with the next event.
+            "queue" => c.propose(first(), words[2]),
+            "stabilize" => c.stabilize(),
+            "reverse" => c.net.make_contiguous().reverse(),
+            "heal" => c.cut.clear(),
+            "isolate" => c.isolate(first()),
+            "cut" => match words[1].split_once('>') {
+                Some((from, to)) => drop(c.cut.insert((parse(from), parse(to)))),
+                None => c.cut.extend([(ids[0], ids[1]), (ids[1], ids[0])]),
+            },
+            "dup" => {
+                // A forwarded request is never duplicated.
+                let copies = c.net.iter().filter(|p| !matches!(p.load, Load::Forward(..)));
+                let copies = Vec::from_iter(copies.filter(|p| is_selected(words, p)).cloned());
+                c.net.extend(copies);
             }
-            "deliver" | "drop" | "dup" | "reverse" | "stabilize" | "cut" | "isolate" | "heal"
-            | "beat" | "batch" => self.network(&words),
-            "status" | "log" | "disk" | "store" | "net" | "members" | "peers" | "health" => {
-                self.show(&words);
+            "deliver" | "drop" | "batch" => self.hand_over(words),
+            "net" if c.net.is_empty() => self.line("nothing is under way"),
+            "net" => self.out.extend(c.net.iter().map(|packet| text::packet(packet) + "\n")),
+            "status" | "log" | "disk" | "store" | "members" | "peers" | "health" => {
+                self.show(words[0], ids);
             }
-            "hostile" => self.hostile(&words),
-            "snapshot-fails" => {
-                let reason = "no space left on device".to_owned();
-                self.cluster.event(number(&words, 1), Event::SnapshotFailed { reason });
-            }
-            "room" => {
-                let space = FreeSpace { free: number(&words, 2), reserve: number(&words, 3) };
-                self.cluster.event(number(&words, 1), Event::FreeSpace(space));
-            }
-            _ => panic!("no command {command:?}"),
+            "hostile" => self.hostile(words),
+            _ => self.run_on(first(), command, words),
         }
+    }
+
+    /// Runs a command for one node, and then drives that node.
+    fn run_on(&mut self, id: NodeId, command: &str, words: &[&str]) {
+        let c = &mut self.cluster;
+        let count = || words.get(2).map_or(usize::MAX, |count| parse(count) as usize);
+        let space = || FreeSpace { free: number(words, 2), reserve: number(words, 3) };
+        match words[0] {
+            "propose" => words[2..].iter().for_each(|data| c.propose(id, data)),
+            "persist" => c.persist(id, words[2]),
+            "read" => {
+                self.reads += 1;
+                let freshness = match option(words, "at-least") {
+                    _ if words.contains(&"stale") => Freshness::Stale,
+                    Some(index) => Freshness::AtLeast(parse(index)),
+                    None => Freshness::Linearizable,
+                };
+                c.read(id, freshness, &format!("read {}", self.reads));
+            }
+            "resign" => c.resign(id, command),
+            "transfer" => c.transfer(id, words[2].parse().ok(), command),
+            "stop" => c.push(id, Event::Stop),
+            "hold-disk" | "release-disk" => c.at(id).disk_held = words[0] == "hold-disk",
+            "hold-store" | "release-store" => c.at(id).store_held = words[0] == "hold-store",
+            "sync" => c.at(id).sync(count()),
+            "apply" => c.run_store(id, count()),
+            "rot" => c.rot(id),
+            "room" => c.push(id, Event::FreeSpace(space())),
+            "snapshot-fails" => {
+                c.push(id, Event::SnapshotFailed { reason: "no space left on device".to_owned() });
+            }
+            _ => c.change(id, change(words), command),
+        }
+        c.drive(id);
     }
 
     fn config(&mut self, words: &[&str]) {
         for (key, value) in words.iter().filter_map(|w| w.split_once('=')) {
-            let value: u64 = value.parse().expect("a number");
-            let c = &mut self.cluster.config;
+            let (c, value) = (&mut self.cluster.config, parse(value));
             match key {
                 "snapshot_entries" => c.snapshot_entries = value,
                 "trailing" => c.snapshot_trailing_entries = value,
@@ -151,279 +207,95 @@ impl Script {
         }
     }
 
-    fn clock(&mut self, words: &[&str]) {
-        let ids: Vec<NodeId> = words[1..].iter().filter_map(|w| w.parse().ok()).collect();
-        match words[0] {
-            "campaign" => self.cluster.campaign(ids[0]),
-            "age" => {
-                // The nodes have not heard from a leader for so long that they campaign at the next
-                // tick.
-                for id in ids {
-                    self.cluster.node(id).core.raw.raft.election_elapsed = 19;
-                }
+    fn restart(&mut self, how: &str, ids: Vec<NodeId>) {
+        for id in ids {
+            let m = self.cluster.at(id);
+            (m.disk_held, m.store_held) = (how == "restart-held", how == "restart-store-held");
+            if let Err(error) = self.cluster.start(id) {
+                self.line(format_args!("node {id} refuses to start: {error}"));
             }
-            "tick" => {
-                let count = words.get(2).map_or(1, |_| number(words, 2));
-                let ids = if words[1] == "all" { self.cluster.up() } else { vec![ids[0]] };
-                for _ in 0..count {
-                    ids.iter().for_each(|id| self.cluster.tick(*id));
-                }
-            }
-            "crash" => ids.into_iter().for_each(|id| self.cluster.crash(id)),
-            "run" => self.cluster.tick_all(ids[0] as usize),
-            "lose-log" => {
-                let keep = |e: &crate::types::Entry| e.index < ids[1];
-                self.cluster.at(ids[0]).disk.durable.entries.retain(keep);
-            }
-            "restart" | "restart-held" | "restart-store-held" => {
-                for id in ids {
-                    self.cluster.at(id).disk_held = words[0] == "restart-held";
-                    self.cluster.at(id).store_held = words[0] == "restart-store-held";
-                    if let Err(error) = self.cluster.start(id) {
-                        self.line(format_args!("node {id} refuses to start: {error}"));
-                    }
-                }
-            }
-            _ => self.cluster.event(ids[0], Event::Stop),
         }
     }
 
-    fn request(&mut self, command: &str, words: &[&str]) {
-        match words[0] {
-            "give-up" => {
-                self.cluster.calls.retain(|c| c.name != command["give-up ".len()..]);
-                return;
-            }
-            "read" => {
-                self.reads += 1;
-                let freshness = match (words.contains(&"stale"), option(words, "at-least")) {
-                    (true, _) => Freshness::Stale,
-                    (false, Some(index)) => Freshness::AtLeast(index),
-                    (false, None) => Freshness::Linearizable,
-                };
-                let name = format!("read {}", self.reads);
-                self.cluster.read(number(words, 1), freshness, &name);
-            }
-            "queue" => {
-                // The proposal is handled together with the next event.
-                return self.cluster.propose(number(words, 1), words[2]);
-            }
-            "propose" => {
-                words[2..].iter().for_each(|c| self.cluster.propose(number(words, 1), c));
-            }
-            "persist" => self.cluster.persist(number(words, 1), words[2]),
-            "resign" => self.cluster.resign(number(words, 1), command),
-            "transfer" => {
-                let to = words[2].parse().ok();
-                self.cluster.transfer(number(words, 1), to, command);
-            }
-            _ => {
-                let id = if words[0] == "set" { 0 } else { number(words, 2) };
-                let generation = option(words, "generation").unwrap_or(0);
-                let at = words.iter().find_map(|w| w.strip_prefix("addr="));
-                let addr = at.map_or_else(|| addr(id), str::to_owned);
-                let incarnation = incarnation(id, generation);
-                let metadata = || words.iter().find_map(|w| w.strip_prefix("metadata="));
-                let ids = |key| {
-                    words.iter().find_map(|w| w.strip_prefix(key)).map_or_else(Vec::new, list)
-                };
-                let change = match words[0] {
-                    "join" => {
-                        let voter = !words.contains(&"learner-only");
-                        Change::Join { node_id: id, incarnation, addr, voter }
-                    }
-                    "add-learner" => Change::AddLearner { node_id: id, addr },
-                    "add-voter" => {
-                        let added = words.contains(&"added");
-                        Change::AddVoter { node_id: id, addr, added }
-                    }
-                    "leave" => Change::Leave { node_id: id, incarnation },
-                    "promote" => Change::Promote { node_id: id },
-                    "demote" => Change::Demote { node_id: id },
-                    "replace" => Change::Replace { old: id, new: number(words, 3) },
-                    "set" => {
-                        Change::SetMembers { voters: ids("voters="), learners: ids("learners=") }
-                    }
-                    "describe" => Change::UpdateMember {
-                        node_id: id,
-                        addr: at.map(str::to_owned),
-                        metadata: metadata().map(|m| m.to_owned().into()),
-                    },
-                    "remove" => Change::Remove { node_id: id },
-                    _ => Change::Announce { node_id: id, incarnation, addr },
-                };
-                self.cluster.change(number(words, 1), change, command);
-            }
-        }
-        self.cluster.drive(number(words, 1));
-    }
-
-    fn storage(&mut self, words: &[&str]) {
-        let id = number(words, 1);
-        let count = words.get(2).map_or(usize::MAX, |_| number(words, 2) as usize);
-        match words[0] {
-            "hold-disk" => self.cluster.at(id).disk_held = true,
-            "release-disk" => self.cluster.at(id).disk_held = false,
-            "hold-store" => self.cluster.at(id).store_held = true,
-            "release-store" => self.cluster.at(id).store_held = false,
-            "rot" => self.cluster.rot(id),
-            "sync" => self.cluster.at(id).sync(count),
-            _ => self.cluster.run_store(id, count),
-        }
-        self.cluster.drive(id);
-    }
-
-    /// Takes the packets that a command selects out of the network.
-    fn pick(&mut self, which: &Which) -> Vec<Packet> {
-        let mut left = which.n.unwrap_or(usize::MAX);
-        let (mut out, mut rest) = (Vec::new(), std::collections::VecDeque::new());
-        for p in take(&mut self.cluster.net) {
-            if left > 0 && which.matches(&p) {
-                left -= 1;
-                out.push(p);
-            } else {
-                rest.push_back(p);
-            }
-        }
-        self.cluster.net = rest;
-        out
-    }
-
-    fn network(&mut self, words: &[&str]) {
-        let c = &mut self.cluster;
-        match words[0] {
-            "stabilize" => c.stabilize(),
-            "beat" => {
-                c.tick(number(words, 1));
-                c.tick(number(words, 1));
-                c.stabilize();
-            }
-            "reverse" => c.net.make_contiguous().reverse(),
-            "heal" => c.cut.clear(),
-            "isolate" => c.isolate(number(words, 1)),
-            "cut" => match words[1].split_once('>') {
-                Some((a, b)) => {
-                    c.cut.insert((a.parse().expect("id"), b.parse().expect("id")));
-                }
-                None => {
-                    let (a, b) = (number(words, 1), number(words, 2));
-                    c.cut.extend([(a, b), (b, a)]);
-                }
-            },
-            "dup" => {
-                let which = Which::parse(&words[1..]);
-                // A forwarded request is never duplicated.
-                let copies = c.net.iter().filter(|p| !matches!(p.load, Load::Forward(..)));
-                let copies = Vec::from_iter(copies.filter(|p| which.matches(p)).cloned());
-                c.net.extend(copies);
-            }
-            _ => self.hand_over(words),
-        }
-    }
-
-    /// `deliver` and `drop` step both ends after each packet, `batch` steps all nodes at the end.
+    /// Takes the selected packets out of the network, with `n=2` only the first two. `deliver` and
+    /// `drop` step both ends after each packet, `batch` steps them at the end.
     fn hand_over(&mut self, words: &[&str]) {
-        let picked = self.pick(&Which::parse(&words[1..]));
+        let (c, most) = (&mut self.cluster, option(words, "n").map_or(u64::MAX, parse));
+        let mut all = Vec::from(take(&mut c.net));
+        let picked =
+            Vec::from_iter(all.extract_if(.., |p| is_selected(words, p)).take(most as usize));
+        c.net = all.into();
         let touched: Vec<NodeId> = picked.iter().flat_map(|p| [p.to, p.from]).collect();
         for p in picked {
             match words[0] {
-                "drop" => self.cluster.transmit(p, Cluster::lose),
-                "deliver" => self.cluster.transmit(p, Cluster::deliver),
-                _ => self.cluster.deliver(p),
+                "drop" => c.transmit(p, Cluster::lose),
+                "deliver" => c.transmit(p, Cluster::deliver),
+                _ => c.deliver(p),
             }
         }
-        touched.into_iter().for_each(|id| self.cluster.drive(id));
+        touched.into_iter().for_each(|id| c.drive(id));
     }
 
-    fn show(&mut self, words: &[&str]) {
-        let ids: Vec<NodeId> = match words.get(1) {
-            Some(_) => words[1..].iter().filter_map(|w| w.parse().ok()).collect(),
-            None => self.cluster.machines.keys().copied().collect(),
-        };
-        if words[0] == "net" {
-            let lines: Vec<String> = self.cluster.net.iter().map(text::packet).collect();
-            lines.into_iter().for_each(|l| self.line(l));
-            if self.cluster.net.is_empty() {
-                self.line("nothing is under way");
-            }
-            return;
-        }
+    /// Shows these nodes, or all if there are no ids.
+    fn show(&mut self, what: &str, ids: Vec<NodeId>) {
+        let ids = if ids.is_empty() { self.cluster.ids() } else { ids };
         for id in ids {
             let m = &self.cluster.machines[&id];
-            let line = match words[0] {
+            let health = || m.node().map_or("down".into(), |n| n.status().health);
+            self.line(match what {
                 "status" => text::status(id, m),
                 "log" => text::log(id, m),
                 "disk" => text::disk(id, m),
                 "store" => {
                     format!("store {id}: applied {}: {}", m.store.applied, m.store.state.join(" "))
                 }
-                "health" => {
-                    format!("node {id}: {}", m.node().map_or("down".into(), |n| n.status().health))
-                }
+                "health" => format!("node {id}: {}", health()),
                 "peers" => text::peers(id, m),
                 _ => text::members(id, m),
-            };
-            self.line(line);
+            });
         }
     }
 
     fn hostile(&mut self, words: &[&str]) {
-        let id = number(words, 1);
-        let term = self.cluster.node(id).core.raw.raft.term;
-        let message = text::hostile(&words[2..], id, term);
-        let before = self.cluster.node(id).inbound.refused;
-        let from = message.from();
-        self.cluster.event(id, Event::Message { from, message });
-        let after = self.cluster.machines[&id].node().map(|n| n.inbound.refused);
-        let outcome = match after {
-            Some(n) if n > before => format!("refused, {n} so far"),
-            Some(_) => "not refused".to_owned(),
-            None => "the node stopped".to_owned(),
-        };
-        self.line(outcome);
+        let (c, id) = (&mut self.cluster, number(words, 1));
+        let message = text::hostile(&words[2..], id, c.core(id).term());
+        let before = c.node(id).inbound.refused;
+        c.event(id, Event::Message { from: message.from(), message });
+        match c.at(id).node().map(|n| n.inbound.refused) {
+            Some(n) if n > before => self.line(format_args!("refused, {n} so far")),
+            Some(_) => self.line("not refused"),
+            None => self.line("the node stopped"),
+        }
     }
 
     /// Records the results of calls, and starts machines that were admitted.
     fn report_answers(&mut self) {
         for (call, answer) in self.cluster.answers() {
             let text = match &answer {
-                Ok(Answer::Applied(a)) => {
-                    let data = String::from_utf8_lossy(&a.data);
-                    if call.name.starts_with("read") {
-                        format!("index {}: {data}", a.index)
-                    } else {
-                        format!("applied at {}", a.index)
-                    }
+                Ok(Answer::Applied(a)) if call.name.starts_with("read") => {
+                    format!("index {}: {}", a.index, String::from_utf8_lossy(&a.data))
                 }
+                Ok(Answer::Applied(a)) => format!("applied at {}", a.index),
                 Ok(Answer::Members(m, progress)) => {
-                    let how = match progress {
-                        Progress::Done => "done".to_owned(),
-                        Progress::Expected => "expected".to_owned(),
+                    self.cluster.start_joiner(&call, m, self.durable);
+                    let members = text::membership(m);
+                    match progress {
+                        Progress::Done => format!("done, {members}"),
+                        Progress::Expected => format!("expected, {members}"),
                         Progress::CatchingUp { matched, last } => {
-                            format!("catching up, {matched} of {last}")
+                            format!("catching up, {matched} of {last}, {members}")
                         }
-                    };
-                    format!("{how}, {}", text::membership(m))
+                    }
                 }
                 Ok(Answer::Done) => "done".to_owned(),
                 Err(error) => format!("{:?}: {error}", error.outcome()),
             };
             self.line(format_args!("{} -> {text}", call.name));
-            if let (Ok(Answer::Members(m, _)), Some((id, incarnation))) = (&answer, call.joins) {
-                let raft_id = m.by_incarnation(id, incarnation).expect("it joined").raft_id;
-                if !self.cluster.machines.contains_key(&id) {
-                    self.cluster.add(id, raft_id, incarnation, self.durable);
-                }
-            }
         }
-        let stopped: Vec<(NodeId, String)> = self
-            .cluster
-            .machines
-            .iter_mut()
-            .filter_map(|(id, m)| Some((*id, m.fatal.take()?.to_string())))
-            .collect();
-        for (id, why) in stopped {
-            self.line(format_args!("node {id} stops: {why}"));
+        for id in self.cluster.ids() {
+            if let Some(why) = self.cluster.at(id).fatal.take() {
+                self.line(format_args!("node {id} stops: {why}"));
+            }
         }
     }
 }

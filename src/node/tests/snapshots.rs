@@ -64,8 +64,8 @@ fn broken_off() -> (Cluster, Index) {
     let mut c = led(3, |c| (c.snapshot_entries, c.snapshot_trailing_entries) = (6, 1));
     c.isolate(3);
     c.write(6);
-    let meta = c.node(1).core.cache().snapshot_meta().cloned().expect("a snapshot");
-    c.node(1).core.raw.mut_store().set_snapshot(SnapshotMeta { size: 2000, ..meta });
+    let meta = c.core(1).cache().snapshot_meta().cloned().expect("a snapshot");
+    c.core(1).raw.mut_store().set_snapshot(SnapshotMeta { size: 2000, ..meta });
     let (index, packet) = c.next_snapshot();
     c.event(1, Event::SnapshotProgress { to: 3, percent: 50 });
     c.isolate(3);
@@ -89,9 +89,9 @@ fn r24_a_peer_is_sent_the_snapshot_that_it_has_begun_although_there_is_a_newer_o
 #[test]
 fn a_leader_stays_for_a_transfer_unless_that_ends_at_its_first_chunk() {
     let (mut c, begun) = broken_off();
-    assert!(pins::must_keep_leading(&c.node(1).core));
-    pins::pin(&mut c.node(1).core, 3, begun, 0);
-    assert!(!pins::must_keep_leading(&c.node(1).core));
+    assert!(pins::must_keep_leading(c.core(1)));
+    pins::pin(c.core(1), 3, begun, 0);
+    assert!(!pins::must_keep_leading(c.core(1)));
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn r24_a_periodic_snapshot_waits_until_the_peer_has_caught_up() {
     assert_eq!(newest(&mut c, 1), begun);
     c.cut.clear();
     c.tick_all(6);
-    assert!(c.node(1).core.cache().compacted().index > begun);
+    assert!(c.core(1).cache().compacted().index > begun);
     assert!(!files(&mut c).contains(&begun));
 }
 
@@ -115,7 +115,7 @@ fn r24_a_periodic_snapshot_waits_until_the_peer_has_caught_up() {
 fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
     let ends: [fn(&mut Cluster); 6] = [
         |c| {
-            c.node(1).core.limits.max_apply_lag = 500;
+            c.core(1).config.max_apply_lag = 500;
             c.write(16);
         },
         |c| c.write(70),
@@ -127,10 +127,10 @@ fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
     for (n, end) in ends.into_iter().enumerate() {
         let (mut c, begun) = broken_off();
         c.tick_all(30);
-        assert_eq!(pins::files(&c.node(1).core).min(), Some(begun));
+        assert_eq!(pins::files(c.core(1)).min(), Some(begun));
         end(&mut c);
         c.tick_all(3);
-        assert_eq!(pins::files(&c.node(1).core).min(), None, "case {n}");
+        assert_eq!(pins::files(c.core(1)).min(), None, "case {n}");
     }
 }
 
@@ -169,10 +169,10 @@ fn several_receivers_cost_one_capture() {
 /// Three nodes whose Stores sync. Node 3 needs a snapshot.
 fn synced_with_one_behind() -> Cluster {
     let mut c = Cluster::compacting(4).led_with_syncs(3);
-    pass(&mut c, 3);
+    c.tick_leader(3);
     c.isolate(3);
     c.write(10);
-    assert!(c.node(1).core.cache().compacted().index > 8 && c.at(1).disk.files.is_empty());
+    assert!(c.core(1).cache().compacted().index > 8 && c.at(1).disk.files.is_empty());
     c.cut.clear();
     c
 }
@@ -183,14 +183,14 @@ fn synced_with_one_behind() -> Cluster {
 fn a_leader_under_load_takes_one_snapshot_for_a_peer() {
     let mut c = synced_with_one_behind();
     c.at(1).store_held = true;
-    pass(&mut c, 2);
+    c.tick_leader(2);
     c.write(10);
     c.at(1).disk_held = true;
     c.run_store(1, usize::MAX);
     c.write(1);
     c.at(1).sync(usize::MAX);
     c.drive(1);
-    assert!(c.node(1).core.cache().snapshot_meta().is_some());
+    assert!(c.core(1).cache().snapshot_meta().is_some());
     assert_eq!(captures(&mut c), 0);
 }
 
@@ -203,7 +203,7 @@ fn no_periodic_snapshot_begins_just_before_the_transfer_of_the_last_one() {
     c.write(1);
     c.add(4, 4, incarnation(4, 0), false);
     c.at(1).store_held = true;
-    pass(&mut c, 2);
+    c.tick_leader(2);
     c.write(10);
     assert_eq!(captures(&mut c), 1);
     c.run_store(1, usize::MAX);
@@ -211,7 +211,7 @@ fn no_periodic_snapshot_begins_just_before_the_transfer_of_the_last_one() {
     assert_eq!(captures(&mut c), 0);
     // The transfer never starts.
     c.cut.extend([(1, 4), (4, 1)]);
-    pass(&mut c, 10);
+    c.tick_leader(10);
     assert_eq!(captures(&mut c), 1);
 }
 
@@ -220,23 +220,15 @@ fn captures(c: &mut Cluster) -> usize {
     c.at(1).jobs.iter().filter(|effect| matches!(effect, Job::Capture { .. })).count()
 }
 
-/// Ticks only the leader, node 1.
-fn pass(c: &mut Cluster, ticks: usize) {
-    for _ in 0..ticks {
-        c.tick(1);
-        c.stabilize();
-    }
-}
-
 #[test]
 fn r26_a_copy_stays_while_it_is_sent_and_then_both_ends_remove_it() {
     let mut c = synced_with_one_behind();
     let (index, packet) = c.next_snapshot();
-    pass(&mut c, 100);
+    c.tick_leader(100);
     c.write(10);
     assert!(files(&mut c).contains(&index));
     c.net.push_back(packet);
-    pass(&mut c, 100);
+    c.tick_leader(100);
     assert_eq!(c.at(3).store.state.len(), 20);
     assert!((1..=3).all(|id| c.at(id).disk.files.is_empty()));
 }
@@ -245,9 +237,9 @@ fn r26_a_copy_stays_while_it_is_sent_and_then_both_ends_remove_it() {
 fn the_log_of_a_store_that_syncs_is_compacted_although_its_captures_fail() {
     let mut c = synced_with_one_behind();
     c.at(1).store.captures_fail = true;
-    pass(&mut c, 5);
+    c.tick_leader(5);
     c.write(10);
-    pass(&mut c, 60);
+    c.tick_leader(60);
     let status = c.node(1).status();
     assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, "injected failure"));
 }
@@ -263,7 +255,7 @@ fn back_up(c: &mut Cluster, count: usize) -> Vec<Index> {
         snapshot_now(c)
     };
     let taken = (0..count).map(one).collect();
-    pass(c, 1);
+    c.tick_leader(1);
     taken
 }
 
@@ -288,7 +280,7 @@ fn the_older_snapshot_is_removed_when_free_space_is_short() {
     let mut c = uncompacted();
     let taken = back_up(&mut c, 2);
     c.event(1, Event::Resources(Resources { disk_free: Some(3), ..Resources::default() }));
-    pass(&mut c, 1);
+    c.tick_leader(1);
     assert_eq!(files(&mut c), taken[1..]);
 }
 
@@ -302,7 +294,7 @@ fn a_start_removes_the_snapshots_that_have_piled_up() {
     let file = file.clone();
     c.at(1).disk.files.extend((2..newest).map(|index| ((index, term), file.clone())));
     c.start(1).expect("a start");
-    pass(&mut c, 1);
+    c.tick_leader(1);
     assert_eq!(files(&mut c), [newest - 1, newest]);
 }
 
@@ -320,12 +312,10 @@ fn the_log_is_compacted_through_a_skipped_entry_at_once() {
         c.config.skip_apply = vec![4];
         let mut c = c.bootstrap(1, syncs);
         c.at(1).store.syncs = syncs;
-        pass(&mut c, 1);
+        c.tick_leader(1);
         c.write(1);
-        assert_eq!(
-            (c.at(1).disk.durable.last_index(), c.at(1).disk.durable.compacted.index),
-            (3, 1)
-        );
+        let log = &c.at(1).disk.durable;
+        assert_eq!((log.last_index(), log.compacted.index), (3, 1));
         c.write(3);
         assert_eq!(c.at(1).disk.durable.compacted.index, 4, "syncs: {syncs}");
     }
@@ -343,10 +333,7 @@ fn r19_a_leader_counts_what_its_store_has_yet_to_write() {
     let mut c = led(1, |_| {});
     leave_to_store(&mut c, 1, 5000);
     let before = c.at(1).disk.durable.last_index();
-    for _ in 0..5 {
-        c.propose(1, &"a".repeat(500));
-        c.drive(1);
-    }
+    (0..5).for_each(|_| c.append(&"a".repeat(500)));
     assert_eq!(c.at(1).disk.durable.last_index(), before + 2);
     assert_eq!(c.node(1).status().disk_lacks, 500);
     leave_to_store(&mut c, 1, 2000);
@@ -359,13 +346,12 @@ fn r19_a_leader_counts_what_its_store_has_yet_to_write() {
 fn r19_a_follower_takes_no_entries_that_its_store_has_no_space_for() {
     let mut c = led(3, |_| {});
     leave_to_store(&mut c, 2, 1500);
-    c.propose(1, &"a".repeat(500));
-    c.drive(1);
-    pass(&mut c, 4);
+    c.append(&"a".repeat(500));
+    c.tick_leader(4);
     assert_eq!([1, 2, 3].map(|id| c.at(id).store.state.len()), [1, 0, 1]);
     assert!(c.node(2).status().disk_lacks > 500);
     leave_to_store(&mut c, 2, 5000);
-    pass(&mut c, 6);
+    c.tick_leader(6);
     assert_eq!(c.at(2).store.state.len(), 1);
 }
 
@@ -373,8 +359,7 @@ fn r19_a_follower_takes_no_entries_that_its_store_has_no_space_for() {
 fn a_store_on_a_full_disk_is_not_asked_to_write() {
     let mut c = led(1, |_| {});
     c.write(3);
-    let store = Some(FreeSpace { free: 0, reserve: 1000 });
-    c.event(1, Event::Resources(Resources { store, ..Resources::default() }));
+    leave_to_store(&mut c, 1, 0);
     assert_eq!(snapshot_now(&mut c), 0);
 }
 
@@ -394,10 +379,10 @@ fn a_failed_snapshot_is_retried_although_none_is_due() {
     c.write(1);
     c.at(1).store.captures_fail = true;
     snapshot_now(&mut c);
-    pass(&mut c, 100);
+    c.tick_leader(100);
     assert_eq!(c.node(1).status().snapshot_failure, "injected failure");
     c.at(1).store.captures_fail = false;
-    pass(&mut c, 600);
+    c.tick_leader(600);
     let status = c.node(1).status();
     assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, ""));
 }

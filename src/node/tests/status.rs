@@ -19,13 +19,13 @@ fn a_leader_that_is_elected_again_has_not_resigned() {
     c.resign(1, "resign");
     c.drive(1);
     c.net.clear();
-    let term = c.node(1).core.raw.raft.term;
-    c.node(1).core.raw.raft.become_follower(term, 0);
+    let term = c.core(1).term();
+    c.core(1).raw.raft.become_follower(term, 0);
     c.node(1).observe_role();
     c.drive(1);
     assert!(c.answers().is_empty(), "nobody leads yet");
     // No node has heard from a leader for a long time.
-    (1..=3).for_each(|id| c.node(id).core.raw.raft.election_elapsed = 19);
+    (1..=3).for_each(|id| c.core(id).raw.raft.election_elapsed = 19);
     c.elect(1);
     let answers = c.answers();
     let [(_, Err(error))] = &answers[..] else { panic!("one call that failed") };
@@ -68,20 +68,18 @@ fn a_leader_reports_how_much_of_a_snapshot_was_sent() {
 fn the_time_in_which_both_followed_does_not_count_as_silence() {
     let mut c = Cluster::new(1).bootstrap(3, false);
     for id in [2, 1] {
-        let _ = c.node(id).core.raw.campaign();
+        let _ = c.core(id).raw.campaign();
         c.tick_all(3);
-        c.node(2).core.raw.transfer_leader(id);
+        c.core(2).raw.transfer_leader(id);
     }
     c.tick_all(400);
-    assert_eq!((c.leader(), c.node(2).core.peers[3].heard.is_some()), (Some(1), true));
+    assert_eq!((c.leader(), c.core(2).peers[3].heard.is_some()), (Some(1), true));
     c.crash(1);
     c.crash(3);
     c.tick_all(70);
     let status = c.node(2).status();
-    assert_eq!(
-        (status.members[2].reachable, status.members[2].last_contact_ms),
-        (Some(false), None)
-    );
+    let third = &status.members[2];
+    assert_eq!((third.reachable, third.last_contact_ms), (Some(false), None));
     assert!(status.members[0].last_contact_ms.is_some_and(|ms| (7000..7200).contains(&ms)));
     assert!(status.health.contains("for at least 5."), "{}", status.health);
 }

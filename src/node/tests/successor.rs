@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use crate::log::FreeSpace;
-use crate::node::event::{Change, Event, Links};
+use crate::node::event::{Event, Links};
 use crate::reply::reply;
 use crate::types::{NodeId, RaftId};
 
@@ -67,8 +67,7 @@ fn r30_a_voter_that_reaches_no_quorum_does_not_take_over() {
 fn r30_a_weight_does_not_cost_a_member_its_leader() {
     let mut c = led_by_one(3);
     report(&mut c, 3, false, &[2]);
-    let metadata = Some("leader-weight=2".into());
-    c.change(1, Change::UpdateMember { node_id: 2, addr: None, metadata }, "");
+    c.set_weight(2, 2);
     c.tick_all(100);
     assert_eq!(c.leader(), Some(1));
     report(&mut c, 3, false, &[]);
@@ -107,12 +106,11 @@ fn a_dead_member_does_not_lag_by_the_whole_log_under_a_new_leader() {
 #[test]
 fn r30_leadership_does_not_go_round_if_no_node_can_be_called() {
     let mut c = led_by_one(3);
-    let metadata = Some("leader-weight=2".into());
-    c.change(1, Change::UpdateMember { node_id: 1, addr: None, metadata }, "");
-    let first = c.node(1).core.raw.raft.term;
+    c.set_weight(1, 2);
+    let first = c.core(1).term();
     (1..=3).for_each(|id| report(&mut c, id, true, &[]));
     c.tick_all(500);
-    assert_eq!(c.node(1).core.raw.raft.term, first + 2, "each of the others has one try");
+    assert_eq!(c.core(1).term(), first + 2, "each of the others has one try");
     (1..=3).for_each(|id| report(&mut c, id, false, &[]));
     c.tick_all(500);
     assert_ne!(c.leader(), Some(1), "its weight waits, too");

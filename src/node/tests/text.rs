@@ -1,51 +1,37 @@
 //! Formats messages, logs and members for scripts, and builds the hostile messages that scripts
 //! name.
 
-use bytes::Bytes;
-
 use super::cluster::{Load, Packet};
+use super::messages::{self, TYPES};
 use crate::node::context::ReadContext;
 use crate::node::envelope::{self, Envelope};
 use crate::pb::request::Kind;
+use crate::status::MemberStatus;
 use crate::testing::stepped::Machine;
 use crate::testing::stepped::disk::addr;
-use crate::types::{Entry, EntryKind, MemberRole, Membership, Message, NodeId, eraftpb};
+use crate::types::{
+    Entry, EntryKind, HardState, Member, MemberRole, Membership, Message, NodeId, eraftpb,
+};
 use eraftpb::MessageType as T;
-
-const TYPES: [(&str, T); 19] = [
-    ("Hup", T::MsgHup),
-    ("Beat", T::MsgBeat),
-    ("Propose", T::MsgPropose),
-    ("Append", T::MsgAppend),
-    ("AppendResponse", T::MsgAppendResponse),
-    ("RequestVote", T::MsgRequestVote),
-    ("RequestVoteResponse", T::MsgRequestVoteResponse),
-    ("Snapshot", T::MsgSnapshot),
-    ("Heartbeat", T::MsgHeartbeat),
-    ("HeartbeatResponse", T::MsgHeartbeatResponse),
-    ("Unreachable", T::MsgUnreachable),
-    ("SnapStatus", T::MsgSnapStatus),
-    ("CheckQuorum", T::MsgCheckQuorum),
-    ("TransferLeader", T::MsgTransferLeader),
-    ("TimeoutNow", T::MsgTimeoutNow),
-    ("ReadIndex", T::MsgReadIndex),
-    ("ReadIndexResp", T::MsgReadIndexResp),
-    ("RequestPreVote", T::MsgRequestPreVote),
-    ("RequestPreVoteResponse", T::MsgRequestPreVoteResponse),
-];
 
 /// The name of the message in a packet.
 pub(super) fn kind(load: &Load) -> String {
     match load {
-        Load::Raft(m) => name(m).to_owned(),
-        Load::Snapshot(..) => "Snapshot".to_owned(),
+        Load::Raft(m) | Load::Snapshot(m, _) => name(m.inner.msg_type),
         Load::Forward(..) => "Forward".to_owned(),
     }
 }
 
-fn name(m: &Message) -> &'static str {
-    let t = m.inner.get_msg_type();
-    TYPES.iter().find(|(_, k)| *k == t).map_or("unknown", |(name, _)| name)
+fn name(kind: T) -> String {
+    format!("{kind:?}").replacen("Msg", "", 1)
+}
+
+fn join(parts: impl Iterator<Item = impl Into<String>>, separator: &str) -> String {
+    parts.map(Into::into).collect::<Vec<String>>().join(separator)
+}
+
+fn entries(entries: &[eraftpb::Entry]) -> String {
+    join(entries.iter().map(|e| entry(&e.into())), " ")
 }
 
 pub(super) fn packet(p: &Packet) -> String {
@@ -56,8 +42,8 @@ pub(super) fn packet(p: &Packet) -> String {
             format!("{head} term {} index {}", m.term(), f.meta.position.index)
         }
         Load::Forward(_, Kind::Propose(request)) => {
-            let all: Vec<_> = request.commands.iter().map(|c| String::from_utf8_lossy(c)).collect();
-            format!("{head} propose {}", all.join(" "))
+            let commands = request.commands.iter().map(|c| String::from_utf8_lossy(c));
+            format!("{head} propose {}", join(commands, " "))
         }
         Load::Forward(_, request) => format!("{head} {request:?}"),
     }
@@ -66,10 +52,9 @@ pub(super) fn packet(p: &Packet) -> String {
 fn message(m: &Message) -> String {
     let i = &m.inner;
     let reject = if i.reject { " reject" } else { "" };
-    let entries: Vec<String> = i.entries.iter().map(|e| entry(&e.into())).collect();
     match i.get_msg_type() {
         T::MsgAppend => {
-            let list = entries.join(" ");
+            let list = entries(&i.entries);
             format!("term {} after {} commit {} [{list}]", i.term, i.index, i.commit)
         }
         T::MsgAppendResponse => format!("term {} index {}{reject}", i.term, i.index),
@@ -84,35 +69,32 @@ fn message(m: &Message) -> String {
 }
 
 fn entry(e: &Entry) -> String {
-    let what = match (e.kind, envelope::open(&e.data)) {
-        (EntryKind::ConfChangeV2 | EntryKind::ConfChange, _) => {
-            let cc = crate::node::conf_change::decode(&e.data).expect("own entry");
-            let all: Vec<String> =
-                cc.get_changes().iter().map(|c| change(c.get_change_type(), c.node_id)).collect();
-            let leave = if all.is_empty() { "leave" } else { "" };
-            format!("conf({}{leave})", all.join(" "))
+    let what = match envelope::open(&e.data) {
+        _ if e.kind != EntryKind::Normal => {
+            let steps = crate::node::conf_change::decode(&e.data).expect("own entry").changes;
+            let leave = if steps.is_empty() { "leave" } else { "" };
+            format!("conf({}{leave})", join(steps.iter().map(change), " "))
         }
-        (EntryKind::Normal, Ok(Envelope::Empty)) => "-".to_owned(),
-        (EntryKind::Normal, Ok(Envelope::Commands(body, _))) => {
-            let all: Vec<_> = envelope::commands(&body).map(String::from_utf8_lossy).collect();
-            all.join(",")
+        Ok(Envelope::Empty) => "-".to_owned(),
+        Ok(Envelope::Commands(body, _)) => {
+            join(envelope::commands(&body).map(String::from_utf8_lossy), ",")
         }
-        (EntryKind::Normal, Ok(Envelope::Membership(_))) => "address".to_owned(),
-        (EntryKind::Normal, Ok(Envelope::Replace(backup))) => format!("{backup:?}"),
-        (EntryKind::Normal, Ok(Envelope::Raise(version))) => format!("protocol {version}"),
-        (EntryKind::Normal, Ok(Envelope::Time(millis))) => format!("time {millis}"),
-        (EntryKind::Normal, Err(reason)) => reason,
+        Ok(Envelope::Membership(_)) => "address".to_owned(),
+        Ok(Envelope::Replace(backup)) => format!("{backup:?}"),
+        Ok(Envelope::Raise(version)) => format!("protocol {version}"),
+        Ok(Envelope::Time(millis)) => format!("time {millis}"),
+        Err(reason) => reason,
     };
     format!("{}:{}:{what}", e.index, e.term)
 }
 
-fn change(kind: eraftpb::ConfChangeType, id: u64) -> String {
-    let kind = match kind {
+fn change(step: &eraftpb::ConfChangeSingle) -> String {
+    let kind = match step.change_type {
         eraftpb::ConfChangeType::AddNode => "voter",
         eraftpb::ConfChangeType::RemoveNode => "remove",
         eraftpb::ConfChangeType::AddLearnerNode => "learner",
     };
-    format!("{kind} {id}")
+    format!("{kind} {}", step.node_id)
 }
 
 pub(super) fn status(id: NodeId, m: &Machine) -> String {
@@ -130,28 +112,23 @@ pub(super) fn log(id: NodeId, m: &Machine) -> String {
     let Some(node) = m.node() else { return format!("log {id}: down") };
     let (at, last) = (node.core.cache().compacted(), node.core.last_index());
     let all = node.core.raw.raft.raft_log.all_entries();
-    let all: Vec<String> = all.iter().map(|e| entry(&e.into())).collect();
     assert_eq!(all.len() as u64, last - at.index, "the log is contiguous");
-    format!("log {id}: after {}: {}", at.index, all.join(" "))
+    format!("log {id}: after {}: {}", at.index, entries(&all))
 }
 
 pub(super) fn disk(id: NodeId, m: &Machine) -> String {
     let d = &m.disk.durable;
-    let hs = d.hard_state;
-    let all: Vec<String> = d.entries.iter().map(entry).collect();
+    let (HardState { term, vote, commit }, after) = (d.hard_state, d.compacted.index);
+    let (members, all) =
+        (d.members().map_or(0, |m| m.index), join(d.entries.iter().map(entry), " "));
     let snapshot = d.snapshot.map_or("no snapshot".to_owned(), |s| {
         let state = if s.installing { "installing" } else { "snapshot" };
         format!("{state} {}", s.position.index)
     });
     let waiting = if m.disk.queue.is_empty() { "" } else { ", writes are waiting" };
+    let state = format!("term {term} vote {vote} commit {commit}");
     format!(
-        "disk {id}: term {} vote {} commit {}, {snapshot}, membership of {}, after {}: {}{waiting}",
-        hs.term,
-        hs.vote,
-        hs.commit,
-        d.members().map_or(0, |m| m.index),
-        d.compacted.index,
-        all.join(" "),
+        "disk {id}: {state}, {snapshot}, membership of {members}, after {after}: {all}{waiting}"
     )
 }
 
@@ -164,43 +141,37 @@ pub(super) fn members(id: NodeId, m: &Machine) -> String {
 /// The state of replication to each member, on the leader.
 pub(super) fn peers(id: NodeId, m: &Machine) -> String {
     let members = m.node().map(|n| n.status().members).unwrap_or_default();
-    let all: Vec<String> = members
-        .iter()
-        .filter_map(|x| Some(format!("{} {:?} to {}", x.id, x.replication?, x.matched?)))
-        .collect();
-    format!("peers of {id}: {}", all.join(", "))
+    let peer = |x: MemberStatus| Some(format!("{} {:?} to {}", x.id, x.replication?, x.matched?));
+    format!("peers of {id}: {}", join(members.into_iter().filter_map(peer), ", "))
 }
 
 pub(super) fn membership(m: &Membership) -> String {
-    let all: Vec<String> = m
-        .members
-        .iter()
-        .map(|x| {
-            let role = match (m.conf_state.voters.contains(&x.raft_id), m.role(x.raft_id)) {
-                (true, _) => "voter",
-                (false, Some(MemberRole::Voter)) => "leaving",
-                (false, _) if !x.has_joined() => "expected",
-                (false, _) if x.learner_only => "learner-only",
-                (false, _) => "learner",
-            };
-            let usual = x.addr == addr(x.node_id);
-            let at = if usual { String::new() } else { format!(" at {}", x.addr) };
-            let raft =
-                if x.raft_id == x.node_id { String::new() } else { format!("/{}", x.raft_id) };
-            format!("{}{raft} {role}{at}", x.node_id)
-        })
-        .collect();
+    let member = |x: &Member| {
+        let role = match (m.conf_state.voters.contains(&x.raft_id), m.role(x.raft_id)) {
+            (true, _) => "voter",
+            (false, Some(MemberRole::Voter)) => "leaving",
+            (false, _) if !x.has_joined() => "expected",
+            (false, _) if x.learner_only => "learner-only",
+            (false, _) => "learner",
+        };
+        let usual = x.addr == addr(x.node_id);
+        let at = if usual { String::new() } else { format!(" at {}", x.addr) };
+        let raft = if x.raft_id == x.node_id { String::new() } else { format!("/{}", x.raft_id) };
+        format!("{}{raft} {role}{at}", x.node_id)
+    };
     let joint = if m.is_joint() { "joint " } else { "" };
-    format!("{joint}members of {}: {}", m.index, all.join(", "))
+    format!("{joint}members of {}: {}", m.index, join(m.members.iter().map(member), ", "))
+}
+
+/// Parses a list such as `1,2,3`.
+pub(super) fn ids(list: &str) -> Vec<NodeId> {
+    list.split(',').filter_map(|id| id.parse().ok()).collect()
 }
 
 /// A message that no correct member would send.
 pub(super) fn hostile(words: &[&str], to: NodeId, now: u64) -> Message {
-    let kind = TYPES.iter().find(|(name, _)| *name == words[0]).expect("a type").1;
-    let mut m = eraftpb::Message::default();
-    m.set_msg_type(kind);
-    (m.from, m.to, m.term) = (2, to, now);
-    let mut entries = Vec::new();
+    let kind = TYPES.into_iter().find(|kind| name(*kind) == words[0]).expect("a type");
+    let mut m = eraftpb::Message { to, ..messages::message(kind, 2, now) };
     for (key, value) in words[1..].iter().filter_map(|w| w.split_once('=')) {
         let n = if value == "max" { Ok(u64::MAX) } else { value.parse::<u64>() };
         match (key, n) {
@@ -213,31 +184,19 @@ pub(super) fn hostile(words: &[&str], to: NodeId, now: u64) -> Message {
             ("commit", Ok(n)) => m.commit = n,
             ("hint", Ok(n)) => (m.reject_hint, m.reject) = (n, true),
             ("request_snapshot", Ok(n)) => (m.request_snapshot, m.reject) = (n, true),
-            ("entry", Ok(n)) => {
-                let mut e = eraftpb::Entry::default();
-                (e.index, e.term) = (n, m.term);
-                entries.push(e);
-            }
-            ("data", Err(_)) => {
-                let data = Bytes::copy_from_slice(value.as_bytes());
-                entries.push(eraftpb::Entry { data, ..eraftpb::Entry::default() });
-            }
-            ("context", Err(_)) => m.context = Bytes::copy_from_slice(value.as_bytes()),
+            ("entry", Ok(n)) => m.entries.push(messages::entry(n, m.term, b"")),
+            ("data", Err(_)) => m.entries.push(messages::entry(0, 0, value.as_bytes())),
+            ("context", Err(_)) => m.context = value.to_owned().into(),
             ("snapshot", Ok(n)) => {
                 let meta = m.mut_snapshot().mut_metadata();
                 (meta.index, meta.term) = (n, 1);
             }
-            ("voters", _) => {
-                let ids = value.split(',').filter_map(|v| v.parse().ok()).collect();
-                m.mut_snapshot().mut_metadata().mut_conf_state().voters = ids;
-            }
+            ("voters", _) => m.mut_snapshot().mut_metadata().mut_conf_state().voters = ids(value),
             ("learners", _) => {
-                let ids = value.split(',').filter_map(|v| v.parse().ok()).collect();
-                m.mut_snapshot().mut_metadata().mut_conf_state().learners = ids;
+                m.mut_snapshot().mut_metadata().mut_conf_state().learners = ids(value)
             }
             _ => panic!("no field {key}={value}"),
         }
     }
-    m.set_entries(entries.into());
     Message::new(m)
 }

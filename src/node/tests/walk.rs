@@ -10,8 +10,10 @@ use super::calls::{Answer, join};
 use super::cluster::{Cluster, Load};
 use super::text;
 use crate::error::Outcome;
+use crate::node::Node;
 use crate::node::event::{Change, Freshness};
 use crate::rng::Rng;
+use crate::store::panic_text;
 use crate::testing::stepped::Machine;
 use crate::testing::stepped::disk::{addr, incarnation};
 use crate::types::{Member, NodeId};
@@ -24,7 +26,6 @@ struct Walk {
     c: Cluster,
     rng: Rng,
     proposed: u64,
-    reads: u64,
     definite: BTreeSet<String>,
     durable: bool,
 }
@@ -34,32 +35,27 @@ impl Walk {
         let mut rng = Rng::new(seed);
         let mut c = Cluster::new(seed);
         // Small limits, so that snapshots, probes and full windows occur.
-        c.config.snapshot_entries = 3 + rng.next_u64() % 20;
-        c.config.snapshot_trailing_entries = rng.next_u64() % 6;
-        c.config.max_inflight_msgs = 1 + (rng.next_u64() % 8) as usize;
-        c.config.max_size_per_msg = 1 + rng.next_u64() % 200;
-        c.config.max_apply_lag = 300 + rng.next_u64() % 3000;
-        let durable = rng.next_u64().is_multiple_of(2);
-        let c = c.bootstrap(1 + rng.next_u64() % 5, durable);
-        Self { c, rng, proposed: 0, reads: 0, definite: BTreeSet::new(), durable }
-    }
-
-    fn below(&mut self, n: u64) -> u64 {
-        self.rng.next_u64() % n
+        c.config.snapshot_entries = 3 + rng.below(20);
+        c.config.snapshot_trailing_entries = rng.below(6);
+        c.config.max_inflight_msgs = 1 + rng.below(8) as usize;
+        c.config.max_size_per_msg = 1 + rng.below(200);
+        c.config.max_apply_lag = 300 + rng.below(3000);
+        let durable = rng.one_in(2);
+        let c = c.bootstrap(1 + rng.below(5), durable);
+        Self { c, rng, proposed: 0, definite: BTreeSet::new(), durable }
     }
 
     fn any(&mut self) -> NodeId {
-        let ids: Vec<NodeId> = self.c.machines.keys().copied().collect();
-        ids[self.below(ids.len() as u64) as usize]
+        self.rng.pick(&self.c.ids())
     }
 
     fn any_up(&mut self) -> Option<NodeId> {
         let up = self.c.up();
-        if up.is_empty() { None } else { Some(up[self.below(up.len() as u64) as usize]) }
+        (!up.is_empty()).then(|| self.rng.pick(&up))
     }
 
     fn step(&mut self) {
-        match self.below(100) {
+        match self.rng.below(100) {
             0..40 => self.network(),
             40..62 => self.clock(),
             62..78 => self.request(),
@@ -71,39 +67,29 @@ impl Walk {
     }
 
     fn network(&mut self) {
-        for _ in 0..1 + self.below(8) {
+        for _ in 0..1 + self.rng.below(8) {
             let len = self.c.net.len() as u64;
             if len == 0 {
                 return;
             }
-            let i = if self.below(3) == 0 { self.below(len) as usize } else { 0 };
-            let lost = self.below(20) == 0;
-            let twice = self.below(20) == 0;
-            let late = self.below(4) == 0;
+            let i = if self.rng.below(3) == 0 { self.rng.below(len) as usize } else { 0 };
+            let [lost, twice, late] = [20, 20, 4].map(|n| self.rng.one_in(n));
             // Snapshots and forwarded requests are not duplicated: each of them ends only once.
             if twice && matches!(self.c.net[i].load, Load::Raft(_)) {
                 self.c.net.push_back(self.c.net[i].clone());
             }
             let Some(packet) = self.c.net.remove(i) else { return };
-            let (from, to) = (packet.from, packet.to);
-            if lost {
-                self.c.lose(packet)
-            } else {
-                self.c.deliver(packet)
-            }
+            let fate = if lost { Cluster::lose } else { Cluster::deliver };
             // Sometimes several events arrive in one step.
-            if !late {
-                self.c.drive(to);
-                self.c.drive(from);
-            }
+            if late { fate(&mut self.c, packet) } else { self.c.transmit(packet, fate) }
         }
     }
 
     fn clock(&mut self) {
         let Some(id) = self.any_up() else { return };
-        for _ in 0..1 + self.below(4) {
+        for _ in 0..1 + self.rng.below(4) {
             self.c.step(id, Machine::tick);
-            if self.below(4) > 0 {
+            if self.rng.below(4) > 0 {
                 self.c.drive(id);
             }
         }
@@ -111,8 +97,8 @@ impl Walk {
 
     fn request(&mut self) {
         let Some(id) = self.any_up() else { return };
-        if self.below(3) > 0 {
-            for _ in 0..1 + self.below(4) {
+        if self.rng.below(3) > 0 {
+            for _ in 0..1 + self.rng.below(4) {
                 self.proposed += 1;
                 let command = format!("c{}", self.proposed);
                 match self.proposed % 2 {
@@ -121,68 +107,56 @@ impl Walk {
                 }
             }
         } else {
-            self.reads += 1;
-            let freshness = match self.below(4) {
-                0 => Freshness::AtLeast(self.below(40)),
+            let freshness = match self.rng.below(4) {
+                0 => Freshness::AtLeast(self.rng.below(40)),
                 1 => Freshness::Stale,
                 _ => Freshness::Linearizable,
             };
-            let name = format!("{freshness:?}");
-            self.c.read(id, freshness, &name);
+            self.c.read(id, freshness, &format!("{freshness:?}"));
         }
-        if self.below(3) > 0 {
+        if self.rng.below(3) > 0 {
             self.c.drive(id);
         }
     }
 
     fn membership(&mut self) {
         let Some(at) = self.any_up() else { return };
-        match self.below(9) {
+        let change = match self.rng.below(9) {
             0 | 1 => {
-                let id = 1 + self.below(MAX_MACHINES);
-                if !self.c.machines.contains_key(&id) {
-                    let change = join(id, self.below(4) > 0);
-                    self.c.change(at, change, &format!("join {id}"));
-                }
+                let id = 1 + self.rng.below(MAX_MACHINES);
+                (!self.c.machines.contains_key(&id)).then(|| join(id, self.rng.below(4) > 0))
             }
-            6..9 => {
-                let change = self.any_change();
-                self.c.change(at, change.clone(), &format!("{change:?}"));
-            }
-            2 => {
-                let id = self.any();
-                self.c.change(at, Change::Remove { node_id: id }, &format!("remove {id}"));
-            }
+            2 => Some(Change::Remove { node_id: self.any() }),
             3 => {
-                let id = self.any();
-                let addr = format!("moved-{}:1", self.below(5));
-                let incarnation = incarnation(id, 0);
-                let change = Change::Announce { node_id: id, incarnation, addr };
-                self.c.change(at, change, &format!("update {id}"));
+                let (node_id, addr) = (self.any(), format!("moved-{}:1", self.rng.below(5)));
+                Some(Change::Announce { node_id, incarnation: incarnation(node_id, 0), addr })
             }
-            _ => {
-                let to = Some(self.any()).filter(|_| self.below(3) > 0);
+            4 | 5 => {
+                let to = Some(self.any()).filter(|_| self.rng.below(3) > 0);
                 self.c.transfer(at, to, "transfer");
+                None
             }
+            _ => Some(self.any_change()),
+        };
+        if let Some(change) = change {
+            self.c.change(at, change.clone(), &format!("{change:?}"));
         }
         self.c.drive(at);
     }
 
     /// A change that an administrator may request, sensible or not.
     fn any_change(&mut self) -> Change {
-        let (node_id, old, new) = (1 + self.below(MAX_MACHINES), self.any(), self.any());
-        match self.below(7) {
+        let (node_id, old, new) = (1 + self.rng.below(MAX_MACHINES), self.any(), self.any());
+        match self.rng.below(7) {
             0 => Change::AddLearner { node_id, addr: addr(node_id) },
             1 => Change::AddVoter { node_id, addr: addr(node_id), added: false },
             2 => Change::Promote { node_id },
             3 => Change::Demote { node_id },
             4 => Change::Replace { old, new },
             _ => {
-                let ids: Vec<NodeId> = self.c.machines.keys().copied().collect();
-                let all: Vec<_> = ids.into_iter().map(|id| (id, self.below(3))).collect();
-                let these = |role| {
-                    all.iter().filter(|(_, r)| *r == role).map(|(id, _)| *id).collect::<Vec<_>>()
-                };
+                let all =
+                    Vec::from_iter(self.c.ids().into_iter().map(|id| (id, self.rng.below(3))));
+                let these = |role| all.iter().filter(|m| m.1 == role).map(|m| m.0).collect();
                 Change::SetMembers { voters: these(0), learners: these(1) }
             }
         }
@@ -190,8 +164,8 @@ impl Walk {
 
     fn storage(&mut self) {
         let id = self.any();
-        let count = 1 + self.below(3) as usize;
-        match self.below(6) {
+        let count = 1 + self.rng.below(3) as usize;
+        match self.rng.below(6) {
             0 => self.c.at(id).disk_held = true,
             1 => self.c.at(id).store_held = true,
             2 => self.c.at(id).disk_held = false,
@@ -205,11 +179,11 @@ impl Walk {
 
     fn fault(&mut self) {
         let (a, b) = (self.any(), self.any());
-        match self.below(8) {
+        match self.rng.below(8) {
             0 | 1 => {
                 if self.c.is_up(a) && self.c.up().len() > 1 {
                     // Writes that were not synced may or may not have reached the disk.
-                    let count = self.below(4) as usize;
+                    let count = self.rng.below(4) as usize;
                     self.c.at(a).disk.sync(count);
                     self.c.crash(a);
                 }
@@ -232,29 +206,18 @@ impl Walk {
             assert!(m.fatal.is_none(), "node {id} stopped: {:?}", m.fatal);
         }
         for (call, answer) in self.c.answers() {
-            if let Some(command) = call.name.strip_prefix("propose ") {
-                match answer {
-                    Ok(Answer::Applied(a)) => {
-                        let there = &self.c.history[&a.index];
-                        assert!(there.iter().any(|c| c == command), "acknowledged, not applied");
-                        self.c.acknowledged.push(command.to_owned());
-                    }
-                    Ok(Answer::Members(..) | Answer::Done) => panic!("not a proposal's answer"),
-                    Err(e) if e.outcome() == Outcome::NotApplied => {
-                        self.definite.insert(command.to_owned());
-                    }
-                    Err(_) => {}
+            match (answer, call.name.strip_prefix("propose ")) {
+                (Ok(Answer::Applied(a)), Some(command)) => {
+                    let there = &self.c.history[&a.index];
+                    assert!(there.iter().any(|c| c == command), "acknowledged, not applied");
+                    self.c.acknowledged.push(command.to_owned());
                 }
-                continue;
-            }
-            match (answer, call.joins) {
-                (Ok(Answer::Members(m, _)), Some((id, incarnation))) => {
-                    let raft_id = m.by_incarnation(id, incarnation).map(|m| m.raft_id);
-                    if let Some(raft_id) = raft_id.filter(|_| !self.c.machines.contains_key(&id)) {
-                        self.c.add(id, raft_id, incarnation, self.durable);
-                    }
+                (Ok(_), Some(_)) => panic!("not a proposal's answer"),
+                (Err(e), Some(command)) if e.outcome() == Outcome::NotApplied => {
+                    self.definite.insert(command.to_owned());
                 }
-                (Ok(Answer::Applied(a)), _) if call.name == "Linearizable" => {
+                (Ok(Answer::Members(m, _)), None) => self.c.start_joiner(&call, &m, self.durable),
+                (Ok(Answer::Applied(a)), None) if call.name == "Linearizable" => {
                     let text = String::from_utf8(a.data).expect("text");
                     let seen: BTreeSet<&str> = text.split(' ').collect();
                     for write in &self.c.acknowledged[..call.sees] {
@@ -270,11 +233,10 @@ impl Walk {
     /// all states are equal.
     fn heal(&mut self) {
         self.c.cut.clear();
-        let ids: Vec<NodeId> = self.c.machines.keys().copied().collect();
-        for id in ids {
+        for id in self.c.ids() {
             self.restart(id);
-            self.c.at(id).disk_held = false;
-            self.c.at(id).store_held = false;
+            let m = self.c.at(id);
+            (m.disk_held, m.store_held) = (false, false);
             self.c.drive(id);
         }
         self.c.stabilize();
@@ -308,20 +270,16 @@ impl Walk {
     }
 
     fn ready_leader(&self) -> Option<NodeId> {
-        let id = self.c.leader()?;
-        let node = self.c.machines[&id].node()?;
-        node.core.raw.raft.commit_to_current_term().then_some(id)
+        self.c.leader().filter(|id| self.c.machines[id].node().is_some_and(Node::is_settled_leader))
     }
 
     /// Whether every member has applied the leader's whole log, including the new write.
     fn has_converged(&self) -> bool {
         let leader = self.c.leader().and_then(|id| self.c.machines[&id].node());
         let Some(leader) = leader else { return false };
-        let joint = leader.core.membership.as_ref().is_some_and(crate::types::Membership::is_joint);
-        let members = leader.core.membership.iter().flat_map(|m| &m.members);
-        let mut stores = members.filter_map(|m| Some(&self.member(m)?.store));
+        let mut stores = leader.core.members().iter().filter_map(|m| Some(&self.member(m)?.store));
         self.has_fresh_write()
-            && !joint
+            && !leader.core.is_joint()
             && self.c.calls.is_empty()
             && stores.all(|s| s.applied == leader.core.last_index())
     }
@@ -336,7 +294,7 @@ impl Walk {
 
     fn agree(&mut self) {
         let leader = self.c.leader().expect("a leader");
-        let members = self.c.node(leader).core.membership.clone().expect("members");
+        let members = self.c.core(leader).membership.clone().expect("members");
         let state = self.c.at(leader).store.state.clone();
         for m in &members.members {
             let Some(machine) = self.member(m) else { continue };
@@ -353,11 +311,9 @@ impl Walk {
     }
 
     fn describe(&self) -> String {
-        let lines = self.c.machines.iter().map(|(id, m)| {
-            let all = [text::status(*id, m), text::members(*id, m), text::log(*id, m)];
-            format!("\n{}\n{}\n{}\n{}", all[0], all[1], all[2], text::disk(*id, m))
-        });
-        lines.collect()
+        let parts = [text::status, text::members, text::log, text::disk];
+        let lines = self.c.machines.iter().flat_map(|(id, m)| parts.map(|part| part(*id, m)));
+        lines.map(|line| format!("\n{line}")).collect()
     }
 }
 
@@ -377,14 +333,7 @@ fn random_walk() {
             walk.heal();
             walk.c.acknowledged.len()
         });
-        match run {
-            Ok(n) => writes += n,
-            Err(e) => {
-                let text = e.downcast_ref::<String>().map(String::as_str);
-                let text = text.or(e.downcast_ref::<&str>().copied()).unwrap_or("a panic");
-                panic!("RAFTLINE_SEED={seed}: {text}");
-            }
-        }
+        writes += run.unwrap_or_else(|e| panic!("RAFTLINE_SEED={seed}: {}", panic_text(&*e)));
     }
     assert!(writes > 0, "a walk that writes nothing shows nothing");
 }

@@ -1,7 +1,6 @@
 //! Leadership follows the weights of the members.
 
 use super::cluster::Cluster;
-use crate::node::event::Change;
 use crate::types::NodeId;
 
 /// The leader after the nodes 1 to `nodes` have ticked this many times.
@@ -19,8 +18,7 @@ fn the_heaviest_voter_that_has_kept_up_for_a_while_leads() {
     assert_eq!(leader_after(&mut c, 3, 100), Some(1), "equal weights move nothing");
     c.isolate(3);
     for node_id in [2, 3] {
-        let metadata = Some(format!("leader-weight={node_id}").into());
-        c.change(1, Change::UpdateMember { node_id, addr: None, metadata }, "update");
+        c.set_weight(node_id, node_id);
         c.drive(1);
         c.stabilize();
     }

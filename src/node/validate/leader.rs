@@ -1,7 +1,7 @@
 //! Validates the messages that only a leader sends: appends, heartbeats, snapshots and
 //! `MsgTimeoutNow` (rules 4, 5, 8, 9).
 
-use super::{GateView, Limits, MAX_CONF_STATE, MAX_INDEX, MIN_ENTRY, Reject, ensure, position};
+use super::{GateView, MAX_CONF_STATE, MAX_INDEX, MIN_ENTRY, Reject, ensure, position};
 use crate::node::conf_change;
 use crate::types::{ConfState, Index, Membership, RaftId, SnapshotMeta, Term};
 use raft_rs::eraftpb::Message;
@@ -10,8 +10,7 @@ use raft_rs::eraftpb::Message;
 /// not too large.
 pub(super) fn append_well_formed(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     position(m.index, m.log_term)?;
-    let Limits { entry: entry_limit, message: message_limit } = view.limits;
-    let count_limit = message_limit / MIN_ENTRY;
+    let (limit, count_limit) = (view.max_bytes, view.max_bytes / MIN_ENTRY);
     let count = m.entries.len();
     let too_large = |what, size, limit| Reject::TooLarge { what, size, limit };
     ensure(count <= count_limit, || too_large("number of entries", count, count_limit))?;
@@ -24,11 +23,11 @@ pub(super) fn append_well_formed(m: &Message, view: &GateView<'_>) -> Result<(),
         ensure((low..=high).contains(&term), || Reject::EntryTerm { index, term, low, high })?;
         low = term;
         let size = e.data.len().saturating_add(e.context.len());
-        ensure(size <= entry_limit, || too_large("bytes of an entry", size, entry_limit))?;
+        ensure(size <= limit, || too_large("bytes of an entry", size, limit))?;
         bytes = bytes.saturating_add(size);
     }
     ensure(index <= MAX_INDEX, || Reject::OutOfRange { field: "entry index", value: index })?;
-    ensure(bytes <= message_limit, || too_large("bytes of entries", bytes, message_limit))
+    ensure(bytes <= limit, || too_large("bytes of entries", bytes, limit))
 }
 
 /// Rule 4: a leader holds every committed entry (Raft paper, 5.4) and never replaces an entry of
@@ -43,29 +42,27 @@ pub(super) fn append_agrees_with_log(m: &Message, view: &GateView<'_>) -> Result
         if index > view.last_index {
             break;
         }
-        match view.terms.term_at(index) {
-            Some(ours) if ours == term => {}
-            Some(ours) if index <= view.commit => {
-                return Err(Reject::ContradictsCommitted { index, term, ours });
-            }
-            Some(ours) => {
-                return ensure(!ends_in(m.term, view), || Reject::RewritesOwnTerm {
-                    index,
-                    term: ours,
-                });
-            }
-            // This index is compacted, so it is committed. Its term is no longer known.
-            None => {}
+        // The term of a compacted entry is no longer known. That entry is committed.
+        if let Some(ours) = view.terms.term_at(index).filter(|ours| *ours != term) {
+            return may_replace(m, view, index, term, ours);
         }
     }
     Ok(())
 }
 
-/// Whether this node's last entry is of `term`. Then the whole log equals the log of that term's
-/// leader (log matching, 5.3), including acknowledged entries of older terms, and the leader never
-/// replaces any of it.
-fn ends_in(term: Term, view: &GateView<'_>) -> bool {
-    view.terms.term_at(view.last_index) == Some(term)
+/// Rule 4: whether the leader may replace the local entry at `index`, whose term is `ours`, by one
+/// of `term`. It may not if the entry is committed, or if the last local entry has the leader's
+/// term: then the whole log equals the leader's (log matching, 5.3), including older terms.
+fn may_replace(
+    m: &Message,
+    view: &GateView<'_>,
+    index: Index,
+    term: Term,
+    ours: Term,
+) -> Result<(), Reject> {
+    ensure(index > view.commit, || Reject::ContradictsCommitted { index, term, ours })?;
+    let is_leaders_log = view.terms.term_at(view.last_index) == Some(m.term);
+    ensure(!is_leaders_log, || Reject::RewritesOwnTerm { index, term: ours })
 }
 
 /// Rule 5: a term has one leader. The engine would also follow a second one that claims the term.
@@ -92,10 +89,11 @@ pub(super) fn one_leader_per_term(m: &Message, view: &GateView<'_>) -> Result<()
 /// A new member has acknowledged nothing and gets commit 0. Its raft id was never used before, so
 /// no `matched` from an earlier disk counts for it.
 pub(super) fn heartbeat_within_log(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
-    ensure(!view.is_current(m) || m.commit <= view.last_index, || Reject::LostLog {
-        from: m.from,
-        commit: m.commit,
-        last_index: view.last_index,
+    let (from, commit, last_index) = (m.from, m.commit, view.last_index);
+    ensure(!view.is_current(m) || commit <= last_index, || Reject::LostLog {
+        from,
+        commit,
+        last_index,
     })
 }
 
@@ -130,18 +128,8 @@ pub(super) fn snapshot_well_formed(m: &Message, view: &GateView<'_>) -> Result<(
     ensure(real, || Reject::SnapshotPosition { index, term, leader_term: m.term })?;
     check_conf_state(&ConfState::from(snapshot.get_metadata().get_conf_state()), view.id)
         .map_err(|reason| Reject::ConfState { reason })?;
-    if !view.is_current(m) {
-        return Ok(());
-    }
-    match view.terms.term_at(index) {
-        Some(ours) if ours != term && index <= view.commit => {
-            Err(Reject::ContradictsCommitted { index, term, ours })
-        }
-        Some(ours) if ours != term => {
-            ensure(!ends_in(m.term, view), || Reject::RewritesOwnTerm { index, term: ours })
-        }
-        Some(_) | None => Ok(()),
-    }
+    let conflict = view.terms.term_at(index).filter(|ours| *ours != term && view.is_current(m));
+    conflict.map_or(Ok(()), |ours| may_replace(m, view, index, term, ours))
 }
 
 /// Rule 9: a snapshot above the commit index belongs to this cluster and contains every membership
@@ -165,7 +153,7 @@ pub(crate) fn membership_is_current(
 ///
 /// # Errors
 /// A description of what is wrong.
-pub(crate) fn check_conf_state(conf: &ConfState, id: RaftId) -> Result<(), String> {
+pub(super) fn check_conf_state(conf: &ConfState, id: RaftId) -> Result<(), String> {
     let ConfState { voters, learners, voters_outgoing, learners_next, auto_leave } = conf;
     let lists = [
         ("voters", voters),

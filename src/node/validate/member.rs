@@ -13,15 +13,15 @@ pub(super) fn vote_well_formed(m: &Message) -> Result<(), Reject> {
     commit_position(m)?;
     let (log_term, term) = (m.log_term, m.term);
     ensure(log_term < term, || Reject::FutureTerm { log_term, term })?;
-    ensure(m.commit <= m.index, || Reject::Beyond {
-        field: "commit",
-        value: m.commit,
-        limit: m.index,
-    })?;
+    at_most("commit", m.commit, m.index)?;
     // Only the target of a leadership transfer may disrupt the current leader. A pre-vote never
     // may, and has no context (rule 7).
     let kind = m.get_msg_type();
     ensure(m.context.is_empty() || m.context == CAMPAIGN_TRANSFER, || Reject::Context { kind })
+}
+
+fn at_most(field: &'static str, value: u64, limit: u64) -> Result<(), Reject> {
+    ensure(value <= limit, || Reject::Beyond { field, value, limit })
 }
 
 /// Rule 6: a commit index comes with its term, which is not later than the term of the message.
@@ -49,36 +49,25 @@ pub(super) fn vote_answer_expected(m: &Message, view: &GateView<'_>) -> Result<(
 pub(super) fn append_answer_plausible(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     answer_within_log(m, view)?;
     if m.reject {
-        let (hint, index) = (m.reject_hint, m.index);
-        ensure(hint <= index, || Reject::Beyond {
-            field: "reject_hint",
-            value: hint,
-            limit: index,
-        })?;
+        at_most("reject_hint", m.reject_hint, m.index)?;
         let (log_term, term) = (m.log_term, m.term);
         ensure(log_term <= term, || Reject::FutureTerm { log_term, term })?;
     }
     if !view.led_by_us(m) {
         return Ok(());
     }
-    let (index, limit) = (m.index, view.last_index);
-    ensure(index <= limit, || Reject::Beyond { field: "index", value: index, limit })?;
+    at_most("index", m.index, view.last_index)?;
     // An acknowledged index stays acknowledged within a term, so a rejection at or below it is out
     // of date. The engine would go back to older entries, which may be compacted, and send a
     // needless snapshot.
-    let matched = view.matched.unwrap_or(0);
+    let (index, matched) = (m.index, view.matched.unwrap_or(0));
     let stale = m.reject && (index <= matched || m.reject_hint < matched);
     ensure(!stale, || Reject::StaleRejection { index, matched })
 }
 
 /// Rule 6: a follower of this leader has committed nothing that the leader does not hold.
 pub(super) fn answer_within_log(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
-    let (value, limit) = (m.commit, view.last_index);
-    ensure(!view.led_by_us(m) || value <= limit, || Reject::Beyond {
-        field: "commit",
-        value,
-        limit,
-    })
+    if view.led_by_us(m) { at_most("commit", m.commit, view.last_index) } else { Ok(()) }
 }
 
 /// Rule 7: heartbeats and their responses carry a valid read context, or none.
@@ -90,9 +79,7 @@ pub(super) fn context_ours_or_empty(m: &Message) -> Result<(), Reject> {
 /// Rule 7: returns the one read context that a ReadIndex message or its response carries.
 fn read_context(m: &Message) -> Result<ReadContext, Reject> {
     let malformed = || Reject::ReadContext { kind: m.get_msg_type() };
-    let [entry] = m.get_entries() else {
-        return Err(malformed());
-    };
+    let [entry] = m.get_entries() else { return Err(malformed()) };
     let bare = entry.get_entry_type() == EntryType::EntryNormal
         && entry.term == 0
         && entry.index == 0

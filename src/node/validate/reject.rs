@@ -137,46 +137,6 @@ pub(crate) enum Reject {
 }
 
 impl Reject {
-    #[cfg(test)]
-    /// The number of the broken rule.
-    pub(crate) fn rule(&self) -> u8 {
-        match self {
-            Self::LocalType { .. } | Self::ForeignField { .. } => 1,
-            Self::NotForUs { .. }
-            | Self::NotFromSender { .. }
-            | Self::ImpossibleSender
-            | Self::RemovedSender { .. } => 2,
-            Self::Term { .. } | Self::OutOfRange { .. } => 3,
-            Self::Position { .. }
-            | Self::Gap { .. }
-            | Self::EntryTerm { .. }
-            | Self::TooLarge { .. }
-            | Self::ContradictsCommitted { .. }
-            | Self::RewritesOwnTerm { .. } => 4,
-            Self::LostLog { .. }
-            | Self::SecondLeader { .. }
-            | Self::CampaignNotWanted { .. }
-            | Self::CampaignTooEarly => 5,
-            Self::VoteNotAsked
-            | Self::FutureTerm { .. }
-            | Self::Beyond { .. }
-            | Self::StaleRejection { .. } => 6,
-            Self::Context { .. }
-            | Self::ReadContext { .. }
-            | Self::ForeignRead { .. }
-            | Self::EarlierStart
-            | Self::ReadNotLeader
-            | Self::TooManyReads { .. }
-            | Self::RequestsSnapshot
-            | Self::Priority => 7,
-            Self::Membership { .. } => 8,
-            Self::SnapshotPosition { .. }
-            | Self::SnapshotData { .. }
-            | Self::OlderMembership { .. }
-            | Self::ConfState { .. } => 9,
-        }
-    }
-
     /// What this rejection implies about the cluster.
     pub(crate) fn severity(&self) -> Severity {
         match self {
@@ -216,15 +176,5 @@ impl Reject {
             | Self::OlderMembership { .. }
             | Self::ConfState { .. } => Severity::Hostile,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_vote_for_an_earlier_campaign_is_late_not_hostile() {
-        assert_eq!(Reject::VoteNotAsked.severity(), Severity::Stale);
     }
 }

@@ -70,7 +70,7 @@ pub(crate) fn unpack(
     let waiters = (0..).zip(commands).zip(numbers).map(|((place, data), number)| {
         let keyed = keyed.contains(&place);
         if !is_possible || keyed && envelope::split_key(&data).is_none() {
-            return Err(Error::Invalid("a command with an impossible number or key".to_owned()));
+            return Err(Error::Invalid("malformed sequence number or idempotency key".to_owned()));
         }
         let (reply, waiter) = admit(&data, keyed)?;
         let again = match &sender {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::*;
+use crate::node::event::Change;
 use crate::pb::refused::Code;
 use crate::reply::{Waiter, reply};
 use crate::types::sessions::{Sender, SessionId};

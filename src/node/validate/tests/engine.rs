@@ -1,70 +1,24 @@
 //! The bare engine behind the gate, in every role.
-#![expect(clippy::unwrap_used, reason = "tests")]
-
-use bytes::Bytes;
-use raft_rs::eraftpb::{ConfChangeV2, ConfState, Entry, EntryType, Message, MessageType, Snapshot};
 use raft_rs::storage::MemStorage;
-use raft_rs::{Config, RawNode, StateRole, Storage};
+use raft_rs::{Config, RawNode};
 
+use super::*;
 use crate::node::conf_change;
-use crate::node::validate::{GateView, Limits};
-use crate::rng::Rng;
-use crate::types::{ClusterId, Index, Membership, RaftId, Term};
+use crate::testing::stepped::disk;
 
 pub(super) const NONCE: u64 = 77;
-pub(super) const LIMITS: Limits = Limits { entry: 1 << 10, message: 4 << 10 };
+pub(super) const MAX_BYTES: usize = 4 << 10;
 /// Raft ids from 4 up to this one belonged to members that were removed.
 pub(super) const NEXT_RAFT_ID: RaftId = 8;
 
 /// `RAFTLINE_SEED` repeats a run.
 pub(super) fn seed() -> u64 {
     let given = std::env::var("RAFTLINE_SEED").ok().and_then(|s| s.parse().ok());
-    given.unwrap_or_else(|| {
-        let mut bytes = [0; 8];
-        getrandom::fill(&mut bytes).unwrap();
-        u64::from_le_bytes(bytes)
-    })
-}
-
-pub(super) fn message(kind: MessageType, from: RaftId, to: RaftId, term: Term) -> Message {
-    let mut m = Message::default();
-    m.set_msg_type(kind);
-    (m.from, m.to, m.term) = (from, to, term);
-    m
-}
-
-pub(super) fn entry(index: Index, term: Term, data: &[u8]) -> Entry {
-    let mut e = Entry::default();
-    (e.index, e.term) = (index, term);
-    e.data = Bytes::copy_from_slice(data);
-    e
-}
-
-pub(super) fn snapshot(index: Index, term: Term, voters: &[RaftId]) -> Snapshot {
-    let mut s = Snapshot::default();
-    let meta = s.mut_metadata();
-    (meta.index, meta.term) = (index, term);
-    meta.mut_conf_state().set_voters(voters.to_vec());
-    s
+    given.unwrap_or_else(|| getrandom::u64().unwrap())
 }
 
 pub(super) fn membership() -> Membership {
-    let member = |id| crate::types::Member {
-        node_id: id,
-        raft_id: id,
-        incarnation: crate::types::Incarnation::from_u128(id.into()),
-        addr: String::new(),
-        metadata: Bytes::new(),
-        learner_only: false,
-    };
-    Membership {
-        cluster_id: ClusterId::from_u128(1),
-        index: 1,
-        conf_state: crate::types::ConfState::default(),
-        members: vec![member(1), member(2), member(3)],
-        next_raft_id: NEXT_RAFT_ID,
-        protocol: 1,
-    }
+    Membership { protocol: 1, ..disk::membership(1, disk::voters(&[1, 2, 3]), NEXT_RAFT_ID) }
 }
 
 /// An engine and its disk.
@@ -87,7 +41,7 @@ impl Engine {
     /// A member of {1, 2, 3} right after the bootstrap: a snapshot at (1, 1) and entry 2 of term 1.
     pub(super) fn founded(id: RaftId) -> Self {
         let storage = MemStorage::new();
-        storage.wl().apply_snapshot(snapshot(1, 1, &[1, 2, 3])).unwrap();
+        storage.wl().apply_snapshot(snapshot(2, 1, (1, 1)).take_snapshot()).unwrap();
         storage.wl().append(&[entry(2, 1, b"founded")]).unwrap();
         Self::start(id, storage, 1, Some(membership()))
     }
@@ -129,15 +83,16 @@ impl Engine {
         }
     }
 
+    /// Steps the engine with a message, bypassing the gate, and syncs its disk.
+    pub(super) fn after(mut self, m: Message) -> Self {
+        self.node.step(m).unwrap();
+        self.sync();
+        self
+    }
+
     /// A follower of leader 2 in term 2, with entries 2 to 6 and commit index 4.
     pub(super) fn follower() -> Self {
-        let mut e = Self::founded(1);
-        let mut m = message(MessageType::MsgAppend, 2, 1, 2);
-        (m.index, m.log_term, m.commit) = (2, 1, 4);
-        m.set_entries((3..=6).map(|i| entry(i, 2, b"x")).collect::<Vec<_>>().into());
-        e.node.step(m).unwrap();
-        e.sync();
-        e
+        Self::founded(1).after(Message { commit: 4, ..append(2, 2, (2, 1), &[2; 4]) })
     }
 
     /// The same follower, asking for pre-votes for term 3.
@@ -151,55 +106,52 @@ impl Engine {
 
     /// The same node, asking for votes in term 3.
     pub(super) fn candidate() -> Self {
-        let mut e = Self::pre_candidate();
-        e.node.step(message(MessageType::MsgRequestPreVoteResponse, 2, 1, 3)).unwrap();
-        e.sync();
+        let e = Self::pre_candidate().after(message(T::MsgRequestPreVoteResponse, 2, 3));
         assert_eq!(e.node.raft.state, StateRole::Candidate);
         e
     }
 
     /// The leader of term 3. Node 2 has acknowledged entry 7, so it is committed; entry 8 is not.
     pub(super) fn leader() -> Self {
-        let mut e = Self::candidate();
-        e.node.step(message(MessageType::MsgRequestVoteResponse, 2, 1, 3)).unwrap();
-        e.sync();
-        let mut ack = message(MessageType::MsgAppendResponse, 2, 1, 3);
-        ack.index = 7;
-        e.node.step(ack).unwrap();
+        let mut e = Self::candidate().after(message(T::MsgRequestVoteResponse, 2, 3));
+        e.node.step(ack(2, 7)).unwrap();
         e.node.propose(vec![], b"y".to_vec()).unwrap();
         e.sync();
         assert_eq!((e.node.raft.state, e.commit(), e.last()), (StateRole::Leader, 7, 8));
         e
     }
 
-    /// A follower whose last entries are not durable yet.
-    pub(super) fn writing() -> Self {
+    /// A follower that has accepted this message, and has not synced its disk yet.
+    fn unsynced(m: Message) -> Self {
         let mut e = Self::follower();
-        let mut m = message(MessageType::MsgAppend, 2, 1, 2);
-        (m.index, m.log_term, m.commit) = (6, 2, 6);
-        m.set_entries(vec![entry(7, 2, b"z")].into());
         e.node.step(m).unwrap();
         e.write();
         e
+    }
+
+    /// A follower whose last entries are not durable yet.
+    pub(super) fn writing() -> Self {
+        Self::unsynced(Message { commit: 6, ..append(2, 2, (6, 2), &[2]) })
+    }
+
+    /// A follower that is installing a snapshot whose record is not durable yet.
+    pub(super) fn installing() -> Self {
+        Self::unsynced(snapshot(2, 2, (20, 2)))
     }
 
     /// A candidate whose log is not durable yet.
     pub(super) fn hasty() -> Self {
         let mut e = Self::writing();
         e.node.campaign().unwrap();
-        e.node.step(message(MessageType::MsgRequestPreVoteResponse, 3, 1, 3)).unwrap();
+        e.node.step(message(T::MsgRequestPreVoteResponse, 3, 3)).unwrap();
         assert_eq!(e.node.raft.state, StateRole::Candidate);
         e
     }
 
-    /// A follower that is installing a snapshot whose record is not durable yet.
-    pub(super) fn installing() -> Self {
-        let mut e = Self::follower();
-        let mut m = message(MessageType::MsgSnapshot, 2, 1, 2);
-        m.set_snapshot(snapshot(20, 2, &[1, 2, 3]));
-        e.node.step(m).unwrap();
-        e.write();
-        e
+    /// The verdict of the gate on a message from the sender that it names.
+    pub(super) fn check(&self, mut m: Message) -> Result<(), Reject> {
+        let sender = m.from;
+        admit(&mut m, sender, &self.view(sender))
     }
 
     pub(super) fn commit(&self) -> Index {
@@ -211,7 +163,7 @@ impl Engine {
     }
 
     pub(super) fn view(&self, sender: RaftId) -> GateView<'_> {
-        GateView::new(&self.node.raft, sender, self.membership.as_ref(), NONCE, LIMITS)
+        GateView::new(&self.node.raft, sender, self.membership.as_ref(), NONCE, MAX_BYTES)
     }
 
     /// Writes all Readys to the disk without waiting for it.
@@ -231,7 +183,12 @@ impl Engine {
             let committed = ready.take_committed_entries();
             self.unsynced.push((ready.number(), held, installs));
             self.node.advance_append_async(ready);
-            self.apply(&committed);
+            for e in committed {
+                if e.entry_type == EntryType::EntryConfChangeV2 {
+                    self.change(&e.data);
+                }
+                self.node.advance_apply_to(e.index);
+            }
         }
         // MemStorage makes snapshots at the commit index of its hard state and with the
         // configuration that was set last. Both must be those of the last applied entry.
@@ -265,24 +222,14 @@ impl Engine {
         }
     }
 
-    fn apply(&mut self, committed: &[Entry]) {
-        for e in committed {
-            if e.get_entry_type() == EntryType::EntryConfChangeV2 {
-                let change = conf_change::decode(&e.data).unwrap();
-                self.change(&change);
-            }
-            self.node.advance_apply_to(e.index);
-        }
-    }
-
-    /// Does what a node does: an impossible change is ignored, and a leader that is no longer a
-    /// voter steps down (H1).
-    fn change(&mut self, change: &ConfChangeV2) {
-        let Ok(conf) = self.node.apply_conf_change(change) else { return };
+    /// Applies a membership entry as a node does: an impossible change is ignored, and a leader that
+    /// is no longer a voter steps down (H1).
+    fn change(&mut self, data: &Bytes) {
+        let change = conf_change::decode(data).unwrap();
+        let Ok(conf) = self.node.apply_conf_change(&change) else { return };
         let raft = &mut self.node.raft;
-        if raft.state == StateRole::Leader && !is_voter(&conf, raft.id) {
-            let term = raft.term;
-            raft.become_follower(term, 0);
+        if raft.state == StateRole::Leader && !raft.prs().conf().voters().contains(raft.id) {
+            raft.become_follower(raft.term, 0);
         }
         self.storage.wl().set_conf_state(conf);
     }
@@ -308,8 +255,4 @@ impl Engine {
         self.seen = now;
         self.node.raft.set_randomized_election_timeout(self.timeout);
     }
-}
-
-fn is_voter(conf: &ConfState, id: RaftId) -> bool {
-    conf.voters.contains(&id) || conf.voters_outgoing.contains(&id)
 }

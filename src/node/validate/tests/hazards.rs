@@ -2,154 +2,93 @@
 //!
 //! If a case no longer panics in the bare engine, raft-rs has changed: reconsider the rule.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use super::*;
 
-use raft_rs::StateRole;
-use raft_rs::eraftpb::{Entry, Message, MessageType as T};
-
-use super::engine::{Engine, entry, message, snapshot};
-use crate::node::validate::admit;
-
-struct Case {
-    name: &'static str,
-    engine: fn() -> Engine,
-    message: Message,
-    rule: u8,
+/// Checks that the gate refuses the message for the expected reason. Then steps the engine with it
+/// anyway. Returns the engine, or None if it has panicked.
+#[track_caller]
+fn bypass(mut engine: Engine, m: Message, expected: Expected) -> Option<Engine> {
+    let reject = engine.check(m.clone()).expect_err("the gate admits it");
+    assert!(expected(&reject), "{reject:?}");
+    catch_unwind(AssertUnwindSafe(|| drop(engine.node.step(m)))).ok().map(|()| engine)
 }
 
-fn case(name: &'static str, engine: fn() -> Engine, rule: u8, message: Message) -> Case {
-    Case { name, engine, message, rule }
-}
-
-fn append(term: u64, index: u64, log_term: u64, entries: Vec<Entry>) -> Message {
-    let mut m = message(T::MsgAppend, 2, 1, term);
-    (m.index, m.log_term) = (index, log_term);
-    m.set_entries(entries.into());
-    m
-}
-
-fn with(mut m: Message, change: impl FnOnce(&mut Message)) -> Message {
-    change(&mut m);
-    m
-}
-
-fn panics() -> Vec<Case> {
-    let follower = Engine::follower as fn() -> Engine;
-    let leader = Engine::leader as fn() -> Engine;
-    let install = |index, voters: &[u64], learners: Vec<u64>| {
-        with(message(T::MsgSnapshot, 2, 1, 2), |m| {
-            m.set_snapshot(snapshot(index, 2, voters));
-            m.mut_snapshot().mut_metadata().mut_conf_state().set_learners(learners);
-        })
+/// Like [`bypass`]. Returns whether the engine panics, at once or within 40 ticks.
+#[track_caller]
+fn panics(engine: Engine, m: Message, expected: Expected) -> bool {
+    let Some(mut engine) = bypass(engine, m, expected) else { return true };
+    let run = || {
+        engine.sync();
+        for _ in 0..40 {
+            engine.node.tick();
+            engine.sync();
+        }
     };
-    let unversed = |kind| with(message(kind, 2, 1, 0), |m| (m.index, m.log_term) = (99, 9));
-    vec![
-        case(
-            "heartbeat commits beyond the log",
-            follower,
-            5,
-            with(message(T::MsgHeartbeat, 2, 1, 2), |m| m.commit = 9),
-        ),
-        // A node that was never in a term answers a vote request without a term in term 0.
-        case("vote of term 0", Engine::unborn, 3, unversed(T::MsgRequestVote)),
-        case("pre-vote of term 0", Engine::unborn, 3, unversed(T::MsgRequestPreVote)),
-        case("proposal without entries", leader, 1, message(T::MsgPropose, 2, 1, 0)),
-        case("read without context", leader, 7, message(T::MsgReadIndex, 2, 1, 0)),
-        case("append beyond the log", follower, 4, append(2, 50, 0, vec![entry(51, 2, b"")])),
-        case("append with a hole", follower, 4, append(2, 6, 2, vec![entry(13, 2, b"")])),
-        case("voter and learner at once", follower, 9, install(10, &[1, 2], vec![1])),
-        case("no voters", follower, 9, install(10, &[], vec![1])),
-        case("snapshot at the largest index", follower, 3, install(u64::MAX, &[1, 2], vec![])),
-        case("campaign after the largest term", follower, 3, append(u64::MAX, 0, 0, vec![])),
-        case(
-            "largest index acknowledged",
-            leader,
-            3,
-            with(message(T::MsgAppendResponse, 2, 1, 3), |m| m.index = u64::MAX),
-        ),
-    ]
-}
-
-fn harms() -> Vec<Case> {
-    let follower = Engine::follower as fn() -> Engine;
-    vec![
-        case("phantom acknowledgement", follower, 4, append(2, 1000, 0, vec![])),
-        case("append of term 0", follower, 3, append(0, 6, 2, vec![entry(7, 2, b"evil")])),
-        case("campaign ordered by a stranger", follower, 5, message(T::MsgTimeoutNow, 99, 1, 2)),
-        case("removed member leads", Engine::leader, 2, message(T::MsgHeartbeat, 5, 1, 1003)),
-    ]
-}
-
-fn refused(case: &Case) {
-    let engine = (case.engine)();
-    let mut m = case.message.clone();
-    let sender = m.from;
-    let reject = admit(&mut m, sender, &engine.view(sender)).expect_err(case.name);
-    assert_eq!(reject.rule(), case.rule, "{}: {reject}", case.name);
+    catch_unwind(AssertUnwindSafe(run)).is_err()
 }
 
 #[test]
 fn twelve_messages_panic_the_bare_engine_and_the_gate_refuses_each() {
-    let cases = panics();
-    assert_eq!(cases.len(), 12);
-    for c in &cases {
-        // The arithmetic of these overflows silently in builds without overflow checks.
-        let checked_only = c.name.contains("largest");
-        let mut engine = (c.engine)();
-        let outcome = catch_unwind(AssertUnwindSafe(|| {
-            let _ = engine.node.step(c.message.clone());
-            engine.sync();
-            for _ in 0..40 {
-                engine.node.tick();
-                engine.sync();
-            }
-        }));
-        let overflow_checks = cfg!(debug_assertions);
-        assert!(outcome.is_err() || checked_only && !overflow_checks, "{}: no panic", c.name);
-        refused(c);
+    let (follower, leader) = (Engine::follower, Engine::leader);
+    let (term, range) = (is!(Reject::Term { .. }), is!(Reject::OutOfRange { .. }));
+    let commits_too_much = Message { commit: 9, ..message(T::MsgHeartbeat, 2, 2) };
+    assert!(panics(follower(), commits_too_much, is!(Reject::LostLog { .. })));
+    // A node that was never in a term answers a vote request without a term in term 0.
+    for kind in [T::MsgRequestVote, T::MsgRequestPreVote] {
+        let without_term = Message { index: 99, log_term: 9, ..message(kind, 2, 0) };
+        assert!(panics(Engine::unborn(), without_term, term), "{kind:?}");
     }
+    // A proposal without entries, and a read without a context.
+    assert!(panics(leader(), message(T::MsgPropose, 2, 0), is!(Reject::LocalType { .. })));
+    assert!(panics(leader(), message(T::MsgReadIndex, 2, 0), is!(Reject::ReadContext { .. })));
+    // An append beyond the log, and one with a hole.
+    assert!(panics(follower(), append(2, 2, (50, 0), &[2]), is!(Reject::Position { .. })));
+    let hole = Message { index: 6, ..append(2, 2, (12, 2), &[2]) };
+    assert!(panics(follower(), hole, is!(Reject::Gap { .. })));
+    // A snapshot in which this node is both voter and learner, and one without voters.
+    for voters in [vec![1, 2], vec![]] {
+        let mut m = snapshot(2, 2, (10, 2));
+        meta(&mut m).set_conf_state((voters, vec![1]).into());
+        assert!(panics(follower(), m, is!(Reject::ConfState { .. })));
+    }
+    // The largest numbers overflow silently in builds without overflow checks.
+    let is_silent = !cfg!(debug_assertions);
+    assert!(panics(follower(), snapshot(2, 2, (u64::MAX, 2)), range) || is_silent);
+    assert!(panics(follower(), append(2, u64::MAX, (0, 0), &[]), term) || is_silent);
+    assert!(panics(leader(), ack(2, u64::MAX), range) || is_silent);
 }
 
 #[test]
 fn four_messages_harm_the_bare_engine_and_the_gate_refuses_each() {
-    let cases = harms();
-    let step = |c: &Case| {
-        let mut engine = (c.engine)();
-        engine.node.step(c.message.clone()).expect(c.name);
+    let harm = |engine, m, expected: Expected| {
+        let mut engine = bypass(engine, m, expected).expect("no panic");
         engine.write();
         engine.sync_once();
         engine
     };
-    let acked = step(&cases[0]);
-    assert!(acked.sent.iter().any(|m| m.index == 1000 && !m.reject), "{}", cases[0].name);
-    assert_eq!(step(&cases[1]).last(), 7, "{}", cases[1].name);
-    assert_eq!(step(&cases[2]).node.raft.state, StateRole::Candidate, "{}", cases[2].name);
-    assert_eq!(step(&cases[3]).node.raft.leader_id, 5, "{}", cases[3].name);
-    cases.iter().for_each(refused);
+    let e = harm(Engine::follower(), append(2, 2, (1000, 0), &[]), is!(Reject::Position { .. }));
+    assert!(e.sent.iter().any(|m| m.index == 1000 && !m.reject), "a phantom acknowledgement");
+    let e = harm(Engine::follower(), append(2, 0, (6, 2), &[2]), is!(Reject::Term { .. }));
+    assert_eq!(e.last(), 7, "an append of term 0 is accepted");
+    let order = message(T::MsgTimeoutNow, 99, 2);
+    let e = harm(Engine::follower(), order, is!(Reject::CampaignNotWanted { .. }));
+    assert_eq!(e.node.raft.state, StateRole::Candidate, "a stranger starts a campaign");
+    let beat = message(T::MsgHeartbeat, 5, 1003);
+    let e = harm(Engine::leader(), beat, is!(Reject::RemovedSender { .. }));
+    assert_eq!(e.node.raft.leader_id, 5, "a removed member leads");
 }
 
-/// Not in the list above: damage that panics only while the log is being written.
 #[test]
 fn a_campaign_in_the_middle_of_an_install_panics_the_bare_engine_and_is_refused() {
-    let order = message(T::MsgTimeoutNow, 2, 1, 2);
-    let mut engine = Engine::installing();
-    let outcome = catch_unwind(AssertUnwindSafe(|| engine.node.step(order.clone())));
-    assert!(outcome.is_err(), "no panic");
-    refused(&case("campaign in an install", Engine::installing, 5, order));
+    let order = message(T::MsgTimeoutNow, 2, 2);
+    assert!(bypass(Engine::installing(), order, is!(Reject::CampaignTooEarly)).is_none());
 }
 
 #[test]
 fn a_vote_before_the_log_is_durable_panics_the_bare_engine_and_is_refused() {
-    fn campaigns() -> Engine {
-        let mut engine = Engine::writing();
-        let order = message(T::MsgTimeoutNow, 2, 1, 2);
-        let _ = engine.node.step(order);
-        assert_eq!(engine.node.raft.state, StateRole::Candidate);
-        engine
-    }
-    let grant = message(T::MsgRequestVoteResponse, 2, 1, 3);
-    let mut engine = campaigns();
-    let outcome = catch_unwind(AssertUnwindSafe(|| engine.node.step(grant.clone())));
-    assert!(outcome.is_err(), "no panic");
-    refused(&case("early vote", campaigns, 6, grant));
+    let mut engine = Engine::writing();
+    engine.node.step(message(T::MsgTimeoutNow, 2, 2)).unwrap();
+    assert_eq!(engine.node.raft.state, StateRole::Candidate);
+    let grant = message(T::MsgRequestVoteResponse, 2, 3);
+    assert!(bypass(engine, grant, is!(Reject::VoteNotAsked)).is_none());
 }

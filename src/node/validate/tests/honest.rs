@@ -2,17 +2,13 @@
 //! network that drops, delays, duplicates and reorders messages, with slow disks, restarts,
 //! snapshots, membership changes, transfers and reads. The gate may call a message stale, but never
 //! hostile or fatal.
-#![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeMap;
 
+use raft_rs::SnapshotStatus;
 use raft_rs::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
-use raft_rs::{SnapshotStatus, StateRole};
 
-use super::engine::{Engine, NONCE, seed};
 use super::*;
-use crate::node::context::ReadContext;
-use crate::rng::Rng;
 
 const RUNS: u64 = 30;
 const STEPS: u64 = 6_000;
@@ -32,19 +28,9 @@ impl Cluster {
     fn new(seed: u64) -> Self {
         let mut engines: BTreeMap<_, _> = (1..=3).map(|id| (id, Engine::founded(id))).collect();
         engines.insert(4, Engine::joiner(4));
-        for e in engines.values_mut() {
-            e.membership = None;
-        }
-        let admitted = BTreeMap::new();
-        Self {
-            rng: Rng::new(seed),
-            engines,
-            wire: Vec::new(),
-            cut: None,
-            reads: 0,
-            admitted,
-            restarts: 0,
-        }
+        engines.values_mut().for_each(|e| e.membership = None);
+        let (rng, admitted) = (Rng::new(seed), BTreeMap::new());
+        Self { rng, engines, wire: Vec::new(), cut: None, reads: 0, admitted, restarts: 0 }
     }
 
     fn step(&mut self) -> Result<(), String> {
@@ -87,7 +73,7 @@ impl Cluster {
         let kind = m.get_msg_type();
         let (from, to) = (m.from, m.to);
         let lost = self.rng.one_in(25);
-        if kind == MessageType::MsgSnapshot {
+        if kind == T::MsgSnapshot {
             let status = if lost { SnapshotStatus::Failure } else { SnapshotStatus::Finish };
             self.engine(from).node.report_snapshot(to, status);
         }
@@ -122,16 +108,12 @@ impl Cluster {
     fn read(&mut self, raft_id: RaftId) {
         self.reads += 1;
         let context = ReadContext { raft_id, nonce: NONCE, counter: self.reads };
-        self.engine(raft_id).node.read_index(context.encode().to_vec());
+        self.engine(raft_id).node.read_index(context.encode());
     }
 
     fn change(&mut self, id: RaftId) {
-        let single = |kind, id| {
-            let mut c = ConfChangeSingle::default();
-            c.set_change_type(kind);
-            c.set_node_id(id);
-            c
-        };
+        let single =
+            |change_type, node_id| ConfChangeSingle { change_type, node_id, ..Default::default() };
         let target = self.rng.pick(&[3, 4, 4]);
         let kind = self.rng.pick(&[ConfChangeType::AddNode, ConfChangeType::AddLearnerNode]);
         let joint = self.rng.one_in(3);
@@ -154,10 +136,8 @@ impl Cluster {
         let e = self.engine(id);
         let applied = e.node.raft.raft_log.applied;
         // The log is not compacted while a Ready is being written (R9).
-        if e.unsynced.is_empty()
-            && !e.node.has_ready()
-            && applied > e.storage.first_index().unwrap()
-        {
+        let is_idle = e.unsynced.is_empty() && !e.node.has_ready();
+        if is_idle && applied > e.storage.first_index().unwrap() {
             e.storage.wl().compact(applied).unwrap();
         }
     }
@@ -178,10 +158,6 @@ impl Cluster {
         e.write();
         self.engines.insert(id, e.restart());
     }
-
-    fn committed(&self) -> Index {
-        self.engines.values().map(Engine::commit).max().unwrap_or(0)
-    }
 }
 
 #[test]
@@ -199,20 +175,16 @@ fn a_seed_repeats_its_walk() {
 fn no_message_of_a_correct_member_is_called_hostile() {
     let seed = seed();
     let mut seeds = Rng::new(seed);
-    let mut admitted = BTreeMap::<String, u64>::new();
+    let mut admitted = BTreeSet::new();
     let (mut committed, mut restarts) = (0, 0);
     for run in 0..RUNS {
         let mut cluster = Cluster::new(seeds.next_u64());
         for step in 0..STEPS {
-            if let Err(refusal) = cluster.step() {
-                panic!("RAFTLINE_SEED={seed}, run {run}, step {step}: {refusal}");
-            }
+            assert_eq!(cluster.step(), Ok(()), "RAFTLINE_SEED={seed}, run {run}, step {step}");
         }
-        committed += cluster.committed();
+        committed += cluster.engines.values().map(Engine::commit).max().unwrap();
         restarts += cluster.restarts;
-        for (kind, count) in cluster.admitted {
-            *admitted.entry(kind).or_default() += count;
-        }
+        admitted.extend(cluster.admitted.into_keys());
     }
     // The clusters were really at work: every type of message occurred, and entries were committed.
     assert_eq!(admitted.len(), 12, "RAFTLINE_SEED={seed}: {admitted:?}");

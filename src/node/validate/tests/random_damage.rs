@@ -1,40 +1,12 @@
 //! The engine survives every message that the gate admits: random damage to plausible messages, in
 //! every role, with a slow disk, and in whatever state the earlier messages have left.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use raft_rs::eraftpb::Entry;
 
-use bytes::Bytes;
-use raft_rs::StateRole;
-use raft_rs::eraftpb::{Entry, EntryType, Message, MessageType as T};
-
-use super::engine::{Engine, NEXT_RAFT_ID, NONCE, entry, message, seed, snapshot};
+use super::engine::NEXT_RAFT_ID;
 use super::*;
-use crate::node::context::ReadContext;
-use crate::rng::Rng;
 
 const MESSAGES: u64 = 200_000;
-
-const TYPES: [T; 19] = [
-    T::MsgHup,
-    T::MsgBeat,
-    T::MsgPropose,
-    T::MsgAppend,
-    T::MsgAppendResponse,
-    T::MsgRequestVote,
-    T::MsgRequestVoteResponse,
-    T::MsgSnapshot,
-    T::MsgHeartbeat,
-    T::MsgHeartbeatResponse,
-    T::MsgUnreachable,
-    T::MsgSnapStatus,
-    T::MsgCheckQuorum,
-    T::MsgTransferLeader,
-    T::MsgTimeoutNow,
-    T::MsgReadIndex,
-    T::MsgReadIndexResp,
-    T::MsgRequestPreVote,
-    T::MsgRequestPreVoteResponse,
-];
 
 fn engine(rng: &mut Rng) -> Engine {
     match rng.below(9) {
@@ -70,7 +42,7 @@ fn bytes(rng: &mut Rng) -> Bytes {
         4 => Bytes::new(),
         _ => {
             let (raft_id, counter) = (rng.below(4), rng.below(3));
-            ReadContext { raft_id, nonce: NONCE, counter }.encode().to_vec().into()
+            ReadContext { raft_id, nonce: NONCE, counter }.encode().into()
         }
     }
 }
@@ -99,7 +71,7 @@ fn plausible(rng: &mut Rng, view: &GateView<'_>) -> Message {
     let from = if rng.one_in(6) { rng.pick(&[3, 9]) } else { leader };
     let term = if rng.one_in(4) { view.term + rng.below(2) } else { view.term }.max(1);
     let kind = rng.pick(&TYPES);
-    let mut m = message(kind, from, view.id, term);
+    let mut m = message(kind, from, term);
     let held = |index| view.terms.term_at(index).unwrap_or(view.term.max(1));
     let near = rng.pick(&[view.commit, view.last_index]);
     let read = |rng: &mut Rng, raft_id| {
@@ -108,8 +80,7 @@ fn plausible(rng: &mut Rng, view: &GateView<'_>) -> Message {
     };
     match kind {
         T::MsgAppend => {
-            m.index = near;
-            m.log_term = held(near);
+            (m.index, m.log_term) = (near, held(near));
             m.commit = number(rng, view.commit);
             m.set_entries(entries(rng, view, &m).into());
         }
@@ -135,18 +106,13 @@ fn plausible(rng: &mut Rng, view: &GateView<'_>) -> Message {
         }
         T::MsgSnapshot => {
             let index = near + rng.below(5);
-            let position = held(index).min(term);
-            m.set_snapshot(snapshot(index, position, rng.pick(&[&[1, 2, 3][..], &[1], &[1, 9]])));
+            m = snapshot(from, term, (index, held(index).min(term)));
+            meta(&mut m).mut_conf_state().voters =
+                rng.pick(&[&[1, 2, 3][..], &[1], &[1, 9]]).into();
         }
         T::MsgHeartbeat | T::MsgHeartbeatResponse => m.commit = near,
-        T::MsgReadIndex => {
-            m.term = 0;
-            m.set_entries(read(rng, from).into());
-        }
-        T::MsgReadIndexResp => {
-            m.index = near;
-            m.set_entries(read(rng, view.id).into());
-        }
+        T::MsgReadIndex => (m.term, m.entries) = (0, read(rng, from).into()),
+        T::MsgReadIndexResp => (m.index, m.entries) = (near, read(rng, view.id).into()),
         _ => {}
     }
     m
@@ -175,11 +141,8 @@ fn damage(rng: &mut Rng, m: &mut Message) {
         15 => {
             if let Some(e) = m.mut_entries().last_mut() {
                 e.data = bytes(rng);
-                e.set_entry_type(rng.pick(&[
-                    EntryType::EntryNormal,
-                    EntryType::EntryConfChange,
-                    EntryType::EntryConfChangeV2,
-                ]));
+                use EntryType::{EntryConfChange, EntryConfChangeV2, EntryNormal};
+                e.entry_type = rng.pick(&[EntryNormal, EntryConfChange, EntryConfChangeV2]);
             }
         }
         16 => {
@@ -244,31 +207,27 @@ fn engine_survives_whatever_the_gate_admits() {
             match admit(&mut m, sender, &engine.view(sender)) {
                 // The node stops.
                 Err(reject) if reject.severity() == Severity::Fatal => break,
-                Err(_) => {
-                    refused += 1;
-                    continue;
-                }
+                Err(_) => refused += 1,
                 Ok(()) => {
-                    let place = TYPES.iter().position(|t| *t == m.get_msg_type());
-                    admitted[place.expect("every type is listed")] += 1;
+                    admitted[m.msg_type as usize] += 1;
+                    story.push(m.clone());
+                    let outcome = catch_unwind(AssertUnwindSafe(|| {
+                        // The engine returns an error for a response from a node that is not a
+                        // member, and does nothing.
+                        let _ = engine.node.step(m);
+                        meanwhile(&mut rng, &mut engine);
+                    }));
+                    assert!(outcome.is_ok(), "RAFTLINE_SEED={seed}: panic after {story:#?}");
                 }
             }
-            story.push(m.clone());
-            let outcome = catch_unwind(AssertUnwindSafe(|| {
-                // The engine returns an error for an answer from a node that is not a member, and
-                // does nothing.
-                let _ = engine.node.step(m);
-                meanwhile(&mut rng, &mut engine);
-            }));
-            assert!(outcome.is_ok(), "RAFTLINE_SEED={seed}: panic after {story:#?}");
         }
         let outcome = catch_unwind(AssertUnwindSafe(|| engine.sync()));
         assert!(outcome.is_ok(), "RAFTLINE_SEED={seed}: panic at the end of {story:#?}");
     }
     assert!(refused > MESSAGES / 20, "RAFTLINE_SEED={seed}: only {refused} refused");
-    for (kind, count) in TYPES.iter().zip(admitted) {
-        let local = admit(&mut message(*kind, 2, 1, 1), 2, &Engine::founded(1).view(2))
-            .is_err_and(|r| matches!(r, Reject::LocalType { .. }));
+    for (kind, count) in TYPES.into_iter().zip(admitted) {
+        let local =
+            Engine::founded(1).check(message(kind, 2, 1)) == Err(Reject::LocalType { kind });
         assert_eq!(count == 0, local, "RAFTLINE_SEED={seed}: {kind:?} admitted {count} times");
     }
 }
