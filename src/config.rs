@@ -131,9 +131,8 @@ pub struct Config {
     /// 64 MiB.
     #[serde(deserialize_with = "size")]
     pub snapshot_bytes: u64,
-    /// Entries that compaction keeps below a snapshot, for followers that lag a little. An older
-    /// snapshot is deleted with the entries below it, so if this exceeds `snapshot_entries`,
-    /// several snapshots are kept. Default 10,000.
+    /// Entries that compaction keeps below a snapshot, for followers that lag a little. Default
+    /// 10,000.
     pub snapshot_trailing_entries: u64,
     /// The maximum total size of those entries, in bytes. Default 16 MiB.
     #[serde(deserialize_with = "size")]
@@ -211,7 +210,7 @@ pub struct Config {
     /// Default: the newest that this release supports. `docs/upgrading.md` lists the versions.
     pub max_protocol: Option<u32>,
     /// The version of your program. Raise it when the program knows new kinds of commands, and
-    /// propose these only when [`Status::program_version`](crate::Status::program_version)shows
+    /// propose these only when [`Status::program_version`](crate::Status::program_version) shows
     /// that every member knows them. [`StateMachine::needs`](crate::StateMachine::needs) does that
     /// for you. A program with a lower version than that of the cluster is refused. Default 0.
     pub program_version: u32,
@@ -331,36 +330,30 @@ mod tests {
 
     #[test]
     fn each_bad_value_is_refused_by_name() {
-        let soon = Duration::from_secs(9);
-        let bad = [
-            ("heartbeat", Config { heartbeat: Duration::ZERO, ..Config::default() }),
-            ("heartbeat", Config { heartbeat: Duration::from_micros(999), ..Config::default() }),
-            ("heartbeat", Config { heartbeat: Duration::MAX, ..Config::default() }),
-            ("request_timeout", Config { request_timeout: Duration::MAX, ..Config::default() }),
-            ("bootstrap_expect", Config { bootstrap_expect: Some(0), ..Config::default() }),
-            (
-                "min_members",
-                Config { bootstrap_expect: Some(2), min_members: 3, ..Config::default() },
-            ),
-            ("max_protocol", Config { max_protocol: Some(0), ..Config::default() }),
-            ("election_tick", Config { election_tick: 1, ..Config::default() }),
-            ("max_entry_size", Config { max_entry_size: 0, ..Config::default() }),
-            ("max_apply_lag", Config { max_apply_lag: 5, ..Config::default() }),
-            ("max_inflight_msgs", Config { max_inflight_msgs: 0, ..Config::default() }),
-            ("max_connections", Config { max_connections: usize::MAX, ..Config::default() }),
-            ("grpc_message_size", Config { grpc_message_size: u64::MAX, ..Config::default() }),
-            ("grpc_message_size", Config { grpc_message_size: 100, ..Config::default() }),
-            ("capture_rate", Config { capture_rate: 100, ..Config::default() }),
-            ("snapshot_rate", Config { snapshot_rate: 100, ..Config::default() }),
-            ("log_segment_size", Config { log_segment_size: 1, ..Config::default() }),
-            ("remove_dead_after", Config { remove_dead_after: Some(soon), ..Config::default() }),
-        ];
-        for (name, config) in bad {
-            match config.validate() {
-                Err(Error::Config { field, .. }) => assert_eq!(field, name),
-                other => panic!("{name}: {other:?}"),
-            }
-        }
+        let refuses = |name: &str, spoil: fn(&mut Config)| {
+            let mut config = Config::default();
+            spoil(&mut config);
+            let result = config.validate();
+            assert!(matches!(result, Err(Error::Config { field, .. }) if field == name), "{name}");
+        };
+        refuses("heartbeat", |c| c.heartbeat = Duration::ZERO);
+        refuses("heartbeat", |c| c.heartbeat = Duration::from_micros(999));
+        refuses("heartbeat", |c| c.heartbeat = Duration::MAX);
+        refuses("request_timeout", |c| c.request_timeout = Duration::MAX);
+        refuses("bootstrap_expect", |c| c.bootstrap_expect = Some(0));
+        refuses("min_members", |c| (c.bootstrap_expect, c.min_members) = (Some(2), 3));
+        refuses("max_protocol", |c| c.max_protocol = Some(0));
+        refuses("election_tick", |c| c.election_tick = 1);
+        refuses("max_entry_size", |c| c.max_entry_size = 0);
+        refuses("max_apply_lag", |c| c.max_apply_lag = 5);
+        refuses("max_inflight_msgs", |c| c.max_inflight_msgs = 0);
+        refuses("max_connections", |c| c.max_connections = usize::MAX);
+        refuses("grpc_message_size", |c| c.grpc_message_size = u64::MAX);
+        refuses("grpc_message_size", |c| c.grpc_message_size = 100);
+        refuses("capture_rate", |c| c.capture_rate = 100);
+        refuses("snapshot_rate", |c| c.snapshot_rate = 100);
+        refuses("log_segment_size", |c| c.log_segment_size = 1);
+        refuses("remove_dead_after", |c| c.remove_dead_after = Some(Duration::from_secs(9)));
     }
 
     #[test]

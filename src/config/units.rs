@@ -6,12 +6,27 @@ use std::time::Duration;
 use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 
-/// Splits `"12.5 MiB"` into its number and its unit.
-fn split_unit(text: &str) -> Option<(f64, &str)> {
+/// The units of a duration, in seconds. A number without a unit counts milliseconds.
+const TIME_UNITS: [(&str, f64); 7] = [
+    ("", 1e-3),
+    ("us", 1e-6),
+    ("ms", 1e-3),
+    ("s", 1.0),
+    ("m", 60.0),
+    ("h", 3600.0),
+    ("d", 86_400.0),
+];
+/// The units of a size, in bytes.
+const SIZE_UNITS: [(&str, f64); 5] =
+    [("", 1.0), ("B", 1.0), ("KiB", 1024.0), ("MiB", 1_048_576.0), ("GiB", 1_073_741_824.0)];
+
+/// Parses a text such as `"12.5 MiB"`, and multiplies its number by the factor of its unit.
+fn parse(text: &str, units: &[(&str, f64)]) -> Option<f64> {
     let text = text.trim();
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at_checked(end)?;
-    Some((number.parse().ok()?, unit.trim()))
+    let (_, factor) = units.iter().find(|(name, _)| *name == unit.trim())?;
+    Some(number.parse::<f64>().ok()? * factor)
 }
 
 pub(super) enum NumberOrText {
@@ -57,31 +72,20 @@ impl Visitor<'_> for Expected<'_> {
     }
 }
 
-/// `"50ms"`, `"5s"`, `"2m"`, or a number of milliseconds, also as text: environment variables and
-/// flags have nothing else.
+/// `"50ms"`, `"5s"`, `"2m"`, or a number of milliseconds, also as text, because environment
+/// variables and flags are always text.
 pub(super) fn duration<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
     let expected = "a duration such as \"50ms\" or \"0.5s\", or a whole number of milliseconds";
     let text = match NumberOrText::read(d, expected)? {
         NumberOrText::Number(ms) => return Ok(Duration::from_millis(ms)),
         NumberOrText::Text(text) => text,
     };
-    let factor = |unit: &str| match unit {
-        "us" => Some(1e-6),
-        "ms" | "" => Some(1e-3),
-        "s" => Some(1.0),
-        "m" => Some(60.0),
-        "h" => Some(3600.0),
-        "d" => Some(24.0 * 3600.0),
-        _ => None,
-    };
-    split_unit(&text)
-        .and_then(|(n, unit)| Duration::try_from_secs_f64(n * factor(unit)?).ok())
-        .ok_or_else(|| {
-            D::Error::custom(format!(
-                "invalid duration {text:?}: expected a value such as \"50ms\", with one of \
-                 us, ms, s, m, h, d; the default unit is ms"
-            ))
-        })
+    parse(&text, &TIME_UNITS).and_then(|s| Duration::try_from_secs_f64(s).ok()).ok_or_else(|| {
+        D::Error::custom(format!(
+            "invalid duration {text:?}: expected a value such as \"50ms\", with one of us, ms, s, \
+             m, h, d; the default unit is ms"
+        ))
+    })
 }
 
 /// As [`duration`], or nothing.
@@ -101,14 +105,7 @@ pub(super) fn size<'de, D: Deserializer<'de>>(d: D) -> Result<u64, D::Error> {
         NumberOrText::Number(bytes) => return Ok(bytes),
         NumberOrText::Text(text) => text,
     };
-    let factor = |unit: &str| match unit {
-        "" | "B" => Some(1.0),
-        "KiB" => Some(1024.0),
-        "MiB" => Some(1024.0 * 1024.0),
-        "GiB" => Some(1024.0 * 1024.0 * 1024.0),
-        _ => None,
-    };
-    split_unit(&text).and_then(|(n, unit)| Some((n * factor(unit)?) as u64)).ok_or_else(|| {
+    parse(&text, &SIZE_UNITS).map(|bytes| bytes as u64).ok_or_else(|| {
         D::Error::custom(format!(
             "invalid size {text:?}: expected a value such as \"16MiB\", with one of B, KiB, \
              MiB, GiB; the default unit is B"

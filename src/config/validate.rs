@@ -17,115 +17,93 @@ const MAX_CONNECTIONS: usize = 1 << 20;
 /// The largest command that a configuration allows.
 const MAX_ENTRY: u64 = 1024 * MIB;
 
+/// The name of a field, and the requirement that its value does not meet.
+type Violation = (&'static str, &'static str);
+
 impl Config {
     /// Checks every field against the others. `Raft::new` calls it.
     ///
     /// # Errors
     /// [`Error::Config`] with the field and its valid values.
     pub fn validate(&self) -> Result<()> {
-        self.check_timers()?;
-        self.check_bootstrap()?;
-        self.check_counts()?;
-        self.check_sizes()
-    }
-
-    fn check_timers(&self) -> Result<()> {
-        check(
-            (SHORTEST_TICK..=LONGEST_TICK).contains(&self.heartbeat),
-            "heartbeat",
-            "must be between a millisecond and an hour",
-        )?;
-        check(self.heartbeat_tick > 0, "heartbeat_tick", "must be at least 1")?;
-        check(
-            self.election_tick > self.heartbeat_tick,
-            "election_tick",
-            "must be above heartbeat_tick; five to ten times is usual",
-        )?;
-        check(self.election_tick <= 1 << 20, "election_tick", "must be at most 1048576")?;
-        check(
-            !self.request_timeout.is_zero() && self.request_timeout <= LONGEST_TIMEOUT,
-            "request_timeout",
-            "must be longer than 0, and 30 days at most",
-        )?;
-        check(
-            self.remove_dead_after.is_none_or(|after| after >= self.election_timeout() * 10),
-            "remove_dead_after",
-            "must be at least ten election timeouts, or a member could be removed while it \
-             restarts",
-        )
-    }
-
-    fn check_bootstrap(&self) -> Result<()> {
-        check(
-            self.bootstrap_expect != Some(0),
-            "bootstrap_expect",
-            "must be at least 1; leave it out to bootstrap with all addresses given to start",
-        )?;
-        check(
-            self.bootstrap_expect.is_none_or(|expect| expect >= self.min_members),
-            "min_members",
-            "must not be above bootstrap_expect: the cluster would have too few initial members \
-             to ever elect a leader",
-        )
-    }
-
-    fn check_counts(&self) -> Result<()> {
-        check(self.max_inflight_msgs > 0, "max_inflight_msgs", "must be at least 1")?;
-        check(self.max_pending_requests > 0, "max_pending_requests", "must be at least 1")?;
-        check(self.snapshot_entries > 0, "snapshot_entries", "must be at least 1")?;
-        check(
-            self.max_protocol != Some(0),
-            "max_protocol",
-            "must be at least 1; leave it out to use the newest version that all members speak",
-        )?;
-        check(
-            (1..=MAX_CONNECTIONS).contains(&self.max_connections),
-            "max_connections",
-            "must be between 1 and 1048576",
-        )
-    }
-
-    fn check_sizes(&self) -> Result<()> {
-        check(
-            (1..=MAX_ENTRY).contains(&self.max_entry_size),
-            "max_entry_size",
-            "must be between 1 byte and 1 GiB",
-        )?;
-        check(
-            self.max_apply_lag > self.max_entry_size,
-            "max_apply_lag",
-            "must be above max_entry_size, or the largest command could never be applied",
-        )?;
-        check(self.snapshot_bytes > 0, "snapshot_bytes", "must be at least 1")?;
-        check(
-            self.snapshot_rate == 0 || self.snapshot_rate >= 1 << 10,
-            "snapshot_rate",
-            "must be 0 (unlimited) or at least 1 KiB per second",
-        )?;
-        check(
-            self.capture_rate == 0 || self.capture_rate >= MIB,
-            "capture_rate",
-            "must be 0 (unlimited) or at least 1 MiB per second",
-        )?;
-        check(
-            (64 << 10..=1024 * MIB).contains(&self.log_segment_size),
-            "log_segment_size",
-            "must be between 64 KiB and 1 GiB",
-        )?;
+        if let Some((field, reason)) = self.bad_timer().or(self.bad_count()).or(self.bad_size()) {
+            return Err(Error::Config { field, reason: reason.to_owned() });
+        }
         let needed = self.needed_message_size();
-        check(
-            self.grpc_message_size <= 2 * MAX_ENTRY,
-            "grpc_message_size",
-            "must be at most 2 GiB",
-        )?;
-        check(
-            self.grpc_message_size == 0 || self.grpc_message_size >= needed,
-            "grpc_message_size",
-            format!("must be 0 (automatic) or at least {needed} for these entry and message sizes"),
-        )
+        if (1..needed).contains(&self.grpc_message_size) {
+            let reason = format!(
+                "must be 0 (automatic) or at least {needed} for these entry and message sizes"
+            );
+            return Err(Error::Config { field: "grpc_message_size", reason });
+        }
+        Ok(())
     }
-}
 
-fn check(ok: bool, field: &'static str, reason: impl Into<String>) -> Result<()> {
-    if ok { Ok(()) } else { Err(Error::Config { field, reason: reason.into() }) }
+    fn bad_timer(&self) -> Option<Violation> {
+        if !(SHORTEST_TICK..=LONGEST_TICK).contains(&self.heartbeat) {
+            Some(("heartbeat", "must be between a millisecond and an hour"))
+        } else if self.heartbeat_tick == 0 {
+            Some(("heartbeat_tick", "must be at least 1"))
+        } else if self.election_tick <= self.heartbeat_tick {
+            Some(("election_tick", "must be above heartbeat_tick; five to ten times is usual"))
+        } else if self.election_tick > 1 << 20 {
+            Some(("election_tick", "must be at most 1048576"))
+        } else if self.request_timeout.is_zero() || self.request_timeout > LONGEST_TIMEOUT {
+            Some(("request_timeout", "must be longer than 0, and 30 days at most"))
+        } else if self.remove_dead_after.is_some_and(|after| after < self.election_timeout() * 10) {
+            let reason = "must be at least ten election timeouts, or a member could be removed \
+                while it restarts";
+            Some(("remove_dead_after", reason))
+        } else {
+            None
+        }
+    }
+
+    fn bad_count(&self) -> Option<Violation> {
+        if self.bootstrap_expect == Some(0) {
+            let reason =
+                "must be at least 1; leave it out to bootstrap with all addresses given to start";
+            Some(("bootstrap_expect", reason))
+        } else if self.bootstrap_expect.is_some_and(|expect| expect < self.min_members) {
+            let reason = "must not be above bootstrap_expect: the cluster would have too few \
+                initial members to ever elect a leader";
+            Some(("min_members", reason))
+        } else if self.max_inflight_msgs == 0 {
+            Some(("max_inflight_msgs", "must be at least 1"))
+        } else if self.max_pending_requests == 0 {
+            Some(("max_pending_requests", "must be at least 1"))
+        } else if self.snapshot_entries == 0 {
+            Some(("snapshot_entries", "must be at least 1"))
+        } else if self.max_protocol == Some(0) {
+            let reason =
+                "must be at least 1; leave it out to use the newest version that all members speak";
+            Some(("max_protocol", reason))
+        } else if !(1..=MAX_CONNECTIONS).contains(&self.max_connections) {
+            Some(("max_connections", "must be between 1 and 1048576"))
+        } else {
+            None
+        }
+    }
+
+    fn bad_size(&self) -> Option<Violation> {
+        if !(1..=MAX_ENTRY).contains(&self.max_entry_size) {
+            Some(("max_entry_size", "must be between 1 byte and 1 GiB"))
+        } else if self.max_apply_lag <= self.max_entry_size {
+            let reason =
+                "must be above max_entry_size, or the largest command could never be applied";
+            Some(("max_apply_lag", reason))
+        } else if self.snapshot_bytes == 0 {
+            Some(("snapshot_bytes", "must be at least 1"))
+        } else if (1..1 << 10).contains(&self.snapshot_rate) {
+            Some(("snapshot_rate", "must be 0 (unlimited) or at least 1 KiB per second"))
+        } else if (1..MIB).contains(&self.capture_rate) {
+            Some(("capture_rate", "must be 0 (unlimited) or at least 1 MiB per second"))
+        } else if !(64 << 10..=1024 * MIB).contains(&self.log_segment_size) {
+            Some(("log_segment_size", "must be between 64 KiB and 1 GiB"))
+        } else if self.grpc_message_size > 2 * MAX_ENTRY {
+            Some(("grpc_message_size", "must be at most 2 GiB"))
+        } else {
+            None
+        }
+    }
 }
