@@ -271,15 +271,11 @@ impl Status {
     /// The health of the cluster, as far as this node knows: which members are unreachable and
     /// since when, how many more failures it tolerates, and what to do. The leader knows the most.
     pub fn health(&self) -> Health {
-        self.health_with(&self.alarms())
+        self.health_for(Audience::Program, &self.alarms())
     }
 
-    /// The health that follows from the other fields and these alarms.
-    pub(crate) fn health_with(&self, alarms: &[Alarm]) -> Health {
-        self.health_for(Audience::Program, alarms)
-    }
-
-    /// The same, with remedies for this audience.
+    /// The health that follows from the other fields and these alarms, with remedies for this
+    /// audience.
     pub(crate) fn health_for(&self, audience: Audience, alarms: &[Alarm]) -> Health {
         let volatile = alarms.iter().any(|alarm| alarm.kind == Kind::VolatileNoQuorum);
         let mut health = health::evaluate(self, audience, volatile);
@@ -293,7 +289,7 @@ impl Status {
 
     /// Replaces the alarms, and updates the health text.
     pub(crate) fn set_alarms(&mut self, alarms: &[Alarm]) {
-        self.health = self.health_with(alarms).to_string();
+        self.health = self.health_for(Audience::Program, alarms).to_string();
     }
 
     /// For a node with `Durability::Volatile`: if it lacks a quorum, replaces the advice to recover

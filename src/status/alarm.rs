@@ -4,7 +4,7 @@
 //! must compute the alarms from the fields alone. An alarm is therefore stored in the field
 //! `health`, as the problem `[code node] detail (remedy)`, and parsed from there. Only the code and
 //! this punctuation are matched, so summaries and remedies can be reworded freely. Code that has
-//! the alarms at hand passes them to `Status::health_with` instead.
+//! the alarms at hand passes them to `Status::health_for` instead.
 //!
 //! Invariants:
 //! - No other text of a `Health` contains [`START`], so a message of a Store or of a peer never

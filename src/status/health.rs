@@ -172,8 +172,8 @@ fn is_joint(s: &Status) -> bool {
     s.members.iter().any(|m| matches!(m.role, VotingRole::Incoming | VotingRole::Outgoing))
 }
 
-/// How many more voters may fail, in the weaker half. If negative, that many are missing for a
-/// quorum.
+/// How many more voters may fail without losing a quorum, if those for which `counts` is true are
+/// alive. If negative, that many are missing. During joint consensus, the lower of both numbers.
 fn spare(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
     let spare = halves(s).into_iter().map(|half| {
         let alive = half.iter().filter(|m| counts(m)).count();
@@ -195,8 +195,8 @@ fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
     let hoped = spare(s, |m| there(m) && m.acknowledges != Some(false));
     // A voter that has not yet answered a new leader does not count as a lost quorum.
     let spare = sure.max(hoped.min(0));
-    // After any failure, one voter whose Store keeps up must remain. The others commit, but answer
-    // late.
+    // A voter whose Store lags helps to commit, but cannot answer callers in time. So at least one
+    // voter whose Store keeps up must remain after the failures.
     let keep_up = s.members.iter().filter(|m| m.voter && there(m) && !m.store_lags).count();
     let spare = spare.min((keep_up as i64 - 1).max(0));
     let mut problems: Vec<Problem> =
@@ -222,8 +222,10 @@ fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
     if is_joint(s) {
         summary += ", during a membership change: the old and the new voters each need a quorum";
     }
-    let lost = (spare < 0).then(|| quorum_missing(-spare, to, volatile));
-    let problems = lost.into_iter().chain(problems).collect();
+    if spare < 0 {
+        let what = format!("no quorum of the voters is reachable: {} more needed", -spare);
+        problems.insert(0, Problem::new(0, what, restore_quorum(to, volatile)));
+    }
     Health { level, spare: Some(usize::try_from(spare).unwrap_or(0)), summary, problems }
 }
 
@@ -232,19 +234,12 @@ fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
 fn shrunk_cluster(s: &Status, to: Audience) -> Option<Problem> {
     let voters = s.members.iter().filter(|m| m.voter).count();
     let what = match voters {
-        1 => "one voter is left of a cluster that had more members: it must not fail".to_owned(),
-        2 => "two voters are left of a cluster that had more members: none of them may fail"
-            .to_owned(),
+        1 => "one voter is left of a cluster that had more members: it must not fail",
+        2 => "two voters are left of a cluster that had more members: none of them may fail",
         _ => return None,
     };
     let remedy = format!("three voters tolerate one failure: {}", to.name(Action::AddVoter));
-    (s.departed > 0).then_some(Problem { node: 0, what, remedy })
-}
-
-/// The leader reaches `lacking` voters fewer than a quorum.
-fn quorum_missing(lacking: i64, to: Audience, volatile: bool) -> Problem {
-    let what = format!("no quorum of the voters is reachable: {lacking} more needed");
-    Problem { node: 0, what, remedy: restore_quorum(to, volatile) }
+    (s.departed > 0).then(|| Problem::new(0, what, remedy))
 }
 
 /// Too few voters answer the vote requests of this node. That does not prove that they are down: a
@@ -278,77 +273,69 @@ fn restore_quorum(to: Audience, volatile: bool) -> String {
 /// The problem that the leader sees with a member, if any.
 fn member_problem(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Option<Problem> {
     let MemberStatus { id, addr, .. } = m;
-    let remove = || to.name(Action::Remove(*id));
-    let problem = |what: String, remedy: String| Some(Problem { node: *id, what, remedy });
     if m.incarnation.is_empty() {
-        return problem(
-            format!("node {id} at {addr} was added, and its data directory has not joined yet"),
-            format!("start it, or {}", remove()),
-        );
+        let what =
+            format!("node {id} at {addr} was added, and its data directory has not joined yet");
+        return Some(Problem::new(
+            *id,
+            what,
+            format!("start it, or {}", to.name(Action::Remove(*id))),
+        ));
     }
-    if m.reachable == Some(false) {
-        let newer = s.members.iter().rfind(|other| other.id == *id);
-        if newer.is_some_and(|newer| newer.incarnation != m.incarnation) {
-            return problem(
-                format!("the data directory that node {id} had before is lost"),
-                "its new one replaces it automatically once it has caught up".to_owned(),
-            );
-        }
-        let remedy = match m.voter {
-            true if spare < 0 => String::new(),
-            true if m.role == VotingRole::Outgoing => {
-                "the membership change in progress removes it".to_owned()
-            }
-            true => format!(
-                "start it if it does not run, with an empty data directory only if its disk is \
-                 lost; if the machine does not come back, {} or {}",
-                to.name(Action::Replace(*id)),
-                remove()
-            ),
-            false => format!("start it if it does not run, or {}", remove()),
-        };
-        return problem(silence(s, m), remedy);
-    }
-    if refuses(s, m) {
-        return problem(silence(s, m), String::new());
-    }
-    if m.voter && m.replication == Some(Replication::Snapshot) {
+    let (what, remedy) = if m.reachable == Some(false) && is_superseded(s, m) {
+        let what = format!("the data directory that node {id} had before is lost");
+        (what, "its new one replaces it automatically once it has caught up")
+    } else if m.reachable == Some(false) {
+        return Some(Problem::new(*id, silence(s, m), remedy_for_silence(to, m, spare)));
+    } else if refuses(s, m) {
+        (silence(s, m), "")
+    } else if m.voter && m.replication == Some(Replication::Snapshot) {
         let percent = m.snapshot_percent.map_or(String::new(), |p| format!(", {p} % sent"));
-        return problem(
-            format!("node {id} at {addr} is behind the log and receives a snapshot{percent}"),
-            "it counts towards the quorum again once it has the snapshot".to_owned(),
-        );
-    }
-    if m.voter && m.acknowledges.is_none() {
-        return problem(
-            format!(
-                "node {id} at {addr} has not answered yet since this node became leader, for {}",
-                time(s.leader_ms)
-            ),
-            "check again in a moment".to_owned(),
-        );
-    }
-    if m.voter && m.acknowledges == Some(false) {
-        return Some(unacknowledged(m));
-    }
-    if m.store_lags && *id != s.id {
+        let what =
+            format!("node {id} at {addr} is behind the log and receives a snapshot{percent}");
+        (what, "it counts towards the quorum again once it has the snapshot")
+    } else if m.voter && m.acknowledges.is_none() {
+        let since = format!("since this node became leader, for {}", time(s.leader_ms));
+        (format!("node {id} at {addr} has not answered yet {since}"), "check again in a moment")
+    } else if m.voter && m.acknowledges == Some(false) {
+        unacknowledged(m)
+    } else if m.store_lags && *id != s.id {
         let applied =
             m.applied.map_or(String::new(), |a| format!(": {a} of {} are applied", s.commit));
-        return problem(
-            format!(
-                "the Store of node {id} at {addr} does not keep up with what is committed{applied}"
-            ),
-            "ask that node for its status, and do not restart another node until it has caught up"
-                .to_owned(),
+        let what = format!(
+            "the Store of node {id} at {addr} does not keep up with what is committed{applied}"
         );
-    }
-    None
+        (
+            what,
+            "ask that node for its status, and do not restart another node until it has caught up",
+        )
+    } else {
+        return None;
+    };
+    Some(Problem::new(*id, what, remedy))
 }
 
-/// Why a member does not acknowledge what the leader sends, as far as that is known.
-fn unacknowledged(m: &MemberStatus) -> Problem {
+/// What to do about an unreachable member. Without a quorum, a voter cannot be removed or replaced.
+fn remedy_for_silence(to: Audience, m: &MemberStatus, spare: i64) -> String {
+    let (remove, replace) = (to.name(Action::Remove(m.id)), to.name(Action::Replace(m.id)));
+    match m.voter {
+        true if spare < 0 => String::new(),
+        true if m.role == VotingRole::Outgoing => {
+            "the membership change in progress removes it".to_owned()
+        }
+        true => format!(
+            "start it if it does not run, with an empty data directory only if its disk is lost; \
+             if the machine does not come back, {replace} or {remove}"
+        ),
+        false => format!("start it if it does not run, or {remove}"),
+    }
+}
+
+/// Why a member does not acknowledge what the leader sends, as far as that is known, and the
+/// remedy.
+fn unacknowledged(m: &MemberStatus) -> (String, &'static str) {
     let MemberStatus { id, addr, unreachable, .. } = m;
-    let (what, remedy) = if !unreachable.is_empty() {
+    if !unreachable.is_empty() {
         let what = format!("the connection to node {id} at {addr} broke: {unreachable}");
         (what, "wait a moment: it either reconnects or is reported as unreachable")
     } else if m.disk_short {
@@ -362,8 +349,13 @@ fn unacknowledged(m: &MemberStatus) -> Problem {
         let what =
             format!("node {id} at {addr} is reachable, but does not acknowledge new entries{lag}");
         (what, "check its disk and its Store: one of them hangs or is too slow")
-    };
-    Problem { node: *id, what, remedy: remedy.to_owned() }
+    }
+}
+
+/// Whether a newer data directory has joined under the node id of this member.
+fn is_superseded(s: &Status, m: &MemberStatus) -> bool {
+    let newest = s.members.iter().rfind(|other| other.id == m.id);
+    newest.is_some_and(|newest| newest.incarnation != m.incarnation)
 }
 
 /// Describes a member that is silent, or that rejects this node.
@@ -395,10 +387,7 @@ fn silence(s: &Status, m: &MemberStatus) -> String {
 /// Whether a member rejects this node. A lost data directory is ignored: its address now belongs to
 /// its successor or to this node, which reject it as expected.
 fn refuses(s: &Status, m: &MemberStatus) -> bool {
-    let newest = s.members.iter().rfind(|other| other.id == m.id);
-    !m.refusal.is_empty()
-        && m.id != s.id
-        && newest.is_some_and(|newest| newest.incarnation == m.incarnation)
+    !m.refusal.is_empty() && m.id != s.id && !is_superseded(s, m)
 }
 
 /// Members that reject this node.
@@ -419,19 +408,14 @@ fn following(s: &Status) -> Health {
         let summary = format!("the leader, node {id}, rejects connections from this node");
         return summary_only(Level::Unavailable, summary).with(refusals(s));
     }
-    let (level, knows) = match s.leader_says {
-        None | Some(Level::Healthy) => {
-            (Level::Healthy, "which knows which members are reachable".to_owned())
-        }
-        Some(level) => (level, format!("which reports the cluster as {level}")),
+    let level = s.leader_says.unwrap_or(Level::Healthy);
+    let knows = match level {
+        Level::Healthy => "which knows which members are reachable".to_owned(),
+        level => format!("which reports the cluster as {level}"),
     };
-    let mut health =
-        summary_only(level, format!("follows node {id} at {addr}, {knows}: see its status"));
-    health.problems.extend(refusals(s));
-    if !health.problems.is_empty() {
-        health.level = health.level.max(Level::Degraded);
-    }
-    health
+    let level = if refusals(s).next().is_some() { level.max(Level::Degraded) } else { level };
+    let summary = format!("follows node {id} at {addr}, {knows}: see its status");
+    summary_only(level, summary).with(refusals(s))
 }
 
 fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {

@@ -10,12 +10,34 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
     if runs {
         store(s, health);
         incoming(s, health);
-        plain(s, health);
     }
-    elsewhere(s, health);
+    // Only a hint: a migration to TLS has reached its last step.
+    if runs && s.plain_unneeded {
+        let what = "every member speaks TLS, and this node still accepts connections without it";
+        let remedy =
+            "to finish the change to TLS, restart it with allow_plain: false in Config::tls";
+        health.problems.push(Problem::new(s.id, what, remedy));
+    }
+    if !s.elsewhere.is_empty() {
+        let remedy = "if this node is in the wrong cluster, back it up and start it on the right \
+            directory, or on an empty one; otherwise correct the addresses";
+        health.problems.insert(0, Problem::new(s.id, &s.elsewhere, remedy));
+        health.worsen(Level::Degraded, "this node has found a second cluster");
+    }
     disk(s, to, health);
-    snapshots(s, health);
-    certificate(s, health);
+    if !s.snapshot_failure.is_empty() {
+        let what = format!("no snapshot could be taken: {}", s.snapshot_failure);
+        let remedy = "the log grows until a snapshot succeeds: fix the cause; the node retries \
+            automatically";
+        health.problems.push(Problem::new(s.id, what, remedy));
+        health.worsen(Level::Degraded, "this node cannot take a snapshot");
+    }
+    if !s.certificate.is_empty() {
+        let remedy =
+            "replace the files that Config::tls names: they are read again while the node runs";
+        health.problems.push(Problem::new(s.id, &s.certificate, remedy));
+        health.worsen(Level::Degraded, "the certificate of this node has to be renewed");
+    }
 }
 
 fn store(s: &Status, health: &mut Health) {
@@ -68,47 +90,30 @@ fn incoming(s: &Status, health: &mut Health) {
     health.worsen(Level::Unavailable, summary);
 }
 
-fn elsewhere(s: &Status, health: &mut Health) {
-    if s.elsewhere.is_empty() {
-        return;
-    }
-    let remedy = "if this node is in the wrong cluster, back it up and start it on the right \
-        directory, or on an empty one; otherwise correct the addresses";
-    health.problems.insert(0, Problem::new(s.id, s.elsewhere.clone(), remedy));
-    health.worsen(Level::Degraded, "this node has found a second cluster");
-}
-
 fn disk(s: &Status, to: Audience, health: &mut Health) {
     if s.disk_short || s.disk_lacks > 0 {
         let (free, lacks) = (s.disk_free.map_or(0, |free| free >> 10), s.disk_lacks >> 10);
-        let what = match s.disk_short {
-            true => {
-                format!("the log of this node can write {free} KiB more, less than its reserve")
-            }
-            false => format!(
-                "the log of this node can write {free} KiB more: a command of {lacks} KiB would \
-                 have used its reserve"
-            ),
+        let limit = match s.disk_short {
+            true => ", less than its reserve".to_owned(),
+            false => format!(": a command of {lacks} KiB would have used its reserve"),
         };
+        let what = format!("the log of this node can write {free} KiB more{limit}");
         let remedy = format!(
             "free some space on the disk of its data directory, or enlarge it; if this node is the \
              leader, move leadership to a node with free space: {}",
             to.name(Action::Transfer)
         );
         health.problems.insert(0, Problem::new(s.id, what, remedy));
-        let leads = s.role == Role::Leader;
-        let none = leads && s.disk_short;
-        health.level = health.level.max(if none { Level::Unavailable } else { Level::AtRisk });
-        health.summary = match (leads, s.disk_short) {
-            (true, true) => {
-                "this node is the leader and refuses proposals: its disk is nearly full"
+        let refused = if s.disk_short { "proposals" } else { "large proposals" };
+        let refuses_all = s.is_leader() && s.disk_short;
+        health.level =
+            health.level.max(if refuses_all { Level::Unavailable } else { Level::AtRisk });
+        health.summary = match s.is_leader() {
+            true => {
+                format!("this node is the leader and refuses {refused}: its disk is nearly full")
             }
-            (true, false) => {
-                "this node is the leader and refuses large proposals: its disk is nearly full"
-            }
-            (false, _) => "the disk of this node is nearly full",
-        }
-        .to_owned();
+            false => "the disk of this node is nearly full".to_owned(),
+        };
     }
     if s.disk_stalled {
         let what = "the disk has not finished a write for longer than a heartbeat".to_owned();
@@ -120,35 +125,4 @@ fn disk(s: &Status, to: Audience, health: &mut Health) {
             health.summary = "this node is blocked by its disk".to_owned();
         }
     }
-}
-
-fn certificate(s: &Status, health: &mut Health) {
-    if s.certificate.is_empty() {
-        return;
-    }
-    let remedy =
-        "replace the files that Config::tls names: they are read again while the node runs";
-    health.problems.push(Problem::new(s.id, s.certificate.clone(), remedy));
-    health.worsen(Level::Degraded, "the certificate of this node has to be renewed");
-}
-
-/// Only a hint: a migration to TLS has reached its last step.
-fn plain(s: &Status, health: &mut Health) {
-    if s.plain_unneeded {
-        let what = "every member speaks TLS, and this node still accepts connections without it";
-        let remedy =
-            "to finish the change to TLS, restart it with allow_plain: false in Config::tls";
-        health.problems.push(Problem::new(s.id, what, remedy));
-    }
-}
-
-fn snapshots(s: &Status, health: &mut Health) {
-    if s.snapshot_failure.is_empty() {
-        return;
-    }
-    let what = format!("no snapshot could be taken: {}", s.snapshot_failure);
-    let remedy =
-        "the log grows until a snapshot succeeds: fix the cause; the node retries automatically";
-    health.problems.push(Problem::new(s.id, what, remedy));
-    health.worsen(Level::Degraded, "this node cannot take a snapshot");
 }
