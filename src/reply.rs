@@ -45,6 +45,7 @@ pub(crate) struct Waiter<T> {
 /// What the ends share, in one allocation.
 #[derive(Debug)]
 struct Call<T> {
+    /// How far the request has come: `WAITING`, `APPENDED`, `ABANDONED`, `IN_DOUBT` or `APPLIED`.
     fate: AtomicU8,
     /// The caller has gone away or has its answer.
     closed: AtomicBool,
@@ -88,7 +89,7 @@ impl<T> Call<T> {
         }
     }
 
-    /// Changes the fate if it is `from`. Returns what it was.
+    /// Sets `fate` to `to` if it is `from`. Returns its previous value.
     fn change(&self, from: u8, to: u8) -> u8 {
         self.fate
             .compare_exchange(from, to, Ordering::AcqRel, Ordering::Acquire)
@@ -157,7 +158,8 @@ impl<T> Reply<T> {
             .is_some_and(|call| matches!(call.fate.load(Ordering::Acquire), IN_DOUBT | APPLIED))
     }
 
-    /// The command was applied, and only a twin may know the answer.
+    /// Drops this handle for a command that is known to be applied. A twin may still deliver the
+    /// Store's reply; otherwise the caller gets `ReplyLost`.
     pub(crate) fn leave_to_twin(self) {
         if let Some(call) = &self.call {
             call.fate.store(APPLIED, Ordering::Release);
@@ -246,7 +248,7 @@ pub(crate) struct Admission {
     shared: Arc<AdmissionState>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct AdmissionState {
     count: AtomicU64,
     bytes: AtomicU64,
@@ -264,14 +266,7 @@ pub(crate) struct Permit {
 impl Admission {
     /// Allows at most this many requests and bytes at a time.
     pub(crate) fn new(max_count: u64, max_bytes: u64) -> Self {
-        Self {
-            shared: Arc::new(AdmissionState {
-                count: AtomicU64::new(0),
-                bytes: AtomicU64::new(0),
-                max_count,
-                max_bytes,
-            }),
-        }
+        Self { shared: Arc::new(AdmissionState { max_count, max_bytes, ..Default::default() }) }
     }
 
     /// Admits one proposal or read of this size.
@@ -339,22 +334,18 @@ mod tests {
         assert!(error.outcome_unknown(), "{error}");
     }
 
-    #[tokio::test]
-    async fn a_dropped_reply_answers_by_what_happened() {
-        let (early, waiter) = reply::<u8>(None);
-        drop(early);
-        assert!(matches!(
-            waiter.wait(Duration::from_secs(1)).await.unwrap_err(),
-            Error::ShuttingDown
-        ));
-        let (late, waiter) = reply::<u8>(None);
+    #[test]
+    fn a_dropped_reply_answers_by_what_happened() {
+        let (_, mut waiter) = reply::<u8>(None);
+        assert!(matches!(waiter.answer(), Some(Err(Error::ShuttingDown))));
+        let (late, mut waiter) = reply::<u8>(None);
         assert!(late.begin());
         drop(late);
-        assert!(waiter.wait(Duration::from_secs(1)).await.unwrap_err().outcome_unknown());
+        assert!(waiter.answer().unwrap().unwrap_err().outcome_unknown());
     }
 
     #[tokio::test]
-    async fn twins_answer_once_and_the_last_one_tells_what_is_known() {
+    async fn twins_answer_once_and_the_last_one_reports_what_is_known() {
         let (mut one, waiter) = reply::<u8>(None);
         let two = one.twin();
         assert!(one.begin() && one.is_twin());
@@ -364,13 +355,12 @@ mod tests {
         two.send(Ok(7));
         assert_eq!(waiter.wait(Duration::from_secs(1)).await.unwrap(), 7);
 
-        let (mut one, waiter) = reply::<u8>(None);
+        let (mut one, mut waiter) = reply::<u8>(None);
         let two = one.twin();
         assert!(one.begin() && !one.is_closed());
         one.leave_to_twin();
         drop(two);
-        let error = waiter.wait(Duration::from_secs(1)).await.unwrap_err();
-        assert!(matches!(error, Error::ReplyLost), "{error}");
+        assert!(matches!(waiter.answer(), Some(Err(Error::ReplyLost))));
     }
 
     #[test]

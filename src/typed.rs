@@ -149,15 +149,13 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// Wraps a state machine. [`Raft::typed`] does this for you. With another constructor of
     /// [`Raft`], pass a clone, and keep the original for [`Machine::handle`].
     pub fn new(state: M) -> Self {
-        Self {
-            state: Arc::new(RwLock::new(Applied { machine: state, index: 0 })),
-            codec: PhantomData,
-        }
+        let state = Arc::new(RwLock::new(Applied { machine: state, index: 0 }));
+        Self { state, codec: PhantomData }
     }
 
     /// Returns a handle to this state machine. `mailbox` must belong to the node that runs it.
     pub fn handle(&self, mailbox: Mailbox) -> Handle<M, C> {
-        Handle { mailbox, state: self.state.clone(), codec: PhantomData }
+        Handle { mailbox, shared: self.clone() }
     }
 }
 
@@ -189,11 +187,11 @@ fn decode_entry<M: StateMachine, C: Codec>(
 /// version: a caller that cannot read that format could not have read this value in the older one.
 fn encode_reply<M: StateMachine, C: Codec>(reply: &M::Reply) -> Result<Vec<u8>> {
     // A lost reply affects only the caller, so the node keeps running.
-    codec::encode_reply::<_, C>(reply).map_err(|reason| {
-        Error::rejected(format!(
-            "the command was applied, and its reply cannot be encoded: {reason}"
-        ))
-    })
+    codec::encode_reply::<_, C>(reply).map_err(|reason| lost_reply("encoded", &reason))
+}
+
+fn lost_reply(step: &str, reason: &str) -> Error {
+    Error::rejected(format!("the command was applied, and its reply cannot be {step}: {reason}"))
 }
 
 fn decode_state<M: StateMachine, C: Codec>(snapshot: &[u8]) -> Result<M> {
@@ -292,13 +290,12 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 /// Proposes commands to a replicated [`StateMachine`], and reads it. Cheap to clone.
 pub struct Handle<M, C = MessagePack> {
     mailbox: Mailbox,
-    state: Arc<RwLock<Applied<M>>>,
-    codec: PhantomData<C>,
+    shared: Machine<M, C>,
 }
 
 impl<M, C> Clone for Handle<M, C> {
     fn clone(&self) -> Self {
-        Self { mailbox: self.mailbox.clone(), state: self.state.clone(), codec: PhantomData }
+        Self { mailbox: self.mailbox.clone(), shared: self.shared.clone() }
     }
 }
 
@@ -354,11 +351,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     }
 
     fn decode(reply: &[u8]) -> Result<M::Reply> {
-        decode_stored::<_, C>(reply).map_err(|reason| {
-            Error::rejected(format!(
-                "the command was applied, and its reply cannot be decoded: {reason}"
-            ))
-        })
+        decode_stored::<_, C>(reply).map_err(|reason| lost_reply("decoded", &reason))
     }
 
     /// Reads this node's state linearizably: `inspect` sees every write that was acknowledged
@@ -378,7 +371,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// As [`Handle::read`].
     pub async fn read_indexed<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<(R, Index)> {
         let least = self.mailbox.read_index().await?;
-        let state = self.state.read().map_err(|_| Error::ShuttingDown)?;
+        let state = self.shared.state.read().map_err(|_| Error::ShuttingDown)?;
         Ok((inspect(&state.machine), state.index.max(least)))
     }
 
@@ -391,10 +384,10 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     #[doc(alias = "stale_read")]
     pub fn peek<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<R> {
         // Only the Store takes the write lock, so if the Store cannot read, it holds that lock.
-        if matches!(self.state.try_read(), Err(TryLockError::WouldBlock)) {
+        if matches!(self.shared.state.try_read(), Err(TryLockError::WouldBlock)) {
             self.mailbox.check_caller()?;
         }
-        Ok(inspect(&self.state.read().map_err(|_| Error::ShuttingDown)?.machine))
+        Ok(inspect(&self.shared.state.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 
     /// The mailbox of the node, for status, membership, leadership and shutdown.

@@ -13,7 +13,7 @@ use crate::{system, tasks};
 use std::future::{Future, pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -92,7 +92,7 @@ fn clock() -> Option<&'static Clock> {
     if let Some(clock) = CLOCK.get() {
         return Some(clock);
     }
-    let _one_at_a_time = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _one_at_a_time = lock(&STARTING);
     if CLOCK.get().is_none() {
         // Cannot fail: it is not set yet, and the lock keeps other threads from setting it.
         let _ = CLOCK.set(start().ok()?);
@@ -130,14 +130,13 @@ impl Alarms {
     async fn ring(&self) {
         loop {
             let until = self.lock().until;
-            let told = self.earlier.notified();
-            match until {
-                None => told.await,
-                Some(until) => {
-                    if tokio::time::timeout_at(until.into(), told).await.is_err() {
-                        self.wake(Instant::now());
-                    }
-                }
+            let earlier = self.earlier.notified();
+            let Some(until) = until else {
+                earlier.await;
+                continue;
+            };
+            if tokio::time::timeout_at(until.into(), earlier).await.is_err() {
+                self.wake(Instant::now());
             }
         }
     }
@@ -237,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_of_tokio_work_for_who_has_none() {
+    fn timers_of_tokio_work_without_a_runtime() {
         let slept = async {
             tokio::time::sleep(Duration::from_millis(1)).await;
             7
@@ -251,22 +250,22 @@ mod tests {
     #[test]
     fn calls_that_are_answered_do_not_wake_the_thread() {
         let alarms = Alarms::default();
-        let told = || futures::FutureExt::now_or_never(alarms.earlier.notified()).is_some();
+        let is_woken = || futures::FutureExt::now_or_never(alarms.earlier.notified()).is_some();
         let first = Instant::now() + Duration::from_secs(10);
         let set = |at| {
             let number = alarms.set(at, None, Waker::noop().clone());
             alarms.lock().waiting.try_remove(number).expect("it waits");
         };
         set(first);
-        assert!(told(), "the first wakes it");
+        assert!(is_woken(), "the first wakes it");
         for later in 0..1000 {
             set(first + Duration::from_millis(later));
         }
-        assert!(!told());
+        assert!(!is_woken());
         set(first - Duration::from_secs(1));
-        assert!(told(), "an earlier deadline does");
+        assert!(is_woken(), "an earlier deadline does");
         alarms.wake(first);
         set(first + Duration::from_secs(1));
-        assert!(told(), "it had nothing to wait for");
+        assert!(is_woken(), "it had nothing to wait for");
     }
 }

@@ -106,12 +106,8 @@ impl Feed {
     /// Clears the buffer, because the Store has restored a snapshot at `index`.
     pub(super) fn restored(&self, index: Index) {
         let mut buffer = lock(&self.buffer);
-        *buffer = Buffer {
-            is_enabled: buffer.is_enabled,
-            begin: index,
-            applied: index,
-            ..Buffer::default()
-        };
+        let is_enabled = buffer.is_enabled;
+        *buffer = Buffer { is_enabled, begin: index, applied: index, ..Buffer::default() };
         drop(buffer);
         self.wake();
     }
@@ -174,10 +170,7 @@ impl Buffer {
 }
 
 fn size_of(change: &Change) -> usize {
-    let answer = match &change.answer {
-        Ok(answer) => answer.len(),
-        Err(reason) => reason.len(),
-    };
+    let answer = change.answer.as_ref().map_or_else(String::len, Vec::len);
     change.command.len() + answer + change.key.as_ref().map_or(0, Vec::len) + OVERHEAD
 }
 
@@ -247,10 +240,8 @@ mod tests {
         assert_eq!(early.map(index).collect::<Vec<_>>().await, [4, 4, 5, 5, 6]);
         let changes: Vec<_> = middle.collect().await;
         let last = changes.last().unwrap().as_ref().unwrap();
-        assert_eq!(
-            (&last.answer, last.key.as_deref()),
-            (&Err("why".to_owned()), Some(&b"key"[..]))
-        );
+        assert_eq!(last.answer, Err("why".to_owned()));
+        assert_eq!(last.key.as_deref(), Some(&b"key"[..]));
         assert_eq!(late.collect::<Vec<_>>().await, [Err(Missed { through: 3 })]);
     }
 

@@ -68,6 +68,10 @@ struct IdempotencyCache {
 }
 
 impl IdempotencyCache {
+    fn new(ignores_payload: bool) -> Self {
+        Self { ignores_payload, ..Self::default() }
+    }
+
     /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
     /// once per batch: the agreed time can be set back, and replicas batch differently.
     fn expire(&mut self, command: &Command<'_>) {
@@ -165,25 +169,19 @@ impl IdempotencyCache {
         // A long key may be stored plain or hashed, whatever the version of this entry.
         let hashed = (key.len() > SMALL_BYTES).then(|| hashed(key));
         let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
-        match known.copied() {
-            None => {
-                let protocol = command.context.protocol;
-                let key = hashed
-                    .filter(|_| protocol >= V3)
-                    .unwrap_or_else(|| Bytes::copy_from_slice(key));
-                Source::Store(Some(
-                    self.push(pb::Kept { key, time, check, answer: None }, protocol),
-                ))
-            }
-            Some(number)
-                if self.at(number).is_some_and(|kept| ignores_payload || kept.check == check) =>
-            {
-                // Copy the reply now: a later command of the batch may evict the record.
-                let same = new_in_batch.get(&number).copied().map(Source::SameBatch);
-                same.unwrap_or_else(|| Source::Cached(self.answer(number)))
-            }
-            Some(_) => Source::Cached(Err(Error::rejected(KEY_REUSED))),
+        let Some(&number) = known else {
+            let protocol = command.context.protocol;
+            let key =
+                hashed.filter(|_| protocol >= V3).unwrap_or_else(|| Bytes::copy_from_slice(key));
+            let number = self.push(pb::Kept { key, time, check, answer: None }, protocol);
+            return Source::Store(Some(number));
+        };
+        if !self.at(number).is_some_and(|kept| ignores_payload || kept.check == check) {
+            return Source::Cached(Err(Error::rejected(KEY_REUSED)));
         }
+        // Copy the reply now: a later command of the batch may evict the record.
+        let same = new_in_batch.get(&number).copied().map(Source::SameBatch);
+        same.unwrap_or_else(|| Source::Cached(self.answer(number)))
     }
 
     fn answer(&mut self, number: u64) -> Result<Vec<u8>> {
@@ -314,17 +312,9 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
     pub(crate) fn new(store: Box<S>, feed: Arc<Feed>) -> Self {
         let applied = store.applied();
         feed.restored(applied.unwrap_or(0));
-        let cache = IdempotencyCache {
-            ignores_payload: !store.repeats_are_equal(),
-            ..IdempotencyCache::default()
-        };
-        Self {
-            store,
-            cache,
-            feed: FeedGuard(feed),
-            in_memory: Arc::new(applied.is_none().into()),
-            oldest: Arc::default(),
-        }
+        let cache = IdempotencyCache::new(!store.repeats_are_equal());
+        let in_memory = Arc::new(applied.is_none().into());
+        Self { store, cache, feed: FeedGuard(feed), in_memory, oldest: Arc::default() }
     }
 
     /// Publishes the time of the oldest key, and whether the Store has turned out to persist its
@@ -447,10 +437,7 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             return Err(Error::fatal(ANSWERS_UNUSABLE));
         }
         snapshot.exclude_prefix(bytes);
-        self.cache = IdempotencyCache {
-            ignores_payload: self.cache.ignores_payload,
-            ..IdempotencyCache::default()
-        };
+        self.cache = IdempotencyCache::new(self.cache.ignores_payload);
         for kept in kept {
             self.cache.push(kept, V3);
         }

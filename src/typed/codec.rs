@@ -194,12 +194,8 @@ impl Unchecked {
         let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
         let readable = has_two_forms.then(|| encode(Formats::Readable).0).transpose()?;
         let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
-        Ok(Self {
-            subject,
-            compact,
-            readable,
-            digest: shape.filter(|_| is_default).map(|shape| shape.digest),
-        })
+        let digest = shape.filter(|_| is_default).map(|shape| shape.digest);
+        Ok(Self { subject, compact, readable, digest })
     }
 
     /// The size in the first format, in bytes.

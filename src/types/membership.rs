@@ -77,13 +77,8 @@ impl From<&eraftpb::ConfState> for ConfState {
 
 impl From<&ConfState> for eraftpb::ConfState {
     fn from(c: &ConfState) -> Self {
-        let mut out = Self::default();
-        out.set_voters(c.voters.clone());
-        out.set_learners(c.learners.clone());
-        out.set_voters_outgoing(c.voters_outgoing.clone());
-        out.set_learners_next(c.learners_next.clone());
-        out.set_auto_leave(c.auto_leave);
-        out
+        let ConfState { voters, learners, voters_outgoing, learners_next, auto_leave } = c.clone();
+        Self { voters, learners, voters_outgoing, learners_next, auto_leave, ..Self::default() }
     }
 }
 
@@ -140,11 +135,8 @@ impl Membership {
     pub fn role(&self, id: RaftId) -> Option<MemberRole> {
         self.by_raft(id)?;
         let c = &self.conf_state;
-        if c.voters.contains(&id) || c.voters_outgoing.contains(&id) {
-            Some(MemberRole::Voter)
-        } else {
-            Some(MemberRole::Learner)
-        }
+        let votes = c.voters.contains(&id) || c.voters_outgoing.contains(&id);
+        Some(if votes { MemberRole::Voter } else { MemberRole::Learner })
     }
 
     /// The protobuf form, as it is sent and stored.

@@ -116,8 +116,8 @@ impl Sessions {
         self.last_command = Some(index);
     }
 
-    /// Whether a Store that has applied everything up to `held` lacks no command. Entries without
-    /// commands change nothing there.
+    /// Whether a Store that has applied the log up to `held` has every command, because no later
+    /// entry holds one.
     pub(crate) fn lacks_nothing(&self, held: Index) -> bool {
         self.last_command.is_some_and(|last| held >= last)
     }
@@ -133,12 +133,8 @@ impl Sessions {
     /// Records a run of commands as applied. Calls `refuse` with the offset of each command that
     /// must not be applied.
     pub(crate) fn apply(&mut self, run: &pb::Run, mut refuse: impl FnMut(usize, Refusal)) {
-        let fresh = Session {
-            start: run.start,
-            token: run.token,
-            settled: run.settled,
-            applied: Vec::new(),
-        };
+        let pb::Run { start, token, settled, .. } = *run;
+        let fresh = Session { start, token, settled, applied: Vec::new() };
         let session = match self.by_origin.entry(run.origin) {
             Entry::Vacant(slot) => slot.insert(fresh),
             Entry::Occupied(slot) => {
@@ -323,7 +319,7 @@ impl Session {
         Ok(())
     }
 
-    /// Refuses the oldest numbers that are missing if there are too many gaps.
+    /// Limits the gaps to [`MAX_GAPS`], by settling the oldest one. Its commands count as `Late`.
     fn bound(&mut self) {
         if self.applied.len() > MAX_GAPS {
             self.settled = self.applied.remove(0).end;

@@ -5,7 +5,7 @@ use super::*;
 use crate::rng::Rng;
 use crate::store::Context;
 
-/// Counts the commands, and remembers them all.
+/// Appends each command to its state, and replies with the new length.
 #[derive(Debug, Default)]
 struct Lines(Vec<u8>);
 
@@ -51,9 +51,12 @@ async fn captured(store: &impl Store) -> Vec<u8> {
     bytes
 }
 
+fn holding(state: &[u8]) -> IdempotentStore<Lines> {
+    IdempotentStore::new(Box::new(Lines(state.to_vec())), Arc::default())
+}
+
 async fn restored(bytes: &[u8]) -> IdempotentStore<Lines> {
-    let mut store =
-        IdempotentStore::new(Box::new(Lines(b"to be replaced".to_vec())), Arc::default());
+    let mut store = holding(b"to be replaced");
     let mut snapshot = Snapshot::new(9, bytes.len() as u64, Cursor::new(bytes.to_vec()));
     store.restore_from(&mut snapshot).await.unwrap();
     store
@@ -61,7 +64,7 @@ async fn restored(bytes: &[u8]) -> IdempotentStore<Lines> {
 
 #[tokio::test]
 async fn a_key_gives_the_same_answer_until_it_is_too_old_also_after_a_snapshot() {
-    let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
+    let mut store = holding(b"");
     assert_eq!(one(&mut store, "a", "xx", 100).await, "2");
     assert!(one(&mut store, "b", "no", 101).await.contains("not this"));
     assert_eq!(one(&mut store, "c", "x", 102).await, "3");
@@ -77,11 +80,10 @@ async fn a_key_gives_the_same_answer_until_it_is_too_old_also_after_a_snapshot()
 #[tokio::test]
 async fn any_state_comes_back() {
     for state in [&b""[..], b"short", &MAGIC, &[&MAGIC[..], b"and more"].concat(), &[7; 100_000]] {
-        let store = IdempotentStore::new(Box::new(Lines(state.to_vec())), Arc::default());
+        let mut store = holding(state);
         let bytes = captured(&store).await;
         assert!(state.starts_with(&MAGIC) || bytes == state);
         assert_eq!(restored(&bytes).await.store.0, state);
-        let mut store = store;
         one(&mut store, "k", "!", 1).await;
         let again = restored(&captured(&store).await).await;
         assert_eq!(again.store.0, [state, b"!"].concat());
@@ -91,13 +93,12 @@ async fn any_state_comes_back() {
 
 #[tokio::test]
 async fn a_snapshot_that_ends_in_the_answers_is_refused() {
-    let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
+    let mut store = holding(b"");
     one(&mut store, "key", "x", 1).await;
     let bytes = captured(&store).await;
-    let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
+    let mut store = holding(b"");
     for end in MAGIC.len()..bytes.len() - 1 {
-        let cut = bytes[..end].to_vec();
-        let mut snapshot = Snapshot::new(9, end as u64, Cursor::new(cut));
+        let mut snapshot = Snapshot::new(9, end as u64, Cursor::new(bytes[..end].to_vec()));
         assert!(store.restore_from(&mut snapshot).await.is_err(), "{end} of {}", bytes.len());
     }
 }
@@ -107,44 +108,27 @@ async fn a_snapshot_that_ends_in_the_answers_is_refused() {
 #[test]
 fn large_answers_are_dropped_and_their_keys_stay() {
     let mut cache = IdempotencyCache::default();
-    let command = Command::new(b"x", at(1, 1));
-    for key in 0..100_u64 {
-        let Source::Store(Some(number)) =
-            cache.classify(&command, &key.to_le_bytes(), &HashMap::new())
-        else {
-            panic!("{key} is new")
-        };
+    for number in 0..100_u64 {
+        assert!(!is_known(&mut cache, &number.to_le_bytes(), V3));
         cache.record_reply(number, &Ok(vec![7; 1 << 20]), V3);
         assert!(cache.bytes <= MAX_REPLY_BYTES);
     }
+    let command = Command::new(b"x", at(1, 1));
     for key in 0..100_u64 {
-        let Source::Cached(answer) = cache.classify(&command, &key.to_le_bytes(), &HashMap::new())
-        else {
-            panic!("{key} is known")
-        };
-        assert_eq!(answer.is_ok(), key >= 36, "{key}");
+        let source = cache.classify(&command, &key.to_le_bytes(), &HashMap::new());
+        assert!(matches!(source, Source::Cached(answer) if answer.is_ok() == (key >= 36)), "{key}");
     }
 }
 
 #[test]
 fn only_the_last_keys_are_remembered() {
     let mut cache = IdempotencyCache::default();
-    let command = Command::new(b"x", at(1, 1));
-    for key in 0..MAX_KEYS as u64 + 10 {
-        assert!(matches!(
-            cache.classify(&command, &key.to_le_bytes(), &HashMap::new()),
-            Source::Store(_)
-        ));
-    }
+    assert!(!(0..MAX_KEYS + 10).any(|key| is_known(&mut cache, &key.to_le_bytes(), V3)));
     assert_eq!((cache.kept.len(), cache.by_key.len()), (MAX_KEYS, MAX_KEYS));
-    assert!(matches!(
-        cache.classify(&command, &10_u64.to_le_bytes(), &HashMap::new()),
-        Source::Cached(_)
-    ));
-    assert!(matches!(
-        cache.classify(&command, &9_u64.to_le_bytes(), &HashMap::new()),
-        Source::Store(_)
-    ));
+    assert_eq!(
+        [10, 9].map(|key| is_known(&mut cache, &usize::to_le_bytes(key), V3)),
+        [true, false]
+    );
 }
 
 /// Every replica gets the same log in other batches, and some begin with a snapshot.
@@ -152,24 +136,19 @@ fn only_the_last_keys_are_remembered() {
 async fn batches_make_no_difference() {
     let seed = 0x0a5e;
     let mut rng = Rng::new(seed);
-    let log: Vec<(Vec<u8>, Option<Vec<u8>>, Context)> = (1..400)
-        .map(|index| {
-            let key = rng.one_in(2).then(|| vec![rng.below(20) as u8]);
-            // The command belongs to the key, mostly.
-            let data = match &key {
-                Some(key) if !rng.one_in(10) => key.clone(),
-                _ => vec![rng.below(256) as u8],
-            };
-            (data, key, at(index, index / 4))
-        })
-        .collect();
-    let commands: Vec<Command<'_>> = log
-        .iter()
-        .map(|(data, key, context)| Command { data, context: *context, key: key.as_deref() })
-        .collect();
+    let bytes = Vec::from_iter(0..=u8::MAX);
+    let command = |index| {
+        let key = rng.one_in(2).then(|| &bytes[rng.below(20) as usize..][..1]);
+        // A key usually comes with the same command.
+        let data = key
+            .filter(|_| !rng.one_in(10))
+            .unwrap_or_else(|| &bytes[rng.below(256) as usize..][..1]);
+        Command { data, context: at(index, index / 4), key }
+    };
+    let commands = Vec::from_iter((1..400).map(command));
     let mut expected = None;
     for round in 0..20 {
-        let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
+        let mut store = holding(b"");
         let (mut rest, mut replies) = (&commands[..], Vec::new());
         while !rest.is_empty() {
             let most = if round == 0 { 0 } else { rng.below(40) as usize };
@@ -255,10 +234,8 @@ fn large_answers_push_small_ones_out_only_while_release_0_2_may_be_a_member() {
             assert!(!is_known(&mut cache, &long_key(number), protocol));
             cache.record_reply(number, &Ok(vec![7; size]), protocol);
         }
-        assert_eq!(
-            [0, 1, 2].map(|number| cache.answer(number).is_ok()),
-            [protocol == 3, false, true]
-        );
+        let kept = [0, 1, 2].map(|number| cache.answer(number).is_ok());
+        assert_eq!(kept, [protocol == 3, false, true]);
     }
 }
 
@@ -287,7 +264,7 @@ async fn replicas_forget_alike_whatever_their_batches_when_the_time_is_set_back(
     ];
     // Each bit of `ends` ends a batch after one entry.
     for ends in 0..1_u32 << log.len() {
-        let mut store = IdempotentStore::new(Box::new(Lines::default()), Arc::default());
+        let mut store = holding(b"");
         for batch in log.chunk_by(|entry, _| ends >> (entry.context.index - 1) & 1 == 0) {
             store.apply_commands(batch).await;
         }

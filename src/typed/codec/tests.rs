@@ -49,16 +49,12 @@ fn what_format_1_carries_keeps_that_format() {
     let value = (IpAddr::from(IP), Field { value: "text".to_owned() });
     let checked = encode_checked::<_, MessagePack>(&value).unwrap();
     assert_eq!(checked.bytes, rmp_serde::to_vec_named(&value).unwrap());
-    assert_eq!(
-        rmp_serde::from_slice(&MessagePack::encode(&value).unwrap()).ok().as_ref(),
-        Some(&value)
-    );
+    let bytes = MessagePack::encode(&value).unwrap();
+    assert_eq!(rmp_serde::from_slice(&bytes).ok().as_ref(), Some(&value));
     assert_eq!(carried(value), 0);
     assert_eq!(carried((1_u128, u128::MAX, -1_i128, i128::MIN)), 0);
-    assert_eq!(
-        carried((0..99).map(|n| (n, (0..n).collect())).collect::<HashMap<u8, HashSet<u8>>>()),
-        0
-    );
+    let hashed: HashMap<u8, HashSet<u8>> = (0..99).map(|n| (n, (0..n).collect())).collect();
+    assert_eq!(carried(hashed), 0);
     assert_eq!(MessagePack::decode::<u128>(&rmp_serde::to_vec(&7_u128).unwrap()), Ok(7));
 }
 
@@ -107,10 +103,8 @@ fn the_depth_of_bytes_is_that_of_their_value() {
         [0, 20, 70_000].map(|n| (vec![0x91_u8; n], (0..n).zip(0..n).collect::<HashMap<_, _>>()));
     let value = (texts, numbers, (i64::MIN, 0.1_f32, 0.1_f64, true, ()), lists, nested(9));
     let bytes = MessagePack::encode(&value).unwrap();
-    assert_eq!(
-        (depth::of_bytes(&bytes, MAX_DEPTH), Shape::of(&value, MAX_DEPTH).unwrap().depth),
-        (Ok((10, &[][..])), 10)
-    );
+    assert_eq!(depth::of_bytes(&bytes, MAX_DEPTH), Ok((10, &[][..])));
+    assert_eq!(Shape::of(&value, MAX_DEPTH).unwrap().depth, 10);
 }
 
 /// Release 0.2 reads only the first value, so a replica must not prefer the second.
