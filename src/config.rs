@@ -210,9 +210,9 @@ pub struct Config {
     /// Default: the newest that this release supports. `docs/upgrading.md` lists the versions.
     pub max_protocol: Option<u32>,
     /// The version of your program. Raise it when the program knows new kinds of commands, and
-    /// propose these only when [`Status::program_version`](crate::Status::program_version) shows
-    /// that every member knows them. [`StateMachine::needs`](crate::StateMachine::needs) does that
-    /// for you. A program with a lower version than that of the cluster is refused. Default 0.
+    /// propose these only when [`Status::program_version`](crate::Status::program_version)
+    /// shows that every member knows them. [`StateMachine::needs`](crate::StateMachine::needs) does
+    /// that for you. A program with a lower version than that of the cluster is refused. Default 0.
     pub program_version: u32,
     /// Seed of the election timeouts, to repeat a run. Default: random.
     pub seed: Option<u64>,

@@ -151,8 +151,8 @@ mod tests {
         }
     }
 
-    /// After the leader's last message, ticks follow the node's own schedule; only the first two may
-    /// be late. So no election starts early, and nodes keep their different phases.
+    /// After the leader's last message, ticks follow the node's own schedule; only the first two
+    /// may be late. So no election starts early, and nodes keep their different phases.
     #[test]
     fn silence_is_measured_in_ticks_at_its_own_times() {
         for phase in 0..100 {

@@ -97,8 +97,8 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
         }
     }
     let mut through = low.max(core.replacements.last(snapshot));
-    // An entry in `Config::skip_apply` must leave the log. The log can only start where the sessions
-    // were saved, and the snapshot is such an index (R23).
+    // An entry in `Config::skip_apply` must leave the log. The log can only start where the
+    // sessions were saved, and the snapshot is such an index (R23).
     if last_skipped(core, snapshot) > 0 {
         through = snapshot;
     }

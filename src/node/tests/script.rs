@@ -111,7 +111,7 @@ impl Script {
                 *c = take(c).bootstrap(first(), self.durable);
             }
             "campaign" => c.campaign(first()),
-            // The nodes have not heard from a leader for so long that they campaign at the next tick.
+            // The nodes campaign at the next tick, as if their leader had long been silent.
             "age" => ids.into_iter().for_each(|id| c.core(id).raw.raft.election_elapsed = 19),
             "tick" => {
                 let ids = if words[1] == "all" { c.up() } else { vec![first()] };

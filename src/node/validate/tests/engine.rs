@@ -222,8 +222,8 @@ impl Engine {
         }
     }
 
-    /// Applies a membership entry as a node does: an impossible change is ignored, and a leader that
-    /// is no longer a voter steps down (H1).
+    /// Applies a membership entry as a node does: an impossible change is ignored, and a leader
+    /// that is no longer a voter steps down (H1).
     fn change(&mut self, data: &Bytes) {
         let change = conf_change::decode(data).unwrap();
         let Ok(conf) = self.node.apply_conf_change(&change) else { return };
