@@ -411,17 +411,13 @@ impl Mailbox {
     fn explain<T>(&self, result: Result<T>) -> Result<T> {
         let Err(Error::Timeout) = result else { return result };
         let status = self.group.status.borrow();
+        let not_ready = |reason| Error::NotReady { reason };
         Err(match status.role {
-            Role::Starting if status.waiting.is_empty() => {
-                Error::NotReady { reason: status.health.clone() }
-            }
-            Role::Starting => Error::NotReady { reason: status.waiting.clone() },
+            Role::Starting if status.waiting.is_empty() => not_ready(status.health.clone()),
+            Role::Starting => not_ready(status.waiting.clone()),
             Role::Stopped => Error::Timeout,
             _ if status.leader_id == 0 => Error::NoLeader,
-            _ => match self.group.alarm(Kind::CallsFail) {
-                Some(reason) => Error::NotReady { reason },
-                None => Error::Timeout,
-            },
+            _ => self.group.alarm(Kind::CallsFail).map_or(Error::Timeout, not_ready),
         })
     }
 

@@ -108,8 +108,8 @@ impl Opened {
     }
 
     /// Checks, before anything is written, that a node can start here with a Store that has applied
-    /// this much. If a snapshot is damaged or missing and the node can start without it, returns its
-    /// error, and what the node starts from instead.
+    /// this much. If a snapshot is damaged or missing and the node can start without it, returns
+    /// its error, and what the node starts from instead.
     ///
     /// # Errors
     /// `DataDir` when log and Store do not belong together; `Storage` when the state that the log

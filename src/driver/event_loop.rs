@@ -126,7 +126,8 @@ impl EventLoop {
     fn step(&mut self) -> Result<(), Error> {
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
-        let now = Now { uptime: self.started.elapsed(), wall_millis: now_in_millis() };
+        let wall_millis = u64::try_from(system::wall_clock().as_millis()).unwrap_or(0);
+        let now = Now { uptime: self.started.elapsed(), wall_millis };
         let mut effects = std::mem::take(&mut self.effects);
         if self.replica.step(now, &mut self.input, &mut effects) {
             self.ports.apply.check_progress();
@@ -257,11 +258,6 @@ impl EventLoop {
             self.ports.transport.set_peers(peers);
         }
     }
-}
-
-/// The wall clock, in milliseconds since the Unix epoch.
-fn now_in_millis() -> u64 {
-    u64::try_from(system::wall_clock().as_millis()).unwrap_or(0)
 }
 
 #[cfg(test)]

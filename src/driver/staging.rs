@@ -83,6 +83,7 @@ impl State {
         // If the members have changed, no entry can name the backup any more.
         let is_late =
             || host.view().membership.as_ref().is_some_and(|m| m.index > backup.membership);
+        let is_finished = self.finished.as_ref().is_some_and(|f| f.backup == backup);
         let own = self.partial.take_if(|(id, ..)| *id == backup).map(|(_, writer, _)| writer);
         let writer = match (step, own) {
             (Step::Begin(_), Some(writer)) => writer,
@@ -104,11 +105,7 @@ impl State {
                 self.finished = Some(Finished { backup, trial, term: least_term(host, &meta) });
                 return Ok(());
             }
-            (Step::Finish(_), None)
-                if self.finished.as_ref().is_some_and(|f| f.backup == backup) =>
-            {
-                return Ok(());
-            }
+            (Step::Finish(_), None) if is_finished => return Ok(()),
             (Step::Piece(_) | Step::Finish(_), None) => {
                 return Err("it has lost the beginning of the backup: restore it again".into());
             }

@@ -1,8 +1,8 @@
 //! The decisions of a chunked transfer: how long the next chunk is, whether a chunk continues the
 //! body, and whether the body is complete.
 //!
-//! Snapshot transfers, restores and backups all read through a [`Reader`](super::reader::Reader) and
-//! receive through a [`SnapshotWriter`](super::dir::SnapshotWriter). Each of the two keeps a
+//! Snapshot transfers, restores and backups all read through a [`Reader`](super::reader::Reader)
+//! and receive through a [`SnapshotWriter`](super::dir::SnapshotWriter). Each of the two keeps a
 //! [`Cursor`], which does no IO.
 
 use crc32fast::Hasher;

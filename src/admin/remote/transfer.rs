@@ -63,6 +63,7 @@ pub(super) async fn download(mailbox: Mailbox, mut requests: mpsc::Receiver<Requ
             opened.insert(Chunks::read_ahead(file.map(|chunk| Ok(chunk?)))?).next().await
         };
         let chunk = tokio::select! {
+            biased;
             chunk = next => chunk,
             () = reply.closed() => break,
         };
@@ -81,6 +82,7 @@ pub(super) async fn upload(mailbox: Mailbox, mut requests: mpsc::Receiver<Reques
     while let Ok(Some((chunk, reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
         let is_last = chunk.is_empty();
         let result = tokio::select! {
+            biased;
             ended = &mut restore => ended,
             sent = sender.send(Ok(chunk)) => match sent.is_ok() && !is_last {
                 true => Ok(0),

@@ -55,8 +55,7 @@ struct Record {
 /// The recent failures and successes on each [`Path`].
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
-    forward: Record,
-    read: Record,
+    records: [Record; 2],
     /// The term of the last probe.
     term: Mutex<Term>,
 }
@@ -83,10 +82,7 @@ impl Record {
 
 impl Outcomes {
     fn record(&self, path: Path) -> &Record {
-        match path {
-            Path::Forward => &self.forward,
-            Path::Read => &self.read,
-        }
+        &self.records[path as usize]
     }
 
     /// Records that a call on this path has succeeded.
@@ -123,7 +119,7 @@ impl Outcomes {
     /// firewall does not look healthy after each election.
     pub(crate) fn follow(&self, term: Term, leads: bool, period: Duration) {
         if std::mem::replace(&mut *lock(&self.term), term) != term {
-            for record in [&self.forward, &self.read] {
+            for record in &self.records {
                 record.change(|streaks| {
                     streaks.calls = None;
                     streaks.probes.take_if(|streak| !streak.lasts(period));
@@ -131,12 +127,12 @@ impl Outcomes {
             }
         }
         if leads {
-            self.forward.change(|streaks| *streaks = Streaks::default());
+            self.record(Path::Forward).change(|streaks| *streaks = Streaks::default());
         }
     }
 
     pub(crate) fn has_failures(&self) -> bool {
-        self.forward.failed.load(Relaxed) || self.read.failed.load(Relaxed)
+        self.records.iter().any(|record| record.failed.load(Relaxed))
     }
 
     pub(crate) fn probe_fails(&self, path: Path, period: Duration) -> bool {
@@ -152,7 +148,7 @@ impl Outcomes {
                 probes.iter().chain(calls).find(|s| s.lasts(period)).map(|s| s.reason.clone())
             })
         };
-        let (forward, read) = (reason(&self.forward), reason(&self.read));
+        let [forward, read] = self.records.each_ref().map(reason);
         forward.or(read)
     }
 }

@@ -104,7 +104,7 @@ impl Slot {
                         .on_disk(move |mut this| Err(this.transfer.interrupt(&error)))
                         .await;
                 }
-                // Free the slot without waiting for a blocking thread: the sender is about to retry.
+                // The sender is about to retry, so free the slot without waiting for a thread.
                 Err(error) => return Err(self.transfer.interrupt(&error)),
             };
             let len = chunk.len() as u64;

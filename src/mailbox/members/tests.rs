@@ -1,6 +1,5 @@
 //! What a call that is asked again and again says in the end, whatever was answered before.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -20,7 +19,8 @@ const LONG: Duration = Duration::from_secs(3600);
 type Says = fn() -> Result<Progress>;
 
 /// A leader that gives these answers, one after the other; forever the last.
-async fn answer(group: Arc<Group>, mut answers: VecDeque<Says>) {
+async fn answer(group: Arc<Group>, answers: Vec<Says>) {
+    let mut answers = answers.iter().chain(answers.last().into_iter().cycle());
     let mut added = false;
     loop {
         group.inbox.turn(tokio::time::sleep(LONG), false).await;
@@ -36,11 +36,7 @@ async fn answer(group: Arc<Group>, mut answers: VecDeque<Says>) {
             if let Change::AddVoter { added: says, .. } = change {
                 assert_eq!(says, added, "whether it may have been added before");
             }
-            let next = answers.front().copied().expect("an answer");
-            if answers.len() > 1 {
-                answers.pop_front();
-            }
-            let answer = next();
+            let answer = answers.next().expect("an answer")();
             added |= !matches!(&answer, Err(e) if !e.outcome_unknown());
             reply.send(answer.map(|progress| Changed { membership: members(), progress }));
         }
@@ -55,25 +51,11 @@ fn members() -> Membership {
     members
 }
 
-fn lost() -> Result<Progress> {
-    Err(Error::unknown("the connection broke"))
-}
-
-fn no_leader() -> Result<Progress> {
-    Err(Error::NoLeader)
-}
-
-fn refused() -> Result<Progress> {
-    Err(Error::Membership("no".to_owned()))
-}
-
-fn expected() -> Result<Progress> {
-    Ok(Progress::Expected)
-}
-
-fn done() -> Result<Progress> {
-    Ok(Progress::Done)
-}
+const LOST: Says = || Err(Error::unknown("the connection broke"));
+const NO_LEADER: Says = || Err(Error::NoLeader);
+const REFUSED: Says = || Err(Error::Membership("no".to_owned()));
+const EXPECTED: Says = || Ok(Progress::Expected);
+const DONE: Says = || Ok(Progress::Done);
 
 #[derive(Clone, Copy, Debug)]
 enum Call {
@@ -88,7 +70,7 @@ async fn outcome(call: Call, answers: &[Says]) -> Result<()> {
     let group = group(Config::default());
     group.host.update_view(|view| view.membership = Some(members()));
     let mailbox = Mailbox::new(group.clone()).with_timeout(Duration::from_secs(2));
-    let leader = tokio::spawn(answer(group, answers.iter().copied().collect()));
+    let leader = tokio::spawn(answer(group, answers.to_vec()));
     let told = match call {
         Call::Add => mailbox.add_voter(4, "n4:1").await,
         Call::Replace => mailbox.replace(1, 4).await,
@@ -102,11 +84,11 @@ async fn outcome(call: Call, answers: &[Says]) -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn what_was_lost_sight_of_stays_unknown_whatever_is_answered_later() {
     let cases: [&[Says]; 5] = [
-        &[lost, no_leader],
-        &[lost, refused],
-        &[lost, no_leader, refused],
-        &[lost, expected, refused],
-        &[no_leader, lost, expected],
+        &[LOST, NO_LEADER],
+        &[LOST, REFUSED],
+        &[LOST, NO_LEADER, REFUSED],
+        &[LOST, EXPECTED, REFUSED],
+        &[NO_LEADER, LOST, EXPECTED],
     ];
     for call in [Call::Add, Call::Replace, Call::Promote] {
         // Nothing but the two that wait for a node is told of progress.
@@ -132,13 +114,13 @@ async fn no_deadline_is_too_late() {
 #[tokio::test(start_paused = true)]
 async fn a_refusal_is_definite_while_nothing_was_done() {
     for (call, answers, outcome_is) in [
-        (Call::Add, [no_leader as Says, refused], Outcome::NotApplied),
-        (Call::Replace, [no_leader, refused], Outcome::NotApplied),
-        (Call::Promote, [no_leader, no_leader], Outcome::NotApplied),
-        (Call::Promote, [refused, refused], Outcome::NotApplied),
+        (Call::Add, [NO_LEADER, REFUSED], Outcome::NotApplied),
+        (Call::Replace, [NO_LEADER, REFUSED], Outcome::NotApplied),
+        (Call::Promote, [NO_LEADER, NO_LEADER], Outcome::NotApplied),
+        (Call::Promote, [REFUSED, REFUSED], Outcome::NotApplied),
         // The learner is there; a replacement that waits for its node has changed nothing.
-        (Call::Add, [expected, refused], Outcome::Unknown),
-        (Call::Replace, [expected, refused], Outcome::NotApplied),
+        (Call::Add, [EXPECTED, REFUSED], Outcome::Unknown),
+        (Call::Replace, [EXPECTED, REFUSED], Outcome::NotApplied),
     ] {
         let error = outcome(call, &answers).await.expect_err("refused in the end");
         assert_eq!(error.outcome(), outcome_is, "{error}");
@@ -147,9 +129,9 @@ async fn a_refusal_is_definite_while_nothing_was_done() {
 
 #[tokio::test(start_paused = true)]
 async fn it_ends_when_it_is_done() {
-    outcome(Call::Add, &[no_leader, expected, lost, done]).await.expect("done in the end");
+    outcome(Call::Add, &[NO_LEADER, EXPECTED, LOST, DONE]).await.expect("done in the end");
     // Nothing is asked for again: it is in effect, or not known to be.
-    outcome(Call::Demote, &[lost, refused]).await.expect("in force");
+    outcome(Call::Demote, &[LOST, REFUSED]).await.expect("in force");
 }
 
 #[test]

@@ -44,7 +44,7 @@ async fn a_rejection_is_an_answer_and_counts_as_applied() {
     let last = waiters.pop().unwrap();
     let error = waiters.pop().unwrap().wait(LONG).await.unwrap_err();
     assert!(matches!(error, Error::Rejected(ref why) if why == "no"), "{error}");
-    assert_eq!(text(last.wait(LONG).await.unwrap()), (2, "b=2".into()));
+    assert_eq!(reply_of(last).await, (2, "b=2".into()));
     assert_eq!(applied(rig.event().await), 2);
 }
 
@@ -86,7 +86,7 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
     }
 }
 
-/// A Store of the four methods only.
+/// A Store without `apply_batch`.
 struct Plain;
 
 #[async_trait]
@@ -98,14 +98,6 @@ impl Store for Plain {
 
     async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
         Ok(vec![])
-    }
-
-    async fn snapshot(&self) -> Result<Vec<u8>> {
-        Ok(vec![])
-    }
-
-    async fn restore(&mut self, _snapshot: &[u8]) -> Result<()> {
-        Ok(())
     }
 }
 

@@ -9,7 +9,7 @@ async fn finishing_does_what_was_pushed_before_and_drops_the_rest() {
     tokio::task::yield_now().await;
     rig.applier.finish();
     let late = rig.apply(4, &["c"]);
-    store.gate.add_permits(1);
+    store.gate.notify_one();
     assert_eq!(answers(slow).await, [(2, "gated=1".into())]);
     assert_eq!(answers(more).await, [(3, "b=2".into())]);
     assert_unknown(late).await;

@@ -9,14 +9,13 @@ mod reads;
 mod replaced;
 mod views;
 
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use slog::{Drain, Logger, o};
-use tokio::sync::{Barrier, Semaphore};
+use tokio::sync::{Barrier, Notify, RwLock};
 
 use super::*;
 use crate::config::Config;
@@ -39,8 +38,9 @@ use crate::vfs::{MemVfs, Vfs as _};
 const LONG: Duration = Duration::from_secs(3600);
 
 /// What a Store's `apply_batch` does with the answers it has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Batching {
+    #[default]
     Right,
     OneShort,
     OneMore,
@@ -48,37 +48,25 @@ enum Batching {
 }
 
 /// A Store that does what its commands say.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Scripted {
     state: Vec<String>,
     batching: Batching,
     /// The indices of each batch.
     batches: Arc<Mutex<Vec<Vec<Index>>>>,
-    barrier: Arc<Barrier>,
-    /// `apply` of "gated" takes one.
-    gate: Arc<Semaphore>,
+    /// Where two queries "meet".
+    barrier: Arc<OnceLock<Barrier>>,
+    /// `apply` of "gated" waits for it.
+    gate: Arc<Notify>,
     snapshot: Option<&'static str>,
-    running: Arc<AtomicUsize>,
-}
-
-impl Default for Scripted {
-    fn default() -> Self {
-        Self {
-            state: Vec::new(),
-            batching: Batching::Right,
-            batches: Arc::default(),
-            barrier: Arc::new(Barrier::new(2)),
-            gate: Arc::new(Semaphore::new(0)),
-            snapshot: None,
-            running: Arc::default(),
-        }
-    }
+    /// Each query holds a read lock.
+    running: Arc<RwLock<()>>,
 }
 
 #[async_trait]
 impl Store for Scripted {
     async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
-        assert_eq!(self.running.load(Ordering::SeqCst), 0, "a query ran beside an apply");
+        assert!(self.running.try_write().is_ok(), "a query ran beside an apply");
         let text = String::from_utf8_lossy(message).into_owned();
         match text.as_str() {
             "reject" => return Err("no".into()),
@@ -86,7 +74,7 @@ impl Store for Scripted {
             "panic" => panic!("poison"),
             // Of the test's own clock, which is paused.
             "slow" => tokio::time::sleep(Duration::from_secs(40)).await,
-            "gated" => self.gate.acquire().await.unwrap().forget(),
+            "gated" => self.gate.notified().await,
             _ => {}
         }
         self.state.push(text.clone());
@@ -94,10 +82,9 @@ impl Store for Scripted {
     }
 
     async fn query(&self, query: &[u8]) -> Result<Vec<u8>> {
-        self.running.fetch_add(1, Ordering::SeqCst);
-        let _running = Running(self.running.clone());
+        let _running = self.running.try_read().unwrap();
         match query {
-            b"meet" => _ = self.barrier.wait().await,
+            b"meet" => _ = self.barrier.get_or_init(|| Barrier::new(2)).wait().await,
             b"hang" => std::future::pending().await,
             b"panic" => panic!("bad query"),
             b"late panic" => {
@@ -119,15 +106,12 @@ impl Store for Scripted {
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        match snapshot {
-            b"panic" => panic!("poisoned state"),
-            b"error" => Err("not mine".into()),
-            other => {
-                let text = String::from_utf8_lossy(other);
-                self.state = text.split(',').map(str::to_owned).collect();
-                Ok(())
-            }
+        match &*String::from_utf8_lossy(snapshot) {
+            "panic" => panic!("poisoned state"),
+            "error" => return Err("not mine".into()),
+            text => self.state = text.split(',').map(str::to_owned).collect(),
         }
+        Ok(())
     }
 
     async fn apply_batch(&mut self, batch: &[Proposal<'_>]) -> Vec<Result<Vec<u8>>> {
@@ -149,14 +133,6 @@ impl Store for Scripted {
             Batching::Panic => panic!("batch"),
         }
         answers
-    }
-}
-
-struct Running(Arc<AtomicUsize>);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
@@ -275,14 +251,11 @@ fn entry(index: Index, commands: &[&str]) -> (Committed, Vec<Waiter<Applied>>) {
 }
 
 async fn answers(waiters: Vec<Waiter<Applied>>) -> Vec<(Index, String)> {
-    let mut answers = Vec::new();
-    for waiter in waiters {
-        answers.push(text(waiter.wait(LONG).await.unwrap()));
-    }
-    answers
+    futures::future::join_all(waiters.into_iter().map(reply_of)).await
 }
 
-fn text(applied: Applied) -> (Index, String) {
+async fn reply_of(waiter: Waiter<Applied>) -> (Index, String) {
+    let applied = waiter.wait(LONG).await.unwrap();
     (applied.index, String::from_utf8(applied.data).unwrap())
 }
 

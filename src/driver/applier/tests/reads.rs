@@ -10,10 +10,10 @@ async fn queries_run_beside_each_other_and_applies_wait_for_them() {
     let after = rig.apply(3, &["b"]);
     let later = rig.query(Some("state"));
     assert_eq!(answers(before).await.len(), 1);
-    assert_eq!(text(one.wait(LONG).await.unwrap()), (2, "a".into()));
-    assert_eq!(text(two.wait(LONG).await.unwrap()), (2, "a".into()));
+    assert_eq!(reply_of(one).await, (2, "a".into()));
+    assert_eq!(reply_of(two).await, (2, "a".into()));
     assert_eq!(answers(after).await, [(3, "b=2".into())]);
-    assert_eq!(text(later.wait(LONG).await.unwrap()), (3, "a,b".into()));
+    assert_eq!(reply_of(later).await, (3, "a,b".into()));
     assert_eq!((applied(rig.event().await), applied(rig.event().await)), (2, 3));
 }
 
@@ -39,10 +39,8 @@ async fn a_query_that_fails_or_panics_concerns_its_caller_only() {
     ] {
         let error = rig.query(Some(query)).wait(LONG).await.unwrap_err();
         assert_eq!(matches!(error, Error::Invalid(_)), query.contains("panic"), "{error}");
-        assert!(
-            matches!(error, Error::Rejected(ref why) | Error::Invalid(ref why) if why == said),
-            "{error}"
-        );
+        let (Error::Rejected(why) | Error::Invalid(why)) = error else { panic!("{error}") };
+        assert_eq!(why, said);
     }
     assert_eq!(answers(rig.apply(2, &["a"])).await, [(2, "a=1".into())]);
     assert!(!rig.sink().is_reported());
@@ -51,12 +49,12 @@ async fn a_query_that_fails_or_panics_concerns_its_caller_only() {
 #[tokio::test(start_paused = true)]
 async fn a_barrier_answers_with_the_applied_index() {
     let rig = Rig::new(Scripted::default());
-    assert_eq!(text(rig.query(None).wait(LONG).await.unwrap()), (1, String::new()));
+    assert_eq!(reply_of(rig.query(None)).await, (1, String::new()));
     drop(rig.apply(5, &["a"]));
-    assert_eq!(text(rig.query(None).wait(LONG).await.unwrap()), (5, String::new()));
+    assert_eq!(reply_of(rig.query(None)).await, (5, String::new()));
     // Behind a capture everything up to its position is applied, also what is not for the Store.
     rig.capture(7);
-    assert_eq!(text(rig.query(None).wait(LONG).await.unwrap()), (7, String::new()));
+    assert_eq!(reply_of(rig.query(None)).await, (7, String::new()));
 }
 
 /// Index and data are one cut, and the disk, however slow, holds up no apply.
@@ -68,7 +66,7 @@ async fn a_snapshot_is_one_cut_while_applies_go_on() {
     rig.capture(3);
     drop(rig.apply(4, &["c"]));
     let read = rig.query(Some("state"));
-    assert_eq!(text(read.wait(LONG).await.unwrap()), (4, "a,b,c".into()));
+    assert_eq!(reply_of(read).await, (4, "a,b,c".into()));
     assert_eq!((applied(rig.event().await), applied(rig.event().await)), (2, 4));
     rig.disk.hold(false);
     let Event::SnapshotBuilt { meta } = rig.event().await else { panic!("not built") };
@@ -103,7 +101,7 @@ async fn an_installed_snapshot_replaces_the_state_at_its_place_in_the_order() {
     rig.install(9, b"x,y");
     let read = rig.query(Some("state"));
     drop(rig.apply(10, &["z"]));
-    assert_eq!(text(read.wait(LONG).await.unwrap()), (9, "x,y".into()));
+    assert_eq!(reply_of(read).await, (9, "x,y".into()));
     assert!(hanging.wait(LONG).await.is_err());
     assert_eq!(applied(rig.event().await), 2);
     assert!(matches!(rig.event().await, Event::Installed { index: 9 }));

@@ -22,11 +22,11 @@ async fn a_newer_snapshot_takes_the_place_of_what_the_store_has_not_begun() {
     assert_eq!(rig.applier.push([job(&rig, 12)]), Some(12), "it takes the place of the one at 9");
     assert_reply_lost(above).await;
     assert!(matches!(rig.event().await, Event::CaptureReplaced));
-    store.gate.add_permits(1);
+    store.gate.notify_one();
     assert_eq!(answers(begun).await, [(2, "gated=1".into())], "what was begun is not cancelled");
     assert_eq!(applied(rig.event().await), 2);
     assert!(matches!(rig.event().await, Event::Installed { index: 12 }));
-    assert_eq!(text(read.wait(LONG).await.unwrap()), (12, "s".into()), "from the newer state");
+    assert_eq!(reply_of(read).await, (12, "s".into()), "from the newer state");
     assert_eq!(rig.finish().await.unwrap().state, ["s"]);
 }
 
@@ -38,7 +38,7 @@ async fn a_snapshot_covers_the_rest_of_what_was_taken_at_once() {
     let (first, rest) = (rig.apply(2, &["gated"]), [rig.apply(3, &many), rig.apply(4, &["b"])]);
     rig.begun().await;
     rig.applier.push([job(&rig, 9)]);
-    store.gate.add_permits(1);
+    store.gate.notify_one();
     assert_eq!(answers(first).await.len(), 1);
     let [begun, covered] = rest;
     assert_eq!(answers(begun).await.len(), many.len());

@@ -1,7 +1,7 @@
 //! Stores of any size: what they write out while they go on, what they read back, and where they may block.
 
-use std::io::{Read as _, Write};
-use std::sync::atomic::AtomicBool;
+use std::io::{self, Read as _, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use super::*;
@@ -249,22 +249,14 @@ async fn a_store_reads_a_snapshot_of_any_size_and_its_index() {
     assert_eq!(*rig.finish().await.unwrap().state, expected);
 }
 
-/// A disk that fails after the file was checked.
-struct Gone;
-
-impl std::io::Read for Gone {
-    fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
-        Err(std::io::Error::other("the disk is gone"))
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn an_error_of_the_stream_is_remembered_whatever_the_store_makes_of_it() {
-    let mut snapshot = Snapshot::new(9, 3, Gone);
+    let gone = || crate::snapshot::concat([Err(io::Error::other("the disk is gone"))].into_iter());
+    let mut snapshot = Snapshot::new(9, 3, gone());
     let mut store = Viewed { careless: true, ..Viewed::default() };
     store.restore_from(&mut snapshot).await.unwrap();
     assert_eq!(snapshot.failure(), Some("the disk is gone"));
-    let mut snapshot = Snapshot::new(9, 3, Gone);
+    let mut snapshot = Snapshot::new(9, 3, gone());
     assert!(snapshot.read_all().await.is_err());
     assert_eq!(snapshot.failure(), Some("the disk is gone"));
 }
@@ -276,7 +268,7 @@ async fn a_store_that_blocks_has_a_thread_for_all_its_calls_and_its_end() {
     let mut rig = Rig::new(store);
     rig.install(9, b"x");
     assert_eq!(rig.apply(10, &["a"]).remove(0).wait(LONG).await.unwrap().index, 10);
-    assert_eq!(text(rig.query(Some("state")).wait(LONG).await.unwrap()), (10, "9xa".into()));
+    assert_eq!(reply_of(rig.query(Some("state"))).await, (10, "9xa".into()));
     rig.capture(10);
     while !matches!(rig.event().await, Event::SnapshotBuilt { .. }) {}
     assert!(rig.finish().await.is_none(), "it ends where it ran");

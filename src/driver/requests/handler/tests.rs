@@ -230,8 +230,7 @@ async fn whoever_is_turned_away_is_told_the_remedy() {
 fn a_member_that_is_still_expected_here_is_let_in_and_spoken_to() {
     let handler = handler();
     handler.group.host.update_view(|view| {
-        let member = view.membership.as_mut().unwrap().members.iter_mut().find(|m| m.raft_id == 2);
-        member.unwrap().incarnation = Incarnation::from_u128(0);
+        view.membership.as_mut().unwrap().members[1].incarnation = Incarnation::from_u128(0);
     });
     assert_eq!(handler.group.host.view().peers().unwrap().others, []);
     let other = pb::Hello { from_node: 3, ..hello() };
