@@ -95,7 +95,8 @@ impl Forwarding {
     /// Whether the host stops waiting for a response once another node leads. A leader that hangs
     /// or has lost power closes no connection. Only numbered commands can be sent again (R23).
     pub(crate) fn is_repeatable(&self) -> bool {
-        matches!((&self.work, &self.later), (Forward::Propose(all), None) if all.iter().all(is_numbered))
+        let Forward::Propose(proposals) = &self.work else { return false };
+        self.later.is_none() && proposals.iter().all(is_numbered)
     }
 
     /// Takes the response, or the reason why there is none, and answers the callers that it
