@@ -30,8 +30,8 @@ impl World {
             self.update_lists();
             let (id, size) = (self.any(), self.machines.len());
             match self.rng.below(12) {
-                0 | 1 if size > 1 => self.leave(id).await,
-                2 if size > 1 => self.remove(id).await,
+                0 if size > 1 => self.leave(id).await,
+                1 | 2 if size > 1 => self.remove(id).await,
                 3 if size > 1 => self.rejoin(id).await,
                 4 if size > 2 => self.replace_disk(id).await,
                 5 => self.move_machines(id).await,
@@ -123,6 +123,9 @@ impl World {
     async fn remove(&mut self, id: NodeId) {
         self.begin("removals", id, FAULT_SECONDS);
         self.at(id).is_leaving = true;
+        // The leader may stop after it has reported the commit, and before it has recorded it.
+        let leader = self.at(id).status().leader_id;
+        self.plan_disk_error(leader, 6);
         self.retry(|mailbox| async move { mailbox.remove(id).await }).await;
         while self.machines.contains_key(&id) {
             self.tick().await;

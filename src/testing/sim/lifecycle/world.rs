@@ -234,11 +234,7 @@ impl World {
                 let mailbox = process.mailbox.clone();
                 drop(spawn(async move { mailbox.shutdown().await }));
             }
-            3 => {
-                self.note("disk errors", id);
-                self.machines[&id].disk.fail_at(1 + self.rng.below(30), Fault::Io);
-                self.at(id).disk_fails = true;
-            }
+            3 => self.plan_disk_error(id, 30),
             4 => links.cut(&here, &there),
             5 => links.cut_one_way(&here, &there),
             6 => links.heal(),
@@ -253,6 +249,13 @@ impl World {
                 *lock(&self.network.records) = some;
             }
         }
+    }
+
+    /// Makes one of the next `calls` calls of a disk fail, unless the faults end before.
+    pub(super) fn plan_disk_error(&mut self, id: NodeId, calls: u64) {
+        self.note("disk errors", id);
+        self.machines[&id].disk.fail_at(1 + self.rng.below(calls), Fault::Io);
+        self.at(id).disk_fails = true;
     }
 
     fn heal(&mut self) {
