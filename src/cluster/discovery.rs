@@ -267,7 +267,7 @@ async fn announce(
         result = match caller.call(leader, cluster, kind, timeout).await {
             Ok(Some(Answer::Done(_))) => return Ok(()),
             Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
-            Ok(_) => Err(Error::unknown("the leader's answer does not fit")),
+            Ok(_) => Err(Error::unknown("the leader sent a response of the wrong kind")),
             Err(e) => Err(Error::Unreachable { addr: leader.clone(), reason: e.to_string() }),
         };
     }

@@ -47,7 +47,7 @@ impl<'a> Batch<'a> {
             }
             let index = entry.index;
             if index <= batch.last {
-                let reason = format!("entry {index} was to be applied behind {}", batch.last);
+                let reason = format!("entry {index} cannot be applied after entry {}", batch.last);
                 return Err(Error::Internal { part: "applier", reason });
             }
             let before = batch.proposals.len();

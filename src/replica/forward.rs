@@ -227,7 +227,7 @@ fn unexpected(answer: Answer, limit: u64) -> Error {
     match answer {
         Answer::Refused(refused) => outcomes::error(&refused, limit.saturating_add(1), limit),
         Answer::Info(_) | Answer::Joined(_) | Answer::Proposed(_) | Answer::Done(_) => {
-            Error::unknown("the leader's answer does not fit")
+            Error::unknown("the leader sent a response of the wrong kind")
         }
     }
 }

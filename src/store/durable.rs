@@ -284,8 +284,8 @@ impl<D: DurableStore> Store for Durable<D> {
         match self.found {
             Some(found) if found.directory != directory && !zoo::has(Bug::AnyDirectory) => {
                 Err(Error::rejected(format!(
-                    "the state that the Store holds, up to index {}, was written beside another data \
-                     directory ({}, and this is {directory})",
+                    "the state that the Store holds, up to index {}, belongs to another data directory \
+                     (with the id {}; this one has the id {directory})",
                     found.index, found.directory
                 )))
             }

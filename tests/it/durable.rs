@@ -273,7 +273,7 @@ async fn r21_a_state_of_another_cluster_is_refused_and_nothing_is_lost() {
     let dir = root.path().join("new");
     let error = start(&dir, old.open()).error().await;
     assert!(matches!(error, Error::DataDir { .. }), "{error}");
-    assert_contains(&error, &["was written beside another data directory", "empty the Store"]);
+    assert_contains(&error, &["belongs to another data directory", "empty the Store"]);
     for disk in [new, Disk::default()] {
         let node = start(&dir, disk.open());
         assert_eq!(node.count().await, 5);

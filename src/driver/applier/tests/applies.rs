@@ -134,5 +134,5 @@ async fn an_entry_is_never_given_to_the_store_twice() {
     let rig = Rig::new(Scripted::default());
     drop((rig.apply(3, &["a"]), rig.apply(3, &["a"])));
     let error = rig.fatal().await;
-    assert!(error.to_string().contains("entry 3 was to be applied behind 3"), "{error}");
+    assert!(error.to_string().contains("entry 3 cannot be applied after entry 3"), "{error}");
 }
