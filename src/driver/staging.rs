@@ -11,13 +11,12 @@ mod trial;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::lock::lock;
 use crate::offline::numbering;
 use crate::pb::restore::Step;
+use crate::reply::clock::Time;
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::SnapshotCheck;
 use crate::store::stream::BoxError;
@@ -41,7 +40,7 @@ pub(crate) struct Staging {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     /// The backup being received, its file, and the time of its last chunk.
-    partial: Option<(BackupId, SnapshotWriter, Instant)>,
+    partial: Option<(BackupId, SnapshotWriter, Time)>,
     /// The last backup that is durable here.
     pub(crate) finished: Option<Finished>,
 }
@@ -111,7 +110,7 @@ impl State {
             }
             (Step::Cancel(_) | Step::Commit(_), _) => return Ok(()),
         };
-        self.partial = Some((backup, writer, Instant::now()));
+        self.partial = Some((backup, writer, Time::now()));
         Ok(())
     }
 }

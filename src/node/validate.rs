@@ -169,8 +169,10 @@ pub(crate) fn admit(m: &mut Message, sender: RaftId, view: &GateView<'_>) -> Res
             leader::one_leader_per_term(m, view)?;
             member::read_answer(m, view)
         }
-        // `known_type` has refused all other types. A new type of the engine is refused here.
-        kind => Err(Reject::LocalType { kind }),
+        // `known_type` refuses these. They are listed so that a new type does not compile without a
+        // decision.
+        T::MsgHup | T::MsgBeat | T::MsgCheckQuorum | T::MsgPropose => known_type(m),
+        T::MsgTransferLeader | T::MsgUnreachable | T::MsgSnapStatus => known_type(m),
     }
 }
 
@@ -178,7 +180,7 @@ fn ensure(ok: bool, reject: impl FnOnce() -> Reject) -> Result<(), Reject> {
     if ok { Ok(()) } else { Err(reject()) }
 }
 
-/// Rule 1: only message types that peers send. All others are local commands to the engine, which
+/// Rule 1: refuses the message types that peers never send: local commands to the engine, which
 /// would carry out a transfer or a report from any sender. A forwarded proposal would bypass
 /// admission control.
 fn known_type(m: &Message) -> Result<(), Reject> {

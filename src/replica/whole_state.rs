@@ -7,7 +7,7 @@ use crate::store::stream::Snapshot;
 use crate::types::Index;
 
 /// The remedy if a restore has failed for a read error, or for lack of disk space or memory.
-pub(crate) const RESOURCE_REMEDY: &str = "Check the disk, its free space and the free memory, then \
+pub(crate) const RESTORE_RESOURCE_REMEDY: &str = "Check the disk, its free space and the free memory, then \
     restart: the snapshot is kept and will be restored again";
 const SYNC_REMEDY: &str = "Fix the Store and restart: the log still holds what the Store lacks";
 const INSTALL_REMEDY: &str =
@@ -31,7 +31,7 @@ pub(crate) fn check_sync(
     let reason = match result {
         Ok(Ok((synced, applied))) if !synced || applied == Some(index) => return Ok(synced),
         Ok(Ok(_)) => {
-            format!("sync_through returned true, but Store::applied does not return {index}")
+            format!("sync_through returned true, but has not written its mark or index {index}")
         }
         Ok(Err(error)) => format!("sync_through failed: {}", reason_of(error)),
         Err(panic) => panicked("sync_through", &*panic),
@@ -50,8 +50,8 @@ pub(crate) struct RestoreFailed {
 impl RestoreFailed {
     /// The error that stops the node, for a snapshot.
     pub(crate) fn of_snapshot(self) -> Error {
-        let remedy = if self.cause == Cause::Resource { RESOURCE_REMEDY } else { INSTALL_REMEDY };
-        self.with_remedy(remedy)
+        let is_resource = self.cause == Cause::Resource;
+        self.with_remedy(if is_resource { RESTORE_RESOURCE_REMEDY } else { INSTALL_REMEDY })
     }
 
     /// The error that stops the node, for a backup. Without a remedy, it advises to skip the entry.

@@ -67,7 +67,8 @@ pub(super) async fn download(mailbox: Mailbox, mut requests: mpsc::Receiver<Requ
             chunk = next => chunk,
             () = reply.closed() => break,
         };
-        if reply.send(chunk).is_err() {
+        let failed = chunk.is_err();
+        if reply.send(chunk).is_err() || failed {
             break;
         }
     }

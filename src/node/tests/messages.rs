@@ -4,6 +4,7 @@ use raft_rs::eraftpb::{Entry, Message, MessageType as T};
 
 use crate::types::{Index, RaftId, Term};
 
+/// All types, in the order of their numbers.
 pub(crate) const TYPES: [T; 19] = [
     T::MsgHup,
     T::MsgBeat,

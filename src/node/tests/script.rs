@@ -75,6 +75,7 @@ fn change(words: &[&str]) -> Change {
     if words[0] == "set" {
         return Change::SetMembers { voters: ids("voters"), learners: ids("learners") };
     }
+    assert!(words.len() > 2, "no command {}, or it lacks a node", words[0]);
     let (node_id, new_addr) = (number(words, 2), option(words, "addr").map(str::to_owned));
     let addr = new_addr.clone().unwrap_or_else(|| addr(node_id));
     let incarnation = incarnation(node_id, option(words, "generation").map_or(0, parse));
@@ -221,6 +222,8 @@ impl Script {
     /// `drop` step both ends after each packet, `batch` steps them at the end.
     fn hand_over(&mut self, words: &[&str]) {
         let (c, most) = (&mut self.cluster, option(words, "n").map_or(u64::MAX, parse));
+        let mut keys = words.iter().filter_map(|word| Some(word.split_once('=')?.0));
+        assert!(keys.all(|key| ["from", "to", "type", "n"].contains(&key)), "{words:?}");
         let mut all = Vec::from(take(&mut c.net));
         let picked =
             Vec::from_iter(all.extract_if(.., |p| is_selected(words, p)).take(most as usize));

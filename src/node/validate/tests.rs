@@ -298,6 +298,7 @@ fn rule_9_admits_exactly_what_raft_restores() {
     let (mut good, mut bad) = (0, 0);
     for _ in 0..20_000 {
         let (joint, auto_leave) = (rng.below(2), rng.one_in(10));
+        // Voters, learners, outgoing voters and next learners, each up to this length.
         let lists: [Vec<u64>; 4] = [3, 2, 3 * joint, joint]
             .map(|most| (0..rng.below(most + 1)).map(|_| rng.below(6)).collect());
         // Only these configurations are refused although the engine would restore them.

@@ -16,7 +16,7 @@ use crate::raft::Raft;
 use crate::status::{Role, Status};
 use crate::store::Store;
 use crate::tasks;
-use crate::testing::vfs::FaultyVfs;
+use crate::testing::vfs::{Fault, FaultyVfs};
 use crate::types::NodeId;
 
 /// The call with which a machine starts its node.
@@ -37,8 +37,8 @@ pub(super) struct Machine {
     pub(super) process: Option<Process>,
     /// Whether the node was asked to leave, or its removal was requested.
     pub(super) is_leaving: bool,
-    /// Whether a call of the disk was planned to fail since the last start.
-    pub(super) disk_fails: bool,
+    /// The number of the disk call that fails since the last start, and how.
+    pub(super) disk_fault: Option<(u64, Fault)>,
 }
 
 pub(super) struct Process {
@@ -52,7 +52,7 @@ pub(super) struct Process {
 impl Machine {
     pub(super) fn new(id: NodeId, addr: String, config: Config, call: Call) -> Self {
         let disk = FaultyVfs::new();
-        Self { id, addr, disk, config, call, process: None, is_leaving: false, disk_fails: false }
+        Self { id, addr, disk, config, call, process: None, is_leaving: false, disk_fault: None }
     }
 
     pub(super) fn start(&mut self, network: &Network, logger: Logger) {
@@ -76,14 +76,21 @@ impl Machine {
         self.process = Some(Process { mailbox, result, is_stopping: false, task });
     }
 
-    /// Ends the node without a clean shutdown, and waits until its address is free.
+    /// Ends the node without a clean shutdown, and waits until its address is free. Nothing that it
+    /// does meanwhile reaches the disk.
     pub(super) async fn kill(&mut self) {
+        self.disk.fail_at(1, Fault::PowerOff);
         if let Some(Process { mailbox, task, .. }) = self.process.take() {
             task.abort();
             mailbox.watch().wait_for(|status| status.role == Role::Stopped).map(drop).await;
         }
         self.disk = self.disk.duplicate();
-        self.disk_fails = false;
+        self.disk_fault = None;
+    }
+
+    /// The planned fault of the disk, if it has happened.
+    pub(super) fn failed_disk(&self) -> Option<Fault> {
+        self.disk_fault.filter(|(call, _)| self.disk.calls() >= *call).map(|(_, fault)| fault)
     }
 
     pub(super) fn mailbox(&self) -> Option<Mailbox> {

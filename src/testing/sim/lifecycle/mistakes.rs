@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::machine::{Call, Machine};
 use super::world::World;
@@ -13,7 +13,8 @@ use crate::testing::vfs::FaultyVfs;
 use crate::types::NodeId;
 
 /// How long a node has to refuse a mistake, or to do damage.
-const OBSERVED: Duration = Duration::from_secs(12);
+const OBSERVED: Duration = Duration::from_secs(8);
+const INTERVAL: Duration = Duration::from_millis(50);
 
 impl World {
     /// Starts a machine that the world does not supervise.
@@ -79,10 +80,12 @@ impl World {
         }
         let (addr, call) = (self.new_addr(), Call::Start(self.addrs()));
         let mut stray = self.start_stray(id, addr, call, copy);
-        sleep(OBSERVED).await;
-        let members = self.machines.values().flat_map(|machine| machine.status().members);
-        let moved = members.filter(|member| member.addr == stray.addr).count();
-        assert!(moved == 0, "L5: a copy of node {id} has replaced its address");
+        observe(|| {
+            let mut members = self.machines.values().flat_map(|machine| machine.status().members);
+            let has_moved = members.any(|member| member.addr == stray.addr);
+            assert!(!has_moved, "L5: a copy of node {id} has replaced its address");
+        })
+        .await;
         stray.kill().await;
     }
 
@@ -95,17 +98,25 @@ impl World {
             self.at(id).call = Call::Start(self.addrs());
             self.at(id).start(&network, logger);
         }
-        sleep(OBSERVED).await;
-        let serving = [first, second].map(|id| self.at(id).status().role == Role::Leader);
-        assert!(serving != [true, true], "L5: two recovered nodes lead a cluster each");
+        let leads = |id| self.machines[&id].status().role == Role::Leader;
+        observe(|| assert!(!(leads(first) && leads(second)), "L5: two recovered nodes lead")).await;
         self.at(second).kill().await;
+    }
+}
+
+/// Repeats a check for the time of [`OBSERVED`].
+async fn observe(check: impl Fn()) {
+    for _ in 0..OBSERVED.as_millis() / INTERVAL.as_millis() {
+        sleep(INTERVAL).await;
+        check();
     }
 }
 
 /// The error with which a node ends. None if it is still running after [`OBSERVED`].
 async fn refusal(machine: &mut Machine) -> Option<Error> {
-    let ended = timeout(OBSERVED, &mut machine.process.as_mut()?.result).await;
-    assert!(machine.status().role != Role::Leader, "L5: node {} leads", machine.id);
+    observe(|| assert!(machine.status().role != Role::Leader, "L5: node {} leads", machine.id))
+        .await;
+    let ended = machine.process.as_mut()?.result.try_recv();
     machine.kill().await;
-    ended.ok()?.ok()?.err()
+    ended.ok()?.err()
 }

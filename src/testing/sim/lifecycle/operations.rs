@@ -125,7 +125,7 @@ impl World {
         self.at(id).is_leaving = true;
         // The leader may stop after it has reported the commit, and before it has recorded it.
         let leader = self.at(id).status().leader_id;
-        self.plan_disk_error(leader, 6);
+        self.plan_disk_fault(leader, 6);
         self.retry(|mailbox| async move { mailbox.remove(id).await }).await;
         while self.machines.contains_key(&id) {
             self.tick().await;
@@ -187,9 +187,10 @@ impl World {
             mailbox.backup(file.clone()).await.map(|_| lock(&file.0).clone())
         };
         let backup = self.retry(take).await;
+        let (before, first_new) = (self.history.clone(), self.counts.of("writes"));
         self.writes = true;
-        let before = self.history.clone();
         self.converge().await;
+        let overwritten = self.history.clone();
         self.begin("restores", id, FAULT_SECONDS);
         self.writes = false;
         self.retry(|mailbox| {
@@ -199,7 +200,10 @@ impl World {
         .await;
         self.history.clear();
         self.converge().await;
-        assert!(self.history == before, "L4: {:?} is restored for {before:?}", self.history);
+        // An earlier write with an unknown outcome may have been applied just before the backup.
+        let is_backup = self.history.starts_with(&before) && overwritten.starts_with(&self.history);
+        let is_old = self.history.iter().all(|write| *write < first_new);
+        assert!(is_backup && is_old, "L4: {:?} is restored for {before:?}", self.history);
         self.writes = true;
     }
 

@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep};
 use super::machine::Machine;
 use super::network::Network;
 use crate::config::Config;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
-use crate::replica::whole_state::RESOURCE_REMEDY;
+use crate::replica::whole_state::RESTORE_RESOURCE_REMEDY;
 use crate::rng::Rng;
 use crate::status::{Role, Status};
 use crate::tasks;
@@ -47,6 +47,8 @@ pub(super) struct World {
     faults_until: Instant,
     /// One in this many ticks has a fault.
     calm: u64,
+    /// The writes that were reported as not applied.
+    refused: BTreeSet<u64>,
     /// The writes since the last operation, which are numbered in order.
     proposed: Vec<(u64, oneshot::Receiver<Result<Vec<u8>>>)>,
 }
@@ -79,6 +81,7 @@ impl World {
             operation: "",
             faults_until: Instant::now(),
             calm: 1,
+            refused: BTreeSet::new(),
             proposed: Vec::new(),
         }
     }
@@ -182,6 +185,7 @@ impl World {
         let starts = !self.has_faults() || self.rng.one_in(10);
         let (network, logger) = (self.network.clone(), self.trace.logger(id));
         let machine = self.at(id);
+        let failed_disk = machine.failed_disk();
         let Some(process) = &mut machine.process else {
             if starts {
                 machine.start(&network, logger);
@@ -190,14 +194,11 @@ impl World {
             return;
         };
         let has_left = match process.result.try_recv() {
+            Err(TryRecvError::Empty) if failed_disk == Some(Fault::PowerOff) => false,
             Err(TryRecvError::Empty) => return,
             Ok(Ok(())) if process.is_stopping => false,
             Ok(Ok(()) | Err(Error::Removed { .. })) if machine.is_leaving => !machine.config.rejoin,
-            Ok(Err(Error::Storage(_) | Error::StoreFailed { remedy: RESOURCE_REMEDY, .. }))
-                if machine.disk_fails =>
-            {
-                false
-            }
+            Ok(Err(e)) if failed_disk.is_some() && is_disk_error(&e) => false,
             ended => panic!("L2: node {id} ends with {ended:?}"),
         };
         self.power_off(id).await;
@@ -234,7 +235,7 @@ impl World {
                 let mailbox = process.mailbox.clone();
                 drop(spawn(async move { mailbox.shutdown().await }));
             }
-            3 => self.plan_disk_error(id, 30),
+            3 => self.plan_disk_fault(id, 30),
             4 => links.cut(&here, &there),
             5 => links.cut_one_way(&here, &there),
             6 => links.heal(),
@@ -251,17 +252,24 @@ impl World {
         }
     }
 
-    /// Makes one of the next `calls` calls of a disk fail, unless the faults end before.
-    pub(super) fn plan_disk_error(&mut self, id: NodeId, calls: u64) {
-        self.note("disk errors", id);
-        self.machines[&id].disk.fail_at(1 + self.rng.below(calls), Fault::Io);
-        self.at(id).disk_fails = true;
+    /// Plans an IO error or a power loss in one of the next `calls` calls of a disk.
+    pub(super) fn plan_disk_fault(&mut self, id: NodeId, calls: u64) {
+        let (nth, fault) =
+            (1 + self.rng.below(calls), self.rng.pick(&[Fault::Io, Fault::PowerOff]));
+        if let Some(machine) = self.machines.get_mut(&id).filter(|m| m.disk_fault.is_none()) {
+            machine.disk.fail_at(nth, fault);
+            machine.disk_fault = Some((machine.disk.calls() + nth, fault));
+            self.note("disk faults", id);
+        }
     }
 
     fn heal(&mut self) {
         self.network.links.heal();
         *lock(&self.network.records) = self.addrs();
-        self.machines.values().for_each(|machine| machine.disk.disarm());
+        for machine in self.machines.values_mut().filter(|m| m.failed_disk().is_none()) {
+            machine.disk.disarm();
+            machine.disk_fault = None;
+        }
     }
 
     /// L3: waits until the faults have ended and all machines are voters. Then checks their state.
@@ -269,9 +277,12 @@ impl World {
         while self.has_faults() || !self.has_converged() {
             self.tick().await;
         }
-        let mut results = Vec::new();
+        let mut applied = BTreeSet::new();
         for (number, result) in std::mem::take(&mut self.proposed) {
-            results.push((number, result.await.expect("a call never panics")));
+            match result.await.expect("a call never panics") {
+                Ok(_) | Err(Error::ReplyLost) => applied.insert(number),
+                Err(e) => !e.outcome_unknown() && self.refused.insert(number),
+            };
         }
         let mut states = Vec::new();
         for id in self.machines.keys().copied().collect::<Vec<_>>() {
@@ -283,9 +294,8 @@ impl World {
             };
             states.push(state.as_chunks().0.iter().copied().map(u64::from_be_bytes).collect());
         }
-        states.into_iter().for_each(|state| self.check_state(state, &results));
-        let acknowledged = results.iter().filter(|(_, result)| result.is_ok()).count();
-        self.counts.add("acknowledged writes", acknowledged as u64);
+        states.into_iter().for_each(|state| self.check_state(state, &applied));
+        self.counts.add("acknowledged writes", applied.len() as u64);
     }
 
     fn has_converged(&self) -> bool {
@@ -296,21 +306,18 @@ impl World {
                 status.members.iter().map(|m| (m.id, &m.addr, m.voter)).collect();
             members.sort_unstable();
             let stays = machine.process.as_ref().is_some_and(|process| !process.is_stopping);
+            let stays = stays && machine.failed_disk() != Some(Fault::PowerOff);
             stays && status.leader_id != 0 && members == wanted
         })
     }
 
     /// L4. A write with an unknown outcome may still appear in a later state.
-    fn check_state(&mut self, state: Vec<u64>, results: &[(u64, Result<Vec<u8>>)]) {
+    fn check_state(&mut self, state: Vec<u64>, applied: &BTreeSet<u64>) {
         assert!(state.starts_with(&self.history), "L4: {state:?} after {:?}", self.history);
         let held: BTreeSet<u64> = state.iter().copied().collect();
         assert!(held.len() == state.len(), "L4: a write was applied twice: {state:?}");
-        for (number, result) in results {
-            let is_applied = matches!(result, Ok(_) | Err(Error::ReplyLost));
-            let is_unknown = result.as_ref().is_err_and(Error::outcome_unknown);
-            let is_held = held.contains(number);
-            assert!(is_unknown || is_held == is_applied, "L4: write {number} returned {result:?}");
-        }
+        assert_eq!(applied.difference(&held).next(), None, "L4: an acknowledged write is lost");
+        assert_eq!(self.refused.intersection(&held).next(), None, "L4: a refused write is applied");
         self.history = state;
     }
 
@@ -325,6 +332,11 @@ impl World {
         });
         format!("one of the {} never completes:{}", self.operation, machines.collect::<String>())
     }
+}
+
+fn is_disk_error(error: &Error) -> bool {
+    let is_io = matches!(error, Error::Storage(StorageError::Io { .. } | StorageError::Poisoned));
+    is_io || matches!(error, Error::StoreFailed { remedy: RESTORE_RESOURCE_REMEDY, .. })
 }
 
 /// Runs a call beside the world.
