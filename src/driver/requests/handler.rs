@@ -147,6 +147,14 @@ impl PeerHandler {
     fn check_boot(&self, change: &Change, boot: u64) -> Result<()> {
         let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
         let view = self.group.host.view();
+        // A node records no boot counter for itself, and it knows its own address.
+        if view.identity.is_some_and(|own| own.incarnation == *incarnation) && *addr != view.addr {
+            return Err(Error::Membership(format!(
+                "node {node_id} is running at {}, so the node at {addr} runs on a copy of its data \
+                 directory. Stop the copy, or start it with an empty directory and its own node id",
+                view.addr
+            )));
+        }
         let member =
             view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
         let member = member.filter(|_| boot != 0 && !zoo::has(Bug::CopyAnnounces));

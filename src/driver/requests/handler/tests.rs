@@ -104,7 +104,12 @@ fn what_a_copy_of_a_directory_announces_is_not_recorded() {
     assert!(said("n9:1", 1).unwrap_err().contains("an older copy was restored"));
     assert_eq!(said("n2:1", 2), Ok(()));
     assert_eq!(said("n9:1", 3), Ok(()), "it was started again, elsewhere");
-    assert_eq!(said("n9:1", 0), Ok(()), "an earlier release does not tell");
+    assert_eq!(said("n9:1", 0), Ok(()), "an earlier release sends no boot counter");
+    let Member { node_id, incarnation, .. } = Member::numbered(1);
+    let own =
+        |addr: String| handler.check_boot(&Change::Announce { node_id, incarnation, addr }, 9);
+    assert!(own("n9:1".to_owned()).is_err(), "a copy of the leader's own directory");
+    own(handler.group.host.view().addr.clone()).unwrap();
 }
 
 #[test]

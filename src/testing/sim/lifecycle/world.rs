@@ -335,8 +335,14 @@ impl World {
 }
 
 fn is_disk_error(error: &Error) -> bool {
-    let is_io = matches!(error, Error::Storage(StorageError::Io { .. } | StorageError::Poisoned));
-    is_io || matches!(error, Error::StoreFailed { remedy: RESTORE_RESOURCE_REMEDY, .. })
+    match error {
+        Error::Storage(StorageError::Io { .. } | StorageError::Poisoned) => true,
+        // A start reports an unreadable snapshot as damaged, so that the error has the remedy.
+        Error::Storage(StorageError::Corrupt { path, offset: 0, .. }) => {
+            path.extension().is_some_and(|extension| extension == "snap")
+        }
+        _ => matches!(error, Error::StoreFailed { remedy: RESTORE_RESOURCE_REMEDY, .. }),
+    }
 }
 
 /// Runs a call beside the world.
