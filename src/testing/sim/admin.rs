@@ -25,16 +25,15 @@ impl World {
         self.run_discovery();
         self.send_hellos();
         if self.no_change_is_pending() && self.oracle.possible().next().is_none() {
-            self.oracle.ledger.clear_removal_requests();
+            self.oracle.ledger.removed.clear();
         }
         self.schedule.after(300 * MS, What::Churn);
         if self.healed && !self.whole {
             return;
         }
-        let ids: Vec<NodeId> = self.machines.keys().copied().collect();
-        for id in ids {
+        for id in self.ids(|_| true) {
             match &self.machines[&id].life {
-                Life::Joining if !self.churn.joins(id) => self.ask_to_join(id),
+                Life::Joining if !self.churn.joins(id) => self.ask_to_join(id, false),
                 Life::Out => self.replace_disk(id),
                 Life::Running(_) | Life::Down if self.was_removed(id) => self.end_removed(id),
                 Life::Joining | Life::Running(_) | Life::Down => {}
@@ -117,9 +116,8 @@ impl World {
 
     fn start_due(&mut self) {
         let now = self.now();
-        let due = |(at, _): &(u64, NodeId)| *at <= now;
-        let all = std::mem::take(&mut self.churn.starts);
-        let (due, later) = all.into_iter().partition(due);
+        let (due, later) =
+            self.churn.starts.iter().partition::<Vec<(u64, NodeId)>, _>(|s| s.0 <= now);
         self.churn.starts = later;
         for (_, id) in due {
             if self.is_spare(id) {
@@ -135,14 +133,11 @@ impl World {
 
     pub(super) fn change_members(&mut self, knob: Knob) {
         // A disk will be lost soon. Until then, the administrator asks for nothing else.
-        if self.nemesis.has_pending_wipe() && knob != Knob::Transfer {
+        if self.nemesis.wipe_deadline.is_some() && knob != Knob::Transfer {
             return;
         }
         match knob {
-            Knob::Join => {
-                let id = self.spare();
-                id.into_iter().for_each(|id| self.empty_disk(id));
-            }
+            Knob::Join => self.spare().into_iter().for_each(|id| self.empty_disk(id)),
             Knob::Add => self.add(),
             Knob::Promote => {
                 let learners = self.members_of(MemberRole::Learner);
@@ -165,8 +160,8 @@ impl World {
         }
     }
 
-    fn one_of<T: Clone>(&mut self, all: &[T]) -> Option<T> {
-        all.get(self.chance.fault.below(all.len().max(1) as u64) as usize).cloned()
+    pub(super) fn one_of<T: Clone>(&mut self, all: &[T]) -> Option<T> {
+        all.get(self.chance.fault.below(all.len() as u64) as usize).cloned()
     }
 
     fn spare(&self) -> Option<NodeId> {
@@ -195,34 +190,22 @@ impl World {
         !self.churn.is_busy() && self.can_remove(id)
     }
 
-    fn ask_to_join(&mut self, id: NodeId) {
-        // It may ask any node, and follows the hints in the answers.
+    /// An empty disk asks any node to join, and follows the hints in the answers. If `too_early`,
+    /// the old process with this node id is still running.
+    pub(super) fn ask_to_join(&mut self, id: NodeId, too_early: bool) {
         let Some(node) = self.any_up().and_then(|first| self.follow_hints(first)) else { return };
         let generation = self.at(id).generation;
-        let change = self.join(id, generation);
-        self.ask_change(node, Request::Join(id), change);
-    }
-
-    fn join(&self, id: NodeId, generation: u64) -> Change {
-        let (incarnation, addr) = (incarnation(id, generation), self.churn.addr(id));
-        Change::Join { node_id: id, incarnation, addr, voter: self.config.auto_promote }
-    }
-
-    /// Starts an empty disk under the node id of a process that is still running.
-    pub(super) fn ask_too_early(&mut self, id: NodeId) {
-        let Some(node) = self.any_up().and_then(|first| self.follow_hints(first)) else { return };
-        let generation = self.at(id).generation;
-        let change = self.join(id, generation + 1);
-        self.ask_change(node, Request::TooEarly(id, generation), change);
+        let request = if too_early { Request::TooEarly(id, generation) } else { Request::Join(id) };
+        let incarnation = incarnation(id, generation + u64::from(too_early));
+        let (addr, voter) = (self.churn.addr(id), self.config.auto_promote);
+        self.ask_change(node, request, Change::Join { node_id: id, incarnation, addr, voter });
     }
 
     /// The old process is stopped, so that only the empty disk is left.
     pub(super) fn stop_old_process(&mut self, id: NodeId, generation: u64) {
         let m = &self.machines[&id];
-        let same = m.generation == generation && matches!(m.life, Life::Running(_) | Life::Down);
         // An evicted node may already have ended by itself.
-        let ended = m.generation == generation && matches!(m.life, Life::Out);
-        if same || ended {
+        if m.generation == generation && !matches!(m.life, Life::Joining) {
             self.note(|| format!("the old process of node {id} is stopped; an empty disk is left"));
             self.lose_disk(id);
             self.empty_disk(id);
@@ -260,11 +243,10 @@ impl World {
         let addr = self.churn.addr(id);
         if self.chance.fault.below(4) == 0 {
             self.ask_any_node(Change::AddLearner { node_id: id, addr }, false);
-            self.start_added(id);
         } else {
             self.add_goal(Change::AddVoter { node_id: id, addr, added: false });
-            self.start_added(id);
         }
+        self.start_added(id);
     }
 
     /// Starts an added machine after a while.
@@ -380,13 +362,11 @@ impl World {
     }
 
     fn may_move(&self, id: NodeId) -> bool {
-        let Some(newest) = self.churn.newest().filter(|m| m.by_node(id).is_some()) else {
-            return false;
-        };
+        let newest = self.churn.newest().filter(|m| m.by_node(id).is_some());
+        let Some(newest) = newest else { return false };
         let right = |m: &Member| m.addr == self.churn.addr(m.node_id);
         let knows = |m: &Member| {
-            let record = self.oracle.durable(m.node_id).membership;
-            let record = record.and_then(|r| Membership::decode(r).ok());
+            let record = self.oracle.durable_membership(m.node_id);
             // A member with an old membership cannot find members that were added later.
             let all = |known: &Membership| {
                 newest.members.iter().all(|m| known.by_raft(m.raft_id).is_some())
@@ -405,8 +385,7 @@ impl World {
 
     /// An exchange is complete when every member has it on disk.
     fn check_swaps(&mut self) {
-        let swaps = std::mem::take(&mut self.churn.swaps);
-        for (a, b) in swaps {
+        for (a, b) in std::mem::take(&mut self.churn.swaps) {
             let gone = [a, b].iter().any(|id| self.churn.member(*id).is_none());
             if self.may_move(a) && self.may_move(b) {
                 self.hit(Mark::AddressesSwapped);

@@ -19,6 +19,7 @@ use crate::replica::batch::{Answers, Batch, Panic, answer, examine};
 use crate::replica::job_queue::skip_covered;
 use crate::replica::whole_state::{check_restore, check_sync};
 use crate::rng::Rng;
+use crate::store::Store;
 use crate::store::stream::{Capture, Snapshot};
 use crate::testing::contain::last_place;
 use crate::testing::text::{shown, shown_all};
@@ -26,6 +27,10 @@ use crate::types::{Membership, NodeId, Position, SnapshotMeta};
 
 /// The result of a call of the Store, for its node.
 type Ended = Result<(), Cause>;
+
+/// A view of a Store that is not on disk yet.
+#[derive(Debug)]
+pub(super) struct View(Position, Membership, Capture);
 
 impl World {
     pub(super) fn queue_jobs(&mut self, id: NodeId, epoch: u64, jobs: Vec<Job>) {
@@ -60,15 +65,12 @@ impl World {
         let until: Time = m.store_hangs_until.max(m.paused_until);
         let Some(r) = self.alive(id, epoch) else { return };
         if until > now {
-            self.schedule.at(until, What::Stored(id, epoch));
-            return;
+            return self.schedule.at(until, What::Stored(id, epoch));
         }
         let ended = match r.job.take() {
             Some(Job::Apply(entries)) => self.apply(id, epoch, entries),
             Some(Job::Query(reads)) => self.query(id, reads),
-            Some(Job::Capture { position, membership }) => {
-                self.capture(id, epoch, position, membership)
-            }
+            Some(Job::Capture { position, membership }) => self.capture(id, position, membership),
             Some(Job::Install { meta }) => self.install(id, epoch, &meta),
             Some(Job::Sync { position }) => self.sync_store(id, epoch, position),
             Some(Job::Replace { index, backup }) => {
@@ -161,13 +163,8 @@ impl World {
         Ok(())
     }
 
-    fn capture(
-        &mut self,
-        id: NodeId,
-        epoch: u64,
-        position: Position,
-        membership: Membership,
-    ) -> Ended {
+    fn capture(&mut self, id: NodeId, position: Position, membership: Membership) -> Ended {
+        let epoch = self.at(id).epoch;
         self.oracle.captured(position, &membership);
         let delay = Self::around(&mut self.chance.disk, 4 * self.plan.get(Knob::DiskUs));
         let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { return Ok(()) };
@@ -175,12 +172,10 @@ impl World {
         match self.caller.must(id, "capture", None, r.store.capture()) {
             Ok(capture) => {
                 r.captures += 1;
-                let what = What::Captured(id, epoch, position, Box::new(membership), capture);
-                self.schedule.after(delay, what);
+                let view = Box::new(View(position, membership, capture));
+                self.schedule.after(delay, What::Captured(id, epoch, view));
             }
-            Err(e) => {
-                self.complete(id, epoch, Event::SnapshotFailed { reason: e.to_string() });
-            }
+            Err(e) => self.complete(id, epoch, Event::SnapshotFailed { reason: e.to_string() }),
         }
         Ok(())
     }
@@ -203,24 +198,16 @@ impl World {
 
     /// The view is written to disk, after the Store may have applied more. Sometimes it fails in
     /// the middle.
-    pub(super) fn captured(
-        &mut self,
-        id: NodeId,
-        epoch: u64,
-        position: Position,
-        membership: Membership,
-        capture: Capture,
-    ) {
+    pub(super) fn captured(&mut self, id: NodeId, epoch: u64, view: Box<View>) {
         let now = self.now();
         let stalled = self.at(id).stalled_until;
         if self.alive(id, epoch).is_none() {
             return;
         }
         if stalled > now {
-            let what = What::Captured(id, epoch, position, Box::new(membership), capture);
-            self.schedule.at(stalled, what);
-            return;
+            return self.schedule.at(stalled, What::Captured(id, epoch, view));
         }
+        let View(position, membership, capture) = *view;
         let write = async {
             let mut data = Vec::new();
             capture.write_to(&mut data).map(|()| data)
@@ -273,12 +260,7 @@ impl World {
         check_restore(&snapshot, Ok(restored)).map_err(|e| Cause::Store(e.of_snapshot(), None))?;
         r.applied = index;
         if self.subject.mixed {
-            let again = async {
-                let mut data = Vec::new();
-                r.store.capture().await?.write_to(&mut data)?;
-                Ok::<_, Error>(data)
-            };
-            let restored = self.caller.must(id, "capture", None, again);
+            let restored = self.caller.must(id, "capture", None, state_of(&*r.store, |view| view));
             let states = [Some(&data), restored.as_ref().ok()];
             self.oracle.restored(id, index, states.map(|s| s.map_or(0, |s| mix(DIGEST, s))));
         }
@@ -287,6 +269,16 @@ impl World {
         self.complete(id, epoch, Event::Installed { index });
         Ok(())
     }
+}
+
+/// Captures a Store and writes the view, as `adapt` returns it, to memory.
+pub(super) async fn state_of(
+    store: &dyn Store,
+    adapt: impl FnOnce(Capture) -> Capture,
+) -> Result<Vec<u8>, Error> {
+    let mut data = Vec::new();
+    adapt(store.capture().await?).write_to(&mut data)?;
+    Ok(data)
 }
 
 /// A view that fails after half of its bytes.

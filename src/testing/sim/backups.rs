@@ -3,11 +3,11 @@
 
 use std::io::Cursor;
 
+use super::applier::state_of;
 use super::marks::Mark;
 use super::schedule::SECOND;
 use super::stopping::Cause;
 use super::world::{What, World};
-use crate::error::Error;
 use crate::node::event::Event;
 use crate::replica::whole_state::{check_backup_index, check_restore};
 use crate::reply::reply;
@@ -21,11 +21,7 @@ impl World {
         let Some(members) = self.churn.newest().filter(|_| self.subject.mixed) else { return };
         let Some(id) = self.any_up() else { return };
         let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { return };
-        let capture = async {
-            let mut body = Vec::new();
-            r.store.capture().await?.for_protocol(members.protocol).write_to(&mut body)?;
-            Ok::<_, Error>(body)
-        };
+        let capture = state_of(&*r.store, |view| view.for_protocol(members.protocol));
         let body = self.caller.must(id, "capture", None, capture).expect("it is in memory");
         let mut backup = BackupId { membership: members.index, number };
         if self.stage(&members, backup, &body).is_none() {

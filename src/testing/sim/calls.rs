@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::marks::Mark;
 use super::plan::Knob;
-use super::refusals::{Refusals, Refused};
+use super::refusals::Refusals;
 use super::schedule::Time;
 use super::world::{What, World};
 use crate::error::{Error, Leader, Result};
@@ -16,21 +16,6 @@ use crate::replica::forward::{self, Forwarding, Next, commands};
 use crate::replica::{changes, outcomes};
 use crate::reply::{Waiter, reply};
 use crate::types::{Membership, NodeId};
-
-/// A request or a response that is being sent.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Envelope {
-    Request(u64),
-    Answer(u64),
-}
-
-impl Envelope {
-    pub(super) fn call(self) -> u64 {
-        match self {
-            Self::Request(call) | Self::Answer(call) => call,
-        }
-    }
-}
 
 /// How far a call has come.
 #[expect(clippy::large_enum_variant, reason = "few calls are open at a time")]
@@ -101,7 +86,7 @@ impl World {
         let has_commands = matches!(request, Kind::Propose(_));
         let call = Call { home, at, sent, has_commands, forwarding, stage: Stage::Sent(request) };
         self.calls.open.insert(number, call);
-        self.send_call(home, at, Envelope::Request(number));
+        self.send_call(home, at, number);
         let timeout = self.config.request_timeout.as_micros() as Time;
         self.schedule.after(timeout, What::CallDeadline(number));
     }
@@ -127,9 +112,9 @@ impl World {
         }
     }
 
-    pub(super) fn call_arrives(&mut self, at: NodeId, envelope: Envelope) {
-        let Some(mut call) = self.calls.open.remove(&envelope.call()) else { return };
-        let (number, home) = (envelope.call(), call.home);
+    pub(super) fn call_arrives(&mut self, at: NodeId, number: u64) {
+        let Some(mut call) = self.calls.open.remove(&number) else { return };
+        let home = call.home;
         match call.stage {
             Stage::Sent(request) => {
                 call.stage = self.serve(at, request).unwrap_or_else(|error| {
@@ -156,7 +141,7 @@ impl World {
 
     /// Gives a request to the node that it has reached.
     fn serve(&mut self, at: NodeId, request: Kind) -> Result<Stage> {
-        self.serves(at).map_err(|Refused { leader }| Error::NotLeader { leader })?;
+        self.serves(at).map_err(|leader| Error::NotLeader { leader })?;
         let change = |change: Change| {
             let (reply, waiter) = reply(None);
             let stage = Stage::Changing(waiter, matches!(change, Change::Join { .. }));
@@ -211,7 +196,7 @@ impl World {
 
     fn send_back(&mut self, from: NodeId, home: NodeId, number: u64) {
         match self.connects(from, home) {
-            true => self.send_call(from, home, Envelope::Answer(number)),
+            true => self.send_call(from, home, number),
             false => self.call_is_lost(number, "the answer found no connection"),
         }
     }

@@ -42,17 +42,11 @@ pub fn check(
     subject: impl Fn() -> Subject,
 ) -> Result<Summary, Box<Failure>> {
     let small = again::minimise();
-    match asked_for() {
+    let parse =
+        |line: String| line.parse().unwrap_or_else(|e| panic!("RAFTLINE_PLAN='{line}': {e}"));
+    match again::plan().map(parse).or_else(|| again::seed().map(Plan::draw)) {
         Some(plan) => search([plan], subject, small),
         None => search(seeds.into_iter().map(Plan::draw), subject, small),
-    }
-}
-
-/// The plan in the environment, if there is one.
-fn asked_for() -> Option<Plan> {
-    match again::plan() {
-        Some(line) => Some(line.parse().unwrap_or_else(|e| panic!("RAFTLINE_PLAN='{line}': {e}"))),
-        None => again::seed().map(Plan::draw),
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) struct Churn {
     open: BTreeMap<u64, Pending>,
     count: u64,
     /// When the last change was requested whose outcome is still unknown.
-    last_unknown_outcome: Time,
+    pub(super) last_unknown_outcome: Time,
     /// How often each machine has moved.
     pub(super) moves: BTreeMap<NodeId, u64>,
     /// The addresses of machines that have moved.
@@ -104,24 +104,18 @@ impl Churn {
         !self.open.is_empty() || !self.goals.is_empty()
     }
 
-    pub(super) fn last_unknown_outcome(&self) -> Time {
-        self.last_unknown_outcome
-    }
-
     /// Whether the administrator waits for an answer of this node.
     pub(super) fn asks(&self, id: NodeId) -> bool {
         self.open.values().any(|p| p.node == id)
     }
 
     pub(super) fn joins(&self, id: NodeId) -> bool {
-        self.open.values().any(|p| matches!(p.request, Request::Join(who) if who == id))
+        self.open.values().any(|p| matches!(p.request, Request::Join(node) if node == id))
     }
 
     pub(super) fn asks_for(&self, wanted: &Change) -> bool {
-        let is = |p: &Pending| match &p.request {
-            Request::Change { change, .. } => change == wanted,
-            Request::Join(_) | Request::TooEarly(..) | Request::Move | Request::Transfer => false,
-        };
+        let is =
+            |p: &Pending| matches!(&p.request, Request::Change { change, .. } if change == wanted);
         self.open.values().any(is)
     }
 
@@ -187,20 +181,19 @@ impl World {
         let ledger = &mut self.oracle.ledger;
         match change {
             Change::Promote { node_id } | Change::AddVoter { node_id, .. } => {
-                ledger.asks_to_promote(*node_id);
+                ledger.promoted.insert(*node_id);
             }
             Change::Remove { node_id } | Change::Leave { node_id, .. } => {
-                ledger.asks_to_remove(*node_id);
+                ledger.removed.insert(*node_id);
             }
             Change::Replace { old, new } => {
-                ledger.asks_to_remove(*old);
-                ledger.asks_to_promote(*new);
+                ledger.removed.insert(*old);
+                ledger.promoted.insert(*new);
             }
             Change::SetMembers { voters, learners } => {
-                voters.iter().for_each(|id| ledger.asks_to_promote(*id));
+                ledger.promoted.extend(voters);
                 let stays = |id: &&NodeId| voters.contains(id) || learners.contains(id);
-                let go = self.machines.keys().filter(|id| !stays(id));
-                go.for_each(|id| ledger.asks_to_remove(*id));
+                ledger.removed.extend(self.machines.keys().filter(|id| !stays(id)));
             }
             Change::Join { .. }
             | Change::Announce { .. }
@@ -240,10 +233,8 @@ impl World {
                 }
                 self.note(|| format!("an admin gets the answer: {e}"));
             }
-            Ok(changed) => {
-                self.note(|| {
-                    format!("an admin gets the answer: {:?} of {request:?}", changed.progress)
-                });
+            Ok(Changed { progress, .. }) => {
+                self.note(|| format!("an admin gets the answer: {progress:?} of {request:?}"));
             }
         }
         let membership = answer.as_ref().ok().map(|changed| &changed.membership);
@@ -320,7 +311,10 @@ impl World {
         let member = membership.by_incarnation(id, incarnation);
         let (Some(member), Life::Joining) = (member, &self.at(id).life) else { return };
         let raft_id = member.raft_id;
-        self.upgrade_joiner(id, membership);
+        // The cluster refuses a machine that does not speak its protocol version.
+        if self.at(id).speaks < membership.protocol {
+            self.install_release(id, membership.protocol);
+        }
         self.hit(Mark::Joined);
         let again = self.at(id).generation > 1 || id <= self.plan.get(super::plan::Knob::Nodes);
         self.marks.hit_if(Mark::Replaced, again);
@@ -329,7 +323,7 @@ impl World {
         m.life = Life::Down;
         m.lost = false;
         self.net.homes.insert(raft_id, id);
-        self.nemesis.new_disk(id);
+        self.nemesis.rotten.remove(&id);
         self.boot(id);
     }
 }

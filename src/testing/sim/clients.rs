@@ -72,6 +72,13 @@ pub(super) struct Record {
     pub(super) ending: Ending,
 }
 
+impl Record {
+    /// Whether the client got the Store's answer, which may be a rejection.
+    pub(super) fn is_answered(&self) -> bool {
+        matches!(self.ending, Ending::Ok(_) | Ending::Rejected(_))
+    }
+}
+
 struct Invocation {
     client: usize,
     /// The call belongs to a burst, and its client does not wait for it.
@@ -84,13 +91,9 @@ struct Invocation {
     began: u64,
 }
 
-struct Op {
-    asked: Invocation,
-    waiter: Waiter<Applied>,
-}
-
+#[derive(Default)]
 pub(super) struct Clients {
-    open: BTreeMap<u64, Op>,
+    open: BTreeMap<u64, (Invocation, Waiter<Applied>)>,
     count: u64,
     /// The highest index that each client has seen.
     seen: Vec<Index>,
@@ -107,21 +110,12 @@ pub(super) struct Clients {
 
 impl Clients {
     pub(super) fn new(count: usize) -> Self {
-        Self {
-            open: BTreeMap::new(),
-            count: 0,
-            seen: vec![0; count],
-            done: Vec::new(),
-            keyed: BTreeSet::new(),
-            ordered: Vec::new(),
-            first_restore: None,
-            before_healing: 0,
-        }
+        Self { seen: vec![0; count], ..Self::default() }
     }
 
     /// Whether a client waits for an answer of this node.
     pub(super) fn asks(&self, id: NodeId) -> bool {
-        self.open.values().any(|op| op.asked.node == id)
+        self.open.values().any(|(op, _)| op.node == id)
     }
 
     pub(super) fn numbers(&self) -> Vec<u64> {
@@ -130,7 +124,7 @@ impl Clients {
 
     /// The requests without an answer.
     pub(super) fn waits(&self) -> Vec<(NodeId, &ClientRequest)> {
-        self.open.values().map(|op| (op.asked.node, &op.asked.ask)).collect()
+        self.open.values().map(|(op, _)| (op.node, &op.ask)).collect()
     }
 
     /// The finished calls. Calls with the same idempotency key are merged into one, without the
@@ -138,7 +132,6 @@ impl Clients {
     ///
     /// A restore rolls the state back, so this history ends at the first one.
     pub(super) fn without_repeats(&self) -> Vec<Record> {
-        let is_answer = |r: &Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
         let (mut calls, mut by_key) = (Vec::new(), BTreeMap::new());
         let end = self.first_restore.unwrap_or(u64::MAX);
         for record in self.done.iter().filter(|record| record.began <= end) {
@@ -158,7 +151,7 @@ impl Clients {
                     let ask = ClientRequest::Write(Bytes::copy_from_slice(command));
                     let call = by_key.entry(key).or_insert(Record { ask, ..recorded.clone() });
                     call.began = call.began.min(record.began);
-                    if !is_answer(call) {
+                    if !call.is_answered() {
                         (call.ending, call.ended) = (recorded.ending, record.ended);
                     }
                 }
@@ -176,24 +169,23 @@ impl Clients {
 impl World {
     pub(super) fn start_clients(&mut self) {
         for client in 0..self.clients.seen.len() {
-            let delay = self.think();
-            self.schedule.after(delay, What::Client(client));
+            self.think(client);
         }
     }
 
-    fn think(&mut self) -> Time {
-        Self::around(&mut self.chance.client, self.plan.get(Knob::ThinkMs) * MS)
+    /// Schedules the next call of a client.
+    fn think(&mut self, client: usize) {
+        let delay = Self::around(&mut self.chance.client, self.plan.get(Knob::ThinkMs) * MS);
+        self.schedule.after(delay, What::Client(client));
     }
 
     pub(super) fn client_tick(&mut self, client: usize) {
         if self.healed {
             return;
         }
-        let up = self.up();
+        let up = self.ids(|m| m.is_up());
         let Some(node) = up.get(self.chance.client.below(up.len() as u64) as usize).copied() else {
-            let delay = self.think();
-            self.schedule.after(delay, What::Client(client));
-            return;
+            return self.think(client);
         };
         let rng = &mut self.chance.client;
         let ask = if rng.below(100) < self.plan.get(Knob::Reads) {
@@ -274,23 +266,15 @@ impl World {
         let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
         let asks = [ClientRequest::Write(command.into()), ClientRequest::Read { query, freshness }];
         let count = asks.len();
-        asks.into_iter().for_each(|ask| self.ask_until(0, node, ask, true, LONG));
+        for ask in asks {
+            let event = self.begin_call(0, node, ask, true, LONG);
+            self.request(node, event);
+        }
         count
     }
 
     fn ask(&mut self, client: usize, node: NodeId, ask: ClientRequest, burst: bool) {
         let timeout = self.deadline();
-        self.ask_until(client, node, ask, burst, timeout);
-    }
-
-    fn ask_until(
-        &mut self,
-        client: usize,
-        node: NodeId,
-        ask: ClientRequest,
-        burst: bool,
-        timeout: Time,
-    ) {
         let event = self.begin_call(client, node, ask, burst, timeout);
         self.request(node, event);
     }
@@ -320,11 +304,10 @@ impl World {
         };
         self.clients.count += 1;
         let number = self.clients.count;
-        let invoked = self.now();
-        let began = self.stats.events;
+        let (invoked, began) = (self.now(), self.stats.events);
         let knew_keys = self.knows_keys(node);
         let asked = Invocation { client, burst, node, knew_keys, ask, invoked, began };
-        self.clients.open.insert(number, Op { asked, waiter });
+        self.clients.open.insert(number, (asked, waiter));
         self.stats.operations += 1;
         self.schedule.after(timeout, What::ClientDeadline(number));
         event
@@ -341,22 +324,19 @@ impl World {
 
     /// Takes the answers that a node has given to clients.
     pub(super) fn collect_ops(&mut self, id: NodeId) {
-        let mut answers = Vec::new();
-        for (number, op) in self.clients.open.iter_mut().filter(|(_, op)| op.asked.node == id) {
-            answers.extend(op.waiter.answer().map(|a| (*number, a)));
-        }
+        let asked = self.clients.open.iter_mut().filter(|(_, (op, _))| op.node == id);
+        let answers: Vec<_> = asked.filter_map(|(n, (_, w))| Some((*n, w.answer()?))).collect();
         for (number, answer) in answers {
-            if let Some(op) = self.clients.open.remove(&number) {
-                self.finish(op.asked, answer);
+            if let Some((op, _)) = self.clients.open.remove(&number) {
+                self.finish(op, answer);
             }
         }
     }
 
     pub(super) fn client_times_out(&mut self, number: u64) {
-        let Some(op) = self.clients.open.remove(&number) else { return };
+        let Some((op, waiter)) = self.clients.open.remove(&number) else { return };
         let timeout = Duration::from_millis(self.plan.get(Knob::TimeoutMs));
-        let answer = op.waiter.give_up(timeout);
-        self.finish(op.asked, answer);
+        self.finish(op, waiter.give_up(timeout));
     }
 
     fn finish(&mut self, op: Invocation, answer: Result<Applied>) {
@@ -371,10 +351,7 @@ impl World {
             _ => false,
         };
         self.marks.hit_if(Mark::CoveredWait, is_covered);
-        if let Ok(applied) = &answer {
-            let seen = &mut self.clients.seen[op.client];
-            *seen = applied.index.max(*seen);
-        }
+
         let ending = match answer {
             Ok(applied) => Ending::Ok(applied),
             Err(Error::Rejected(reason)) => Ending::Rejected(reason),
@@ -383,6 +360,7 @@ impl World {
             Err(e) => Ending::Unknown(e.to_string()),
         };
         if let Ending::Ok(applied) = &ending {
+            self.clients.seen[op.client] = applied.index.max(self.clients.seen[op.client]);
             self.stats.digest_answer(&applied.data);
             if let ClientRequest::Write(data) = &op.ask
                 && self.clients.keyed.contains(data)
@@ -400,8 +378,7 @@ impl World {
         let Invocation { client, ask, invoked, began, burst, .. } = op;
         self.clients.done.push(Record { client, ask, invoked, began, ended, ending });
         if !burst {
-            let delay = self.think();
-            self.schedule.after(delay, What::Client(client));
+            self.think(client);
         }
     }
 

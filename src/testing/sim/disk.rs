@@ -5,13 +5,12 @@ use super::disk_model::Write;
 use super::machine::{Life, LogJob, Machine};
 use super::marks::Mark;
 use super::plan::Knob;
-use super::schedule::Time;
 use super::stopping::Cause;
 use super::world::{What, World};
 use crate::error::StorageError;
 use crate::log::{LogBatch, LogStorage};
 use crate::node::event::Event;
-use crate::types::{Index, NodeId, Position};
+use crate::types::{Index, NodeId};
 
 impl World {
     pub(super) fn log_job(&mut self, id: NodeId, job: LogJob) {
@@ -51,8 +50,7 @@ impl World {
         let wait = m.paused_until.max(m.stalled_until);
         let Some(r) = self.alive(id, epoch) else { return };
         if wait > now {
-            self.schedule.at(wait, What::Written(id, epoch));
-            return;
+            return self.schedule.at(wait, What::Written(id, epoch));
         }
         let jobs = std::mem::take(&mut r.writing);
         let ran = run(&mut *r.log, &jobs);
@@ -76,20 +74,11 @@ impl World {
         }
     }
 
-    pub(super) fn schedule_read(&mut self, id: NodeId, epoch: u64, from: Index) {
-        let delay = Self::around(&mut self.chance.disk, self.plan.get(Knob::DiskUs));
-        self.schedule.after(delay, What::Read(id, epoch, from));
-    }
-
     /// The real log reads entries back. Until the faults are healed, a few reads fail.
     pub(super) fn read_back(&mut self, id: NodeId, epoch: u64, from: Index) {
         if !self.healed && self.chance.fault.one_in(16) {
             let damaged = self.chance.fault.one_in(2);
-            let read = if damaged {
-                Ok(Vec::new())
-            } else {
-                Err("the simulator lets this read fail".to_owned())
-            };
+            let read = damaged.then(Vec::new).ok_or("the simulator lets this read fail".to_owned());
             return self.complete(id, epoch, Event::LogRead(from, read));
         }
         let Some(r) = self.alive(id, epoch) else { return };
@@ -99,11 +88,8 @@ impl World {
             && !matches!(read, Err(StorageError::Io { .. }))
         {
             let first = read.iter().flatten().next().map(|entry| (entry.index, Some(entry.term)));
-            assert_eq!(
-                first,
-                Some((from, r.replica.node().term_at(from))),
-                "R28: node {id} reads another entry back"
-            );
+            let expected = Some((from, r.replica.node().term_at(from)));
+            assert_eq!(first, expected, "R28: node {id} reads another entry back");
             self.hit(Mark::ReadBack);
         }
         self.complete(id, epoch, Event::LogRead(from, read.map_err(|error| error.to_string())));
@@ -130,8 +116,7 @@ impl World {
         let Some(r) = m.running().filter(|r| !r.writing.is_empty()) else { return };
         vfs.fail_at(nth, crate::testing::vfs::Fault::PowerOff);
         let jobs = std::mem::take(&mut r.writing);
-        let torn = run(&mut *r.log, &jobs).is_err();
-        if torn {
+        if run(&mut *r.log, &jobs).is_err() {
             self.hit(Mark::CrashInWrite);
         } else {
             // The write was complete before the power failed.
@@ -142,11 +127,9 @@ impl World {
 
     pub(super) fn retain(&mut self, id: NodeId, epoch: u64, keep: Index) {
         let sending = self.transfers.in_use(id);
-        let now = self.now();
-        if self.at(id).stalled_until > now {
-            let at: Time = self.at(id).stalled_until;
-            self.schedule.at(at, What::Retain(id, epoch, keep));
-            return;
+        let stalled_until = self.at(id).stalled_until;
+        if stalled_until > self.now() {
+            return self.schedule.at(stalled_until, What::Retain(id, epoch, keep));
         }
         let Some(r) = self.alive(id, epoch) else { return };
         // NB: if a file cannot be removed, the next compaction tries again.
@@ -185,7 +168,7 @@ impl From<&LogJob> for Write {
     fn from(job: &LogJob) -> Self {
         match job {
             LogJob::Append { batch, .. } => Self::Batch(batch.clone()),
-            LogJob::Compact(through) => Self::Compact(Position { ..*through }),
+            LogJob::Compact(through) => Self::Compact(*through),
         }
     }
 }

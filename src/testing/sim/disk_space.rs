@@ -12,9 +12,8 @@ const PLENTY: u64 = 1 << 40;
 impl World {
     /// A disk gets less free space than its reserve. In half of the cases it is the leader's.
     pub(super) fn fill_disk(&mut self) {
-        let leader = self.leader().filter(|_| self.chance.fault.one_in(2));
-        let Some(id) = leader.or_else(|| self.any_up()) else { return };
-        let free = [RESERVE - 1, 0][self.chance.fault.below(2) as usize];
+        let Some(id) = self.leader_or_any() else { return };
+        let free = self.chance.fault.pick(&[RESERVE - 1, 0]);
         let epoch = self.at(id).epoch;
         self.complete(id, epoch, Event::FreeSpace(FreeSpace { free, reserve: RESERVE }));
         let lasts: Time = SECOND + self.chance.fault.below(5 * SECOND);

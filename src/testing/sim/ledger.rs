@@ -3,12 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::disk_model::DiskModel;
+use super::disk_model::{Contents, DiskModel};
 use super::machine::Machine;
 use super::marks::{Mark, Marks};
 use super::oracle::Oracle;
 use super::plan::Knob;
-use super::schedule::Time;
 use super::world::World;
 use crate::node::Node;
 use crate::pb;
@@ -42,27 +41,12 @@ pub(super) struct Ledger {
     /// Joint configurations whose leader crashed before they were left.
     orphans: BTreeSet<Index>,
     /// Machines whose promotion was requested.
-    promoted: BTreeSet<NodeId>,
+    pub(super) promoted: BTreeSet<NodeId>,
     /// Machines whose removal was requested and may still happen.
-    removed: BTreeSet<NodeId>,
+    pub(super) removed: BTreeSet<NodeId>,
 }
 
 impl Ledger {
-    /// The administrator asks to make this machine a voter.
-    pub(super) fn asks_to_promote(&mut self, id: NodeId) {
-        self.promoted.insert(id);
-    }
-
-    /// The administrator asks to remove this machine.
-    pub(super) fn asks_to_remove(&mut self, id: NodeId) {
-        self.removed.insert(id);
-    }
-
-    /// No requested removal can happen any more.
-    pub(super) fn clear_removal_requests(&mut self) {
-        self.removed.clear();
-    }
-
     pub(super) fn commits(&mut self, index: Index, kind: u8, data: &[u8]) {
         if kind == CONF_CHANGE_V2 {
             self.committed.insert(index, !data.is_empty());
@@ -98,9 +82,8 @@ impl Oracle {
         let joined = |m: &&Membership| m.by_raft(learner).is_some_and(Member::has_joined);
         let since = self.memberships.values().find(joined).map_or(0, |m| m.index);
         // A member that has just lost its disk had caught up with that disk.
-        let disk = self.disk_of(learner).map(|d| &d.durable);
-        let mut held = disk.into_iter().chain(self.discarded.get(&learner));
-        held.any(|contents| contents.last_index() >= since) || self.has_rollback
+        self.contents_of(learner).any(|contents| contents.last_index() >= since)
+            || self.has_rollback
     }
 
     /// The configurations that a log or a message may still bring into force.
@@ -147,11 +130,8 @@ impl Oracle {
         }
         self.require_fold(m);
         if let Some((_, before)) = self.memberships.range(..m.index).next_back() {
-            assert!(
-                m.protocol >= before.protocol,
-                "R22: the protocol version falls at {}",
-                m.index
-            );
+            let index = m.index;
+            assert!(m.protocol >= before.protocol, "R22: the protocol version falls at {index}");
             marks.hit_if(Mark::VersionRaised, m.protocol > before.protocol);
             self.ledger.mark(before, m, marks);
             let term = |index: Index| self.committed.get(&index).map(|e| e.term);
@@ -171,6 +151,17 @@ impl Oracle {
             assert_eq!(found, conf, "I13: the change at {} leads elsewhere", m.index);
         }
     }
+
+    /// The durable contents of a member's disk, including one that it has lost.
+    pub(super) fn contents_of(&self, raft_id: RaftId) -> impl Iterator<Item = &Contents> {
+        self.disk_of(raft_id).map(|d| &d.durable).into_iter().chain(self.discarded.get(&raft_id))
+    }
+
+    /// The membership on the disk of a machine.
+    pub(super) fn durable_membership(&self, id: NodeId) -> Option<Membership> {
+        Membership::decode(self.disks.get(&id)?.durable.membership.clone()?).ok()
+    }
+
     /// The index of the durable membership record.
     pub(super) fn membership_record(&self, id: NodeId) -> Index {
         let record = self.disks.get(&id).and_then(|d| d.durable.membership.clone());
@@ -231,7 +222,7 @@ impl World {
         if leaves || base.voters == next.voters || self.plan.get(Knob::Pause) > 0 {
             return;
         }
-        let timeout = 4 * self.config.election_timeout().as_micros() as Time;
+        let timeout = 4 * self.election_timeout();
         let there = |v: &&RaftId| {
             let home = self.net.homes.get(*v).and_then(|home| self.machines.get(home));
             let up = |m: &Machine| m.is_up() && m.raft_id == Some(**v);
@@ -252,13 +243,13 @@ impl Ledger {
         marks.hit_if(Mark::JointEntered, !before.is_joint() && m.is_joint());
         marks.hit_if(Mark::JointLeft, before.is_joint() && !m.is_joint());
         let node = |m: &Membership, v: &RaftId| m.by_raft(*v).map(|member| member.node_id);
-        let gone: Vec<&RaftId> = old.iter().filter(|v| !new.contains(v)).collect();
-        marks.hit_if(Mark::VoterRemoved, !gone.is_empty());
+        let mut gone = old.iter().filter(|v| !new.contains(v)).peekable();
+        marks.hit_if(Mark::VoterRemoved, gone.peek().is_some());
         let by_itself = |v: &&RaftId| {
             let id = node(before, v);
             id.is_some_and(|id| !self.removed.contains(&id) && m.by_node(id).is_none())
         };
-        marks.hit_if(Mark::DeadRemoved, gone.into_iter().any(|v| by_itself(&v)));
+        marks.hit_if(Mark::DeadRemoved, gone.any(|v| by_itself(&v)));
         let promoted = |v: &&RaftId| before.role(**v) == Some(MemberRole::Learner);
         let ending: Vec<&RaftId> = new.iter().filter(promoted).collect();
         marks.hit_if(Mark::Promoted, !ending.is_empty());
@@ -270,8 +261,7 @@ impl Ledger {
         let joined = |n: &Member| n.has_joined() && was(n).is_some_and(|o| !o.has_joined());
         marks.hit_if(Mark::ExpectedJoins, m.members.iter().any(joined));
         let anew = |n: &Member| {
-            let old = before.by_node(n.node_id);
-            was(n).is_none() && old.is_some_and(Member::has_joined)
+            was(n).is_none() && before.by_node(n.node_id).is_some_and(Member::has_joined)
         };
         marks.hit_if(Mark::Readmitted, m.members.iter().any(anew));
     }

@@ -57,21 +57,19 @@ impl World {
     /// later.
     pub(super) fn bootstrap(&mut self) {
         let n = self.plan.get(Knob::Nodes);
-        let members: Vec<Member> = (1..=n)
-            .map(|id| Member {
-                node_id: id,
-                raft_id: id,
-                incarnation: incarnation(id, 0),
-                addr: addr(id, 0),
-                metadata: self.bootstrap_metadata(id),
-                learner_only: false,
-            })
-            .collect();
+        let member = |id| Member {
+            node_id: id,
+            raft_id: id,
+            incarnation: incarnation(id, 0),
+            addr: addr(id, 0),
+            metadata: self.bootstrap_metadata(id),
+            learner_only: false,
+        };
         let membership = Membership {
             cluster_id: CLUSTER,
             index: BOOTSTRAP.index,
             conf_state: ConfState { voters: (1..=n).collect(), ..ConfState::default() },
-            members,
+            members: (1..=n).map(member).collect(),
             next_raft_id: n + 1,
             protocol: self.first_protocol(),
         };
@@ -159,21 +157,13 @@ impl World {
 
     /// Starts a node from the contents of its disk.
     pub(super) fn boot(&mut self, id: NodeId) {
-        match self.try_boot(id) {
-            Ok(()) => {
-                let epoch = self.at(id).epoch;
-                self.stats.starts += 1;
-                self.note(|| format!("node {id} starts"));
-                // A node without a membership record gets the membership from the one that admitted
-                // it.
-                let newest = self.churn.newest();
-                if let Some(r) = self.at(id).running() {
-                    r.view = newest;
-                }
-                self.step(id, epoch);
-            }
-            Err(refusal) => self.refused_start(id, &refusal),
+        if let Err(refusal) = self.try_boot(id) {
+            return self.refused_start(id, &refusal);
         }
+        self.stats.starts += 1;
+        self.note(|| format!("node {id} starts"));
+        let epoch = self.at(id).epoch;
+        self.step(id, epoch);
     }
 
     fn try_boot(&mut self, id: NodeId) -> Result<(), Refusal> {
@@ -183,19 +173,17 @@ impl World {
             self.oracle.rolled_back(id, found.clone());
         }
         let sealed = std::mem::take(&mut self.at(id).sealed);
-        let survived = self.oracle.recovered(id, &found).map_err(|what| {
-            let explained = !sealed && self.oracle.lacks_only_last_write(id, &found);
+        let disk = self.oracle.disks.entry(id).or_default();
+        let survived = disk.recovered(&found).map_err(|what| {
+            let explained = !sealed && disk.lacks_only_last_write(&found);
             Refusal::Contents { what, explained }
         })?;
         self.check_seal(id, sealed, survived, opened.recovered.dropped_tail.as_deref());
-        let torn = opened.recovered.dropped_tail.is_some();
-        self.marks.hit_if(Mark::TornTail, torn);
+        self.marks.hit_if(Mark::TornTail, opened.recovered.dropped_tail.is_some());
         self.marks.hit_if(Mark::UnsyncedKept, survived > 0);
         let resumes = opened.recovered.snapshot.is_some_and(|s| s.installing);
         self.marks.hit_if(Mark::InstallResumed, resumes);
-        let m = self.at(id);
-        if m.rotten {
-            m.rotten = false;
+        if std::mem::take(&mut self.at(id).rotten) {
             self.hit(Mark::RotHarmless);
         }
         self.at(id).boots = opened.identity.boot;
@@ -213,7 +201,7 @@ impl World {
     fn open_disk(&mut self, id: NodeId) -> Result<Opened> {
         if std::mem::take(&mut self.at(id).full) {
             self.at(id).vfs.leave_room(Some(0));
-            let opened = self.at_ref(id).open(&self.plan);
+            let opened = self.machines[&id].open(&self.plan);
             self.at(id).vfs.leave_room(None);
             self.marks.hit_if(Mark::StartsOnFullDisk, opened.is_ok());
             match opened {
@@ -222,11 +210,7 @@ impl World {
                 opened => return opened,
             }
         }
-        self.at_ref(id).open(&self.plan)
-    }
-
-    fn at_ref(&self, id: NodeId) -> &Machine {
-        &self.machines[&id]
+        self.machines[&id].open(&self.plan)
     }
 
     fn assemble(&mut self, id: NodeId, opened: Opened) -> Result<Running> {
@@ -284,7 +268,8 @@ impl World {
             applied: applied.unwrap_or(0),
             captures: 0,
             store_fault: None,
-            view: None,
+            // A node without a membership record gets the membership from the one that admitted it.
+            view: self.churn.newest(),
             hints: KnownAddresses::default(),
             seeds,
             search: Search::default(),
@@ -315,15 +300,20 @@ impl World {
         if how == Crash::Power && self.chance.fault.one_in(2) {
             self.tear_write(id);
         }
+        self.crash_disk(id, how);
+        self.note(|| format!("node {id} crashes: {how:?}"));
+        self.end_process(id);
+        self.restart_later(id);
+    }
+
+    /// Leaves the disk of a machine as this kind of crash would.
+    pub(super) fn crash_disk(&mut self, id: NodeId, how: Crash) {
         let style = CrashStyle::Seeded(self.chance.fault.next_u64());
         let m = self.at(id);
         m.vfs = match how {
             Crash::Kill => m.vfs.duplicate(),
             Crash::Power => m.vfs.crash(style),
         };
-        self.note(|| format!("node {id} crashes: {how:?}"));
-        self.end_process(id);
-        self.restart_later(id);
     }
 
     /// Ends a process and removes everything that belonged to it.
@@ -339,7 +329,7 @@ impl World {
         drop(old);
         // A fault that was planned for this process must not affect the next one.
         m.vfs.disarm();
-        self.nemesis.forget(id);
+        self.nemesis.armed.remove(&id);
         self.oracle.process_ends(id);
         self.transfers_break(id);
         self.calls_break(id);
@@ -392,15 +382,13 @@ impl World {
         marks.hit_if(Mark::CrashInSync, matches!(front, Some(Job::Sync { .. })));
         let replaces = r.pending_jobs().any(|j| matches!(j, Job::Replace { .. }));
         marks.hit_if(Mark::CrashInReplacement, replaces);
-        let restores = matches!(front, Some(Job::Install { .. }));
-        marks.hit_if(Mark::CrashInRestore, restores);
+        marks.hit_if(Mark::CrashInRestore, matches!(front, Some(Job::Install { .. })));
         let waits = r.pending_jobs().any(|j| matches!(j, Job::Install { .. }));
         let snapshot = durable.snapshot.map_or(0, |s| s.position.index);
         let restored = r.applied >= snapshot;
         marks.hit_if(Mark::CrashBeforeRestore, noted && !waits && !restored);
         marks.hit_if(Mark::CrashAfterRestore, noted && !waits && restored);
-        let applies = matches!(front, Some(Job::Apply(_)));
-        marks.hit_if(Mark::CrashInApply, applies);
+        marks.hit_if(Mark::CrashInApply, matches!(front, Some(Job::Apply(_))));
         let behind = membership > r.applied.max(1) && r.pending_jobs().next().is_some();
         marks.hit_if(Mark::CrashBeforeApply, behind);
     }
@@ -409,14 +397,14 @@ impl World {
     /// durable.
     pub(super) fn crash_in_change(&mut self, id: NodeId, epoch: u64) {
         self.downgrade_during_raise(id, epoch);
-        if !self.nemesis.crashes_in_change() {
+        if !self.nemesis.in_change {
             return;
         }
         let Some(r) = self.alive(id, epoch) else { return };
         let commit = r.replica.node().inspect().commit;
         if self.oracle.is_between_commit_and_apply(id, commit) && self.chance.fault.one_in(2) {
-            self.nemesis.crashed_in_change();
-            let how = [Crash::Kill, Crash::Power][self.chance.fault.below(2) as usize];
+            self.nemesis.in_change = false;
+            let how = self.draw_crash();
             self.crash(id, how);
         }
     }

@@ -118,9 +118,11 @@ impl StoreFault {
 }
 
 /// The state of a machine.
+#[derive(Default)]
 pub(super) enum Life {
     Running(Box<Running>),
     /// No process is running.
+    #[default]
     Down,
     /// The machine has an empty disk and asks to join.
     Joining,
@@ -129,6 +131,7 @@ pub(super) enum Life {
     Out,
 }
 
+#[derive(Default)]
 pub(super) struct Machine {
     pub(super) id: NodeId,
     pub(super) vfs: FaultyVfs,
@@ -216,31 +219,7 @@ pub(super) fn config_of(plan: &Plan, id: NodeId) -> Config {
 
 impl Machine {
     pub(super) fn new(id: NodeId, tick: Time, speaks: u32) -> Self {
-        Self {
-            id,
-            vfs: FaultyVfs::new(),
-            life: Life::Down,
-            epoch: 0,
-            generation: 0,
-            raft_id: None,
-            wiped: true,
-            boots: 0,
-            backup: None,
-            rolled_back: false,
-            sealed: false,
-            full: false,
-            rotten: false,
-            lost: false,
-            notes: Vec::new(),
-            ever_applied: 0,
-            ended: 0,
-            paused_until: 0,
-            stalled_until: 0,
-            store_hangs_until: 0,
-            tick,
-            speaks,
-            has_spoken: speaks,
-        }
+        Self { id, wiped: true, tick, speaks, has_spoken: speaks, ..Self::default() }
     }
 
     pub(super) fn running(&mut self) -> Option<&mut Running> {
@@ -250,11 +229,15 @@ impl Machine {
         }
     }
 
-    pub(super) fn node(&self) -> Option<&Node> {
+    pub(super) fn process(&self) -> Option<&Running> {
         match &self.life {
-            Life::Running(r) => Some(r.replica.node()),
+            Life::Running(r) => Some(r),
             Life::Down | Life::Joining | Life::Out => None,
         }
+    }
+
+    pub(super) fn node(&self) -> Option<&Node> {
+        Some(self.process()?.replica.node())
     }
 
     pub(super) fn is_up(&self) -> bool {

@@ -157,9 +157,7 @@ impl Default for Marks {
 
 impl Marks {
     pub(super) fn hit(&mut self, mark: Mark) {
-        if let Some(count) = self.0.get_mut(mark as usize) {
-            *count += 1;
-        }
+        self.0[mark as usize] += 1;
     }
 
     pub(super) fn hit_if(&mut self, mark: Mark, seen: bool) {

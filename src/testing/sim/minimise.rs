@@ -40,26 +40,18 @@ fn smaller(
 ) -> Box<Failure> {
     let mut runs = 1;
     let mut attempt = |plan: &Plan, smallest: &mut Box<Failure>| {
-        if runs >= MAX_RUNS {
-            return false;
+        if runs < MAX_RUNS && *plan != smallest.plan {
+            runs += 1;
+            if let Some(failure) = run(plan).err().filter(|failure| !failure.hung) {
+                *smallest = failure;
+            }
         }
-        runs += 1;
-        let Err(failure) = run(plan) else { return false };
-        if failure.hung {
-            return false;
-        }
-        *smallest = failure;
-        true
     };
     loop {
         let before = smallest.plan.clone();
-        for candidate in simpler(&before) {
+        for (knob, value) in simpler(&before) {
             // After one knob has changed, the others may be changed further.
-            let mut plan = smallest.plan.clone();
-            candidate.apply(&mut plan);
-            if plan != smallest.plan {
-                attempt(&plan, &mut smallest);
-            }
+            attempt(&smallest.plan.clone().with(knob, value), &mut smallest);
         }
         if smallest.plan == before {
             break;
@@ -69,29 +61,16 @@ fn smaller(
     smallest
 }
 
-/// One change that makes a plan simpler.
-struct Step {
-    knob: Knob,
-    value: u64,
-}
-
-impl Step {
-    fn apply(&self, plan: &mut Plan) {
-        plan.set(self.knob, self.value);
-    }
-}
-
 /// Knobs that are halved step by step.
 const SIZES: [Knob; 4] = [Knob::Seconds, Knob::Clients, Knob::Nodes, Knob::Spares];
 
-fn simpler(plan: &Plan) -> Vec<Step> {
-    let on = FAULTS.iter().copied().filter(|k| plan.get(*k) > 0);
-    let mut steps: Vec<Step> = on.map(|knob| Step { knob, value: 0 }).collect();
+/// Settings that each make a plan simpler.
+fn simpler(plan: &Plan) -> Vec<(Knob, u64)> {
+    let mut steps: Vec<(Knob, u64)> = plan.faults().into_iter().map(|knob| (knob, 0)).collect();
     for knob in SIZES {
         let value = plan.get(knob);
         if value > 1 {
-            steps.push(Step { knob, value: value / 2 });
-            steps.push(Step { knob, value: value - 1 });
+            steps.extend([(knob, value / 2), (knob, value - 1)]);
         }
     }
     for &knob in Knob::ALL.iter().filter(|k| !FAULTS.contains(k)) {
@@ -99,7 +78,7 @@ fn simpler(plan: &Plan) -> Vec<Step> {
         // one.
         let grows = SIZES.contains(&knob) && knob.calm() > plan.get(knob);
         if plan.get(knob) != knob.calm() && !grows {
-            steps.push(Step { knob, value: knob.calm() });
+            steps.push((knob, knob.calm()));
         }
     }
     steps
@@ -108,21 +87,15 @@ fn simpler(plan: &Plan) -> Vec<Step> {
 /// Removes single faults, many at a time at first.
 fn leave_out_faults(
     smallest: &mut Box<Failure>,
-    attempt: &mut impl FnMut(&Plan, &mut Box<Failure>) -> bool,
+    attempt: &mut impl FnMut(&Plan, &mut Box<Failure>),
 ) {
-    let mut width = 64;
-    while width > 0 {
-        let mut first = 1;
-        while first < 512 {
+    for width in [64, 16, 4, 1] {
+        for first in (1..512).step_by(width as usize) {
             let mut plan = smallest.plan.clone();
             plan.left_out.extend(first..first + width);
             plan.left_out.sort_unstable();
             plan.left_out.dedup();
-            if plan != smallest.plan {
-                attempt(&plan, smallest);
-            }
-            first += width;
+            attempt(&plan, smallest);
         }
-        width /= 4;
     }
 }

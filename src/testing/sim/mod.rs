@@ -173,13 +173,13 @@ fn run_traced(plan: &Plan, subject: Subject, trace: Trace) -> Result<Report, Box
 
 /// Runs on a thread of its own, because a Store may hang.
 fn run_within(
-    patience: Duration,
+    timeout: Duration,
     plan: &Plan,
     subject: Subject,
     trace: Trace,
 ) -> Result<Report, Box<Failure>> {
     let (of_plan, of_trace) = (plan.clone(), trace.clone());
-    let ran = watched(patience, move |calls| run_here(&of_plan, subject, of_trace, calls));
+    let ran = watched(timeout, move |calls| run_here(&of_plan, subject, of_trace, calls));
     ran.unwrap_or_else(|hang| {
         let reason = format!("{}: {}", caller::store_name(hang.place.0), hang.text);
         let (at, trace, place) = (trace.now(), trace.text(), String::new());

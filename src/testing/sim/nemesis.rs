@@ -12,24 +12,27 @@ use super::schedule::{MS, SECOND, Time};
 use super::world::{What, World};
 use crate::rng::Rng;
 use crate::testing::vfs::Fault;
-use crate::types::{ConfState, Membership, NodeId, RaftId};
+use crate::types::{ConfState, NodeId, RaftId};
+
+/// The faults whose value is a rate, and not the time between two of them.
+const RATES: [Knob; 5] = [Knob::Loss, Knob::Duplicate, Knob::Reorder, Knob::SlowLink, Knob::Skew];
 
 /// The faults that have not ended.
 #[derive(Default)]
 pub(super) struct Nemesis {
     count: u64,
     /// Disks that will fail at a later call, or have failed.
-    armed: BTreeMap<NodeId, Knob>,
+    pub(super) armed: BTreeMap<NodeId, Knob>,
     /// Disks on which a bit has flipped.
-    rotten: BTreeSet<NodeId>,
+    pub(super) rotten: BTreeSet<NodeId>,
     /// The power fails after the next write, or after the next turn of an event loop, of any node.
     after_write: bool,
     after_send: bool,
     /// The next node that has committed a membership change but not recorded it crashes at that
     /// moment.
-    in_change: bool,
+    pub(super) in_change: bool,
     /// A disk will be lost as soon as no membership change is pending, until this time.
-    wipe_deadline: Option<Time>,
+    pub(super) wipe_deadline: Option<Time>,
     /// No fault happens before this time, because a restored old disk must first contact its peers.
     quiet_until: Time,
     /// Leaders with a stalled disk: the node, its process, and the number of the fault.
@@ -45,36 +48,6 @@ impl Nemesis {
         self.after_send && rng.one_in(5) && std::mem::take(&mut self.after_send)
     }
 
-    pub(super) fn has_pending_wipe(&self) -> bool {
-        self.wipe_deadline.is_some()
-    }
-
-    pub(super) fn crashes_in_change(&mut self) -> bool {
-        self.in_change
-    }
-
-    pub(super) fn crashed_in_change(&mut self) {
-        self.in_change = false;
-    }
-
-    /// The fault that is injected into a disk, whether or not it has occurred yet.
-    pub(super) fn armed(&self, id: NodeId) -> Option<Knob> {
-        self.armed.get(&id).copied()
-    }
-
-    pub(super) fn is_rotten(&self, id: NodeId) -> bool {
-        self.rotten.contains(&id)
-    }
-
-    /// A process has ended, so faults that were planned for it are dropped.
-    pub(super) fn forget(&mut self, id: NodeId) {
-        self.armed.remove(&id);
-    }
-
-    pub(super) fn new_disk(&mut self, id: NodeId) {
-        self.rotten.remove(&id);
-    }
-
     pub(super) fn heal(&mut self) {
         (self.after_write, self.after_send, self.in_change) = (false, false, false);
     }
@@ -83,7 +56,7 @@ impl Nemesis {
 impl World {
     pub(super) fn start_nemesis(&mut self) {
         for &knob in FAULTS {
-            if self.plan.get(knob) > 0 && is_event(knob) {
+            if self.plan.get(knob) > 0 && !RATES.contains(&knob) {
                 self.plan_fault(knob);
             }
         }
@@ -144,23 +117,30 @@ impl World {
     }
 
     pub(super) fn any_up(&mut self) -> Option<NodeId> {
-        let up = self.up();
-        up.get(self.chance.fault.below(up.len() as u64) as usize).copied()
+        self.one_of(&self.ids(Machine::is_up))
+    }
+
+    /// The leader in half of the cases, otherwise any running node.
+    pub(super) fn leader_or_any(&mut self) -> Option<NodeId> {
+        self.leader().filter(|_| self.chance.fault.one_in(2)).or_else(|| self.any_up())
     }
 
     fn any(&mut self) -> NodeId {
-        let ids: Vec<NodeId> = self.machines.keys().copied().collect();
-        ids[self.chance.fault.below(ids.len() as u64) as usize]
+        self.one_of(&self.ids(|_| true)).expect("invariant: a plan has a machine")
+    }
+
+    pub(super) fn draw_crash(&mut self) -> Crash {
+        self.chance.fault.pick(&[Crash::Kill, Crash::Power])
     }
 
     fn draw_duration(&mut self, longest: Time) -> Time {
         let shortest = 100 * MS;
-        let span = [SECOND, longest][self.chance.fault.below(2) as usize];
+        let span = self.chance.fault.pick(&[SECOND, longest]);
         shortest + self.chance.fault.below(span)
     }
 
     fn partition(&mut self, knob: Knob, number: u64) {
-        let ids: Vec<NodeId> = self.machines.keys().copied().collect();
+        let ids = self.ids(|_| true);
         let lasts = self.draw_duration(10 * SECOND);
         match knob {
             Knob::Cut => {
@@ -203,23 +183,21 @@ impl World {
 
     pub(super) fn end_fault(&mut self, fault: u64) {
         self.net.end_fault(fault);
-        let over = |s: &&(NodeId, u64, u64)| s.2 == fault;
-        let stalled: Vec<_> = self.nemesis.stalled.iter().filter(over).copied().collect();
-        for (id, epoch, _) in stalled {
+        let over: Vec<_> = self.nemesis.stalled.extract_if(.., |s| s.2 == fault).collect();
+        for (id, epoch, _) in over {
             let deposed = self.alive(id, epoch).is_some_and(|r| !r.replica.node().inspect().leads);
             self.marks.hit_if(Mark::StallDeposes, deposed);
         }
-        self.nemesis.stalled.retain(|s| s.2 != fault);
     }
 
     fn kill(&mut self, knob: Knob) {
         match knob {
             Knob::Blackout => {
                 self.hit(Mark::Blackout);
-                self.up().into_iter().for_each(|id| self.crash(id, Crash::Power));
+                self.ids(Machine::is_up).into_iter().for_each(|id| self.crash(id, Crash::Power));
             }
             Knob::KillLeader => {
-                let how = [Crash::Kill, Crash::Power][self.chance.fault.below(2) as usize];
+                let how = self.draw_crash();
                 if let Some(id) = self.leader() {
                     self.crash(id, how);
                 }
@@ -234,12 +212,11 @@ impl World {
     }
 
     fn slow_down(&mut self, knob: Knob, number: u64) {
-        let leader = self.leader().filter(|_| self.chance.fault.one_in(2));
-        let Some(id) = leader.or_else(|| self.any_up()) else { return };
+        let Some(id) = self.leader_or_any() else { return };
         let lasts = self.draw_duration(6 * SECOND);
         let until = self.now() + lasts;
         let leads = self.at(id).leads();
-        let election = self.config.election_timeout().as_micros() as Time;
+        let election = self.election_timeout();
         match knob {
             Knob::Pause => {
                 self.at(id).paused_until = until;
@@ -261,15 +238,11 @@ impl World {
         }
     }
 
-    pub(super) fn resume(&mut self, id: NodeId) {
-        self.wake(id);
-    }
-
     fn arm_disk(&mut self, knob: Knob) {
         let Some(id) = self.any_up() else { return };
         let fault = match knob {
             Knob::DiskFull => Fault::Full,
-            _ => [Fault::Io, Fault::Short][self.chance.fault.below(2) as usize],
+            _ => self.chance.fault.pick(&[Fault::Io, Fault::Short]),
         };
         let nth = 1 + self.chance.fault.below(12);
         self.at(id).vfs.fail_at(nth, fault);
@@ -298,7 +271,7 @@ impl World {
     /// Whether no requested change is pending.
     pub(super) fn no_change_is_pending(&self) -> bool {
         // A node that still has the request drops it after its own deadline.
-        let doubt = self.churn.last_unknown_outcome();
+        let doubt = self.churn.last_unknown_outcome;
         (doubt == 0 || doubt + 6 * SECOND < self.now()) && !self.churn.is_busy()
     }
 
@@ -364,8 +337,7 @@ impl World {
         self.nemesis.wipe_deadline = None;
         let anew = self.chance.fault.below(100) < self.plan.get(Knob::Readmit);
         if anew && self.at(id).is_up() && self.chance.fault.one_in(2) {
-            self.ask_too_early(id);
-            return;
+            return self.ask_to_join(id, true);
         }
         self.note(|| format!("node {id} loses its disk"));
         self.lose_disk(id);
@@ -422,8 +394,7 @@ impl World {
     /// Whether this disk, if it were restored later, could commit alone, without a peer that would
     /// detect the rollback.
     fn is_sole_voter(&self, id: NodeId) -> bool {
-        let record = self.oracle.durable(id).membership;
-        let Some(record) = record.and_then(|r| Membership::decode(r).ok()) else { return true };
+        let Some(record) = self.oracle.durable_membership(id) else { return true };
         // At its start, the node applies what it had committed but not applied.
         let later = self.oracle.memberships.range(record.index..).map(|(_, m)| m);
         later.chain([&record]).any(|m| {
@@ -442,19 +413,18 @@ impl World {
             let held = m.paused_until.max(m.stalled_until) > now;
             // An acknowledged entry that is not committed yet could be committed later by counting
             // the acknowledgement of this disk.
-            let is_current =
-                |p: crate::node::inspect::NodeState| p.commit >= last && p.last == last;
-            let knows = m.node().is_some_and(|n| is_current(n.inspect()));
+            let knows =
+                m.node().map(|n| n.inspect()).is_some_and(|p| p.commit >= last && p.last == last);
             let holds = self.oracle.durable(m.id).last_index() >= last;
             m.id == id || !is_in_cluster(m) || (!held && knows && holds)
         };
         let disk = &self.machines[&id];
-        let remembers = |leader: NodeId| match &self.machines[&leader].life {
-            Life::Running(r) => disk.raft_id.is_some_and(|raft_id| {
-                let accepts = |boot| r.boot_counters.check(raft_id, boot, "").is_ok();
-                accepts(disk.boots) && !accepts(disk.boots.saturating_sub(1))
-            }),
-            Life::Down | Life::Joining | Life::Out => false,
+        let remembers = |leader: NodeId| {
+            let Some((r, raft_id)) = self.machines[&leader].process().zip(disk.raft_id) else {
+                return false;
+            };
+            let accepts = |boot| r.boot_counters.check(raft_id, boot, "").is_ok();
+            accepts(disk.boots) && !accepts(disk.boots.saturating_sub(1))
         };
         let leader = self.leader().filter(|leader| *leader != id);
         leader.is_some_and(remembers)
@@ -462,12 +432,6 @@ impl World {
             && self.nemesis.armed.is_empty()
             && self.machines.values().all(fine)
     }
-}
-
-/// Whether the value of a knob is the time between faults, and not a rate.
-fn is_event(knob: Knob) -> bool {
-    let rates = [Knob::Loss, Knob::Duplicate, Knob::Reorder, Knob::SlowLink, Knob::Skew];
-    !rates.contains(&knob)
 }
 
 /// Whether a machine is part of the cluster, running or not.

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::calls::Envelope;
 use super::machine::{Life, Machine, Running};
 use super::marks::Mark;
 use super::plan::Knob;
@@ -36,8 +35,12 @@ struct Hello {
 
 #[derive(Debug)]
 enum Load {
-    Raft { from: Hello, message: Box<Message> },
-    Call(Envelope),
+    Raft {
+        from: Hello,
+        message: Box<Message>,
+    },
+    /// The request or the response of the forwarded call with this number.
+    Call(u64),
 }
 
 /// The state of every link.
@@ -57,6 +60,11 @@ pub(super) struct Net {
 impl Net {
     pub(super) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.cut.contains_key(&(from, to))
+    }
+
+    /// Whether neither direction is cut.
+    pub(super) fn is_open(&self, a: NodeId, b: NodeId) -> bool {
+        !self.is_cut(a, b) && !self.is_cut(b, a)
     }
 
     pub(super) fn cut(&mut self, from: NodeId, to: NodeId, fault: u64) {
@@ -154,8 +162,7 @@ impl World {
             let Life::Running(r) = &machine.life else { continue };
             let peers = r.hints.peers(r.view.as_ref());
             for peer in peers.filter(|peer| peer.raft_id != r.raft_id) {
-                let cut = |to: &NodeId| self.net.is_cut(*id, *to) || self.net.is_cut(*to, *id);
-                let to = self.route(*id, peer.raft_id).filter(|to| !cut(to));
+                let to = self.route(*id, peer.raft_id).filter(|to| self.net.is_open(*id, *to));
                 let there = |to: &NodeId| self.machines[to].raft_id == Some(peer.raft_id);
                 hellos.extend(to.filter(there).zip(self.hello(*id)));
             }
@@ -170,9 +177,8 @@ impl World {
     /// that has moved searches for the leader.
     pub(super) fn run_discovery(&mut self) {
         let moved = self.moved();
-        let ids: Vec<NodeId> = self.machines.keys().copied().collect();
-        for id in ids {
-            let (now, timeout) = (self.now(), self.config.election_timeout().as_micros() as Time);
+        for id in self.ids(|_| true) {
+            let (now, timeout) = (self.now(), self.election_timeout());
             let Some(r) = self.at(id).running().filter(|r| r.next_discovery <= now) else {
                 continue;
             };
@@ -194,10 +200,8 @@ impl World {
             }
             let strangers: Vec<Peer> =
                 there.iter().filter_map(|at| self.identity_of(*at)).collect();
-            let there = there
-                .into_iter()
-                .filter_map(|third| Some((self.machines[&third].raft_id?, self.churn.addr(third))))
-                .collect();
+            let place = |at: NodeId| Some((self.machines[&at].raft_id?, self.churn.addr(at)));
+            let there = there.into_iter().filter_map(place).collect();
             let found = |r: &mut Running| {
                 let Some(m) = &r.view else { return false };
                 let news = r.hints.found(m, &there);
@@ -212,13 +216,9 @@ impl World {
     /// A node that has moved announces its address to the leader, if it can reach it or a node that
     /// knows it.
     fn announce_to_leader(&mut self, id: NodeId, there: &BTreeSet<NodeId>) {
-        let named =
-            there.iter().chain([&id]).filter_map(|third| match &self.machines[third].life {
-                Life::Running(r) => Some(r.status.leader_id),
-                Life::Down | Life::Joining | Life::Out => None,
-            });
-        let named: BTreeSet<NodeId> = named.filter(|leader| *leader != 0).collect();
-        for leader in named {
+        let asked = there.iter().chain([&id]).filter_map(|third| self.machines[third].process());
+        let named: BTreeSet<NodeId> = asked.map(|r| r.status.leader_id).collect();
+        for leader in named.into_iter().filter(|leader| *leader != 0) {
             let leads = self.machines.get(&leader).is_some_and(Machine::leads);
             let reached = leader == id || self.answers(id, leader);
             if leads && reached && !self.churn.moves_through(leader) {
@@ -317,12 +317,12 @@ impl World {
     /// Whether a node can open a connection to another one.
     pub(super) fn connects(&self, from: NodeId, to: NodeId) -> bool {
         let there = self.machines.get(&to).is_some_and(Machine::is_up);
-        there && !self.net.is_cut(from, to) && !self.net.is_cut(to, from)
+        there && self.net.is_open(from, to)
     }
 
     /// Sends a request or a response.
-    pub(super) fn send_call(&mut self, from: NodeId, to: NodeId, envelope: Envelope) {
-        self.post(from, to, Load::Call(envelope), false, 0);
+    pub(super) fn send_call(&mut self, from: NodeId, to: NodeId, number: u64) {
+        self.post(from, to, Load::Call(number), false, 0);
     }
 
     fn post(&mut self, from: NodeId, to: NodeId, load: Load, bulk: bool, extra: Time) {
@@ -330,8 +330,7 @@ impl World {
         let cuts = self.net.cuts(from, to);
         let packet = Packet { from, to, to_epoch, cuts, load };
         if from != to && self.net.is_cut(from, to) {
-            self.lose(packet);
-            return;
+            return self.lose(packet);
         }
         let at = self.now() + self.latency(from, to) + extra;
         let ordered = self.chance.net.below(1000) >= self.fault_rate(Knob::Reorder);
@@ -380,29 +379,28 @@ impl World {
         let Packet { from: sender, to, to_epoch, load, .. } = packet;
         match load {
             Load::Raft { from, message } => {
-                let bound =
-                    Some(self.plan.get(Knob::InboxBytes) as usize).filter(|bound| *bound > 0);
+                let limit = self.plan.get(Knob::InboxBytes) as usize;
+                let limit = if limit == 0 { usize::MAX } else { limit };
                 let stray = self.plan.get(Knob::Duplicate) > 0;
                 let Some(m) = self.machines.get_mut(&to) else { return };
                 // The handshake names the raft ids of both ends.
                 let fits = m.raft_id == Some(message.to()) && (stray || m.epoch == to_epoch);
                 let Some(r) = m.running().filter(|_| fits) else {
-                    return self.receiver_is_down(sender, to, message.to());
+                    if !self.is_silent(sender, to) {
+                        self.unreachable(sender, message.to());
+                    }
+                    return;
                 };
-                match r.input.deliver(
-                    from.peer.raft_id,
-                    vec![*message],
-                    bound.unwrap_or(usize::MAX),
-                ) {
+                match r.input.deliver(from.peer.raft_id, vec![*message], limit) {
                     true => self.wake(to),
                     false => self.hit(Mark::InboxFull),
                 }
             }
-            Load::Call(envelope) => {
+            Load::Call(number) => {
                 if self.alive(to, to_epoch).is_some() {
-                    self.call_arrives(to, envelope);
+                    self.call_arrives(to, number);
                 } else if !self.is_silent(sender, to) {
-                    self.call_is_lost(envelope.call(), "the connection broke");
+                    self.call_is_lost(number, "the connection broke");
                 }
             }
         }
@@ -438,13 +436,7 @@ impl World {
         }
         match packet.load {
             Load::Raft { message, .. } => self.unreachable(packet.from, message.to()),
-            Load::Call(envelope) => self.call_is_lost(envelope.call(), "the connection broke"),
-        }
-    }
-
-    fn receiver_is_down(&mut self, from: NodeId, to: NodeId, peer: RaftId) {
-        if !self.is_silent(from, to) {
-            self.unreachable(from, peer);
+            Load::Call(number) => self.call_is_lost(number, "the connection broke"),
         }
     }
 

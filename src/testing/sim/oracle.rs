@@ -79,6 +79,15 @@ pub(super) struct Oracle {
     snapshot_waits: BTreeMap<(NodeId, RaftId), Time>,
 }
 
+/// Whether the voters that `counts` accepts are a majority, in a joint configuration of both
+/// halves, even if `spare` voters are added or removed.
+pub(super) fn is_quorum(conf: &ConfState, spare: usize, counts: impl Fn(RaftId) -> bool) -> bool {
+    [&conf.voters, &conf.voters_outgoing].into_iter().all(|voters| {
+        let count = voters.iter().filter(|voter| counts(**voter)).count();
+        voters.is_empty() || count > (voters.len() + spare) / 2
+    })
+}
+
 impl Oracle {
     /// Checks a node after an event.
     pub(super) fn check_node(
@@ -97,7 +106,8 @@ impl Oracle {
             marks.hit_if(Mark::StepsDown, deposed);
         }
         self.bounds(id, &new);
-        Self::require_no_refusals(id, &new);
+        // All members are correct, so no message may be refused, except a stale one.
+        assert_eq!(new.refused, 0, "gate: node {id} calls a message of a correct member hostile");
         if new.leads {
             self.leads(id, &new, node, marks);
         }
@@ -119,19 +129,10 @@ impl Oracle {
     /// I7: checks that nothing decreases.
     pub(super) fn forward_only(&self, id: NodeId, old: &NodeState, new: &NodeState) {
         assert!(new.term >= old.term, "I7: node {id}: term {} after {}", new.term, old.term);
-        assert!(
-            new.commit >= old.commit,
-            "I7: node {id}: commit {} after {}",
-            new.commit,
-            old.commit
-        );
+        let (commit, before) = (new.commit, old.commit);
+        assert!(commit >= before, "I7: node {id}: commit {commit} after {before}");
         assert!(new.emitted >= old.emitted, "I7: node {id} emits again: {old:?} then {new:?}");
         assert!(new.compacted >= old.compacted, "I7: node {id}: compacted entries come back");
-    }
-
-    /// All members are correct, so no message may be refused, except a stale one.
-    fn require_no_refusals(id: NodeId, p: &NodeState) {
-        assert_eq!(p.refused, 0, "gate: node {id} calls a message of a correct member hostile");
     }
 
     /// I8: checks the order of the indices of a node.
@@ -143,13 +144,10 @@ impl Oracle {
 
     /// Checks a leader: I1, I4, H1.
     fn leads(&mut self, id: NodeId, p: &NodeState, node: &Node, marks: &mut Marks) {
-        let known = self.leaders.insert(p.term, p.raft_id);
-        assert!(
-            known.is_none_or(|k| k == p.raft_id),
-            "I1: {known:?} and {} lead term {}",
-            p.raft_id,
-            p.term
-        );
+        let NodeState { term, raft_id, .. } = *p;
+        let known = self.leaders.insert(term, raft_id);
+        let is_only = known.is_none_or(|known| known == raft_id);
+        assert!(is_only, "I1: {known:?} and {raft_id} lead term {term}");
         if known.is_some() {
             return;
         }
@@ -160,36 +158,22 @@ impl Oracle {
         let others = self.last.iter().any(|(other, (_, q))| *other != id && q.leads);
         marks.hit_if(Mark::TwoLeaders, others);
         for (index, entry) in self.committed.range(p.compacted + 1..) {
-            if self.known_in.get(index).is_some_and(|term| *term > p.term) {
-                continue;
-            }
-            let found = node.term_at(*index);
-            assert_eq!(
-                found,
-                Some(entry.term),
-                "I4: node {id} leads term {} without committed entry {index}",
-                p.term
-            );
+            let is_later = self.known_in.get(index).is_some_and(|known| *known > term);
+            let holds = is_later || node.term_at(*index) == Some(entry.term);
+            assert!(holds, "I4: node {id} leads term {term} without committed entry {index}");
         }
     }
 
     /// I1: a leader has durable votes of a quorum, in a joint configuration of both halves. Its own
     /// vote may not be on disk yet. A rolled-back disk has forgotten its votes.
     pub(super) fn require_votes(&self, id: NodeId, p: &NodeState, conf: &ConfState) {
-        let voted = |voter: &&RaftId| {
-            let disk = self.disk_of(**voter).map(|d| &d.durable);
-            let mut held = disk.into_iter().chain(self.discarded.get(voter)).map(|c| c.hard_state);
-            let mine = **voter == p.raft_id;
-            mine || held.any(|hs| hs.term > p.term || (hs.term, hs.vote) == (p.term, p.raft_id))
-        };
-        let majority = |voters: &Vec<RaftId>| {
-            voters.is_empty() || voters.iter().filter(voted).count() > voters.len() / 2
+        let voted = |voter| {
+            let mut held = self.contents_of(voter).map(|c| c.hard_state);
+            voter == p.raft_id
+                || held.any(|hs| hs.term > p.term || (hs.term, hs.vote) == (p.term, p.raft_id))
         };
         let before = self.confs.get(&id).filter(|conf| !conf.voters.is_empty());
-        let elected = before
-            .into_iter()
-            .chain([conf])
-            .any(|c| majority(&c.voters) && majority(&c.voters_outgoing));
+        let elected = before.into_iter().chain([conf]).any(|c| is_quorum(c, 0, voted));
         assert!(
             elected || self.has_rollback,
             "I1: node {id} leads term {} without the votes of a majority of {conf:?}",
@@ -201,7 +185,7 @@ impl Oracle {
     /// soon ends the wait. A node that no longer leads does not wait.
     fn waits_for_snapshots(&mut self, now: Time, id: NodeId, node: &Node) {
         let peers = node.peers_in_snapshot();
-        self.snapshot_waits.retain(|(who, peer), _| *who != id || peers.contains(peer));
+        self.snapshot_waits.retain(|(node, peer), _| *node != id || peers.contains(peer));
         for peer in peers {
             self.snapshot_waits.entry((id, peer)).or_insert(now);
         }
@@ -234,17 +218,8 @@ impl Oracle {
     fn require_quorum(&self, confs: &[ConfState], index: Index, term: Term) {
         // A leader counts a member until it knows that its removal is durable. That is safe: the
         // rest of such a quorum overlaps with every quorum of the remaining voters.
-        let holds = |raft_id: &&RaftId| {
-            let disk = self.disk_of(**raft_id).map(|d| &d.durable);
-            let held = disk.into_iter().chain(self.discarded.get(raft_id));
-            held.into_iter().any(|contents| contents.holds(index, term))
-        };
-        let majority = |voters: &Vec<RaftId>| {
-            voters.is_empty() || voters.iter().filter(holds).count() > voters.len() / 2
-        };
-        let held = confs
-            .iter()
-            .any(|c| !c.voters.is_empty() && majority(&c.voters) && majority(&c.voters_outgoing));
+        let holds = |voter| self.contents_of(voter).any(|contents| contents.holds(index, term));
+        let held = confs.iter().any(|c| !c.voters.is_empty() && is_quorum(c, 0, holds));
         assert!(
             held,
             "I6: entry {index} of term {term} is committed and on no quorum of {confs:?}"
@@ -262,10 +237,10 @@ impl Oracle {
         let leads = matches!(kind, T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot);
         assert!(!(stalled && leads), "R12: node {id}: {kind:?} leaves behind a stalled disk");
         if !matches!(kind, T::MsgRequestPreVote | T::MsgRequestPreVoteResponse) {
+            let term = m.term;
             assert!(
-                m.term <= hs.term,
-                "I9: node {id}: {kind:?} of term {} leaves, durable {hs:?}",
-                m.term
+                term <= hs.term,
+                "I9: node {id}: {kind:?} of term {term} leaves, durable {hs:?}"
             );
         }
         let vote = match kind {
@@ -286,16 +261,16 @@ impl Oracle {
     }
 
     pub(super) fn write_begins(&mut self, id: NodeId, job: &LogJob, marks: &mut Marks) {
-        if let LogJob::Append { batch, .. } = job
-            && let (Some(to), Some(disk)) = (batch.reset, self.disks.get(&id))
-        {
-            let (last, fits) = (disk.durable.last_index(), disk.durable.holds(to.index, to.term));
-            marks.hit_if(Mark::SnapshotOverTail, last > to.index || (last == to.index && !fits));
-        }
+        let disk = self.disks.get(&id).map(|disk| &disk.durable);
         if let LogJob::Append { batch, .. } = job {
-            let entries = batch.entries.iter();
-            self.appended
-                .extend(entries.map(|e| ((e.index, e.term), (e.kind as u8, e.data.clone()))));
+            if let (Some(to), Some(disk)) = (batch.reset, disk) {
+                let (last, fits) = (disk.last_index(), disk.holds(to.index, to.term));
+                marks
+                    .hit_if(Mark::SnapshotOverTail, last > to.index || (last == to.index && !fits));
+            }
+            for e in &batch.entries {
+                self.appended.insert((e.index, e.term), (e.kind as u8, e.data.clone()));
+            }
         }
         self.disks.entry(id).or_default().begin(job.into());
     }
@@ -316,19 +291,6 @@ impl Oracle {
     pub(super) fn write_is_done(&mut self, id: NodeId, count: usize) -> bool {
         self.match_entries(id, count);
         self.disks.entry(id).or_default().done(count)
-    }
-
-    /// Checks the result of a recovery. Returns how many pending writes have survived.
-    ///
-    /// # Errors
-    /// If something acknowledged is missing, or there is something that was never written.
-    pub(super) fn recovered(&mut self, id: NodeId, found: &Contents) -> Result<usize, String> {
-        self.disks.entry(id).or_default().recovered(found)
-    }
-
-    /// Whether a flipped bit cost no more than the last write.
-    pub(super) fn lacks_only_last_write(&self, id: NodeId, found: &Contents) -> bool {
-        self.disks.get(&id).is_some_and(|d| d.lacks_only_last_write(found))
     }
 
     /// An older copy of a disk was restored. From now on its contents count as they are.
@@ -354,7 +316,7 @@ impl Oracle {
 
     pub(super) fn process_ends(&mut self, id: NodeId) {
         self.last.remove(&id);
-        self.snapshot_waits.retain(|(who, _), _| *who != id);
+        self.snapshot_waits.retain(|(node, _), _| *node != id);
     }
 
     /// Checks entries that a Store is about to get: R3, R7, R8.
@@ -377,10 +339,8 @@ impl Oracle {
             assert!(time <= latest, "R29: a wrong clock has moved the agreed time at {index}");
         }
         for index in indices {
-            assert!(
-                !self.restores.contains_key(&index),
-                "I5: node {id} misses the backup at {index}"
-            );
+            let is_backup = self.restores.contains_key(&index);
+            assert!(!is_backup, "I5: node {id} misses the backup at {index}");
             let empty = batch.proposals.iter().all(|p| p.context.index != index);
             let known = *self.empty.entry(index).or_insert(empty);
             assert_eq!(known, empty, "I5: not all nodes apply commands at {index}, as node {id}");
@@ -392,9 +352,9 @@ impl Oracle {
         }
         for (index, commands) in entries {
             let Some(disk) = self.disks.get(&id) else { continue };
-            let term = self.committed.get(&index).map(|e| e.term);
-            let term = term
-                .unwrap_or_else(|| panic!("I6: node {id} applies {index}, which nobody committed"));
+            let Some(&Entry { term, .. }) = self.committed.get(&index) else {
+                panic!("I6: node {id} applies {index}, which no node committed")
+            };
             assert!(disk.keeps(index, term), "R3: node {id} applies {index} before it is durable");
             let changed = self.memberships.range(..=index).next_back().map_or(0, |(i, _)| *i);
             assert!(
@@ -409,10 +369,8 @@ impl Oracle {
 
     /// R27: every Store restores the same backup at an index, and no backup is restored twice.
     pub(super) fn restores_backup(&mut self, id: NodeId, index: Index, number: u64, body: &[u8]) {
-        assert!(
-            self.committed.contains_key(&index),
-            "I6: node {id} restores at uncommitted {index}"
-        );
+        let is_committed = self.committed.contains_key(&index);
+        assert!(is_committed, "I6: node {id} restores at uncommitted {index}");
         assert!(!self.empty.contains_key(&index), "I5: not all nodes restore a backup at {index}");
         let taken = self.backups.get(&number);
         assert!(taken.is_some_and(|taken| taken == body), "R27: node {id} restores another backup");
@@ -464,11 +422,8 @@ impl Oracle {
     /// Checks that index, membership and data of a snapshot belong to the same moment.
     pub(super) fn captured(&self, position: Position, membership: &Membership) {
         let last = self.memberships.range(..=position.index).next_back().map(|(i, _)| *i);
-        assert_eq!(
-            Some(membership.index),
-            last,
-            "a snapshot at {position:?} has another membership"
-        );
+        let index = Some(membership.index);
+        assert_eq!(index, last, "a snapshot at {position:?} has another membership");
     }
 
     /// I5: Stores that were captured at the same index have the same state.

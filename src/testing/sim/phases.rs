@@ -2,11 +2,13 @@
 //! nothing was lost and that it still works.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
-use super::clients::{Ending, Record};
+use super::clients::{ClientRequest, Record};
 use super::machine::{Life, Machine};
 use super::marks::Mark;
 use super::nemesis::is_in_cluster;
+use super::oracle::is_quorum;
 use super::plan::Knob;
 use super::schedule::{MS, SECOND, Time};
 use super::world::World;
@@ -42,12 +44,10 @@ impl World {
         let chosen = self.choose_majority();
         if self.whole {
             // A disk that may be damaged is replaced, too.
-            let rotten = |m: &&Machine| is_in_cluster(m) && m.rotten;
-            let rotten: Vec<NodeId> = self.machines.values().filter(rotten).map(|m| m.id).collect();
+            let rotten = self.ids(|m| is_in_cluster(m) && m.rotten);
             rotten.into_iter().for_each(|id| self.lose_disk(id));
         }
-        let ids: Vec<NodeId> = self.machines.keys().copied().collect();
-        for id in ids {
+        for id in self.ids(|_| true) {
             if !chosen.contains(&id) && self.at(id).is_up() {
                 self.end_process(id);
             }
@@ -82,8 +82,7 @@ impl World {
 
     /// Chooses machines that are a majority of every configuration that any node may have.
     fn choose_majority(&mut self) -> BTreeSet<NodeId> {
-        let usable = |m: &&Machine| is_in_cluster(m) && !m.rotten;
-        let mut rest: Vec<NodeId> = self.machines.values().filter(usable).map(|m| m.id).collect();
+        let mut rest = self.ids(|m| is_in_cluster(m) && !m.rotten);
         // An older copy of a disk cannot be detected before it contacts a node with a newer boot
         // counter.
         let unnoticed = self.machines.values().any(|m| m.rolled_back);
@@ -95,14 +94,22 @@ impl World {
             self.whole = true;
             return rest.into_iter().collect();
         }
-        let mut confs = self.configurations(&rest);
-        let newest = self.oracle.memberships.values().next_back();
-        confs.extend(newest.map(|m| m.conf_state.clone()));
+        let durable = rest.iter().filter_map(|id| self.oracle.durable_membership(*id));
+        let held = rest.iter().filter_map(|id| self.machines[id].node()?.members());
+        let known = held.chain(self.oracle.memberships.values().next_back()).cloned();
+        let mut confs: Vec<ConfState> = durable.chain(known).map(|m| m.conf_state).collect();
         confs.extend(self.oracle.possible().cloned());
         // A log may contain one more change that no record shows yet.
         let spare = usize::from(churn);
         let mut chosen = BTreeSet::new();
-        while !rest.is_empty() && !confs.iter().all(|c| self.is_majority(c, &chosen, spare)) {
+        let is_enough = |chosen: &BTreeSet<NodeId>| {
+            let counts = |voter| {
+                let home = self.net.homes.get(&voter).filter(|home| chosen.contains(*home));
+                home.is_some_and(|home| self.machines[home].raft_id == Some(voter))
+            };
+            confs.iter().all(|conf| is_quorum(conf, spare, counts))
+        };
+        while !rest.is_empty() && !is_enough(&chosen) {
             let at = self.chance.fault.below(rest.len() as u64) as usize;
             chosen.insert(rest.swap_remove(at));
         }
@@ -110,51 +117,20 @@ impl World {
         chosen
     }
 
-    fn configurations(&self, ids: &[NodeId]) -> Vec<ConfState> {
-        let mut confs = Vec::new();
-        for id in ids {
-            let record = self.oracle.durable(*id).membership;
-            confs.extend(record.and_then(|r| Membership::decode(r).ok()).map(|m| m.conf_state));
-            let held = self.machines[id].node().and_then(|n| n.members());
-            confs.extend(held.map(|m| m.conf_state.clone()));
-        }
-        confs
-    }
-
-    /// Whether these machines are a majority of the voters, even if `spare` voters are added or
-    /// removed.
-    fn is_majority(&self, conf: &ConfState, chosen: &BTreeSet<NodeId>, spare: usize) -> bool {
-        let home = |raft_id: &&u64| {
-            self.net.homes.get(raft_id).is_some_and(|home| {
-                chosen.contains(home) && self.machines[home].raft_id == Some(**raft_id)
-            })
-        };
-        let majority = |voters: &Vec<u64>| {
-            let count = voters.iter().filter(home).count();
-            voters.is_empty() || count > (voters.len() + spare) / 2
-        };
-        majority(&conf.voters) && majority(&conf.voters_outgoing)
-    }
-
     /// I15: requires a leader within ten election timeouts and a new write within twenty.
     fn demand_progress(&mut self) {
-        let timeout = self.config.election_timeout().as_micros() as Time;
+        let timeout = self.election_timeout();
         let healed = self.now();
         while self.ready_leader().is_none() {
-            assert!(
-                self.now() < healed + 10 * timeout,
-                "I15: no leader after healing: {}",
-                self.describe_cluster()
-            );
+            assert!(self.now() < healed + 10 * timeout, "I15: no leader after healing: {self}");
             self.run_until(self.now() + 100 * MS);
         }
         let written = self.clients.done.len();
-        while !self.has_written(written, healed) {
-            assert!(
-                self.now() < healed + 20 * timeout,
-                "I15: no write after healing: {}",
-                self.describe_cluster()
-            );
+        let is_new_write = |r: &Record| {
+            r.invoked >= healed && matches!(r.ask, ClientRequest::Write(_)) && r.is_answered()
+        };
+        while !self.clients.done[written..].iter().any(is_new_write) {
+            assert!(self.now() < healed + 20 * timeout, "I15: no write after healing: {self}");
             if let Some(id) = self.any_up() {
                 self.fresh_write(id);
             }
@@ -167,25 +143,11 @@ impl World {
         self.machines[&id].node()?.is_settled_leader().then_some(id)
     }
 
-    /// Whether a write that began after healing was acknowledged.
-    fn has_written(&self, from: usize, since: Time) -> bool {
-        let new = self.clients.done.get(from..).unwrap_or_default();
-        new.iter().any(|r| {
-            r.invoked >= since
-                && matches!(r.ask, super::clients::ClientRequest::Write(_))
-                && matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_))
-        })
-    }
-
     /// I15: requires that a converged cluster answers a write and a linearizable read through each
     /// member.
     fn demand_answers(&mut self) {
         let ids = self.members_up();
-        assert!(
-            !ids.is_empty(),
-            "I15: a converged cluster has lost its leader: {}",
-            self.describe_cluster()
-        );
+        assert!(!ids.is_empty(), "I15: a converged cluster has lost its leader: {self}");
         let generation = |id: NodeId| (id, self.machines[&id].generation);
         for (id, generation) in ids.into_iter().map(generation).collect::<Vec<_>>() {
             // An earlier request to remove this node may end it now. An earlier request of a new
@@ -202,22 +164,18 @@ impl World {
             self.calls.refusals.count_from(self.now());
             let led_by = self.oracle.newest_leader();
             let asked = self.fresh_operations(id);
-            let end = self.now() + 20 * self.config.election_timeout().as_micros() as Time;
+            let end = self.now() + 20 * self.election_timeout();
             while !self.clients.is_idle() {
                 let waits = self.clients.waits();
-                assert!(
-                    self.now() < end,
-                    "I15: no answer to {waits:?}: {}",
-                    self.describe_cluster()
-                );
+                assert!(self.now() < end, "I15: no answer to {waits:?}: {self}");
                 self.run_until(self.now() + 100 * MS);
             }
             if ended(self) {
                 continue;
             }
             let new = self.clients.done.get(from..).unwrap_or_default();
-            let good = |r: &&Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
-            let bad: Vec<&Record> = new.iter().filter(|r| !good(r)).collect();
+
+            let bad: Vec<&Record> = new.iter().filter(|r| !r.is_answered()).collect();
             assert!(bad.is_empty() && new.len() == asked, "I15: a healthy cluster answers {bad:?}");
             // An earlier request for a transfer may still depose the leader. So may a message on a
             // link that was clogged, because later messages wait behind it.
@@ -233,11 +191,8 @@ impl World {
     /// The running nodes that the leader knows as members.
     fn members_up(&self) -> Vec<NodeId> {
         let leader = self.ready_leader().and_then(|id| self.machines[&id].node()?.members());
-        let is_member = |m: &&Machine| {
-            let known = m.raft_id.and_then(|r| leader.and_then(|l| l.by_raft(r)));
-            m.is_up() && known.is_some()
-        };
-        self.machines.values().filter(is_member).map(|m| m.id).collect()
+        let is_member = |raft_id| leader.is_some_and(|m| m.by_raft(raft_id).is_some());
+        self.ids(|m| m.is_up() && m.raft_id.is_some_and(is_member))
     }
 
     /// Whether the members have answered all calls, even those with long deadlines.
@@ -245,25 +200,15 @@ impl World {
         !self.members_up().into_iter().any(|id| self.clients.asks(id))
     }
 
-    /// A node that was removed without learning of it answers only when its clients give up.
-    fn time_out_remaining_calls(&mut self) {
-        for number in self.clients.numbers() {
-            self.client_times_out(number);
-        }
-    }
-
     /// Requires that every running member holds and has applied the whole log of the leader.
     fn demand_rest(&mut self) {
         let end = self.now() + REST;
         while self.calls.carry_commands() || !(self.is_answered() && self.has_converged()) {
-            assert!(
-                self.now() < end,
-                "the healed cluster never converges: {}",
-                self.describe_cluster()
-            );
+            assert!(self.now() < end, "the healed cluster never converges: {self}");
             self.run_until(self.now() + 100 * MS);
         }
-        self.time_out_remaining_calls();
+        // A node that was removed without learning of it answers only when its clients give up.
+        self.clients.numbers().into_iter().for_each(|number| self.client_times_out(number));
         for m in self.machines.values() {
             let waiting = m.node().map_or(0, |n| n.overdue_proposals());
             assert_eq!(waiting, 0, "I14: node {} keeps proposals that are decided", m.id);
@@ -271,9 +216,8 @@ impl World {
     }
 
     fn has_converged(&self) -> bool {
-        let Some(leader) = self.ready_leader().and_then(|id| self.machines[&id].node()) else {
-            return false;
-        };
+        let leader = self.ready_leader().and_then(|id| self.machines[&id].node());
+        let Some(leader) = leader else { return false };
         let last = leader.inspect().last;
         let Some(members) = leader.members() else { return false };
         let is_stable = !members.is_joint() && self.uses_newest_common_protocol(members);
@@ -321,33 +265,24 @@ impl World {
         };
         others.filter(|other| other.raft_id != r.raft_id).any(there)
     }
+}
 
-    /// The state of all machines, in a few lines each.
-    pub(super) fn describe_cluster(&self) -> String {
-        let lines = self.machines.values().map(|m| {
-            let state = match &m.life {
-                Life::Running(r) => {
-                    format!("{:?} jobs {}", r.replica.node().inspect(), r.pending_jobs().count())
-                }
-                Life::Down => "down".to_owned(),
-                Life::Joining => "joining".to_owned(),
-                Life::Out => "out".to_owned(),
+/// The state of all machines, for a failure message.
+impl fmt::Display for World {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.machines.values().try_for_each(|m| {
+            write!(f, "\n  machine {} ({:?}) at {}: ", m.id, m.raft_id, self.churn.addr(m.id))?;
+            let r = match &m.life {
+                Life::Running(r) => r,
+                Life::Down => return f.write_str("down"),
+                Life::Joining => return f.write_str("joining"),
+                Life::Out => return f.write_str("out"),
             };
-            let conf = m.node().and_then(|n| n.members()).map(|m| m.conf_state.clone());
-            let known = match &m.life {
-                Life::Running(r) => {
-                    r.view.iter().flat_map(|view| r.hints.peers(Some(view))).collect()
-                }
-                Life::Down | Life::Joining | Life::Out => Vec::new(),
-            };
-            let known: Vec<String> =
-                known.iter().map(|peer| format!("{} at {}", peer.raft_id, peer.addr)).collect();
-            let (id, raft_id, at) = (m.id, m.raft_id, self.churn.addr(m.id));
-            format!(
-                "\n  machine {id} ({raft_id:?}) at {at}: {state}; {conf:?}, looks for {}",
-                known.join(", ")
-            )
-        });
-        lines.collect()
+            let (node, jobs) = (r.replica.node(), r.pending_jobs().count());
+            let conf = node.members().map(|m| &m.conf_state);
+            let peers = r.view.iter().flat_map(|view| r.hints.peers(Some(view)));
+            let peers: Vec<_> = peers.map(|p| format!("{} at {}", p.raft_id, p.addr)).collect();
+            write!(f, "{:?} jobs {jobs}; {conf:?}, looks for {}", node.inspect(), peers.join(", "))
+        })
     }
 }

@@ -199,7 +199,7 @@ impl Plan {
             plan.set(Knob::Restore, 2000 + rng.below(15_000));
         }
         if plan.get(Knob::Old) > 0 {
-            plan.set(Knob::Oldest, [1, 1, 2][rng.below(3) as usize]);
+            plan.set(Knob::Oldest, rng.pick(&[1, 1, 2]));
             plan.set(Knob::StayMixed, rng.below(2));
         }
         if !plan.faults().is_empty() && rng.one_in(3) {
@@ -210,7 +210,7 @@ impl Plan {
     }
 
     fn draw_shape(&mut self, rng: &mut Rng) {
-        let nodes = [1, 2, 3, 3, 3, 3, 4, 5, 5, 7][rng.below(10) as usize];
+        let nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
         self.set(Knob::Nodes, nodes);
         self.set(Knob::Seconds, 40 + rng.below(50));
         self.set(Knob::Clients, 1 + rng.below(5));
@@ -222,14 +222,14 @@ impl Plan {
             self.set(Knob::SnapshotEntries, 4 + rng.below(60));
             self.set(Knob::Trailing, rng.below(20));
         }
-        self.set(Knob::SegmentKib, [1, 2, 4, 8, 64][rng.below(5) as usize]);
-        self.set(Knob::MessageBytes, [1, 300, 4096, 65536][rng.below(4) as usize]);
-        self.set(Knob::Inflight, [1, 2, 8, 64][rng.below(4) as usize]);
-        self.set(Knob::ApplyLag, [500, 4000, 1 << 20][rng.below(3) as usize]);
-        self.set(Knob::LatencyUs, [100, 400, 3000, 20_000][rng.below(4) as usize]);
-        self.set(Knob::DiskUs, [50, 300, 5000, 30_000][rng.below(4) as usize]);
-        self.set(Knob::StoreUs, [10, 100, 10_000][rng.below(3) as usize]);
-        self.set(Knob::DurableStore, [0, 0, 1, 3, 10][rng.below(5) as usize]);
+        self.set(Knob::SegmentKib, rng.pick(&[1, 2, 4, 8, 64]));
+        self.set(Knob::MessageBytes, rng.pick(&[1, 300, 4096, 65536]));
+        self.set(Knob::Inflight, rng.pick(&[1, 2, 8, 64]));
+        self.set(Knob::ApplyLag, rng.pick(&[500, 4000, 1 << 20]));
+        self.set(Knob::LatencyUs, rng.pick(&[100, 400, 3000, 20_000]));
+        self.set(Knob::DiskUs, rng.pick(&[50, 300, 5000, 30_000]));
+        self.set(Knob::StoreUs, rng.pick(&[10, 100, 10_000]));
+        self.set(Knob::DurableStore, rng.pick(&[0, 0, 1, 3, 10]));
     }
 
     fn draw_faults(&mut self, rng: &mut Rng) {
@@ -245,14 +245,14 @@ impl Plan {
             };
             let value = match knob {
                 Knob::Loss | Knob::Duplicate | Knob::Reorder | Knob::SlowLink => {
-                    [2, 20, 100][rng.below(3) as usize]
+                    rng.pick(&[2, 20, 100])
                 }
                 Knob::Skew => 1 + rng.below(30),
                 // See `draw_releases`.
                 Knob::Upgrade => continue,
                 Knob::Burst | Knob::Transfer => 2000 + rng.below(20_000),
                 Knob::Rot | Knob::Wipe | Knob::Rollback => 10_000 + rng.below(50_000),
-                _ => [3000, 8000, 20_000][rng.below(3) as usize] + rng.below(5000),
+                _ => rng.pick(&[3000, 8000, 20_000]) + rng.below(5000),
             };
             if on {
                 self.set(knob, value);
@@ -288,7 +288,7 @@ impl Plan {
                 self.set(knob, value);
             }
         }
-        self.set(Knob::Readmit, [0, 50, 100, 100][rng.below(4) as usize]);
+        self.set(Knob::Readmit, rng.pick(&[0, 50, 100, 100]));
         if rng.one_in(4) {
             self.set(Knob::AutoPromote, 0);
             self.set(Knob::Promote, 1000 + rng.below(4000));
@@ -300,19 +300,19 @@ impl Plan {
 
     /// Conditions that are not faults, but differ between environments.
     fn draw_world(&mut self, rng: &mut Rng) {
-        self.set(Knob::Silent, [0, 50, 100][rng.below(3) as usize]);
-        self.set(Knob::LongDeadlines, [0, 2, 20][rng.below(3) as usize]);
+        self.set(Knob::Silent, rng.pick(&[0, 50, 100]));
+        self.set(Knob::LongDeadlines, rng.pick(&[0, 2, 20]));
         self.set(Knob::AddressBook, rng.below(2));
         self.set(Knob::HealSome, rng.below(2));
-        self.set(Knob::InboxBytes, [0, 0, 500, 5000][rng.below(4) as usize]);
+        self.set(Knob::InboxBytes, rng.pick(&[0, 0, 500, 5000]));
         self.set(Knob::Unequal, rng.below(2));
-        self.set(Knob::Keyed, [0, 0, 0, 30][rng.below(4) as usize]);
+        self.set(Knob::Keyed, rng.pick(&[0, 0, 0, 30]));
     }
 
     /// Some clusters are upgraded while they run.
     fn draw_releases(&mut self, rng: &mut Rng) {
         if rng.one_in(3) {
-            self.set(Knob::Old, [30, 70, 100][rng.below(3) as usize]);
+            self.set(Knob::Old, rng.pick(&[30, 70, 100]));
             self.set(Knob::Upgrade, 1000 + rng.below(8000));
         }
     }
@@ -324,9 +324,7 @@ impl Plan {
 
     /// Sets the value of a knob.
     pub fn set(&mut self, knob: Knob, value: u64) {
-        if let Some(slot) = self.values.get_mut(knob as usize) {
-            *slot = value;
-        }
+        self.values[knob as usize] = value;
     }
 
     /// The same plan with another value for a knob.
@@ -367,11 +365,9 @@ impl FromStr for Plan {
 
     /// Parses the line of a plan, or the number of a seed.
     fn from_str(line: &str) -> Result<Self, String> {
-        let wanted = |what: String| {
-            format!(
-                "{what}; wanted is a seed, such as 7, or a plan, such as seed=7 nodes=3 kill=2000"
-            )
-        };
+        const WANTED: &str =
+            "wanted is a seed, such as 7, or a plan, such as seed=7 nodes=3 kill=2000";
+        let wanted = |what: String| format!("{what}; {WANTED}");
         if let Ok(seed) = line.trim().parse() {
             return Ok(Self::draw(seed));
         }
@@ -396,10 +392,8 @@ impl FromStr for Plan {
             }
             let Some(knob) = Knob::ALL.iter().find(|k| k.name() == name) else {
                 let all: Vec<&str> = Knob::ALL.iter().map(|k| k.name()).collect();
-                return Err(format!(
-                    "{name:?} is no knob; there are seed, {}, left_out",
-                    all.join(", ")
-                ));
+                let all = all.join(", ");
+                return Err(format!("{name:?} is no knob; there are seed, {all}, left_out"));
             };
             plan.set(*knob, value);
         }

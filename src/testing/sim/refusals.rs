@@ -7,7 +7,6 @@
 
 use std::collections::BTreeMap;
 
-use super::machine::Life;
 use super::marks::Mark;
 use super::schedule::{MS, Time};
 use super::world::World;
@@ -44,12 +43,6 @@ impl Refusals {
     }
 }
 
-/// The refusal of a request. It names the leader that the node knows, if any.
-#[derive(Debug)]
-pub(super) struct Refused {
-    pub(super) leader: Option<Leader>,
-}
-
 impl World {
     /// Takes the status that a node publishes to its driver.
     pub(super) fn publish(&mut self, id: NodeId, status: Status) {
@@ -63,11 +56,9 @@ impl World {
     /// decides.
     ///
     /// # Errors
-    /// The refusal, if it does not.
-    pub(super) fn serves(&mut self, at: NodeId) -> Result<(), Refused> {
-        let Some(Life::Running(r)) = self.machines.get(&at).map(|m| &m.life) else {
-            return Err(Refused { leader: None });
-        };
+    /// The leader that it knows, if it refuses.
+    pub(super) fn serves(&mut self, at: NodeId) -> Result<(), Option<Leader>> {
+        let Some(r) = self.machines[&at].process() else { return Err(None) };
         if r.status.role == Role::Leader {
             return Ok(());
         }
@@ -77,7 +68,7 @@ impl World {
         let deposed = leader.as_ref().is_some_and(|leader| Some(leader.id) != newest);
         self.hit(Mark::Refused);
         self.marks.hit_if(Mark::RefusedStale, deposed);
-        Err(Refused { leader })
+        Err(leader)
     }
 
     /// The leader that a machine reaches if it asks this node and follows the hints. None if it
@@ -87,7 +78,7 @@ impl World {
         for _ in 0..MAX_HOPS {
             match self.serves(at) {
                 Ok(()) => return Some(at),
-                Err(Refused { leader }) => at = self.listener(&leader?.addr)?,
+                Err(leader) => at = self.listener(&leader?.addr)?,
             }
         }
         None
@@ -96,12 +87,11 @@ impl World {
     /// I15: requires that a machine reaches the leader from every member of a converged cluster by
     /// following hints.
     pub(super) fn demand_leader_hints(&mut self, id: NodeId) {
-        let end = self.now() + 10 * self.config.election_timeout().as_micros() as Time;
+        let end = self.now() + 10 * self.election_timeout();
         while self.at(id).is_up() && self.follow_hints(id).is_none() {
             assert!(
                 self.now() < end,
-                "I15: the hints of node {id} do not reach the leader: {}",
-                self.describe_cluster()
+                "I15: the hints of node {id} do not reach the leader: {self}"
             );
             self.run_until(self.now() + 100 * MS);
         }

@@ -48,12 +48,11 @@ impl World {
 
     /// A machine is started with another release.
     pub(super) fn change_release(&mut self) {
-        let ids: Vec<NodeId> =
-            self.machines.values().filter(|m| is_in_cluster(m)).map(|m| m.id).collect();
+        let ids = self.ids(is_in_cluster);
         if ids.is_empty() {
             return;
         }
-        let id = ids[self.chance.fault.below(ids.len() as u64) as usize];
+        let id = self.chance.fault.pick(&ids);
         let (speaks, last) = (self.at(id).speaks, self.last_release(id));
         let version = if speaks < last {
             self.draw_version(speaks + 1, last)
@@ -151,13 +150,6 @@ impl World {
             }
         }
         false
-    }
-
-    /// A machine that asks to join is refused if the cluster uses a version that it does not speak.
-    pub(super) fn upgrade_joiner(&mut self, id: NodeId, membership: &Membership) {
-        if self.at(id).speaks < membership.protocol {
-            self.install_release(id, membership.protocol);
-        }
     }
 
     /// Whether the cluster uses the newest version that all its members speak. One that is down for

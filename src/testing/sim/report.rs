@@ -43,9 +43,7 @@ pub struct Stats {
 impl Stats {
     pub(super) fn fault(&mut self, knob: Knob) {
         self.faults.resize(Knob::ALL.len(), 0);
-        if let Some(count) = self.faults.get_mut(knob as usize) {
-            *count += 1;
-        }
+        self.faults[knob as usize] += 1;
     }
 
     pub(super) fn digest(&mut self, now: Time, id: NodeId, p: &NodeState) {
@@ -127,10 +125,8 @@ impl Failure {
     /// Describes the failure without its trace: the reason, the time and the plan.
     pub fn what(&self) -> String {
         let seconds = self.at as f64 / SECOND as f64;
-        format!(
-            "{}\n  after {seconds:.3} virtual seconds of the plan\n  {}",
-            self.reason, self.plan
-        )
+        let Self { reason, plan, .. } = self;
+        format!("{reason}\n  after {seconds:.3} virtual seconds of the plan\n  {plan}")
     }
 
     /// Whether both are the same failure of the same run.

@@ -2,7 +2,6 @@
 //! that a start fails only because of a damaged disk.
 
 use super::disk::run;
-use super::life::Crash;
 use super::machine::{Life, StoreFault};
 use super::marks::Mark;
 use super::plan::Knob;
@@ -13,8 +12,8 @@ use crate::error::{Error, StorageError};
 use crate::node::event::Event;
 use crate::replica::input::Stop;
 use crate::reply::reply;
+use crate::testing::vfs::Fault;
 use crate::testing::vfs::state::os_error;
-use crate::testing::vfs::{CrashStyle, Fault};
 use crate::types::NodeId;
 use crate::vfs::is_full;
 
@@ -103,18 +102,17 @@ impl World {
         self.note(|| format!("node {id} stops: {reason}"));
         if self.at(id).rolled_back && cause.is_acknowledged_loss() {
             // A heartbeat or an entry of the leader has shown that the copy is incomplete.
-            self.replace_rolled_back_disk(id);
-            return;
+            return self.replace_rolled_back_disk(id);
         }
         if matches!(cause, Cause::Node(error) if self.stops_at_newer_entry(id, error)) {
             return;
         }
-        let fault = cause.explained(self.nemesis.armed(id));
-        let rotten = self.nemesis.is_rotten(id) && cause.is_damage();
+        let armed = self.nemesis.armed.get(&id).copied();
+        let fault = cause.explained(armed);
+        let rotten = self.nemesis.rotten.contains(&id) && cause.is_damage();
         assert!(
             fault.is_some() || rotten,
-            "node {id} stops without a fault that explains it (armed: {:?}): {reason}",
-            self.nemesis.armed(id)
+            "node {id} stops without a fault that explains it (armed: {armed:?}): {reason}"
         );
         let m = self.at(id);
         m.vfs = m.vfs.duplicate();
@@ -137,17 +135,14 @@ impl World {
             return;
         }
         let (what, explained) = match refusal {
-            Refusal::Files(e) => {
-                let damage = matches!(
-                    e,
-                    Error::Storage(
-                        StorageError::Corrupt { .. }
-                            | StorageError::Foreign { .. }
-                            | StorageError::StoreLost { .. }
-                    )
-                );
-                (e.to_string(), damage || matches!(e, Error::DataDir { .. }))
+            Refusal::Files(e @ Error::Storage(storage)) => {
+                use StorageError::{Corrupt, Foreign, StoreLost};
+                (
+                    e.to_string(),
+                    matches!(storage, Corrupt { .. } | Foreign { .. } | StoreLost { .. }),
+                )
             }
+            Refusal::Files(e) => (e.to_string(), matches!(e, Error::DataDir { .. })),
             Refusal::Contents { what, explained } => (what.clone(), *explained),
         };
         // An older copy of a disk comes with an empty Store.
@@ -156,7 +151,7 @@ impl World {
         if self.at(id).rolled_back && store_lost {
             return self.replace_rolled_back_disk(id);
         }
-        let rotten = self.nemesis.is_rotten(id);
+        let rotten = self.nemesis.rotten.contains(&id);
         assert!(rotten && explained, "node {id} refuses to start (rotten: {rotten}): {what}");
         let refused = matches!(refusal, Refusal::Files(_));
         self.hit(if refused { Mark::RotRefused } else { Mark::RotCostsLast });
@@ -167,8 +162,7 @@ impl World {
 
     /// Begins a clean shutdown of a node.
     pub(super) fn shut_down(&mut self) {
-        let leader = self.leader().filter(|_| self.chance.fault.one_in(2));
-        let Some(id) = leader.or_else(|| self.any_up()) else { return };
+        let Some(id) = self.leader_or_any() else { return };
         let epoch = self.at(id).epoch;
         if self.chance.fault.one_in(2) {
             return self.drain(id, epoch);
@@ -213,13 +207,8 @@ impl World {
             return self.stopped(id, &Cause::Files(error.into()));
         }
         self.oracle.write_is_done(id, jobs.len());
-        let how = [Crash::Kill, Crash::Power][self.chance.fault.below(2) as usize];
-        let style = CrashStyle::Seeded(self.chance.fault.next_u64());
-        let m = self.at(id);
-        m.vfs = match how {
-            Crash::Kill => m.vfs.duplicate(),
-            Crash::Power => m.vfs.crash(style),
-        };
+        let how = self.draw_crash();
+        self.crash_disk(id, how);
         self.note(|| format!("node {id} has shut down; then {how:?}"));
         self.end_process(id);
         self.at(id).sealed = true;
@@ -244,7 +233,7 @@ impl World {
             }
             let others: Vec<NodeId> = addrs.iter().filter_map(|a| self.listener(a)).collect();
             for at in others {
-                let heard = !self.net.is_cut(id, at) && !self.net.is_cut(at, id);
+                let heard = self.net.is_open(id, at);
                 let view = self.at(at).running().filter(|_| heard).and_then(|r| r.view.clone());
                 view.into_iter().for_each(|theirs| inquiry.record(at, theirs));
             }
@@ -273,7 +262,7 @@ impl World {
             assert_eq!(survived, 0, "node {id}: its log was sealed with writes under way");
             // If a bit in the seal itself has flipped, the log looks like after a crash. Nothing
             // else may cause that.
-            let seal_gone = self.nemesis.is_rotten(id) && tail.is_some();
+            let seal_gone = self.nemesis.rotten.contains(&id) && tail.is_some();
             assert!(seal_gone || tail.is_none(), "node {id}: {tail:?} is gone from its sealed log");
             self.hit(Mark::SealedReopened);
         }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -83,9 +83,9 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
             return Box::new(IdempotentStore::new(Box::new(Mixed::default()), Arc::default()));
         }
         if wiped {
-            held(&disks).remove(&id);
+            lock(&disks).remove(&id);
         }
-        let image = held(&disks).get(&id).cloned().unwrap_or_default();
+        let image = lock(&disks).get(&id).cloned().unwrap_or_default();
         let disk = Disk { image, disks: disks.clone(), id, lag, syncs, batches: 0 };
         let durable = Durable::new(disk).expect("invariant: it is in memory");
         Box::new(IdempotentStore::new(Box::new(durable), Arc::default()))
@@ -96,10 +96,6 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
         query: Box::new(move |rng, _| vec![rng.below(3) as u8, rng.below(keys) as u8]),
         mixed: true,
     }
-}
-
-fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    lock(mutex)
 }
 
 /// A command of the mixed workload. `id` makes every command different.
@@ -200,10 +196,6 @@ impl Mixed {
             _ => self.counter.to_le_bytes().to_vec(),
         }
     }
-
-    fn load(snapshot: &[u8]) -> Result<Self> {
-        bincode::deserialize(snapshot).map_err(|e| Error::fatal(std::io::Error::other(e)))
-    }
 }
 
 #[async_trait]
@@ -221,7 +213,8 @@ impl Store for Mixed {
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        *self = Self::load(snapshot)?;
+        *self =
+            bincode::deserialize(snapshot).map_err(|e| Error::fatal(std::io::Error::other(e)))?;
         Ok(())
     }
 }
@@ -250,7 +243,7 @@ struct Disk {
 
 impl Disk {
     fn flush(&self) {
-        held(&self.disks).insert(self.id, self.image.clone());
+        lock(&self.disks).insert(self.id, self.image.clone());
     }
 }
 

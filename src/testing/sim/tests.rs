@@ -4,13 +4,14 @@ mod forged;
 mod verdicts;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 
 use super::check::search;
 use super::*;
 use crate::error::{Error, Result as StoreResult};
+use crate::lock::lock;
 use crate::rng::Rng;
 use crate::store::{Committed, Store};
 
@@ -20,18 +21,11 @@ const REGRESSIONS: &str = include_str!("regressions.txt");
 /// How many seeds a test run has. The command line can run more.
 const SEEDS: u64 = 12;
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
 #[test]
 fn seeds_hold() {
-    let seeds = match number("RAFTLINE_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("RAFTLINE_SEEDS").unwrap_or(SEEDS),
-    };
+    let count = std::env::var("RAFTLINE_SEEDS").ok().and_then(|count| count.parse().ok());
     let mut summary = Summary::default();
-    for seed in seeds {
+    for seed in seeds(count.unwrap_or(SEEDS)) {
         match run(&Plan::draw(seed)) {
             Ok(report) => summary.add(&report),
             Err(failure) => panic!("RAFTLINE_SEED={seed}: {failure}"),
@@ -45,9 +39,7 @@ fn regressions_hold() {
     let lines = REGRESSIONS.lines().filter(|l| !l.starts_with('#') && !l.trim().is_empty());
     for line in lines {
         let plan: Plan = line.parse().unwrap_or_else(|e| panic!("{line}: {e}"));
-        if let Err(failure) = run(&plan) {
-            panic!("{failure}");
-        }
+        run(&plan).unwrap_or_else(|failure| panic!("{failure}"));
     }
 }
 
@@ -152,8 +144,11 @@ impl Store for Sum {
     }
 }
 
+fn command(rng: &mut Rng) -> Vec<u8> {
+    vec![b'+'; 1 + rng.below(9) as usize]
+}
+
 fn flawed(flaw: Flaw) -> Subject {
-    let command = |rng: &mut Rng| vec![b'+'; 1 + rng.below(9) as usize];
     Subject::new(move || Sum { flaw, ..Sum::default() }, command, |_| b"sum".to_vec())
 }
 
@@ -169,7 +164,7 @@ fn flaws_of_user_stores_are_found() {
         let failure = failure.expect_err("a flaw is found");
         let named = ["I5:", "I12:"].iter().any(|i| failure.reason.contains(i));
         assert!(named, "{failure}");
-        assert!(failure.trace.contains("node 1 starts"), "the failure is told in full");
+        assert!(failure.trace.contains("node 1 starts"), "the failure has a full trace");
         assert!(failure.to_string().contains("RAFTLINE_SEED="), "{failure}");
     }
 }
@@ -239,12 +234,6 @@ struct DurableSum {
     overstates: bool,
 }
 
-impl DurableSum {
-    fn held(&self) -> MutexGuard<'_, (u64, u64)> {
-        self.disk.lock().expect("nobody panics with it")
-    }
-}
-
 #[async_trait]
 impl Store for DurableSum {
     async fn apply(&mut self, _: &[u8]) -> StoreResult<Vec<u8>> {
@@ -252,7 +241,7 @@ impl Store for DurableSum {
     }
 
     async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<StoreResult<Vec<u8>>> {
-        let mut held = self.held();
+        let mut held = lock(&self.disk);
         let add = |c: &Committed<'_>| {
             held.0 += c.data.len() as u64;
             held.1 = c.index;
@@ -262,23 +251,23 @@ impl Store for DurableSum {
     }
 
     async fn query(&self, _: &[u8]) -> StoreResult<Vec<u8>> {
-        Ok(self.held().0.to_le_bytes().to_vec())
+        Ok(lock(&self.disk).0.to_le_bytes().to_vec())
     }
 
     async fn snapshot(&self) -> StoreResult<Vec<u8>> {
-        let (sum, applied) = *self.held();
+        let (sum, applied) = *lock(&self.disk);
         Ok([sum.to_le_bytes(), applied.to_le_bytes()].concat())
     }
 
     async fn restore(&mut self, s: &[u8]) -> StoreResult<()> {
         let (words, _) = s.as_chunks::<8>();
         let [sum, applied] = words else { return Err("two words".into()) };
-        *self.held() = (u64::from_le_bytes(*sum), u64::from_le_bytes(*applied));
+        *lock(&self.disk) = (u64::from_le_bytes(*sum), u64::from_le_bytes(*applied));
         Ok(())
     }
 
     fn applied(&self) -> Option<u64> {
-        let applied = self.held().1;
+        let applied = lock(&self.disk).1;
         Some(if self.overstates && applied > 0 { applied + 1 } else { applied })
     }
 }
@@ -286,13 +275,13 @@ impl Store for DurableSum {
 fn durable(overstates: bool) -> Subject {
     let disks: Arc<Mutex<BTreeMap<u64, SumDisk>>> = Arc::default();
     let open = move |id, wiped| {
-        let mut disks = disks.lock().expect("nobody panics with it");
+        let mut disks = lock(&disks);
         if wiped {
             disks.remove(&id);
         }
         DurableSum { disk: disks.entry(id).or_default().clone(), overstates }
     };
-    let command = |rng: &mut Rng| vec![b'+'; 1 + rng.below(9) as usize];
+
     Subject::durable(open, command, |_| Vec::new())
 }
 

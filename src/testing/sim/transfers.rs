@@ -48,11 +48,8 @@ pub(super) struct Transfers {
 impl Transfers {
     /// The indices of the snapshots that a machine is sending.
     pub(super) fn in_use(&self, id: NodeId) -> BTreeSet<Index> {
-        self.open
-            .values()
-            .filter(|t| t.from == id)
-            .map(|t| t.reader.meta().position.index)
-            .collect()
+        let sent = self.open.values().filter(|t| t.from == id);
+        sent.map(|t| t.reader.meta().position.index).collect()
     }
 
     /// Whether a machine is receiving a snapshot.
@@ -166,7 +163,7 @@ impl World {
 
     /// Returns whether the transfer continues, or how it has failed.
     fn step_transfer(&mut self, t: &mut Transfer) -> Result<bool, Transferred> {
-        let cut = self.net.is_cut(t.from, t.to) || self.net.is_cut(t.to, t.from);
+        let cut = !self.net.is_open(t.from, t.to);
         let sends = self.alive(t.from, t.from_epoch).is_some();
         // A transfer is too short to meet many partitions, so a lossy link breaks it, too.
         let lossy = !self.healed && t.has_file() && self.plan.get(Knob::Loss) > 0;
@@ -176,7 +173,7 @@ impl World {
         let position = t.reader.meta().position;
         let unreadable = |error| {
             let damaged = matches!(error, StorageError::Corrupt { .. });
-            let intact = !self.nemesis.is_rotten(t.from);
+            let intact = !self.nemesis.rotten.contains(&t.from);
             assert!(!(damaged && intact), "R24: node {} finds damage in an intact file", t.from);
             transfer::read_failed(position, &error)
         };

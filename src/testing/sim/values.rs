@@ -117,13 +117,8 @@ fn operation(record: &Record) -> Option<Operation<Op, Vec<u8>, Seen>> {
         Ending::NotApplied(_) => Outcome::NotApplied,
         Ending::Unknown(_) | Ending::ReplyLost => Outcome::Unknown,
     };
-    Some(Operation {
-        client: record.client as u64,
-        call,
-        invoked: record.began,
-        returned: Some(record.ended),
-        outcome,
-    })
+    let (client, returned) = (record.client as u64, Some(record.ended));
+    Some(Operation { client, call, invoked: record.began, returned, outcome })
 }
 
 fn seen(call: &Call<Op, Vec<u8>>, data: &[u8]) -> Option<Seen> {

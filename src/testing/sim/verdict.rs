@@ -61,14 +61,9 @@ impl World {
             match &record.ending {
                 Ending::Ok(applied) => {
                     tally.sure += 1;
-                    let there = self.oracle.log.get(&applied.index);
-                    let there = there.is_some_and(|all| all.contains(command));
-                    assert!(
-                        there,
-                        "I10: {} was acknowledged at {}, where it is not",
-                        shown(command),
-                        applied.index
-                    );
+                    let (at, text) = (applied.index, || shown(command));
+                    let there = self.oracle.log.get(&at).is_some_and(|all| all.contains(command));
+                    assert!(there, "I10: {} was acknowledged at {at}, where it is not", text());
                 }
                 Ending::Rejected(_) | Ending::ReplyLost => tally.sure += 1,
                 Ending::Unknown(_) => tally.unknown += 1,
@@ -76,10 +71,8 @@ impl World {
             }
         }
         for command in self.oracle.log.values().flatten() {
-            let tally = tallies.get_mut(command);
-            let tally =
-                tally.unwrap_or_else(|| panic!("I10: {} was never proposed", shown(command)));
-            tally.found += 1;
+            let unknown = || panic!("I10: {} was never proposed", shown(command));
+            tallies.get_mut(command).unwrap_or_else(unknown).found += 1;
         }
         for (command, t) in tallies {
             let text = || shown(command);
@@ -90,8 +83,8 @@ impl World {
                 self.marks.hit(if happened { Mark::UnknownHappened } else { Mark::UnknownNever });
             }
         }
-        let ok = |r: &&Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
-        self.stats.succeeded = self.clients.done.iter().filter(ok).count() as u64;
+
+        self.stats.succeeded = self.clients.done.iter().filter(|r| r.is_answered()).count() as u64;
     }
 
     /// Commands that were proposed together are in the log in their order, if they are there.
@@ -99,10 +92,8 @@ impl World {
         let places: BTreeMap<&Bytes, usize> = self.oracle.log.values().flatten().zip(0..).collect();
         for commands in self.clients.ordered.iter().filter(|_| self.subject.mixed) {
             let found: Vec<_> = commands.iter().filter_map(|command| places.get(command)).collect();
-            assert!(
-                found.is_sorted(),
-                "R14: commands that were proposed together are at {found:?}"
-            );
+            let in_order = found.is_sorted();
+            assert!(in_order, "R14: commands that were proposed together are at {found:?}");
         }
     }
 
@@ -203,10 +194,7 @@ impl World {
             let expected = self.answer(0, replica, &query);
             let last = self.oracle.last_applied();
             for m in self.machines.values() {
-                let super::machine::Life::Running(r) = &m.life else { continue };
-                if r.applied < last {
-                    continue;
-                }
+                let Some(r) = m.process().filter(|r| r.applied >= last) else { continue };
                 let found = self.answer(m.id, &*r.store, &query);
                 let refused = [&found, &expected].iter().all(|a| !matches!(a, Answer::Ok(_)));
                 // NB: an error may contain something that only its node has.
@@ -231,10 +219,9 @@ impl World {
 
 /// Without faults, no outcome is unknown, and every operation succeeds once there is a leader.
 fn check_calm(done: &[Record]) {
-    let good = |r: &&Record| matches!(r.ending, Ending::Ok(_) | Ending::Rejected(_));
-    let led = |r: &&Record| good(r) && is_linearizable(r);
+    let led = |r: &&Record| r.is_answered() && is_linearizable(r);
     let first = done.iter().find(led).map_or(u64::MAX, |r| r.ended);
-    for r in done.iter().filter(|r| !good(r)) {
+    for r in done.iter().filter(|r| !r.is_answered()) {
         let early = r.began < first;
         assert!(early, "I15: without any fault an operation has failed: {r:?}");
     }
@@ -274,10 +261,8 @@ fn check_writes(
 
 /// Whether only a leader can answer this operation.
 fn is_linearizable(r: &Record) -> bool {
-    matches!(
-        r.ask,
-        ClientRequest::Read { freshness: Freshness::Linearizable, .. } | ClientRequest::Write(_)
-    )
+    use ClientRequest::{Read, Write};
+    matches!(r.ask, Read { freshness: Freshness::Linearizable, .. } | Write(_))
 }
 
 /// I12, first half: an operation sees everything that was answered before it began.
@@ -297,17 +282,14 @@ fn check_real_time(done: &[Record]) {
         while let Some((_, i)) = ended.next_if(|(at, _)| *at < record.began) {
             floor = floor.max(i);
         }
-        match record.ask {
-            ClientRequest::Write(_) => assert!(
-                index > floor,
-                "I12: a write of client {} got index {index}, {floor} was answered before it began",
-                record.client
-            ),
-            ClientRequest::Read { .. } => assert!(
-                index >= floor,
-                "I12: a read of client {} saw {index}, {floor} was answered before it began",
-                record.client
-            ),
-        }
+        let (holds, kind, verb) = match record.ask {
+            ClientRequest::Write(_) => (index > floor, "write", "got index"),
+            ClientRequest::Read { .. } => (index >= floor, "read", "saw"),
+        };
+        assert!(
+            holds,
+            "I12: a {kind} of client {} {verb} {index}, {floor} was answered before it began",
+            record.client
+        );
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::applier::View;
 use super::caller::Caller;
 use super::calls::Calls;
 use super::churn::Churn;
@@ -27,9 +28,9 @@ use crate::node::effect::{Effect, Job};
 use crate::node::event::Event;
 use crate::replica::Now;
 use crate::rng::Rng;
-use crate::store::stream::Capture;
+
 use crate::testing::watch;
-use crate::types::{BackupId, Index, Membership, NodeId, Position, RaftId};
+use crate::types::{BackupId, Index, Membership, NodeId, RaftId};
 
 /// A scheduled event.
 #[derive(Debug)]
@@ -47,7 +48,7 @@ pub(super) enum What {
     /// The Store has finished its first job.
     Stored(NodeId, u64),
     /// A view of the Store is written to disk.
-    Captured(NodeId, u64, Position, Box<Membership>, Capture),
+    Captured(NodeId, u64, Box<View>),
     /// Old snapshot files are removed.
     Retain(NodeId, u64, Index),
     /// The leader is asked for the entry of a backup.
@@ -144,8 +145,13 @@ impl World {
         self.machines.get_mut(&id).filter(|m| m.epoch == epoch)?.running()
     }
 
-    pub(super) fn up(&self) -> Vec<NodeId> {
-        self.machines.values().filter(|m| m.is_up()).map(|m| m.id).collect()
+    /// The machines that meet a condition.
+    pub(super) fn ids(&self, filter: impl Fn(&Machine) -> bool) -> Vec<NodeId> {
+        self.machines.values().filter(|m| filter(m)).map(|m| m.id).collect()
+    }
+
+    pub(super) fn election_timeout(&self) -> Time {
+        self.config.election_timeout().as_micros() as Time
     }
 
     pub(super) fn leader(&self) -> Option<NodeId> {
@@ -168,9 +174,7 @@ impl World {
             What::Drain(id, epoch) => self.drain(id, epoch),
             What::Written(id, epoch) => self.written(id, epoch),
             What::Stored(id, epoch) => self.stored(id, epoch),
-            What::Captured(id, epoch, position, membership, capture) => {
-                self.captured(id, epoch, position, *membership, capture);
-            }
+            What::Captured(id, epoch, view) => self.captured(id, epoch, view),
             What::Read(id, epoch, from) => self.read_back(id, epoch, from),
             What::Retain(id, epoch, keep) => self.retain(id, epoch, keep),
             What::Replace(backup) => self.ask_to_replace(backup),
@@ -181,7 +185,7 @@ impl World {
             What::ClientDeadline(op) => self.client_times_out(op),
             What::Fault(knob) => self.fault(knob),
             What::Restart(id, epoch) => self.restart(id, epoch),
-            What::Resume(id) => self.resume(id),
+            What::Resume(id) => self.wake(id),
             What::FreeDisk(id, epoch) => self.free_disk(id, epoch),
             What::EndFault(fault) => self.end_fault(fault),
             What::Churn => self.admin_tick(),
@@ -248,8 +252,7 @@ impl World {
         let paused_until = self.at(id).paused_until;
         let Some(r) = self.alive(id, epoch) else { return };
         if paused_until > now {
-            self.schedule.at(paused_until, What::Turn(id, epoch));
-            return;
+            return self.schedule.at(paused_until, What::Turn(id, epoch));
         }
         r.woken = false;
         self.step(id, epoch);
@@ -272,11 +275,8 @@ impl World {
         let (now, wall_millis) = (self.now(), self.wall_clock(id));
         let Some(r) = self.alive(id, epoch) else { return };
         let (mut effects, mut jobs) = (Vec::new(), Vec::new());
-        r.replica.step(
-            Now { uptime: r.clock.uptime(now), wall_millis },
-            &mut r.input,
-            &mut effects,
-        );
+        let time = Now { uptime: r.clock.uptime(now), wall_millis };
+        r.replica.step(time, &mut r.input, &mut effects);
         for effect in effects {
             self.carry_out(id, epoch, effect, &mut jobs);
         }
@@ -298,9 +298,8 @@ impl World {
             let waits = self.now().saturating_sub(since);
             let in_progress =
                 self.transfers.is_open(id, peer) || self.has_unreported_transfer(id, peer);
-            let is_handled = waits < timeout || in_progress;
             assert!(
-                is_handled,
+                waits < timeout || in_progress,
                 "I16: node {id} waits for {peer} in Snapshot state, and nothing is sent"
             );
         }
@@ -325,7 +324,10 @@ impl World {
             Effect::Persist { number, batch } => {
                 self.log_job(id, LogJob::Append { number, batch });
             }
-            Effect::ReadLog { from } => self.schedule_read(id, epoch, from),
+            Effect::ReadLog { from } => {
+                let delay = Self::around(&mut self.chance.disk, self.plan.get(Knob::DiskUs));
+                self.schedule.after(delay, What::Read(id, epoch, from));
+            }
             Effect::UseProtocol(version) => {
                 if let Some(r) = self.alive(id, epoch) {
                     r.log.use_protocol(version);

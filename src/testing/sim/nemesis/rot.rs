@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::super::life::Crash;
-use super::super::machine::{DATA, Life};
+use super::super::machine::DATA;
 use super::super::world::World;
 use crate::vfs::Vfs;
 
@@ -11,26 +11,19 @@ impl World {
     /// A bit flips on the disk of a machine that is not running.
     pub(super) fn rot(&mut self) {
         let id = self.any();
-        let member = self.at(id).raft_id.is_some();
-        if !member || matches!(self.at(id).life, Life::Out | Life::Joining) || !self.can_lose(id) {
+        if !super::is_in_cluster(self.at(id)) || !self.can_lose(id) {
             return;
         }
         self.crash(id, Crash::Kill);
-        let m = self.at(id);
-        let vfs = m.vfs.clone();
-        let dirs = [PathBuf::from(DATA), PathBuf::from(DATA).join("snapshots")];
+        let vfs = self.at(id).vfs.clone();
         let mut files: Vec<PathBuf> = Vec::new();
-        for dir in dirs {
-            let names = vfs.list(&dir).unwrap_or_default();
+        for dir in [PathBuf::from(DATA), PathBuf::from(DATA).join("snapshots")] {
+            let names = vfs.list(&dir).unwrap_or_default().into_iter();
             // Damage in a backup shows only at its entry, when the cluster may no longer be able to
             // lose this disk.
-            files.extend(
-                names.into_iter().filter(|n| !n.starts_with("backup-")).map(|n| dir.join(n)),
-            );
+            files.extend(names.filter(|n| !n.starts_with("backup-")).map(|n| dir.join(n)));
         }
-        let Some(path) = files.get(self.chance.fault.below(files.len() as u64) as usize) else {
-            return;
-        };
+        let Some(path) = &self.one_of(&files) else { return };
         let mut bytes = vfs.contents(path).unwrap_or_default();
         let at = self.chance.fault.below(bytes.len() as u64) as usize;
         let bit = self.chance.fault.below(8);

@@ -2,8 +2,6 @@
 //! is broken. The bug zoo covers the checks that a deliberate defect can trigger. The rest is here,
 //! together with both sides of every rule that has an exception.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use crate::config::Config;
@@ -119,8 +117,20 @@ impl Seen {
         self.writes(id, entries(e));
     }
 
-    fn check_node(&mut self, id: u64, node: &Node) {
-        self.oracle.check_node(0, id, 0, node, &mut self.marks);
+    /// Three voters, of which the first `count` have this entry on disk.
+    fn holding(count: u64, e: &Entry) -> Self {
+        let mut seen = Self::three();
+        (1..=count).for_each(|id| seen.writes_entry(id, e.clone()));
+        seen
+    }
+
+    /// Checks a [`node`] in this state.
+    fn check(&mut self, id: u64, term: Term, entries: &[Entry], voters: &[RaftId]) {
+        self.oracle.check_node(0, id, 0, &node(id, term, entries, voters), &mut self.marks);
+    }
+
+    fn publishes(&mut self, index: Index, voters: &[RaftId]) {
+        self.oracle.membership(&membership(index, voters), &mut self.marks);
     }
 
     fn emits(&mut self, index: Index, command: &[u8]) {
@@ -161,26 +171,25 @@ fn state(term: Term, vote: RaftId, commit: Index) -> LogBatch {
 #[test]
 fn two_leaders_of_one_term_are_seen() {
     let mut seen = Seen::three();
-    seen.check_node(1, &node(1, 4, &[], &[1]));
-    seen.check_node(2, &node(2, 5, &[], &[2]));
-    assert_panics("I1:", || seen.check_node(3, &node(3, 4, &[], &[3])));
+    seen.check(1, 4, &[], &[1]);
+    seen.check(2, 5, &[], &[2]);
+    assert_panics("I1:", || seen.check(3, 4, &[], &[3]));
 }
 
 #[test]
 fn a_leader_holds_every_entry_committed_up_to_its_term() {
     let held = [entry(2, 1, NOTHING)];
     let known_in_term_five = || {
-        let mut seen = Seen::three();
-        (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
-        seen.check_node(1, &node(1, 5, &held, &[1, 2, 3]));
+        let mut seen = Seen::holding(2, &held[0]);
+        seen.check(1, 5, &held, &[1, 2, 3]);
         seen
     };
     // The node leads in a later term than the one in which it starts.
-    known_in_term_five().check_node(3, &node(3, 3, &[], &[3]));
+    known_in_term_five().check(3, 3, &[], &[3]);
     for term in [4, 5, 8] {
-        assert_panics("I4:", || known_in_term_five().check_node(3, &node(3, term, &[], &[3])));
+        assert_panics("I4:", || known_in_term_five().check(3, term, &[], &[3]));
     }
-    known_in_term_five().check_node(3, &node(3, 8, &held, &[3]));
+    known_in_term_five().check(3, 8, &held, &[3]);
 }
 
 #[test]
@@ -189,28 +198,26 @@ fn what_is_committed_is_on_the_disks_of_a_quorum_and_stays_as_it_is() {
     let mut seen = Seen::three();
     seen.writes_entry(2, held[0].clone());
     assert_panics("I6: entry 2 of term 1 is committed and on no quorum", || {
-        seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
+        seen.check(1, 1, &held, &[1, 2, 3])
     });
-    let mut seen = Seen::three();
-    (1..=3).for_each(|id| seen.writes_entry(id, held[0].clone()));
-    seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
+    let mut seen = Seen::holding(3, &held[0]);
+    seen.check(1, 1, &held, &[1, 2, 3]);
     let other = [entry(2, 2, NOTHING)];
-    let other = node(3, 2, &other, &[1, 2, 3]);
-    assert_panics("I6: node 3 commits another entry 2", || seen.check_node(3, &other));
+
+    assert_panics("I6: node 3 commits another entry 2", || seen.check(3, 2, &other, &[1, 2, 3]));
     // An entry that a lost disk had acknowledged still counts, because its member never votes
     // again: every majority without it overlaps with this one. The new member on that machine does
     // not count for it.
-    let mut seen = Seen::three();
-    (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
+    let mut seen = Seen::holding(2, &held[0]);
     seen.oracle.new_disk(2, incarnation(2, 1));
-    seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
+    seen.check(1, 1, &held, &[1, 2, 3]);
     let mut seen = Seen::three();
     seen.writes_entry(1, held[0].clone());
     seen.oracle.new_disk(2, incarnation(2, 1));
     seen.writes(2, bootstrap_batch());
     seen.writes_entry(2, held[0].clone());
-    assert_panics("I6:", || seen.check_node(1, &node(1, 1, &held, &[1, 2, 3])));
-    assert_panics("I6: node 1 applies 9, which nobody committed", || seen.emits(9, b"x"));
+    assert_panics("I6:", || seen.check(1, 1, &held, &[1, 2, 3]));
+    assert_panics("I6: node 1 applies 9, which no node committed", || seen.emits(9, b"x"));
 }
 
 #[test]
@@ -233,10 +240,8 @@ fn a_leader_needs_a_quorum_of_both_halves() {
 #[test]
 fn terms_and_indices_of_a_running_node_never_decrease() {
     let mut seen = Seen::three();
-    seen.check_node(1, &node(1, 5, &[], &[1, 2, 3]));
-    assert_panics("I7: node 1: term 4 after 5", || {
-        seen.check_node(1, &node(1, 4, &[], &[1, 2, 3]))
-    });
+    seen.check(1, 5, &[], &[1, 2, 3]);
+    assert_panics("I7: node 1: term 4 after 5", || seen.check(1, 4, &[], &[1, 2, 3]));
     let old = node(1, 5, &[], &[1, 2, 3]).inspect();
     let (oracle, up) = (Oracle::default(), |p| p + 1);
     for (later, text) in [
@@ -278,17 +283,17 @@ fn a_message_is_sent_only_after_its_state_is_durable() {
     leaves(T::MsgAppend, 5, 2, false, Some(1));
     assert_panics("R12:", || leaves(T::MsgHeartbeat, 5, 0, true, None));
     assert_panics("I9: node 1: MsgHeartbeatResponse of term 6 leaves", || {
-        leaves(T::MsgHeartbeatResponse, 6, 0, false, None);
+        leaves(T::MsgHeartbeatResponse, 6, 0, false, None)
     });
     assert_panics("I9: node 1: its vote of term 5 is not durable", || {
-        leaves(T::MsgRequestVote, 5, 2, false, None);
+        leaves(T::MsgRequestVote, 5, 2, false, None)
     });
     assert_panics("I9: node 1 acknowledges 3, durable 2", || {
-        leaves(T::MsgAppendResponse, 5, 3, false, Some(5));
+        leaves(T::MsgAppendResponse, 5, 3, false, Some(5))
     });
     // The disk has another entry at that index.
     assert_panics("I9: node 1 acknowledges 2 of Some(4), durable another", || {
-        leaves(T::MsgAppendResponse, 5, 2, false, Some(4));
+        leaves(T::MsgAppendResponse, 5, 2, false, Some(4))
     });
 }
 
@@ -360,9 +365,9 @@ fn a_recovery_finds_what_was_acknowledged_and_nothing_else() {
 #[test]
 fn a_store_is_given_what_is_durable_and_the_same_everywhere() {
     let committed = || {
-        let (mut seen, held) = (Seen::three(), [entry(2, 1, NOTHING)]);
-        (1..=2).for_each(|id| seen.writes_entry(id, held[0].clone()));
-        seen.check_node(1, &node(1, 1, &held, &[1, 2, 3]));
+        let held = [entry(2, 1, NOTHING)];
+        let mut seen = Seen::holding(2, &held[0]);
+        seen.check(1, 1, &held, &[1, 2, 3]);
         seen
     };
     let mut seen = committed();
@@ -372,7 +377,7 @@ fn a_store_is_given_what_is_durable_and_the_same_everywhere() {
     seen.begins(1, LogJob::Append { number: 1, batch: entries(entry(2, 3, b"")) });
     assert_panics("R3: node 1 applies 2 before it is durable", || seen.emits(2, b"a"));
     let mut seen = committed();
-    seen.oracle.membership(&membership(2, &[1, 2, 3, 4]), &mut seen.marks);
+    seen.publishes(2, &[1, 2, 3, 4]);
     assert_panics("R7: node 1: record of 1, the Store hears of 2", || seen.emits(2, b"a"));
 }
 
@@ -383,7 +388,7 @@ fn replicas_answer_alike_and_all_of_an_entry() {
     seen.answers(1, &[b"a", b"b"], vec![ok("1"), ok("2")]);
     seen.answers(2, &[b"a", b"b"], vec![ok("1"), ok("2")]);
     assert_panics("I5: the Store of node 3 answers the command \"b\" at index 2 with", || {
-        seen.answers(3, &[b"a", b"b"], vec![ok("1"), Err(Error::rejected("no"))]);
+        seen.answers(3, &[b"a", b"b"], vec![ok("1"), Err(Error::rejected("no"))])
     });
     assert_panics("I5: node 3 answers a part of entry 2", || {
         seen.answers(3, &[b"a"], vec![ok("1")])
@@ -393,15 +398,13 @@ fn replicas_answer_alike_and_all_of_an_entry() {
 #[test]
 fn memberships_agree_and_ids_are_never_used_again() {
     let mut seen = Seen::three();
-    seen.oracle.membership(&membership(4, &[1, 2]), &mut seen.marks);
-    seen.oracle.membership(&membership(4, &[1, 2]), &mut seen.marks);
-    assert_panics("I13: two memberships at index 4", || {
-        seen.oracle.membership(&membership(4, &[1, 3]), &mut seen.marks);
-    });
+    seen.publishes(4, &[1, 2]);
+    seen.publishes(4, &[1, 2]);
+    assert_panics("I13: two memberships at index 4", || seen.publishes(4, &[1, 3]));
     let mut reused = membership(5, &[1, 2]);
     reused.members[1].incarnation = incarnation(2, 1);
     assert_panics("I13: raft id 2 is used again", || {
-        seen.oracle.membership(&reused, &mut seen.marks);
+        seen.oracle.membership(&reused, &mut seen.marks)
     });
 }
 
@@ -418,12 +421,10 @@ fn a_membership_is_what_its_entry_leads_to() {
         |seen: &Seen| seen.oracle.possible().map(|c| c.voters.clone()).collect::<Vec<_>>();
     assert_eq!(possible(&seen), [[1, 2, 3, 4]], "a log may still bring it into force");
     (1..=3).for_each(|id| seen.writes_entry(id, entry.clone()));
-    seen.check_node(1, &node(1, 1, &[entry], &[1, 2, 3]));
+    seen.check(1, 1, &[entry], &[1, 2, 3]);
     assert_eq!((possible(&seen).len(), seen.oracle.ledger.changes()), (1, 1));
-    assert_panics("I13: the change at 2 leads elsewhere", || {
-        seen.oracle.membership(&membership(2, &[1, 2, 3]), &mut seen.marks);
-    });
-    seen.oracle.membership(&membership(2, &[1, 2, 3, 4]), &mut seen.marks);
+    assert_panics("I13: the change at 2 leads elsewhere", || seen.publishes(2, &[1, 2, 3]));
+    seen.publishes(2, &[1, 2, 3, 4]);
     assert_eq!(possible(&seen).len(), 0, "it is in force");
 }
 
@@ -431,7 +432,7 @@ fn a_membership_is_what_its_entry_leads_to() {
 fn a_snapshot_is_consistent_and_arrives_unchanged() {
     let at = |index| Position { index, term: 1 };
     let mut seen = Seen::three();
-    seen.oracle.membership(&membership(4, &[1, 2]), &mut seen.marks);
+    seen.publishes(4, &[1, 2]);
     seen.oracle.captured(at(4), &membership(4, &[1, 2]));
     assert_panics("has another membership", || {
         seen.oracle.captured(at(3), &membership(4, &[1, 2]))
@@ -442,7 +443,7 @@ fn a_snapshot_is_consistent_and_arrives_unchanged() {
     seen.oracle.captured_state(1, 5, 77);
     seen.oracle.captured_state(2, 5, 77);
     assert_panics("I5: the Store of node 3 differs in its snapshot at 5", || {
-        seen.oracle.captured_state(3, 5, 78);
+        seen.oracle.captured_state(3, 5, 78)
     });
     seen.oracle.restored(3, 5, [77, 77]);
     for states in [[78, 77], [77, 78], [0, 0]] {
@@ -462,10 +463,8 @@ fn a_snapshot_is_consistent_and_arrives_unchanged() {
 /// The artificial nodes have the roles that the tests assume.
 #[test]
 fn a_sole_voter_leads_at_its_start_and_one_of_three_does_not() {
-    let roles: BTreeMap<bool, bool> = [(true, &[1][..]), (false, &[1, 2, 3])]
-        .map(|(leads, voters)| (leads, node(1, 4, &[], voters).inspect().leads))
-        .into();
-    assert!(roles.iter().all(|(wanted, leads)| wanted == leads), "{roles:?}");
+    assert!(node(1, 4, &[], &[1]).inspect().leads);
+    assert!(!node(1, 4, &[], &[1, 2, 3]).inspect().leads);
     let held = [entry(2, 1, NOTHING)];
     let p = node(1, 4, &held, &[1, 2, 3]).inspect();
     assert_eq!((p.term, p.commit, p.emitted, p.last, p.compacted), (4, 2, 2, 2, 1));

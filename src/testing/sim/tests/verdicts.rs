@@ -8,10 +8,9 @@ use std::path::PathBuf;
 use bytes::Bytes;
 
 use super::forged::{assert_panics, membership};
-use super::{Flaw, Sum, flawed};
+use super::{Flaw, Sum, command, flawed};
 use crate::error::{Error, StorageError};
 use crate::node::event::{Applied, Freshness};
-use crate::rng::Rng;
 use crate::store::{Command, Context, SKIP_REMEDY, Store};
 use crate::testing::sim::clients::{ClientRequest, Ending, Record};
 use crate::testing::sim::machine::StoreFault;
@@ -26,6 +25,8 @@ use crate::testing::vfs::Fault;
 use crate::testing::vfs::state::os_error;
 use crate::testing::watch::Calls;
 use crate::types::NodeId;
+
+const UNEXPLAINED: &str = "node 1 stops without a fault that explains it";
 
 /// A world in which nothing has happened yet and faults are expected.
 fn world(subject: Subject) -> World {
@@ -51,6 +52,11 @@ fn sum(sum: u64, index: u64) -> Ending {
     Ending::Ok(Applied { index, data: sum.to_le_bytes().to_vec() })
 }
 
+#[track_caller]
+fn assert_rejected(text: &str, log: &[(u64, &'static [u8])], done: &[Record]) {
+    assert_panics(text, || verify(log, done));
+}
+
 fn verify(log: &[(u64, &'static [u8])], done: &[Record]) {
     verify_in(world(flawed(Flaw::None)), log, done);
 }
@@ -70,21 +76,27 @@ fn the_log_matches_the_outcome_of_every_write() {
     let never = || Ending::NotApplied(String::new());
     verify(&log, &[record(write(b"aa"), 1, 2, sum(2, 2))]);
     verify(&log, &[record(write(b"aa"), 1, 2, unknown()), record(write(b"b"), 1, 2, unknown())]);
-    assert_panics("I10: \"aa\" was acknowledged at 3, where it is not", || {
-        verify(&log, &[record(write(b"aa"), 1, 2, sum(2, 3))]);
-    });
+    assert_rejected(
+        "I10: \"aa\" was acknowledged at 3, where it is not",
+        &log,
+        &[record(write(b"aa"), 1, 2, sum(2, 3))],
+    );
     assert_panics("I10: \"aa\" was never proposed", || verify(&log, &[]));
     assert_panics("I10: \"b\" was acknowledged and is lost", || {
         let rejected = record(write(b"b"), 1, 2, Ending::Rejected(String::new()));
         verify(&log, &[record(write(b"aa"), 1, 2, sum(2, 2)), rejected]);
     });
-    assert_panics("I10: \"aa\" was applied too often", || {
-        verify(&log, &[record(write(b"aa"), 1, 2, never())]);
-    });
+    assert_rejected(
+        "I10: \"aa\" was applied too often",
+        &log,
+        &[record(write(b"aa"), 1, 2, never())],
+    );
     let twice = [(2, &b"aa"[..]), (3, &b"aa"[..])];
-    assert_panics("I10: \"aa\" was applied too often", || {
-        verify(&twice, &[record(write(b"aa"), 1, 2, unknown())]);
-    });
+    assert_rejected(
+        "I10: \"aa\" was applied too often",
+        &twice,
+        &[record(write(b"aa"), 1, 2, unknown())],
+    );
 }
 
 #[test]
@@ -92,15 +104,19 @@ fn indices_respect_real_time() {
     let log = [(2, &b"aa"[..]), (3, &b"b"[..])];
     let later = record(write(b"aa"), 5, 6, sum(2, 2));
     let first = record(write(b"b"), 1, 2, sum(3, 3));
-    assert_panics("I12: a write of client 0 got index 2, 3 was answered before it began", || {
-        verify(&log, &[first.clone(), later.clone()]);
-    });
+    assert_rejected(
+        "I12: a write of client 0 got index 2, 3 was answered before it began",
+        &log,
+        &[first.clone(), later.clone()],
+    );
     let reads = |began| record(read(Freshness::Linearizable), began, 9, sum(2, 2));
     let overlapping = record(write(b"aa"), 1, 6, sum(2, 2));
     verify(&log, &[first.clone(), overlapping.clone(), reads(2)]);
-    assert_panics("I12: a read of client 0 saw 2, 3 was answered before it began", || {
-        verify(&log, &[first.clone(), overlapping.clone(), reads(3)]);
-    });
+    assert_rejected(
+        "I12: a read of client 0 saw 2, 3 was answered before it began",
+        &log,
+        &[first.clone(), overlapping.clone(), reads(3)],
+    );
     let stale = record(read(Freshness::Stale), 3, 9, sum(2, 2));
     verify(&log, &[first, overlapping, stale]);
 }
@@ -108,17 +124,23 @@ fn indices_respect_real_time() {
 #[test]
 fn answers_are_those_of_one_replica() {
     let log = [(2, &b"aa"[..])];
-    assert_panics("I12: the write \"aa\" at index 2 was answered with", || {
-        verify(&log, &[record(write(b"aa"), 1, 2, sum(3, 2))]);
-    });
+    assert_rejected(
+        "I12: the write \"aa\" at index 2 was answered with",
+        &log,
+        &[record(write(b"aa"), 1, 2, sum(3, 2))],
+    );
     let good = record(write(b"aa"), 1, 2, sum(2, 2));
     verify(&log, &[good.clone(), record(read(Freshness::Stale), 3, 4, sum(0, 1))]);
-    assert_panics("I12: client 0 read \"sum\" at index 2 and got", || {
-        verify(&log, &[good.clone(), record(read(Freshness::Stale), 3, 4, sum(0, 2))]);
-    });
-    assert_panics("a read at 2 was to see 3", || {
-        verify(&log, &[good, record(read(Freshness::AtLeast(3)), 3, 4, sum(2, 2))]);
-    });
+    assert_rejected(
+        "I12: client 0 read \"sum\" at index 2 and got",
+        &log,
+        &[good.clone(), record(read(Freshness::Stale), 3, 4, sum(0, 2))],
+    );
+    assert_rejected(
+        "a read at 2 was to see 3",
+        &log,
+        &[good, record(read(Freshness::AtLeast(3)), 3, 4, sum(2, 2))],
+    );
 }
 
 #[test]
@@ -138,12 +160,7 @@ fn answers_are_linearizable_without_indices() {
         let query = ClientRequest::Read { query: vec![0, 1], freshness: Freshness::Linearizable };
         world.clients.done = vec![
             record(ClientRequest::Write(put), 1, 2, Ending::Ok(applied)),
-            record(
-                query,
-                3,
-                4,
-                Ending::Ok(Applied { index: 2, data: seen.to_le_bytes().to_vec() }),
-            ),
+            record(query, 3, 4, sum(seen, 2)),
         ];
         world.verdict();
     };
@@ -197,7 +214,7 @@ impl Store for FailsLater {
 fn at_the_end_every_store_answers_as_the_reference_does() {
     let subject = || {
         let open = |id, _| FailsLater { sum: Sum::default(), asked: 0.into(), honest: id == 0 };
-        let command = |rng: &mut Rng| vec![b'+'; 1 + rng.below(9) as usize];
+
         Subject::durable(open, command, |_| b"sum".to_vec())
     };
     let plan = Plan::calm(1).with(Knob::Reads, 0).with(Knob::Seconds, 5);
@@ -225,7 +242,6 @@ fn running() -> World {
 
 #[test]
 fn only_the_injected_disk_fault_explains_a_stop() {
-    let unexplained = "node 1 stops without a fault that explains it";
     let [full, broken] =
         [Fault::Full, Fault::Io].map(|fault| os_error(fault).raw_os_error().unwrap_or(0));
     let stop = |armed: bool, cause: Cause| {
@@ -236,29 +252,27 @@ fn only_the_injected_disk_fault_explains_a_stop() {
         world.stopped(1, &cause);
     };
     stop(true, Cause::Files(io_error(full)));
-    assert_panics(unexplained, || stop(false, Cause::Files(io_error(full))));
+    assert_panics(UNEXPLAINED, || stop(false, Cause::Files(io_error(full))));
     // A full disk is not a failing disk.
-    assert_panics(unexplained, || stop(true, Cause::Files(io_error(broken))));
+    assert_panics(UNEXPLAINED, || stop(true, Cause::Files(io_error(broken))));
     // It does not excuse other errors either.
-    assert_panics(unexplained, || stop(true, Cause::Node(io_error(full))));
+    assert_panics(UNEXPLAINED, || stop(true, Cause::Node(io_error(full))));
     let lost = || Error::Storage(StorageError::Contract("no".to_owned()));
-    assert_panics(unexplained, || stop(true, Cause::Files(lost())));
-    assert_panics(unexplained, || stop(true, Cause::Files(damaged())));
+    assert_panics(UNEXPLAINED, || stop(true, Cause::Files(lost())));
+    assert_panics(UNEXPLAINED, || stop(true, Cause::Files(damaged())));
 }
 
 #[test]
 fn only_an_injected_store_fault_explains_a_stop() {
-    let unexplained = "node 1 stops without a fault that explains it";
     let failed = || Error::StoreFailed { index: 2, reason: String::new(), remedy: SKIP_REMEDY };
     for fault in [StoreFault::Fail, StoreFault::Panic] {
         running().stopped(1, &Cause::Store(failed(), Some(fault)));
     }
-    assert_panics(unexplained, || running().stopped(1, &Cause::Store(failed(), None)));
+    assert_panics(UNEXPLAINED, || running().stopped(1, &Cause::Store(failed(), None)));
 }
 
 #[test]
 fn only_a_rolled_back_disk_may_lack_acknowledged_data() {
-    let unexplained = "node 1 stops without a fault that explains it";
     let stop = |rolled_back: bool, cause: Cause| {
         let mut world = running();
         world.at(1).rolled_back = rolled_back;
@@ -267,10 +281,10 @@ fn only_a_rolled_back_disk_may_lack_acknowledged_data() {
     let lost = || Error::Storage(StorageError::Contract(String::new()));
     stop(true, Cause::Node(lost()));
     stop(true, Cause::Files(damaged()).of_backup());
-    assert_panics(unexplained, || stop(false, Cause::Node(lost())));
-    assert_panics(unexplained, || stop(false, Cause::Files(damaged()).of_backup()));
-    assert_panics(unexplained, || stop(true, Cause::Files(lost()).of_backup()));
-    assert_panics(unexplained, || stop(true, Cause::Files(damaged())));
+    assert_panics(UNEXPLAINED, || stop(false, Cause::Node(lost())));
+    assert_panics(UNEXPLAINED, || stop(false, Cause::Files(damaged()).of_backup()));
+    assert_panics(UNEXPLAINED, || stop(true, Cause::Files(lost()).of_backup()));
+    assert_panics(UNEXPLAINED, || stop(true, Cause::Files(damaged())));
 }
 
 #[test]
@@ -316,7 +330,7 @@ fn a_disk_that_could_decide_alone_is_not_copied() {
     // committed.
     let alone = copied(3, |world| {
         let raft_id = world.machines[&1].raft_id.expect("it was let in");
-        let newest = world.oracle.memberships.keys().next_back().expect("they founded");
+        let newest = world.oracle.memberships.keys().next_back().expect("a bootstrap membership");
         let next = newest + 1;
         world.oracle.memberships.insert(next, membership(next, &[raft_id]));
     });
