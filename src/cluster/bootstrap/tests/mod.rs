@@ -1,4 +1,4 @@
-//! What a node decides, case by case; `model` tries the orders of events.
+//! Single bootstrap decisions. `orders` explores interleavings of the events in `model`.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod model;
@@ -19,7 +19,7 @@ fn all(n: u64) -> Vec<String> {
     (1..=n).map(addr).collect()
 }
 
-/// Node `n` of three that are listed.
+/// Node `n`, with nodes 1 to 3 as its initial members.
 fn node(n: NodeId) -> BootstrapPeer {
     with(n, &all(3), None)
 }
@@ -59,91 +59,101 @@ fn refused(step: Step) -> String {
     }
 }
 
+fn step(me: &BootstrapPeer, answers: &Answers) -> Step {
+    decide(me, answers, FRESH)
+}
+
+fn proposal(step: Step) -> Membership {
+    let Step::Propose(record) = step else { panic!("{step:?}") };
+    record
+}
+
+#[track_caller]
+fn assert_joins(step: Step, through: NodeId) {
+    assert!(matches!(&step, Step::Join(at) if *at == addr(through)), "{step:?}");
+}
+
+/// The bootstrap record of nodes 1 to 3.
+fn of_three_nodes(cluster: u128) -> Membership {
+    of(cluster, &[&node(1), &node(2), &node(3)])
+}
+
 fn member(cluster: u128, membership: Option<Membership>) -> Answer {
     Answer::Member { node_id: 9, cluster: ClusterId::from_u128(cluster), membership }
 }
 
 #[test]
-fn nobody_founds_while_a_founding_member_is_missing_and_all_say_for_whom() {
-    let text = waits(decide(&node(1), &answers([node(2)]), FRESH));
+fn bootstrap_waits_for_a_missing_initial_member_and_names_it() {
+    let text = waits(step(&node(1), &answers([node(2)])));
     assert!(text.contains("2 of 3 initial members are running"), "{text}");
     assert!(text.contains("n3:1 (no answer)"), "{text}");
     let mut idle = answers([node(2)]);
     idle.insert(addr(3), Answer::Other);
-    let text = waits(decide(&node(1), &idle, FRESH));
+    let text = waits(step(&node(1), &idle));
     assert!(text.contains("n3:1 (answers, but takes no part"), "{text}");
 }
 
 #[test]
-fn the_lowest_id_proposes_and_founds_once_all_have_agreed() {
-    let text = waits(decide(&node(2), &answers([node(1), node(3)]), FRESH));
+fn the_lowest_id_proposes_and_commits_once_all_have_agreed() {
+    let text = waits(step(&node(2), &answers([node(1), node(3)])));
     assert!(text.contains("waiting for node 1 at n1:1"), "{text}");
-    let step = decide(&node(1), &answers([node(2), node(3)]), FRESH);
-    let Step::Propose(proposed) = step else { panic!("{step:?}") };
-    let (first, second, third) = (node(1), node(2), node(3));
-    assert_eq!(proposed, of(77, &[&first, &second, &third]));
+    let proposed = proposal(step(&node(1), &answers([node(2), node(3)])));
+    assert_eq!(proposed, of_three_nodes(77));
     let agreed = |n| BootstrapPeer { agreed: Some(proposed.clone()), ..node(n) };
-    let text = waits(decide(&agreed(1), &answers([agreed(2), node(3)]), FRESH));
+    let text = waits(step(&agreed(1), &answers([agreed(2), node(3)])));
     assert!(text.contains("waiting for n3:1 to agree"), "{text}");
-    let step = decide(&agreed(1), &answers([agreed(2), agreed(3)]), FRESH);
-    assert!(matches!(&step, Step::Commit(r) if *r == proposed), "{step:?}");
+    let next = step(&agreed(1), &answers([agreed(2), agreed(3)]));
+    assert!(matches!(&next, Step::Commit(r) if *r == proposed), "{next:?}");
 }
 
 #[test]
 fn a_member_that_was_wiped_before_its_answer_was_used_is_asked_again() {
-    let (first, second, third) = (node(1), node(2), node(3));
-    let proposed = of(5, &[&first, &second, &third]);
+    let proposed = of_three_nodes(5);
     let agreed = |n| BootstrapPeer { agreed: Some(proposed.clone()), ..node(n) };
     let wiped = BootstrapPeer { incarnation: Incarnation::from_u128(33), ..node(3) };
-    let step = decide(&agreed(1), &answers([agreed(2), wiped]), FRESH);
-    let Step::Propose(again) = step else { panic!("{step:?}") };
+    let again = proposal(step(&agreed(1), &answers([agreed(2), wiped])));
     assert_eq!(again.cluster_id, FRESH);
     assert!(again.members.iter().any(|m| m.incarnation == Incarnation::from_u128(33)));
 }
 
 #[test]
 fn a_cluster_that_exists_is_entered() {
-    let (first, second, third) = (node(1), node(2), node(3));
-    let initial = of(5, &[&first, &second, &third]);
+    let initial = of_three_nodes(5);
     let mut seen = answers([node(1)]);
     seen.insert(addr(3), member(5, Some(initial.clone())));
-    let step = decide(&node(2), &seen, FRESH);
-    assert!(matches!(&step, Step::Adopt(r) if *r == initial), "{step:?}");
-    // What is no record to found with is none to begin a log with, whoever tells it.
+    let next = step(&node(2), &seen);
+    assert!(matches!(&next, Step::Adopt(r) if *r == initial), "{next:?}");
+    // A malformed bootstrap record is not adopted, even from a member.
     let mut broken = initial.clone();
     broken.conf_state.voters.push(1);
     seen.insert(addr(3), member(5, Some(broken)));
-    let step = decide(&node(2), &seen, FRESH);
-    assert!(matches!(&step, Step::Join(at) if *at == addr(3)), "{step:?}");
+    assert_joins(step(&node(2), &seen), 3);
     seen.insert(addr(3), member(5, Some(initial.clone())));
-    // A wiped initial member is another than the record names.
+    // A wiped initial member has another incarnation than the one in the record.
     let wiped = BootstrapPeer { incarnation: Incarnation::from_u128(22), ..node(2) };
-    let step = decide(&wiped, &seen, FRESH);
-    assert!(matches!(&step, Step::Join(at) if *at == addr(3)), "{step:?}");
+    assert_joins(step(&wiped, &seen), 3);
     seen.insert(addr(1), member(6, None));
-    let error = refused(decide(&wiped, &seen, FRESH));
+    let error = refused(step(&wiped, &seen));
     assert!(error.contains("n1:1 belongs to cluster") && error.contains("leave"), "{error}");
 }
 
 #[test]
 fn what_was_agreed_to_is_settled_before_another_cluster_is_joined() {
-    let (first, second, third) = (node(1), node(2), node(3));
-    let agreed = of(5, &[&first, &second, &third]);
+    let agreed = of_three_nodes(5);
     let me = BootstrapPeer { agreed: Some(agreed.clone()), ..node(2) };
     let mut seen = Answers::from_iter([(addr(3), member(6, None))]);
-    let text = waits(decide(&me, &seen, FRESH));
+    let text = waits(step(&me, &seen));
     assert!(text.contains("waiting for that node to report whether that happened"), "{text}");
     seen.insert(addr(1), Answer::Empty(BootstrapPeer { agreed: Some(agreed), ..node(1) }));
-    waits(decide(&me, &seen, FRESH));
+    waits(step(&me, &seen));
     seen.insert(addr(1), Answer::Empty(node(1)));
-    let step = decide(&me, &seen, FRESH);
-    assert!(matches!(&step, Step::Join(at) if *at == addr(3)), "{step:?}");
+    assert_joins(step(&me, &seen), 3);
 }
 
 #[test]
 fn other_lists_are_refused_with_both_of_them() {
     let other = with(2, &all(4), None);
-    let error = refused(decide(&node(1), &answers([other, node(3)]), FRESH));
+    let error = refused(step(&node(1), &answers([other, node(3)])));
     assert!(error.contains("node 1 at n1:1 has the initial members [n1:1, n2:1, n3:1]"), "{error}");
     assert!(
         error.contains("node 2 at n2:1 has the initial members [n1:1, n2:1, n3:1, n4:1]"),
@@ -151,22 +161,22 @@ fn other_lists_are_refused_with_both_of_them() {
     );
     assert!(error.contains("Start every node with the same list"), "{error}");
     let other = with(2, &all(3), Some(3));
-    let error = refused(decide(&node(1), &answers([other]), FRESH));
+    let error = refused(step(&node(1), &answers([other])));
     assert!(error.contains("has bootstrap_expect = 3"), "{error}");
-    // Whoever stands in nobody's list hinders nobody.
+    // A node that is not listed cannot block the bootstrap with a different list.
     let mut seen = answers([node(2)]);
     seen.insert(addr(9), Answer::Empty(with(9, &all(2), None)));
-    waits(decide(&node(1), &seen, FRESH));
+    waits(step(&node(1), &seen));
 }
 
 #[test]
 fn two_nodes_with_one_id_are_refused_with_both_addresses() {
     let twin = BootstrapPeer { node_id: 1, ..node(2) };
-    let error = refused(decide(&node(1), &answers([twin.clone(), node(3)]), FRESH));
+    let error = refused(step(&node(1), &answers([twin.clone(), node(3)])));
     assert!(error.contains("node id 1"), "{error}");
     assert!(error.contains("n1:1") && error.contains("n2:1"), "{error}");
-    // A third one waits until that is mended.
-    let text = waits(decide(&node(3), &answers([node(1), twin]), FRESH));
+    // A third node waits until the conflict is fixed.
+    let text = waits(step(&node(3), &answers([node(1), twin])));
     assert!(text.contains("node id 1 is used by the node at n1:1 and by the one at n2:1"));
 }
 
@@ -174,40 +184,38 @@ fn two_nodes_with_one_id_are_refused_with_both_addresses() {
 fn one_node_under_two_names_is_refused_with_the_remedy() {
     let mut seen = answers([node(3)]);
     seen.insert(addr(2), Answer::Empty(node(1)));
-    let error = refused(decide(&node(1), &seen, FRESH));
+    let error = refused(step(&node(1), &seen));
     assert!(error.contains("n2:1 is this node itself"), "{error}");
     assert!(error.contains("set advertise_addr to n2:1"), "{error}");
     let mut seen = answers([node(3)]);
     seen.insert(addr(2), Answer::Empty(node(3)));
-    let error = refused(decide(&node(1), &seen, FRESH));
+    let error = refused(step(&node(1), &seen));
     assert!(error.contains("are the same node"), "{error}");
 }
 
 #[test]
-fn a_list_of_nothing_but_the_own_address_founds_alone() {
+fn a_list_of_nothing_but_the_own_address_bootstraps_alone() {
     let alone = with(1, &[], None);
-    let step = decide(&alone, &Answers::new(), FRESH);
-    let Step::Propose(proposed) = step else { panic!("{step:?}") };
+    let proposed = proposal(step(&alone, &Answers::new()));
     let agreed = BootstrapPeer { agreed: Some(proposed), ..alone };
-    let step = decide(&agreed, &Answers::new(), FRESH);
-    assert!(matches!(&step, Step::Commit(r) if r.members.len() == 1), "{step:?}");
+    let next = step(&agreed, &Answers::new());
+    assert!(matches!(&next, Step::Commit(r) if r.members.len() == 1), "{next:?}");
 }
 
 #[test]
-fn of_more_nodes_than_expected_the_seeds_found_and_a_seed_may_be_down() {
+fn of_more_nodes_than_expected_the_seeds_bootstrap_and_a_seed_may_be_down() {
     let of_three = |n| with(n, &all(4), Some(3));
-    let step = decide(&of_three(1), &answers([of_three(2), of_three(4), of_three(7)]), FRESH);
-    let Step::Propose(proposed) = step else { panic!("{step:?}") };
+    let proposed = proposal(step(&of_three(1), &answers([of_three(2), of_three(4), of_three(7)])));
     let ids: Vec<_> = proposed.members.iter().map(|m| m.node_id).collect();
     assert_eq!(ids, [1, 2, 4]);
-    waits(decide(&of_three(7), &answers([of_three(1), of_three(2), of_three(4)]), FRESH));
+    waits(step(&of_three(7), &answers([of_three(1), of_three(2), of_three(4)])));
     // Too few of the seeds.
-    let text = waits(decide(&of_three(1), &answers([of_three(2), of_three(7)]), FRESH));
+    let text = waits(step(&of_three(1), &answers([of_three(2), of_three(7)])));
     assert!(text.contains("n3:1 (no answer)"), "{text}");
 }
 
 #[test]
-fn only_a_record_of_the_own_founding_is_agreed_to() {
+fn only_a_record_that_matches_the_own_config_is_agreed_to() {
     let (first, second, third) = (node(1), node(2), node(3));
     let good = of(5, &[&first, &second, &third]);
     may_agree(&second, &first, &good).unwrap();
@@ -223,7 +231,7 @@ fn only_a_record_of_the_own_founding_is_agreed_to() {
         let error = may_agree(&second, &from, &proposed).unwrap_err();
         assert!(error.contains(reason), "{reason}: {error}");
     }
-    // Of the same initial members a newer record takes the older one's place, of others not.
+    // A newer record replaces an agreed one only if it has the same initial members.
     let second = BootstrapPeer { agreed: Some(of(4, &[&first, &second, &third])), ..second };
     may_agree(&second, &first, &good).unwrap();
     let seeds = |n| with(n, &all(4), Some(3));
@@ -240,29 +248,28 @@ fn of_two_that_propose_to_overlapping_groups_the_later_one_gives_way() {
     let ahead = BootstrapPeer { agreed: Some(of(5, &[&one, &two, &three])), ..seeds(1) };
     let mine = Some(of(6, &[&two, &three, &four]));
     let me = BootstrapPeer { agreed: mine.clone(), ..seeds(2) };
-    let step = decide(&me, &answers([ahead.clone(), seeds(3)]), FRESH);
-    assert!(matches!(step, Step::Withdraw), "{step:?}");
-    // One that had agreed to it is free then, and only then.
+    let next = step(&me, &answers([ahead.clone(), seeds(3)]));
+    assert!(matches!(next, Step::Withdraw), "{next:?}");
+    // A node that agreed to the record is released only after its proposer has withdrawn it.
     let bound = BootstrapPeer { agreed: mine, ..seeds(4) };
-    let text = waits(decide(&bound, &answers([ahead.clone(), me]), FRESH));
+    let text = waits(step(&bound, &answers([ahead.clone(), me])));
     assert!(text.contains("n3:1"), "{text}");
-    let step = decide(&bound, &answers([ahead, seeds(2)]), FRESH);
-    assert!(matches!(step, Step::Withdraw), "{step:?}");
+    let next = step(&bound, &answers([ahead, seeds(2)]));
+    assert!(matches!(next, Step::Withdraw), "{next:?}");
 }
 
-/// Node `n` of those whose only seed is one name, of which three found.
+/// Node `n` with `bootstrap_expect = 3` and one seed: a name that resolves to all nodes.
 fn behind(n: NodeId) -> BootstrapPeer {
     with(n, &["all:1".to_owned()], Some(3))
 }
 
 #[test]
-fn behind_a_common_name_only_the_first_ids_found() {
-    let text = waits(decide(&behind(1), &answers([2, 4].map(behind)), FRESH));
+fn behind_a_common_name_only_the_first_ids_bootstrap() {
+    let text = waits(step(&behind(1), &answers([2, 4].map(behind))));
     assert!(text.ends_with("waiting for node 3"), "{text}");
-    let text = waits(decide(&behind(4), &answers([5, 6].map(behind)), FRESH));
+    let text = waits(step(&behind(4), &answers([5, 6].map(behind))));
     assert!(text.ends_with("waiting for node 1, node 2, node 3"), "{text}");
-    let step = decide(&behind(1), &answers([2, 3, 4].map(behind)), FRESH);
-    let Step::Propose(record) = step else { panic!("{step:?}") };
+    let record = proposal(step(&behind(1), &answers([2, 3, 4].map(behind))));
     assert_eq!(may_agree(&behind(2), &behind(1), &record), Ok(()));
     let others = of(7, &[&behind(1), &behind(2), &behind(4)]);
     assert!(may_agree(&behind(2), &behind(1), &others).is_err());
@@ -273,13 +280,13 @@ fn behind_a_common_name_only_the_first_ids_found() {
 fn the_name_of_one_machine_is_no_common_name() {
     let first = with(1, &[addr(9)], Some(3));
     let other = |n| with(n, &[addr(1), addr(9)], Some(3));
-    waits(decide(&first, &answers([2, 3].map(other)), FRESH));
+    waits(step(&first, &answers([2, 3].map(other))));
     assert!(may_agree(&other(2), &first, &of(7, &[&first, &other(2), &other(3)])).is_err());
-    waits(decide(&with(1, &[addr(9)], Some(1)), &answers([]), FRESH));
+    waits(step(&with(1, &[addr(9)], Some(1)), &answers([])));
 }
 
 #[test]
-fn a_record_is_given_up_if_a_founding_member_comes_back_at_another_address() {
+fn a_record_is_given_up_if_an_initial_member_comes_back_at_another_address() {
     let agreed = Some(of(7, &[&behind(1), &behind(2), &behind(3)]));
     let bound = |n| BootstrapPeer { agreed: agreed.clone(), ..behind(n) };
     let moved = |c| BootstrapPeer { addr: addr(8), ..c };
@@ -288,8 +295,8 @@ fn a_record_is_given_up_if_a_founding_member_comes_back_at_another_address() {
         (moved(bound(1)), [bound(2), bound(3)]),
         (bound(2), [moved(behind(1)), bound(3)]),
     ] {
-        let step = decide(&me, &answers(others), FRESH);
-        assert!(matches!(step, Step::Withdraw), "{step:?}");
+        let next = step(&me, &answers(others));
+        assert!(matches!(next, Step::Withdraw), "{next:?}");
     }
-    waits(decide(&bound(2), &answers([moved(bound(1)), bound(3)]), FRESH));
+    waits(step(&bound(2), &answers([moved(bound(1)), bound(3)])));
 }

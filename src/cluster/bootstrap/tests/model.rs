@@ -1,4 +1,4 @@
-//! A world of nodes that found, in which any message may be late, lost or doubled, and any node
+//! A model of the bootstrap. Any message may be delayed, lost or duplicated, and any node
 //! may crash, and lose its disk, between any two steps. The steps are the real ones.
 
 use std::fmt;
@@ -13,13 +13,13 @@ use crate::types::{ClusterId, Incarnation, Membership, NodeId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Broken {
     Nothing,
-    /// The lowest of those that are there founds although one is missing.
+    /// The running node with the lowest id bootstraps although an initial member is missing.
     OneMissing,
-    /// An answer is believed although its asker has agreed to something since it asked.
+    /// A node uses answers to requests that it sent before it agreed to a record.
     OldAnswers,
-    /// A node agrees to anything, whatever it has agreed to.
+    /// A node agrees to a record although it has agreed to one with other members.
     AnyGroup,
-    /// A proposer founds before all have agreed.
+    /// A proposer commits before all have agreed.
     Unagreed,
 }
 
@@ -27,7 +27,7 @@ pub(super) enum Broken {
 #[derive(Clone, Debug)]
 enum Disk {
     Empty(Option<Membership>),
-    Founder(Membership),
+    Bootstrapped(Membership),
     Joined(ClusterId),
 }
 
@@ -40,7 +40,7 @@ struct Node {
     up: bool,
     /// The answers of the round that is open.
     round: Option<Answers>,
-    /// It asks to join until a leader lets it in, and founds no more in this run.
+    /// It asks to join until a leader admits it, and does not bootstrap before a restart.
     joining: bool,
 }
 
@@ -48,22 +48,6 @@ struct Node {
 enum Message {
     Ask { from: usize, to: usize, counts: bool, asker: BootstrapPeer, propose: Option<Membership> },
     Reply { from: usize, to: usize, counts: bool, answer: Answer },
-}
-
-impl Message {
-    /// Whose question it is or answers.
-    fn asker(&self) -> usize {
-        match self {
-            Self::Ask { from, .. } => *from,
-            Self::Reply { to, .. } => *to,
-        }
-    }
-
-    fn counts(&mut self) -> &mut bool {
-        match self {
-            Self::Ask { counts, .. } | Self::Reply { counts, .. } => counts,
-        }
-    }
 }
 
 /// One thing that may happen.
@@ -75,7 +59,7 @@ pub(super) enum Event {
     Double(usize),
     Lose(usize),
     Decide(usize),
-    /// A leader lets it in, if there is one.
+    /// A leader admits the node, if there is one.
     Enter(usize),
     Crash(usize),
     Start(usize),
@@ -85,17 +69,17 @@ pub(super) enum Event {
     Rename(usize),
 }
 
-/// See the module.
+/// The nodes and the messages in flight.
 #[derive(Clone)]
 pub(super) struct World {
     nodes: Vec<Node>,
     net: Vec<Message>,
     broken: Broken,
-    /// Cluster ids and incarnations given out.
+    /// The last number that was used as a cluster id or an incarnation.
     pub(super) given: u128,
     pub(super) crashes: usize,
     pub(super) wipes: usize,
-    pub(super) founded: usize,
+    pub(super) bootstraps: usize,
 }
 
 impl fmt::Debug for World {
@@ -128,7 +112,7 @@ impl World {
             given: 1000,
             crashes: 0,
             wipes: 0,
-            founded: 0,
+            bootstraps: 0,
         }
     }
 
@@ -141,10 +125,8 @@ impl World {
             if empty && node.joining && self.leader().is_some() {
                 events.push(Event::Enter(i));
             }
-            match &node.round {
-                Some(_) if searching => events.push(Event::Decide(i)),
-                None if searching => events.push(Event::Ask(i)),
-                Some(_) | None => {}
+            if searching {
+                events.push(if node.round.is_some() { Event::Decide(i) } else { Event::Ask(i) });
             }
             if !node.up {
                 events.push(Event::Start(i));
@@ -153,21 +135,17 @@ impl World {
             }
             if self.wipes < wipes {
                 events.push(Event::Wipe(i));
-                // Behind a common name, nobody founds without the first ids.
+                // Behind a common name, a bootstrap needs the lowest ids, so none is renamed.
                 events.extend((!node.config.addrs.contains("all:1")).then_some(Event::Rename(i)));
             }
         }
         for (k, message) in self.net.iter().enumerate() {
-            let counts = match message {
-                // A question that nobody waits for any more may still propose something.
-                Message::Ask { .. } => true,
-                Message::Reply { counts, .. } => *counts,
-            };
-            if counts {
+            // A request may still carry a proposal after its round has ended.
+            if !matches!(message, Message::Reply { counts: false, .. }) {
                 events.push(Event::Deliver(k));
-            }
-            if counts && doubles {
-                events.extend([Event::Double(k), Event::Lose(k)]);
+                if doubles {
+                    events.extend([Event::Double(k), Event::Lose(k)]);
+                }
             }
         }
         events
@@ -202,15 +180,15 @@ impl World {
                     (Incarnation::from_u128(incarnation), Disk::Empty(None));
                 node.up = true;
                 if matches!(event, Event::Rename(_)) {
-                    // Before or behind all others.
+                    // The new id is the lowest or the highest of all.
                     let behind = 100 + self.wipes as u64;
                     let before = i as u64 % 2 == 1 && self.nodes.iter().all(|n| n.id > 0);
-                    let taken = self.nodes.iter().any(|n| n.id == 0);
-                    self.nodes[i].id = if before && !taken { 0 } else { behind };
+
+                    self.nodes[i].id = if before { 0 } else { behind };
                 }
             }
         }
-        // What counts for nothing any more is gone.
+        // Replies to closed rounds are dropped.
         self.net.retain(|m| !matches!(m, Message::Reply { counts: false, .. }));
     }
 
@@ -224,11 +202,13 @@ impl World {
         self.close_round(i);
     }
 
-    /// Whatever was asked so far is not waited for any more.
+    /// Ends the round of a node, so that it ignores replies to its earlier requests.
     fn close_round(&mut self, i: usize) {
         self.nodes[i].round = None;
-        for message in self.net.iter_mut().filter(|m| m.asker() == i) {
-            *message.counts() = false;
+        for message in &mut self.net {
+            let (Message::Ask { from: asker, counts, .. }
+            | Message::Reply { to: asker, counts, .. }) = message;
+            *counts &= *asker != i;
         }
     }
 
@@ -265,15 +245,10 @@ impl World {
         match message {
             Message::Ask { from, to, counts, asker, propose } if self.nodes[to].up => {
                 if let (Some(me), Some(proposed)) = (self.me(to), propose) {
-                    let judged = match self.broken {
-                        Broken::AnyGroup => may_agree(
-                            &BootstrapPeer { agreed: None, ..me.clone() },
-                            &asker,
-                            &proposed,
-                        ),
-                        _ => may_agree(&me, &asker, &proposed),
-                    };
-                    if judged.is_ok() && me.agreed.as_ref() != Some(&proposed) {
+                    let agreed = me.agreed.clone().filter(|_| self.broken != Broken::AnyGroup);
+                    let allowed =
+                        may_agree(&BootstrapPeer { agreed, ..me.clone() }, &asker, &proposed);
+                    if allowed.is_ok() && me.agreed.as_ref() != Some(&proposed) {
                         self.agree(to, Some(proposed));
                     }
                 }
@@ -293,7 +268,7 @@ impl World {
         let node_id = self.nodes[i].id;
         match &self.nodes[i].disk {
             Disk::Empty(_) => self.me(i).map_or(Answer::Other, Answer::Empty),
-            Disk::Founder(r) => {
+            Disk::Bootstrapped(r) => {
                 // Once a majority has it in effect, the membership may have moved on.
                 let index = if self.leads(r) && i.is_multiple_of(2) { 7 } else { r.index };
                 let membership = Some(Membership { index, ..r.clone() });
@@ -309,8 +284,8 @@ impl World {
     fn leads(&self, r: &Membership) -> bool {
         let named = |n: &Node| r.members.iter().any(|m| m.incarnation == n.incarnation);
         let in_force = |n: &&Node| match &n.disk {
-            Disk::Founder(other) => other == r,
-            // It came back by the leader, as the voter that it is.
+            Disk::Bootstrapped(other) => other == r,
+            // An initial member that joined through the leader is still a voter.
             Disk::Joined(cluster) => *cluster == r.cluster_id && named(n),
             Disk::Empty(_) => false,
         };
@@ -320,8 +295,8 @@ impl World {
     /// The cluster that can have a leader.
     fn leader(&self) -> Option<ClusterId> {
         self.nodes.iter().find_map(|node| match &node.disk {
-            Disk::Founder(r) if self.leads(r) => Some(r.cluster_id),
-            Disk::Founder(_) | Disk::Joined(_) | Disk::Empty(_) => None,
+            Disk::Bootstrapped(r) if self.leads(r) => Some(r.cluster_id),
+            Disk::Bootstrapped(_) | Disk::Joined(_) | Disk::Empty(_) => None,
         })
     }
 
@@ -342,10 +317,10 @@ impl World {
             (_, step) => step,
         };
         match step {
-            Step::Adopt(r) => self.nodes[i].disk = Disk::Founder(r),
+            Step::Adopt(r) => self.nodes[i].disk = Disk::Bootstrapped(r),
             Step::Commit(r) => {
-                self.founded += 1;
-                self.nodes[i].disk = Disk::Founder(r);
+                self.bootstraps += 1;
+                self.nodes[i].disk = Disk::Bootstrapped(r);
             }
             Step::Join(_) => self.nodes[i].joining = true,
             Step::Propose(r) => {
@@ -353,14 +328,13 @@ impl World {
                 self.agree(i, Some(r));
             }
             Step::Withdraw => self.agree(i, None),
-            Step::Wait(_) => {}
-            // It ends, and is started again.
-            Step::Refuse(_) => {}
+            // A node that refuses exits and is restarted.
+            Step::Wait(_) | Step::Refuse(_) => {}
         }
     }
 
-    /// Messages on their way.
-    pub(super) fn on_its_way(&self) -> usize {
+    /// The number of messages in flight.
+    pub(super) fn in_flight(&self) -> usize {
         self.net.len()
     }
 
@@ -368,7 +342,7 @@ impl World {
     pub(super) fn clusters(&self) -> Vec<ClusterId> {
         let of = |node: &Node| match &node.disk {
             Disk::Empty(_) => None,
-            Disk::Founder(r) => Some(r.cluster_id),
+            Disk::Bootstrapped(r) => Some(r.cluster_id),
             Disk::Joined(cluster) => Some(*cluster),
         };
         let mut clusters: Vec<_> = self.nodes.iter().filter_map(of).collect();
@@ -377,8 +351,8 @@ impl World {
         clusters
     }
 
-    /// Everything heals: every node runs, and is heard by the others. Whether all come to belong
-    /// to a cluster, or wait for the leader of one whose majority has lost its disks.
+    /// Ends all faults. Returns whether all nodes become members of a cluster, or wait
+    /// for the leader of one whose majority has lost its disks.
     pub(super) fn settles(&mut self) -> bool {
         self.net.clear();
         for i in 0..self.nodes.len() {
@@ -407,7 +381,7 @@ impl World {
     }
 }
 
-/// What a node does that founds although one is missing.
+/// The decision of a node that bootstraps although one initial member is missing.
 fn without_one(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) -> Step {
     let empty = answers.values().filter_map(|answer| match answer {
         Answer::Empty(c) => Some(c),
