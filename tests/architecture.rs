@@ -1,5 +1,5 @@
-//! The shape of the source, asserted: who imports whom, what the pure part may name, how long
-//! things may be. ARCHITECTURE.md says why; this file says when it stops being true.
+//! The shape of the source, asserted: the imports between units, what the pure part may name, and
+//! the limits on length. ARCHITECTURE.md gives the reasons.
 
 #[path = "architecture/cycles.rs"]
 mod cycles;
@@ -111,7 +111,7 @@ fn layer_faults(source: &Source, modules: &BTreeSet<Vec<String>>) -> Vec<String>
         if row_of(&target).is_none_or(|other| other >= row) {
             faults.push(format!("{}: {unit} must not import {target} ({text})", source.name));
         }
-        let known = NEVER_KNOWS.iter().filter(|(who, _)| *who == unit);
+        let known = NEVER_KNOWS.iter().filter(|(name, _)| *name == unit);
         if known.clone().any(|(_, what)| what.contains(&target.as_str())) {
             faults.push(format!("{}: {unit} never knows {target} ({text})", source.name));
         }
@@ -319,23 +319,15 @@ mod rules_can_fail {
 
     #[test]
     fn impurity_words_and_lengths_are_found() {
-        assert_eq!(
-            purity_faults(&file("node::reads", "fn f() { std::time::Instant::now(); }")).len(),
-            1
-        );
-        assert_eq!(purity_faults(&file("node", "use std::fs;")).len(), 1);
-        assert!(purity_faults(&file("node", "fn instant(brand: u8) {}")).is_empty());
-        assert_eq!(
-            naming_faults(&file("driver", "use raft_rs::RawNode;"), "raft_rs", ENGINE).len(),
-            1
-        );
-        assert!(
-            naming_faults(&file("node::gate", "use raft_rs::X;"), "raft_rs", ENGINE).is_empty()
-        );
-        assert_eq!(
-            word_faults(&file("raft", "struct PeerManager; fn get_x() { panic!() }")).len(),
-            3
-        );
+        let impure = |module, text| purity_faults(&file(module, text)).len();
+        assert_eq!(impure("node::reads", "fn f() { std::time::Instant::now(); }"), 1);
+        assert_eq!(impure("node", "use std::fs;"), 1);
+        assert_eq!(impure("node", "fn instant(brand: u8) {}"), 0);
+        let engine = |module, text| naming_faults(&file(module, text), "raft_rs", ENGINE).len();
+        assert_eq!(engine("driver", "use raft_rs::RawNode;"), 1);
+        assert_eq!(engine("node::gate", "use raft_rs::X;"), 0);
+        let words = file("raft", "struct PeerManager; fn get_x() { panic!() }");
+        assert_eq!(word_faults(&words).len(), 3);
         let body = "x;\n".repeat(MAX_FUNCTION_LINES);
         assert_eq!(length_faults(&file("raft", &format!("fn f() {{\n{body}}}"))).len(), 1);
         let in_macro = format!("proptest! {{ fn f(a in b()) {{\n{body}}} }}");

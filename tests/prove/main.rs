@@ -15,8 +15,6 @@
 #![expect(clippy::unwrap_used, reason = "a check may fail")]
 
 mod crash_states;
-mod flips;
-mod io_faults;
 mod lifecycle;
 mod outcome;
 mod sim;
@@ -26,6 +24,7 @@ mod zoo;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use raftline::testing::crash_states::{flips, io_faults};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -82,8 +81,8 @@ fn main() -> ExitCode {
         Check::Sim(args) => sim::run(&args),
         Check::Lifecycle(args) => lifecycle::run(&args),
         Check::CrashStates(args) => crash_states::run(&args),
-        Check::Flips(args) => flips::run(&args),
-        Check::IoFaults(args) => io_faults::run(&args),
+        Check::Flips(args) => args.run("flips", flips),
+        Check::IoFaults(args) => args.run("io-faults", io_faults),
         Check::Zoo(args) => zoo::run(&args),
     }
 }

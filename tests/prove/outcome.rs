@@ -1,6 +1,7 @@
 //! Options and result reporting shared by the checks that run numbered cases.
 
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use raftline::testing::crash_states::{Options, Report};
@@ -8,6 +9,21 @@ use raftline::testing::crash_states::{Options, Report};
 /// The default number of threads: one per core.
 pub(crate) fn default_jobs() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Calls `work` for every item, in order, on `jobs` threads.
+pub(crate) fn in_parallel<T: Sync>(items: &[T], jobs: usize, work: impl Fn(&T) + Sync) {
+    let next = AtomicUsize::new(0);
+    let worker = || {
+        while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
+            work(item);
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..jobs.max(1) {
+            scope.spawn(worker);
+        }
+    });
 }
 
 /// A seed from the clock, so that every run tries new seeds.
@@ -39,9 +55,10 @@ pub(crate) fn at_least_one(text: &str) -> Result<usize, String> {
 }
 
 impl Exhaustive {
-    pub(crate) fn options(&self) -> Options {
+    pub(crate) fn run(&self, name: &str, check: fn(&Options) -> Report) -> ExitCode {
         let Self { stride, jobs, only } = *self;
-        Options { stride, jobs, only, ..Options::default() }
+        let options = Options { stride, jobs, only, ..Options::default() };
+        conclude(name, &format!("{name} --stride {stride}"), || check(&options))
     }
 }
 

@@ -58,7 +58,7 @@ const RARE: &[u64] = &[
 const RARE_AFTER: u64 = 200;
 
 /// While coverage marks are missing, up to this multiple of `--seeds` is run.
-const PATIENCE: u64 = 5;
+const MAX_SEEDS_FACTOR: u64 = 5;
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.replay {
@@ -71,7 +71,7 @@ impl Args {
     /// Whether to stop after `done` seeds. `met` returns whether all coverage marks were hit.
     fn over(&self, done: u64, met: impl FnOnce() -> bool) -> bool {
         let enough = done >= self.seeds && (!self.all_marks || met());
-        enough || done >= self.seeds.saturating_mul(PATIENCE)
+        enough || done >= self.seeds.saturating_mul(MAX_SEEDS_FACTOR)
     }
 }
 
@@ -166,11 +166,8 @@ fn many(args: &Args) -> ExitCode {
         println!("FAILED: {lack}");
         return ExitCode::FAILURE;
     }
-    println!(
-        "simulation: everything held; {} marks, {} of them met",
-        sim::Mark::ALL.len(),
-        sim::Mark::ALL.len() - missing.len()
-    );
+    let marks = sim::Mark::ALL.len();
+    println!("simulation: everything held; {marks} marks, {} of them met", marks - missing.len());
     ExitCode::SUCCESS
 }
 
@@ -203,20 +200,11 @@ fn once(seed: u64, twice: bool) -> Result<sim::Report, Box<Failure>> {
     if twice {
         let again = sim::run(&plan)?;
         if again.stats != report.stats {
-            let reason = format!(
-                "the same plan gave two runs: {:016x} and {:016x}",
-                report.stats.digest, again.stats.digest
-            );
-            let (place, trace, digest) = (String::new(), String::new(), again.stats.digest);
-            return Err(Box::new(Failure {
-                plan,
-                at: 0,
-                reason,
-                place,
-                trace,
-                hung: false,
-                digest,
-            }));
+            let (first, digest) = (report.stats.digest, again.stats.digest);
+            let reason = format!("the same plan gave two runs: {first:016x} and {digest:016x}");
+            let (place, trace) = (String::new(), String::new());
+            let failure = Failure { plan, at: 0, reason, place, trace, hung: false, digest };
+            return Err(Box::new(failure));
         }
     }
     Ok(report)

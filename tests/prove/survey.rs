@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use raftline::testing::sim;
 use raftline::testing::zoo::{ENTRIES, Entry, Layer};
 
-use crate::zoo::leaning;
+use crate::outcome::in_parallel;
+use crate::zoo::{child_command, leaning};
 
 /// Stop running a defect after this many failures.
 const ENOUGH: u64 = 40;
@@ -21,16 +21,10 @@ type Checks = BTreeMap<String, (String, BTreeMap<&'static str, u64>)>;
 pub(crate) fn run(first: u64, seeds: u64, jobs: usize, only: &[String]) -> ExitCode {
     let chosen = |e: &&Entry| only.is_empty() || only.iter().any(|name| name == e.name);
     let chosen: Vec<&Entry> = ENTRIES.iter().filter(chosen).collect();
-    let (next, checks) = (AtomicUsize::new(0), Mutex::new(Checks::new()));
-    std::thread::scope(|scope| {
-        for _ in 0..jobs.max(1) {
-            scope.spawn(|| {
-                while let Some(entry) = chosen.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let text = spawn(entry, first, seeds).unwrap_or_else(|e| e.to_string());
-                    note(&mut checks.lock().unwrap(), entry.name, &text);
-                }
-            });
-        }
+    let checks = Mutex::new(Checks::new());
+    in_parallel(&chosen, jobs, |entry| {
+        let text = spawn(entry, first, seeds).unwrap_or_else(|e| e.to_string());
+        note(&mut checks.lock().unwrap(), entry.name, &text);
     });
     let checks = checks.into_inner().unwrap();
     for (place, (what, by)) in &checks {
@@ -45,13 +39,7 @@ pub(crate) fn run(first: u64, seeds: u64, jobs: usize, only: &[String]) -> ExitC
 }
 
 fn spawn(entry: &Entry, first: u64, seeds: u64) -> std::io::Result<String> {
-    let child = Command::new(std::env::current_exe()?)
-        .args(["zoo", "--child", entry.name, "--first", &first.to_string()])
-        .args(["--survey", &seeds.to_string()])
-        .env("RAFTLINE_BUG", entry.name)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()?;
+    let child = child_command(entry, first)?.args(["--survey", &seeds.to_string()]).spawn()?;
     Ok(String::from_utf8_lossy(&child.wait_with_output()?.stdout).into_owned())
 }
 
@@ -67,14 +55,7 @@ fn note(checks: &mut Checks, name: &'static str, text: &str) {
 pub(crate) fn child(name: &str, first: u64, seeds: u64) -> ExitCode {
     let Some(entry) = ENTRIES.iter().find(|e| e.name == name) else { return ExitCode::FAILURE };
     std::panic::set_hook(Box::new(|_| {}));
-    let knobs = match entry.layer {
-        Layer::Lean(_, knobs) => knobs,
-        Layer::Sim(_)
-        | Layer::Lifecycle(_)
-        | Layer::CrashStates(_)
-        | Layer::IoFaults
-        | Layer::Flips => "",
-    };
+    let knobs = if let Layer::Lean(_, knobs) = entry.layer { knobs } else { "" };
     let mut failures = 0;
     for seed in first..first + seeds {
         let Err(failure) = sim::run(&leaning(seed, knobs)) else { continue };

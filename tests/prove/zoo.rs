@@ -5,19 +5,19 @@
 use std::collections::BTreeSet;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+
 use std::time::{Duration, Instant};
 
 use raftline::testing::crash_states::{self, Options, Report};
 use raftline::testing::sim::{self, Plan};
 use raftline::testing::zoo::{BUILT, ENTRIES, Entry, Layer};
 
-use crate::outcome::default_jobs;
+use crate::outcome::{default_jobs, in_parallel};
 use crate::survey;
 
 const BUILD: &str = "RUSTFLAGS='--cfg raftline_zoo' cargo test --release --test prove --target-dir target/zoo -- zoo";
 /// Timeout of a child process.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// The control runs, which have no defect, and their budgets.
 const CONTROL: [Entry; 2] = [
     Entry { name: "", rule: "", layer: Layer::Sim(40), what: "no defect" },
@@ -128,19 +128,12 @@ fn weight(layer: Layer) -> u64 {
 
 fn all(args: &Args, chosen: &[&'static Entry]) -> ExitCode {
     let begin = Instant::now();
-    let next = AtomicUsize::new(0);
+
     let failed = Mutex::new(BTreeSet::new());
     println!("{:<26} {:<24} {:>9} {:>7}  caught by", "defect", "layer and budget", "after", "s");
-    std::thread::scope(|scope| {
-        for _ in 0..args.jobs.max(1) {
-            scope.spawn(|| {
-                while let Some(entry) = chosen.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let verdict = spawn(entry, args.first);
-                    if !print(entry, &verdict) {
-                        failed.lock().unwrap().insert((entry.name, entry.what));
-                    }
-                }
-            });
+    in_parallel(chosen, args.jobs, |entry| {
+        if !print(entry, &spawn(entry, args.first)) {
+            failed.lock().unwrap().insert((entry.name, entry.what));
         }
     });
     let failed = failed.into_inner().unwrap();
@@ -149,11 +142,8 @@ fn all(args: &Args, chosen: &[&'static Entry]) -> ExitCode {
         println!("zoo: ok, {} entries in {seconds:.0} s", chosen.len());
         return ExitCode::SUCCESS;
     }
-    println!(
-        "zoo: FAILED, {} of {} entries, {seconds:.0} s: {failed:?}",
-        failed.len(),
-        chosen.len()
-    );
+    let (count, total) = (failed.len(), chosen.len());
+    println!("zoo: FAILED, {count} of {total} entries, {seconds:.0} s: {failed:?}");
     ExitCode::FAILURE
 }
 
@@ -189,22 +179,25 @@ fn spawn(entry: &Entry, first: u64) -> Verdict {
     Verdict { caught, cases: cases.parse().unwrap_or(0), seconds }
 }
 
-fn try_spawn(entry: &Entry, first: u64, begin: Instant) -> std::io::Result<String> {
+/// The command that runs an entry in a child process, with its output piped.
+pub(crate) fn child_command(entry: &Entry, first: u64) -> std::io::Result<Command> {
     let child = match (entry.name.is_empty(), entry.layer) {
         (false, _) => entry.name,
         (true, Layer::Sim(_)) => "control-sim",
         (true, _) => "control-crash-states",
     };
-    let mut process = Command::new(std::env::current_exe()?)
-        .args(["zoo", "--child", child, "--first", &first.to_string()])
-        .env("RAFTLINE_BUG", entry.name)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()?;
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(["zoo", "--child", child, "--first", &first.to_string()]);
+    command.env("RAFTLINE_BUG", entry.name).stdout(Stdio::piped()).stderr(Stdio::null());
+    Ok(command)
+}
+
+fn try_spawn(entry: &Entry, first: u64, begin: Instant) -> std::io::Result<String> {
+    let mut process = child_command(entry, first)?.spawn()?;
     let stdout = process.stdout.take().ok_or(std::io::ErrorKind::BrokenPipe)?;
     let (sender, output) = std::sync::mpsc::channel();
     std::thread::spawn(move || sender.send(std::io::read_to_string(stdout)));
-    let output = output.recv_timeout(PATIENCE.saturating_sub(begin.elapsed()));
+    let output = output.recv_timeout(TIMEOUT.saturating_sub(begin.elapsed()));
     if output.is_err() {
         process.kill()?;
     }
