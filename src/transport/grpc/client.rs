@@ -321,7 +321,7 @@ impl Run {
         let dial = async {
             let Target { addr, node, traffic } = self.target();
             let io = self.options.security.dial(at, addr, node).await?;
-            let mut frames = Frames::dialled(Box::new(io), traffic.keepalive(&self.options));
+            let mut frames = Frames::dialled(io, traffic.keepalive(&self.options));
             let (hello, lane) = (Some(self.hello()), traffic as u32);
             frames.push(pb::Batch { hello, messages: Vec::new(), lane });
             let welcome = frames.receive().await.map_err(|status| describe(&status))?;

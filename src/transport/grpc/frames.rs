@@ -16,12 +16,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::io::AsyncWrite;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tonic::{Code, Status};
 
-use super::socket::Duplex;
 use super::status::{describe, refuse};
+use super::tls::Io;
 use crate::config::LONGEST_TIMEOUT;
 use crate::transport::Refusal;
 use crate::transport::shape::{self, Shaped};
@@ -47,8 +47,8 @@ const MAX_KEPT_BUFFER: usize = 2 << 20;
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// One end of a connection of bare frames.
-pub(super) struct Frames {
-    io: Box<dyn Duplex>,
+pub(super) struct Frames<S = Io> {
+    io: S,
     input: Input,
     /// Empty once all of it is written and flushed.
     output: Vec<u8>,
@@ -62,9 +62,9 @@ pub(super) struct Frames {
     pinged: bool,
 }
 
-impl Frames {
+impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
     /// Creates the accepting end, which has already read [`OPENING`].
-    pub(super) fn accepted(io: Box<dyn Duplex>, (before, after): (Duration, Duration)) -> Self {
+    pub(super) fn accepted(io: S, (before, after): (Duration, Duration)) -> Self {
         let keepalive = (before.min(LONGEST_TIMEOUT), after.min(LONGEST_TIMEOUT));
         let (timer, now) = (Box::pin(sleep(keepalive.0)), Instant::now());
         let (input, output) = (Input::new(MAX_HANDSHAKE_FRAME), Vec::new());
@@ -82,7 +82,7 @@ impl Frames {
     }
 
     /// Creates the connecting end.
-    pub(super) fn dialled(io: Box<dyn Duplex>, keepalive: (Duration, Duration)) -> Self {
+    pub(super) fn dialled(io: S, keepalive: (Duration, Duration)) -> Self {
         Self { output: vec![OPENING], ..Self::accepted(io, keepalive) }
     }
 
@@ -162,7 +162,7 @@ impl Frames {
         loop {
             // A write error is returned after the read, because the peer may have sent the reason.
             let flushed = self.poll_flush(cx);
-            match self.input.poll_read(&mut *self.io, cx).map_err(broken)? {
+            match self.input.poll_read(&mut self.io, cx).map_err(broken)? {
                 Poll::Ready(0) => {
                     return Poll::Ready(Err(Status::unavailable("the peer closed the connection")));
                 }

@@ -195,7 +195,7 @@ impl RaftService {
             return drop(for_grpc.send(connection));
         }
         let (io, activity, _permit) = connection.into_parts();
-        let mut frames = Box::new(Frames::accepted(Box::new(io), options.accepted_keepalive()));
+        let mut frames = Box::new(Frames::accepted(io, options.accepted_keepalive()));
         let opening = async {
             self.allow(Some(&activity), None)?;
             let first = self.first(async { frames.receive().await.map(Some) }).await?;

@@ -4,7 +4,6 @@ use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 use crate::vfs::is_out_of_files;
@@ -57,11 +56,6 @@ async fn open(target: SocketAddr) -> io::Result<TcpStream> {
     let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(MAX_UNSENT);
     Ok(socket)
 }
-
-/// A socket, with or without TLS.
-pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// The peer refused this node's certificate, so it has read nothing from the connection.
 #[derive(Debug, thiserror::Error)]

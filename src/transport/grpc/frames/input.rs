@@ -10,10 +10,8 @@ use std::pin::pin;
 use std::task::{Context, Poll};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tonic::Status;
-
-use super::Duplex;
 
 /// The bytes before the body of a frame: its kind and its length.
 pub(super) const HEADER: usize = 5;
@@ -76,7 +74,7 @@ impl Input {
     /// Reads once, after [`Input::next`] has found no frame. Returns the number of bytes.
     pub(super) fn poll_read(
         &mut self,
-        io: &mut dyn Duplex,
+        io: &mut (impl AsyncRead + Unpin),
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
         let length = self.begun.map_or(HEADER, |(_, length)| length);

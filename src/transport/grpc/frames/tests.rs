@@ -5,18 +5,20 @@ use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
 use super::*;
 use crate::pb;
 
+type Frames = super::Frames<DuplexStream>;
+
 const SECOND: Duration = Duration::from_secs(1);
 const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(4));
 
 /// An end, and the far end of its pipe, which holds so many bytes.
 fn end(pipe: usize) -> (Frames, DuplexStream) {
     let (near, far) = duplex(pipe);
-    (Frames::accepted(Box::new(near), KEEPALIVE), far)
+    (Frames::accepted(near, KEEPALIVE), far)
 }
 
 fn ends(pipe: usize) -> (Frames, Frames) {
     let (near, far) = end(pipe);
-    let mut far = Frames::accepted(Box::new(far), KEEPALIVE);
+    let mut far = Frames::accepted(far, KEEPALIVE);
     far.allow(1 << 20);
     (near, far)
 }

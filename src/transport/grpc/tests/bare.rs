@@ -102,7 +102,7 @@ async fn a_bare_lane_refuses_what_a_stream_refuses() {
         (vec![hello, from(3)], "a message 3 -> 2"),
     ] {
         let io = TcpStream::connect(&two.addr).await.unwrap();
-        let mut frames = Frames::dialled(Box::new(io), GrpcOptions::default().accepted_keepalive());
+        let mut frames = Frames::dialled(io, GrpcOptions::default().accepted_keepalive());
         batches.iter().for_each(|batch| frames.push(batch.clone()));
         let status = loop {
             if let Err(status) = frames.receive::<pb::Welcome>().await {

@@ -7,35 +7,22 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsStream;
 
-use super::messages;
+use super::messages::reworded;
 use super::open::Grant;
-use crate::transport::grpc::socket::Duplex;
 
-/// An established connection. With TLS, it fails once its certificates no longer verify.
-pub(in crate::transport::grpc) struct Io {
-    stream: Box<dyn Duplex>,
-    /// `None` without TLS.
-    grant: Option<Arc<Grant>>,
+/// An established connection. It is an enum so that a socket operation needs no indirect call.
+pub(in crate::transport::grpc) enum Io {
+    Plain(TcpStream),
+    /// It fails once its certificates no longer verify.
+    Tls(Box<TlsStream<TcpStream>>, Arc<Grant>),
 }
 
 /// The time until a certificate of a new connection expires, or `None` without TLS.
 pub(in crate::transport::grpc) fn time_left(io: &Io) -> Option<Duration> {
-    io.grant.as_ref()?.time_left()
-}
-
-impl Io {
-    pub(super) fn new(stream: impl Duplex + 'static, grant: Option<Arc<Grant>>) -> Self {
-        Self { stream: Box::new(stream), grant }
-    }
-
-    /// The stream, if it may still be used.
-    fn stream(self: Pin<&mut Self>, cx: &Context<'_>) -> io::Result<Pin<&mut dyn Duplex>> {
-        if let Some(grant) = &self.grant {
-            grant.check(cx)?;
-        }
-        Ok(Pin::new(&mut *self.get_mut().stream))
-    }
+    if let Io::Tls(_, grant) = io { grant.time_left() } else { None }
 }
 
 impl AsyncRead for Io {
@@ -44,7 +31,10 @@ impl AsyncRead for Io {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.stream(cx)?.poll_read(cx, buf).map_err(messages::reworded)
+        match self.get_mut() {
+            Self::Plain(io) => Pin::new(io).poll_read(cx, buf),
+            Self::Tls(io, grant) => grant.check(io, cx)?.poll_read(cx, buf).map_err(reworded),
+        }
     }
 }
 
@@ -54,15 +44,24 @@ impl AsyncWrite for Io {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.stream(cx)?.poll_write(cx, buf)
+        match self.get_mut() {
+            Self::Plain(io) => Pin::new(io).poll_write(cx, buf),
+            Self::Tls(io, grant) => grant.check(io, cx)?.poll_write(cx, buf),
+        }
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream(cx)?.poll_flush(cx)
+        match self.get_mut() {
+            Self::Plain(io) => Pin::new(io).poll_flush(cx),
+            Self::Tls(io, grant) => grant.check(io, cx)?.poll_flush(cx),
+        }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream(cx)?.poll_shutdown(cx)
+        match self.get_mut() {
+            Self::Plain(io) => Pin::new(io).poll_shutdown(cx),
+            Self::Tls(io, grant) => grant.check(io, cx)?.poll_shutdown(cx),
+        }
     }
 
     fn poll_write_vectored(
@@ -70,10 +69,14 @@ impl AsyncWrite for Io {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.stream(cx)?.poll_write_vectored(cx, bufs)
+        match self.get_mut() {
+            Self::Plain(io) => Pin::new(io).poll_write_vectored(cx, bufs),
+            Self::Tls(io, grant) => grant.check(io, cx)?.poll_write_vectored(cx, bufs),
+        }
     }
 
+    /// Both kinds of stream write vectors.
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        true
     }
 }

@@ -147,7 +147,7 @@ impl Security {
         }
         let Some(loaded) = self.loaded().ok().filter(|_| first == [HANDSHAKE]) else {
             // If TLS is required, the service refuses a plain connection with a clear message.
-            return Ok((Io::new(io, None), PeerCertificate(None)));
+            return Ok((Io::Plain(io), PeerCertificate(None)));
         };
         let began = chain::now();
         let accepted = TlsAcceptor::from(loaded.server.clone()).accept(io).await;
@@ -155,7 +155,7 @@ impl Security {
         let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let names = peer.first().map_or_else(Names::default, Names::of);
         let grant = self.grants.add(&loaded, Role::Server, peer, began);
-        Ok((Io::new(stream, Some(grant)), PeerCertificate(Some(Arc::new(names)))))
+        Ok((Io::Tls(Box::new(stream.into()), grant), PeerCertificate(Some(Arc::new(names)))))
     }
 
     fn loaded(&self) -> Result<Arc<Loaded>, String> {
@@ -178,7 +178,7 @@ impl Security {
         node: Option<NodeId>,
     ) -> Result<Io, String> {
         let Some(tls) = &self.tls else {
-            return Ok(Io::new(socket::connect(target, addr).await?, None));
+            return socket::connect(target, addr).await.map(Io::Plain);
         };
         let names = self.expected(tls, addr, node);
         let servers: Result<Vec<_>, _> =
@@ -203,11 +203,11 @@ impl Security {
                 }
                 lock(&self.with_tls).extend(node);
                 let grant = self.grants.add(&loaded, Role::Client, peer, began);
-                Ok(Io::new(stream, Some(grant)))
+                Ok(Io::Tls(Box::new(stream.into()), grant))
             }
             Err(error) if tls.allow_plain && messages::speaks_no_tls(&error) => {
                 lock(&self.with_tls).retain(|other| Some(*other) != node);
-                Ok(Io::new(socket::connect(target, addr).await?, None))
+                socket::connect(target, addr).await.map(Io::Plain)
             }
             Err(error) => {
                 Err(messages::dialled(&error, &names.join(" or "), verifier.refused.get()))

@@ -8,12 +8,12 @@
 //! - a renewal alone ends no connection.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::task::Context;
 use std::time::Duration;
 
 use futures::task::AtomicWaker;
-use tokio_rustls::rustls::Error;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::chain::{Certificate, Role, Time, Trust};
@@ -22,7 +22,7 @@ use super::messages;
 use crate::lock::lock;
 
 /// The certificates on which one connection depends.
-pub(super) struct Grant {
+pub(in crate::transport::grpc) struct Grant {
     /// The role of this node in the handshake.
     role: Role,
     /// None if the CAs of this node have never accepted it, as for an operator of another CA.
@@ -36,14 +36,19 @@ pub(super) struct Grant {
 }
 
 impl Grant {
-    /// Registers the task to be woken when the connection must close.
+    /// Returns the stream if it may still be used, and registers the task to be woken when it may
+    /// not.
     ///
     /// # Errors
-    /// The reason why it must close.
-    pub(super) fn check(&self, cx: &Context<'_>) -> io::Result<()> {
+    /// The reason why the connection must close.
+    pub(super) fn check<'a, S: Unpin>(
+        &self,
+        io: &'a mut S,
+        cx: &Context<'_>,
+    ) -> io::Result<Pin<&'a mut S>> {
         self.waker.register(cx.waker());
         let ended = |reason: &String| io::Error::new(io::ErrorKind::InvalidData, reason.clone());
-        self.ended.get().map(ended).map_or(Ok(()), Err)
+        self.ended.get().map(ended).map_or(Ok(Pin::new(io)), Err)
     }
 
     /// The time from the last verification until the next certificate expires.
@@ -70,8 +75,7 @@ impl Grant {
         let theirs = if self.role == Role::Server { Role::Client } else { Role::Server };
         let peer = trust.verify(&self.peer, theirs, now).map_err(|e| ("the other node", e));
         let own = || self.own.iter().try_for_each(|own| trust.verify(own, self.role, now));
-        let (whose, error): (_, Error) =
-            peer.and_then(|()| own().map_err(|e| ("this node", e))).err()?;
+        let (whose, error) = peer.and_then(|()| own().map_err(|e| ("this node", e))).err()?;
         let reason = self.ended.get_or_init(|| messages::withdrawn(whose, &error));
         self.waker.wake();
         Some(reason)

@@ -301,7 +301,7 @@ async fn bare_frames_need_the_certificate_of_the_member() {
     {
         let caller = with(name.map(|name| ca.issue("caller", &[name], 3000)));
         let io = caller.dial(at, "localhost:1", Some(2)).await.unwrap();
-        let mut frames = Frames::dialled(Box::new(io), options.accepted_keepalive());
+        let mut frames = Frames::dialled(io, options.accepted_keepalive());
         frames.push(pb::Batch { hello: Some(hello.clone()), ..Default::default() });
         let said = match frames.receive::<pb::Welcome>().await {
             Ok(_) => "welcome".to_owned(),
