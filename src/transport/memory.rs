@@ -27,7 +27,7 @@ use crate::transport::{
     Handler, Held, Peer, Peers, Refusal, SnapshotStream, Transport, TransportError, check_welcome,
 };
 use crate::types::{Message, RaftId};
-use delay::{DelayQueue, Route};
+use delay::DelayQueue;
 use hub::Listener;
 pub use hub::{Faults, MemoryNetwork};
 
@@ -69,59 +69,42 @@ impl fmt::Debug for MemoryTransport {
     }
 }
 
-/// Why a connection failed. It is reported after the lock is released.
-enum Failure {
-    Down,
-    Refused(Refusal),
-}
-
 impl MemoryTransport {
     /// The address of this endpoint.
     pub fn addr(&self) -> &str {
         &self.addr
     }
 
-    fn peer(&self, raft_id: RaftId) -> Option<(Peer, pb::Hello)> {
-        let local = lock(&self.local);
-        let peers = local.peers.as_ref()?;
-        let peer = peers.others.iter().find(|p| p.raft_id == raft_id)?;
-        Some((peer.clone(), peers.hello(peer)))
-    }
-
-    /// Performs the handshake if needed, and returns the peer's listener.
-    fn connect(&self, to: RaftId) -> Result<(Peer, Listener, RaftId), Failure> {
-        let (peer, hello) = self.peer(to).ok_or(Failure::Down)?;
-        let listener = self.network.route(&self.addr, &peer.addr).ok_or(Failure::Down)?;
+    /// Performs the handshake if needed. Returns the route to the peer, and its listener.
+    fn connect(&self, to: RaftId) -> Result<(Route, Listener), TransportError> {
+        let down = || self.unreachable(&format!("raft id {to}"));
+        let (peer, hello) = member(lock(&self.local).peers.as_ref(), to).ok_or_else(down)?;
+        let listener = self.network.route(&self.addr, &peer.addr).ok_or_else(down)?;
         let known = lock(&self.local).links.entry(to).or_default().admitted;
         let now = Some((listener.run, listener.peer_changes));
         if known != now {
             // The response to a hello needs the reverse direction.
-            self.network.route(&peer.addr, &self.addr).ok_or(Failure::Down)?;
-            let welcome = listener.handler.admit(&hello).map_err(Failure::Refused)?;
-            check_welcome(&hello, &welcome).map_err(Failure::Refused)?;
+            self.network.route(&peer.addr, &self.addr).ok_or_else(down)?;
+            check_welcome(&hello, &listener.handler.admit(&hello)?)?;
         }
         let mut local = lock(&self.local);
         let link = local.links.entry(to).or_default();
         (link.admitted, link.down, link.refusal) = (now, false, None);
-        Ok((peer, listener, hello.from))
+        let (network, here) = (self.network.clone(), self.addr.clone());
+        Ok((Route { network, here, there: peer.addr, from: hello.from, to }, listener))
     }
 
-    fn connect_for_snapshot(&self, to: RaftId) -> Result<(Peer, Listener, RaftId), TransportError> {
-        self.connect(to).map_err(|failure| match failure {
-            Failure::Refused(refusal) => TransportError::Refused(refusal),
-            Failure::Down => self.unreachable(&format!("raft id {to}")),
-        })
-    }
-
-    fn report(&self, to: RaftId, failure: Failure) {
+    fn report(&self, to: RaftId, failure: TransportError) {
         let mut local = lock(&self.local);
         let Some(listener) = local.handler.clone() else { return };
         let link = local.links.entry(to).or_default();
         link.admitted = None;
         let was_down = std::mem::replace(&mut link.down, true);
         let report = match failure {
-            Failure::Refused(refusal) => refusal.is_due(&mut link.refusal).then_some(refusal),
-            Failure::Down => None,
+            TransportError::Refused(refusal) => {
+                Some(refusal).filter(|r| r.is_due(&mut link.refusal))
+            }
+            TransportError::Unreachable { .. } | TransportError::Lost { .. } => None,
         };
         drop(local);
         if let Some(refusal) = report {
@@ -133,7 +116,7 @@ impl MemoryTransport {
     }
 
     /// Delivers the messages, at once or after their delay.
-    fn transmit(&self, peer: &Peer, listener: &Listener, from: RaftId, messages: Vec<Message>) {
+    fn transmit(&self, route: Route, listener: &Listener, messages: Vec<Message>) {
         let mut copies = Vec::with_capacity(messages.len());
         let mut hub = self.network.hub();
         for message in messages {
@@ -141,23 +124,13 @@ impl MemoryTransport {
         }
         drop(hub);
         let mut local = lock(&self.local);
-        let delayed = &mut local.links.entry(peer.raft_id).or_default().delayed;
+        let delayed = &mut local.links.entry(route.to).or_default().delayed;
         let empty = delayed.as_ref().is_none_or(|f| f.is_empty());
         if empty && copies.iter().all(|((delay, _), _)| delay.is_zero()) {
             drop(local);
-            deliver(listener, from, peer.raft_id, copies.into_iter().map(|(_, m)| m).collect());
-            return;
+            return route.deliver(listener, copies.into_iter().map(|(_, m)| m).collect());
         }
-        let delayed = delayed.get_or_insert_with(|| {
-            DelayQueue::start(Route {
-                network: self.network.clone(),
-                here: self.addr.clone(),
-                there: peer.addr.clone(),
-                from,
-                to: peer.raft_id,
-            })
-        });
-        delayed.push(listener, copies);
+        delayed.get_or_insert_with(|| DelayQueue::start(route)).push(listener, copies);
     }
 
     fn unreachable(&self, addr: &str) -> TransportError {
@@ -165,12 +138,35 @@ impl MemoryTransport {
     }
 }
 
-/// Passes messages to the handler, as the receiver of a stream from `from` to `to` would.
-fn deliver(listener: &Listener, from: RaftId, to: RaftId, mut messages: Vec<Message>) {
-    // A snapshot needs its body, so it must go through `send_snapshot`.
-    messages.retain(|m| (m.from(), m.to()) == (from, to) && m.snapshot.is_none());
-    if !messages.is_empty() {
-        listener.handler.messages(from, messages);
+/// A peer, and the hello for it.
+fn member(peers: Option<&Peers>, raft_id: RaftId) -> Option<(Peer, pb::Hello)> {
+    let peer = peers?.others.iter().find(|peer| peer.raft_id == raft_id)?;
+    Some((peer.clone(), peers?.hello(peer)))
+}
+
+/// The addresses and raft ids of a sender and a receiver.
+#[derive(Clone)]
+struct Route {
+    network: MemoryNetwork,
+    here: String,
+    there: String,
+    from: RaftId,
+    to: RaftId,
+}
+
+impl Route {
+    /// The receiver's listener, unless the link is cut.
+    fn listener(&self) -> Option<Listener> {
+        self.network.route(&self.here, &self.there)
+    }
+
+    /// Passes the messages to the handler that the receiver of a real stream would accept.
+    fn deliver(&self, listener: &Listener, mut messages: Vec<Message>) {
+        // A snapshot needs its body, so it must go through `send_snapshot`.
+        messages.retain(|m| (m.from(), m.to()) == (self.from, self.to) && m.snapshot.is_none());
+        if !messages.is_empty() {
+            listener.handler.messages(self.from, messages);
+        }
     }
 }
 
@@ -194,11 +190,7 @@ impl Transport for MemoryTransport {
         let mut local = lock(&self.local);
         let Local { peers: old, links, .. } = &mut *local;
         links.retain(|id, _| {
-            let with = |p: &Peers| {
-                let peer = p.others.iter().find(|peer| peer.raft_id == *id)?;
-                Some((peer.clone(), p.hello(peer)))
-            };
-            let (before, after) = (old.as_ref().and_then(with), with(&peers));
+            let (before, after) = (member(old.as_ref(), *id), member(Some(&peers), *id));
             after.is_some() && before == after
         });
         *old = Some(peers);
@@ -219,7 +211,7 @@ impl Transport for MemoryTransport {
         }
         for (to, messages) in by_peer {
             match self.connect(to) {
-                Ok((peer, listener, from)) => self.transmit(&peer, &listener, from, messages),
+                Ok((route, listener)) => self.transmit(route, &listener, messages),
                 Err(failure) => self.report(to, failure),
             }
         }
@@ -232,19 +224,17 @@ impl Transport for MemoryTransport {
     ) -> Result<(), TransportError> {
         let size = message.snapshot.as_ref().map_or(0, |meta| meta.size);
         let size = size.saturating_sub(message.resume.offset);
-        let (peer, listener, from) = self.connect_for_snapshot(message.to())?;
+        let (route, listener) = self.connect(message.to())?;
         sleep(self.network.delay()).await;
-        let link = (self.network.clone(), self.addr.clone(), peer.addr.clone(), listener.clone());
-        listener.handler.snapshot(from, message, checked_body(body, size, link)).await?;
-        if self.network.route(&peer.addr, &self.addr).is_none() {
-            return Err(TransportError::lost(&peer.addr, "the response was lost"));
-        }
-        Ok(())
+        let body = checked_body(body, size, (route.clone(), listener.clone()));
+        listener.handler.snapshot(route.from, message, body).await?;
+        let back = self.network.route(&route.there, &route.here);
+        back.map(drop).ok_or_else(|| TransportError::lost(&route.there, "the response was lost"))
     }
 
     async fn snapshot_held(&self, to: RaftId, file: u64) -> Result<Held, TransportError> {
-        let (_, listener, from) = self.connect_for_snapshot(to)?;
-        Ok(listener.handler.snapshot_held(from, file)?)
+        let (route, listener) = self.connect(to)?;
+        Ok(listener.handler.snapshot_held(route.from, file)?)
     }
 
     async fn call(
@@ -253,15 +243,11 @@ impl Transport for MemoryTransport {
         request: pb::Request,
         limit: Duration,
     ) -> Result<pb::Response, TransportError> {
-        let Some(listener) = self.network.route(&self.addr, addr) else {
-            return Err(self.unreachable(addr));
-        };
+        let listener =
+            self.network.route(&self.addr, addr).ok_or_else(|| self.unreachable(addr))?;
         let answer = async {
             sleep(self.network.delay()).await;
-            let there = self.network.route(&self.addr, addr);
-            if there.is_none_or(|now| !now.same(&listener)) {
-                return None;
-            }
+            self.network.route(&self.addr, addr).filter(|now| now.same(&listener))?;
             let response = listener.handler.call(request).await;
             sleep(self.network.delay()).await;
             self.network.route(addr, &self.addr).map(|_| response)
@@ -285,15 +271,11 @@ impl Transport for MemoryTransport {
 
 /// Wraps the body of a snapshot. It fails unless it has exactly `size` bytes, or if the link is
 /// cut.
-fn checked_body(
-    body: SnapshotStream,
-    size: u64,
-    link: (MemoryNetwork, String, String, Listener),
-) -> SnapshotStream {
+fn checked_body(body: SnapshotStream, size: u64, link: (Route, Listener)) -> SnapshotStream {
     stream::try_unfold((body, size, link), |(mut body, left, link)| async move {
         let chunk = body.next().await;
-        let (network, from, to, listener) = &link;
-        if network.route(from, to).is_none_or(|now| !now.same(listener)) {
+        let (route, listener) = &link;
+        if route.listener().is_none_or(|now| !now.same(listener)) {
             return Err(io::Error::from(io::ErrorKind::ConnectionReset));
         }
         let Some(data) = chunk.transpose()? else {

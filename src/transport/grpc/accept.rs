@@ -132,7 +132,7 @@ async fn accept(listener: &TcpListener, logger: &Logger, throttle: &mut Throttle
 #[derive(Clone, Debug, Default)]
 pub(super) struct Activity {
     usage: Arc<Usage>,
-    /// The client's certificate.
+    /// The certificate that the client has presented.
     pub(super) shown: PeerCertificate,
 }
 
@@ -353,7 +353,6 @@ impl AsyncWrite for Connection {
 mod tests {
     use tokio::io::AsyncWriteExt;
 
-    use super::super::closing::closing;
     use super::*;
 
     /// Wine refuses the second bind in any case, so the option itself is checked too.
@@ -376,7 +375,8 @@ mod tests {
         let permit = Arc::new(Semaphore::new(1)).acquire_owned().await.unwrap();
         let handshake_timeout = Duration::from_millis(100);
         let options = GrpcOptions { handshake_timeout, ..GrpcOptions::default() };
-        let (_closer, closing) = closing();
+        let closer = tokio::sync::watch::Sender::new(false);
+        let closing = Closing(closer.subscribe());
         let mut connection = Connection::open(near, &options, closing, permit).await.unwrap();
         let writes = async { while connection.write_all(&[0; 1 << 16]).await.is_ok() {} };
         tokio::time::timeout(Duration::from_secs(60), writes).await.expect("it is hung up on");

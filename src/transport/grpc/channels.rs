@@ -77,11 +77,7 @@ impl Channels {
                 Ok(Ok(dialled)) => return Ok((dialled, entry.number)),
                 Ok(Err(reason)) if begun || earlier.is_some() => return Err(reason),
                 Ok(Err(reason)) => earlier = Some(reason),
-                Err(_) => {
-                    return Err(
-                        earlier.unwrap_or_else(|| entry.progress.timed_out(began.elapsed()))
-                    );
-                }
+                Err(_) => return Err(earlier.unwrap_or(entry.progress.timed_out(began.elapsed()))),
             }
         }
     }
@@ -110,14 +106,9 @@ impl Channels {
         cache.last += 1;
         let entry = begin(addr, options, self.cache.clone(), cache.last);
         cache.by_addr.insert(addr.to_owned(), entry.clone());
-        if cache.by_addr.len() > MAX_CHANNELS
-            && let Some(oldest) = cache
-                .by_addr
-                .iter()
-                .min_by_key(|(_, entry)| entry.used)
-                .map(|(addr, _)| addr.clone())
-        {
-            cache.by_addr.remove(&oldest);
+        if cache.by_addr.len() > MAX_CHANNELS {
+            let oldest = cache.by_addr.values().min_by_key(|entry| entry.used).map(|e| e.number);
+            cache.by_addr.retain(|_, entry| Some(entry.number) != oldest);
         }
         (entry, true)
     }
@@ -155,10 +146,8 @@ fn begin(addr: &str, options: &Arc<GrpcOptions>, cache: Arc<Mutex<Cache>>, numbe
         }
     });
     tasks::spawn(task);
-    let attempt = connecting
-        .map(|done| done.unwrap_or_else(|_| Err("this node is shutting down".to_owned())))
-        .boxed()
-        .shared();
+    let stopped = |_| Err("this node is shutting down".to_owned());
+    let attempt = connecting.map(move |done| done.unwrap_or_else(stopped)).boxed().shared();
     Entry { attempt, progress, number, used: Instant::now() }
 }
 

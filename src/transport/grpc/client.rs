@@ -13,7 +13,7 @@
 //! - A protocol upgrade keeps the connections to a peer that supports the new version.
 //! - A lane reconnects shortly before a certificate of its connection expires.
 
-use std::future::pending;
+use std::mem::replace;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use futures::future::AbortHandle;
-use futures::{FutureExt, Stream, stream};
+use futures::{FutureExt, StreamExt, stream};
 use slog::info;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -42,12 +42,18 @@ use crate::types::Message;
 
 /// The two lanes to one peer. Dropping it closes their connections.
 pub(super) struct Link {
-    pub(super) peer: Peer,
-    handshake: Arc<Mutex<Handshake>>,
+    shared: Arc<Shared>,
     /// The bulk lane for appends and their responses, and the fast lane for votes, heartbeats and
-    /// reads.
-    lanes: [Arc<Lane>; 2],
-    tasks: [AbortHandle; 2],
+    /// reads, each with its task.
+    lanes: [(Arc<Lane>, AbortHandle); 2],
+}
+
+/// The state that the lanes of a link share.
+struct Shared {
+    peer: Peer,
+    options: Arc<GrpcOptions>,
+    handshake: Mutex<Handshake>,
+    status: PeerStatus,
     /// The highest boot counter with which the peer has connected to this node, or 0.
     newest: watch::Sender<u64>,
 }
@@ -60,12 +66,18 @@ struct Handshake {
     spoken: [Option<u32>; 2],
 }
 
+/// One ordered stream of messages to the peer.
 struct Lane {
+    link: Arc<Shared>,
+    traffic: Traffic,
     outbox: Arc<Outbox>,
+    /// Ends the backoff early.
     retry: Notify,
-    /// The boot counter of the connected peer. While connecting: the highest one known at the
-    /// start.
-    start: AtomicU64,
+    /// The boot counter of the connected peer. While connecting: the highest one that was known
+    /// when the attempt began.
+    boot: AtomicU64,
+    /// The last connection failed to switch to bare frames.
+    frames_failed: AtomicBool,
 }
 
 impl End {
@@ -82,43 +94,37 @@ impl Link {
         options: &Arc<GrpcOptions>,
         handler: Arc<dyn Handler>,
     ) -> Self {
-        let peer_status = Arc::new(PeerStatus::new(&peer, &options.logger, handler));
-        let lanes = [(); 2].map(|()| {
-            Arc::new(Lane {
-                outbox: Arc::new(Outbox::new(options.outbox_bytes)),
-                retry: Notify::new(),
-                start: AtomicU64::new(0),
-            })
-        });
-        let handshake = Arc::new(Mutex::new(Handshake { hello, spoken: [None; 2] }));
+        let status = PeerStatus::new(&peer, &options.logger, handler);
+        let handshake = Mutex::new(Handshake { hello, spoken: [None; 2] });
         let newest = watch::Sender::new(0);
-
-        let tasks =
-            [(&lanes[0], Traffic::Bulk), (&lanes[1], Traffic::Light)].map(|(lane, traffic)| {
-                let run = Run {
-                    lane: lane.clone(),
-                    traffic,
-                    peer: peer.clone(),
-                    handshake: handshake.clone(),
-                    options: options.clone(),
-                    peer_status: peer_status.clone(),
-                    newest: newest.subscribe(),
-                    frames_failed: AtomicBool::new(false),
-                };
-                tasks::spawn(run.forever())
+        let shared = Arc::new(Shared { peer, options: options.clone(), handshake, status, newest });
+        let lanes = [Traffic::Bulk, Traffic::Light].map(|traffic| {
+            let lane = Arc::new(Lane {
+                link: shared.clone(),
+                traffic,
+                outbox: Arc::new(Outbox::new(options)),
+                retry: Notify::new(),
+                boot: AtomicU64::new(0),
+                frames_failed: AtomicBool::new(false),
             });
-        Self { peer, handshake, lanes, tasks, newest }
+            (lane.clone(), tasks::spawn(lane.run()))
+        });
+        Self { shared, lanes }
+    }
+
+    pub(super) fn peer(&self) -> &Peer {
+        &self.shared.peer
     }
 
     /// The hello that this node sends to the peer.
     pub(super) fn hello(&self) -> pb::Hello {
-        lock(&self.handshake).hello.clone()
+        lock(&self.shared.handshake).hello.clone()
     }
 
     /// Switches to this hello if the open connections stay valid: only the protocol version may
     /// differ, and the peer must support it. Returns false if the link has to be replaced.
     pub(super) fn adopt(&self, hello: &pb::Hello) -> bool {
-        let mut handshake = lock(&self.handshake);
+        let mut handshake = lock(&self.shared.handshake);
         let is_same = pb::Hello { protocol: hello.protocol, ..handshake.hello.clone() } == *hello;
         let is_spoken = handshake.spoken.iter().flatten().all(|spoken| *spoken >= hello.protocol);
         if is_same && is_spoken {
@@ -129,7 +135,7 @@ impl Link {
 
     /// Queues a message on its lane. Returns false for the first dropped message of a burst.
     pub(super) fn send(&self, message: Message) -> bool {
-        let [bulk, fast] = &self.lanes;
+        let [(bulk, _), (fast, _)] = &self.lanes;
         let lane = if message.is_bulk() { bulk } else { fast };
         lane.outbox.push(message) != Push::Dropped { first: true }
     }
@@ -137,12 +143,9 @@ impl Link {
     /// Called when the peer has connected to this node. A lane in backoff retries at once, and a
     /// lane to an earlier boot of the peer reconnects.
     pub(super) fn on_admitted(&self, boot: u64) {
-        let newer = self.newest.send_if_modified(|newest| {
-            let newer = boot > *newest;
-            *newest = boot.max(*newest);
-            newer
-        });
-        for lane in &self.lanes {
+        let newer =
+            self.shared.newest.send_if_modified(|newest| replace(newest, boot.max(*newest)) < boot);
+        for (lane, _) in &self.lanes {
             if newer || !lane.outbox.is_open() {
                 lane.retry.notify_one();
             }
@@ -152,43 +155,31 @@ impl Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        for (task, lane) in self.tasks.iter().zip(&self.lanes) {
+        for (lane, task) in &self.lanes {
             task.abort();
             lane.outbox.reset();
         }
     }
 }
 
-/// The task of a lane.
-struct Run {
-    lane: Arc<Lane>,
-    traffic: Traffic,
-    peer: Peer,
-    handshake: Arc<Mutex<Handshake>>,
-    options: Arc<GrpcOptions>,
-    peer_status: Arc<PeerStatus>,
-    newest: watch::Receiver<u64>,
-    /// The last connection failed to switch to bare frames.
-    frames_failed: AtomicBool,
-}
-
-impl Run {
-    async fn forever(self) {
-        let mut delays = backoff(&self.options);
+impl Lane {
+    /// Connects again and again, until the link is dropped.
+    async fn run(self: Arc<Self>) {
+        let mut delays = backoff(&self.link.options);
         loop {
             let end = self.sessions().await;
-            if self.lane.outbox.is_open() {
-                delays = backoff(&self.options);
+            if self.outbox.is_open() {
+                delays = backoff(&self.link.options);
                 if self.traffic == Traffic::Light {
-                    self.peer_status.broke.notify_waiters();
+                    self.link.status.broke.notify_waiters();
                 }
             }
-            self.lane.outbox.reset();
-            self.peer_status.down(end);
-            let pause = delays.next().unwrap_or(self.options.backoff_max);
+            self.outbox.reset();
+            self.link.status.down(end);
+            let pause = delays.next().unwrap_or(self.link.options.backoff_max);
             tokio::select! {
                 () = sleep(pause) => {}
-                () = self.lane.retry.notified() => {}
+                () = self.retry.notified() => {}
             }
         }
     }
@@ -204,13 +195,13 @@ impl Run {
                     Some(end) => return end,
                     // This is not an outage, but the messages in transit are lost.
                     None => {
-                        self.lane.outbox.reset();
-                        self.peer_status.report_drop();
+                        self.outbox.reset();
+                        self.link.status.report_drop();
                     }
                 },
             }
             // Nothing is sent before the welcome, so queued messages can go to the restarted peer.
-            if self.lane.outbox.is_open() {
+            if self.outbox.is_open() {
                 return End::Lost("the peer has restarted".to_owned());
             }
         }
@@ -218,23 +209,21 @@ impl Run {
 
     /// Waits until the peer connects with a higher boot counter than this lane knows.
     async fn peer_restarted(&self) {
-        let (mut newest, start) = (self.newest.clone(), &self.lane.start);
-        start.store(*newest.borrow_and_update(), Ordering::Relaxed);
-        // An error means that the link was dropped, which also aborts this task.
-        if newest.wait_for(|newest| *newest > start.load(Ordering::Relaxed)).await.is_err() {
-            pending().await
-        }
+        let mut newest = self.link.newest.subscribe();
+        self.boot.store(*newest.borrow_and_update(), Ordering::Relaxed);
+        // This cannot fail, because the lane keeps the sender alive.
+        let _ = newest.wait_for(|newest| *newest > self.boot.load(Ordering::Relaxed)).await;
     }
 
     fn target(&self) -> Target<'_> {
-        let Peer { node_id, addr, .. } = &self.peer;
+        let Peer { node_id, addr, .. } = &self.link.peer;
         Target { addr, node: Some(*node_id), traffic: self.traffic }
     }
 
     /// Runs one connection. Returns `None` if it was closed because a certificate is about to
     /// expire.
     async fn session(&self) -> Option<End> {
-        let dialled = match dial::connect(self.target(), &self.options).await {
+        let dialled = match dial::connect(self.target(), &self.link.options).await {
             Ok(dialled) => dialled,
             Err(reason) => return Some(End::Lost(reason)),
         };
@@ -246,18 +235,19 @@ impl Run {
         }
     }
 
-    async fn exchange(&self, Dialled { channel, at, state }: Dialled) -> End {
-        let (began, broke) = (Instant::now(), self.peer_status.broke.notified());
-        let session = self.begin();
-        let mut oversized = session.oversized();
-        let mut client = dial::client(channel, &self.options);
+    async fn exchange(&self, Dialled { mut client, at, state }: Dialled) -> End {
+        let (began, broke) = (Instant::now(), self.link.status.broke.notified());
+        let batches = stream::unfold(self.outbox.begin(), async |mut session| {
+            Some((session.batch().await?, session))
+        });
+        let batches = stream::iter([self.hello()]).chain(batches);
         let welcome = async {
-            let (metadata, mut answers, _) = client.exchange(batches(session)).await?.into_parts();
+            let (metadata, mut answers, _) = client.exchange(batches).await?.into_parts();
             let offered = metadata.contains_key(frames::OFFER);
             Ok::<_, Status>((answers.message().await?, answers, offered))
         };
         let (welcome, answers, offered) =
-            match timeout(self.options.handshake_timeout, welcome).await {
+            match timeout(self.link.options.handshake_timeout, welcome).await {
                 Ok(Ok(welcomed)) => welcomed,
                 Ok(Err(status)) => {
                     return match (End::of(&status), state.failure()) {
@@ -274,14 +264,12 @@ impl Run {
         let mut carrying = match bare {
             Some(frames) => {
                 drop((client, answers));
-                let session = self.begin().without_hello();
-                oversized = session.oversized();
-                send_frames(frames, session).boxed()
+                send_frames(frames, self.outbox.begin()).boxed()
             }
             None => wait_for_end(answers).boxed(),
         };
-        self.peer_status.up();
-        self.lane.outbox.open();
+        self.link.status.up();
+        self.outbox.open();
         let mut broke = pin!(broke);
         loop {
             tokio::select! {
@@ -291,7 +279,7 @@ impl Run {
                     Err(status) => End::of(&status),
                 },
                 // An oversized message was dropped, and Raft must know.
-                () = oversized.notified() => self.peer_status.report_drop(),
+                () = self.outbox.oversized.notified() => self.link.status.report_drop(),
                 // The fast lane has a shorter keep-alive timeout, and has detected the failure
                 // first.
                 () = &mut broke, if self.traffic == Traffic::Bulk => {
@@ -301,40 +289,37 @@ impl Run {
         }
     }
 
-    fn hello(&self) -> pb::Hello {
-        lock(&self.handshake).hello.clone()
-    }
-
-    fn begin(&self) -> Session {
-        self.lane.outbox.begin(self.hello(), self.traffic as u32, self.options.batch_limits())
+    /// The first batch of a connection.
+    fn hello(&self) -> pb::Batch {
+        let hello = Some(lock(&self.link.handshake).hello.clone());
+        pb::Batch { hello, messages: Vec::new(), lane: self.traffic as u32 }
     }
 
     /// Opens a second connection to the same machine, for bare frames. `took` is the duration of
     /// the gRPC handshake. Returns `None` if the lane stays with gRPC, for example behind a gRPC
     /// proxy.
     async fn dial_frames(&self, at: SocketAddr, took: Duration) -> Option<Frames> {
-        // A failed attempt may still end the gRPC stream at the peer, so the next connection skips
-        // it.
-        if !self.options.bare_lanes || self.frames_failed.swap(false, Ordering::Relaxed) {
+        // A failed attempt can make the peer end the gRPC stream as well. So the connection after a
+        // failure stays with gRPC.
+        if !self.link.options.bare_lanes || self.frames_failed.swap(false, Ordering::Relaxed) {
             return None;
         }
         let dial = async {
             let Target { addr, node, traffic } = self.target();
-            let io = self.options.security.dial(at, addr, node).await?;
-            let mut frames = Frames::dialled(io, traffic.keepalive(&self.options));
-            let (hello, lane) = (Some(self.hello()), traffic as u32);
-            frames.push(pb::Batch { hello, messages: Vec::new(), lane });
+            let io = self.link.options.security.dial(at, addr, node).await?;
+            let mut frames = Frames::dialled(io, traffic.keepalive(&self.link.options));
+            frames.push(self.hello());
             let welcome = frames.receive().await.map_err(|status| describe(&status))?;
             self.check(Some(welcome)).map_err(|refusal| refusal.to_string())?;
             Ok(frames)
         };
-        let reason: String = match timeout(3 * took + self.options.frames_within, dial).await {
+        let reason: String = match timeout(3 * took + self.link.options.frames_within, dial).await {
             Ok(Ok(frames)) => return Some(frames),
             Ok(Err(reason)) => reason,
             Err(_) => "the handshake timed out".to_owned(),
         };
-        info!(self.options.logger, "cannot use bare frames with this peer; falling back to gRPC";
-            "peer" => self.peer.node_id, "reason" => reason);
+        info!(self.link.options.logger, "cannot use bare frames with this peer; falling back to gRPC";
+            "peer" => self.link.peer.node_id, "reason" => reason);
         self.frames_failed.store(true, Ordering::Relaxed);
         None
     }
@@ -345,10 +330,10 @@ impl Run {
             return Err(Refusal::Malformed("a welcome without a hello".to_owned()));
         };
         // One lock for both, so that the version cannot change between the check and the update.
-        let mut handshake = lock(&self.handshake);
+        let mut handshake = lock(&self.link.handshake);
         check_welcome(&handshake.hello, &hello)?;
         handshake.spoken[usize::from(self.traffic == Traffic::Light)] = Some(newest(&hello));
-        self.lane.start.fetch_max(hello.from_boot, Ordering::Relaxed);
+        self.boot.fetch_max(hello.from_boot, Ordering::Relaxed);
         Ok(())
     }
 }
@@ -384,20 +369,6 @@ fn backoff(options: &GrpcOptions) -> ExponentialBackoff {
         .with_jitter()
         .without_max_times()
         .build()
-}
-
-fn batches(session: Session) -> impl Stream<Item = pb::Batch> + Send + 'static {
-    stream::unfold(session, |mut session| async move {
-        let batch = session.batch().await?;
-        Some((batch, session))
-    })
-}
-
-/// Creates a request with a gRPC deadline.
-pub(super) fn deadline<T>(message: T, timeout: Duration) -> tonic::Request<T> {
-    let mut request = tonic::Request::new(message);
-    request.set_timeout(timeout);
-    request
 }
 
 #[cfg(test)]

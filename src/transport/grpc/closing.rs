@@ -2,26 +2,20 @@
 
 use tokio::sync::watch;
 
-/// Sends the signal, at the latest when it is dropped.
-#[derive(Debug)]
-pub(super) struct Closer(watch::Sender<bool>);
-
-/// Receives the signal.
+/// Receives the signal: `true`, or the drop of its sender.
 #[derive(Clone, Debug)]
-pub(super) struct Closing(watch::Receiver<bool>);
-
-pub(super) fn closing() -> (Closer, Closing) {
-    let (sender, receiver) = watch::channel(false);
-    (Closer(sender), Closing(receiver))
-}
-
-impl Closer {
-    pub(super) fn close(&self) {
-        self.0.send_replace(true);
-    }
-}
+pub(super) struct Closing(pub(super) watch::Receiver<bool>);
 
 impl Closing {
+    /// Runs `work`, and returns `None` if the signal comes first. A result that is ready wins.
+    pub(super) async fn interrupt<T>(self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            done = work => Some(done),
+            () = self.closed() => None,
+        }
+    }
+
     /// Waits for the signal.
     pub(super) async fn closed(mut self) {
         // An error means that the transport is gone.

@@ -14,20 +14,10 @@ const YIELD_THRESHOLD: usize = 64 << 10;
 const BUFFER_SIZE: usize = 16 << 10;
 
 /// The codec of the generated client and server.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Codec<T, U>(PhantomData<(T, U)>);
 
-impl<T, U> Default for Codec<T, U> {
-    fn default() -> Self {
-        Self(PhantomData)
-    }
-}
-
-impl<T, U> tonic::codec::Codec for Codec<T, U>
-where
-    T: Shaped + 'static,
-    U: Shaped + 'static,
-{
+impl<T: Shaped + 'static, U: Shaped + 'static> tonic::codec::Codec for Codec<T, U> {
     type Encode = T;
     type Decode = U;
     type Encoder = Self;
@@ -65,8 +55,8 @@ impl<T, U: Shaped> Decoder for Codec<T, U> {
     type Error = Status;
 
     fn decode(&mut self, buf: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // This shares the buffer. Each type of buffer would make the compiler build all decoders
-        // again.
+        // `copy_to_bytes` does not copy here. Decoding from `DecodeBuf` itself would compile every
+        // decoder a second time.
         decode(buf.copy_to_bytes(buf.remaining())).map(Some).map_err(refuse)
     }
 

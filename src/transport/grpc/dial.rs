@@ -69,7 +69,7 @@ pub(super) struct Target<'a> {
 /// An established connection.
 #[derive(Clone, Debug)]
 pub(super) struct Dialled {
-    pub(super) channel: Channel,
+    pub(super) client: RaftClient<Channel>,
     /// The resolved address.
     pub(super) at: SocketAddr,
     pub(super) state: Arc<State>,
@@ -169,14 +169,10 @@ async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<D
     // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
     let made = Channel::connect(Once(Some(io)), endpoint).await;
     let reason = |error| state.failure().map_or_else(|| chain(&error), str::to_owned);
-    Ok(Dialled { channel: made.map_err(reason)?, at, state })
-}
-
-/// Creates a client with the configured message limits.
-pub(super) fn client(channel: Channel, options: &GrpcOptions) -> RaftClient<Channel> {
-    RaftClient::new(channel)
-        .max_decoding_message_size(options.message_size)
-        .max_encoding_message_size(options.message_size)
+    let client = RaftClient::new(made.map_err(reason)?)
+        .max_decoding_message_size(o.message_size)
+        .max_encoding_message_size(o.message_size);
+    Ok(Dialled { client, at, state })
 }
 
 /// Opens a connection for one snapshot call.
@@ -190,8 +186,7 @@ pub(super) async fn bulk_client(
     let addr = &peer.addr;
     let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
     let dialled = connect(to, options).await;
-    let dialled = dialled.map_err(|reason| TransportError::unreachable(addr, reason))?;
-    Ok(client(dialled.channel, options))
+    Ok(dialled.map_err(|reason| TransportError::unreachable(addr, reason))?.client)
 }
 
 fn endpoint(target: SocketAddr, o: &GrpcOptions, traffic: Traffic) -> Result<Endpoint, String> {

@@ -48,16 +48,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::AbortHandle;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use litemap::LiteMap;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
 
 use channels::Channels;
 use client::Link;
-use closing::{Closer, Closing, closing};
+use closing::Closing;
 use dial::Dialled;
 pub use options::GrpcOptions;
 pub use server::RaftService;
@@ -82,8 +82,6 @@ const MAX_HEADERS: u32 = 16 << 10;
 /// Maximum attempts for a request. It is retried only if the peer is known not to have processed
 /// it.
 const MAX_ATTEMPTS: u32 = 3;
-/// Bytes of a batch that are reserved for fields other than messages.
-const BATCH_SLACK: usize = 4 << 10;
 /// Multiplies the keep-alive interval of accepted connections. A dead one only occupies a
 /// connection slot, and snapshots have their own timeout.
 const ACCEPTED_KEEPALIVE: u32 = 3;
@@ -103,12 +101,6 @@ impl GrpcOptions {
         let before = self.keepalive_interval.saturating_mul(ACCEPTED_KEEPALIVE);
         (before.min(LONGEST_TIMEOUT), self.keepalive_timeout.min(LONGEST_TIMEOUT))
     }
-
-    /// The size limits of a batch in bytes: with several messages, and with a single one.
-    fn batch_limits(&self) -> (usize, usize) {
-        let most = self.message_size.saturating_sub(BATCH_SLACK);
-        (self.batch_size.saturating_sub(BATCH_SLACK).min(most), most)
-    }
 }
 
 /// A [`Transport`] over gRPC, with a listener of its own or mounted in the user's server.
@@ -119,8 +111,7 @@ pub struct GrpcTransport {
     service: RaftService,
     links: Arc<Mutex<Links>>,
     channels: Channels,
-    closer: Closer,
-    closing: Closing,
+    closer: watch::Sender<bool>,
     serving: Mutex<Option<(AbortHandle, oneshot::Receiver<()>)>>,
 }
 
@@ -164,17 +155,17 @@ impl GrpcTransport {
         Self::new(options.secured(false), None)
     }
 
-    /// Whether the files of [`GrpcOptions::tls`] can be used.
+    /// Checks that the files of [`GrpcOptions::tls`] can be used.
     ///
     /// # Errors
-    /// `Config` with the file that cannot.
+    /// `Config`, naming the invalid file.
     pub(crate) fn check_tls(&self) -> Result<(), Error> {
         self.options.security.check()
     }
 
     fn new(options: GrpcOptions, listener: Option<(std::net::TcpListener, SocketAddr)>) -> Self {
         let options = Arc::new(options);
-        let (closer, closing) = closing();
+        let closer = watch::Sender::new(false);
         let links = Arc::<Mutex<Links>>::default();
         let on_admitted = Arc::downgrade(&links);
         let on_admitted: server::OnAdmitted = Arc::new(move |hello| {
@@ -184,7 +175,7 @@ impl GrpcTransport {
                 link.on_admitted(hello.from_boot);
             }
         });
-        let service = RaftService::new(options.clone(), closing.clone(), on_admitted);
+        let service = RaftService::new(options.clone(), Closing(closer.subscribe()), on_admitted);
         let (listener, local_addr) = listener.unzip();
         Self {
             options,
@@ -194,9 +185,12 @@ impl GrpcTransport {
             links,
             channels: Channels::default(),
             closer,
-            closing,
             serving: Mutex::default(),
         }
+    }
+
+    fn closing(&self) -> Closing {
+        Closing(self.closer.subscribe())
     }
 
     /// The address of the listener, or `None` if the transport is mounted.
@@ -221,7 +215,7 @@ impl GrpcTransport {
         let dispatch = move |socket, permit| {
             drop(tasks::spawn(service.clone().dispatch(socket, permit, for_grpc.clone())))
         };
-        let accepting = accept::accept_all(listener, o.clone(), self.closing.clone(), dispatch);
+        let accepting = accept::accept_all(listener, o.clone(), self.closing(), dispatch);
         let connections =
             stream::poll_fn(move |cx| grpc_connections.poll_recv(cx)).map(std::io::Result::Ok);
         let service_for_checks = self.service.clone();
@@ -238,7 +232,7 @@ impl GrpcTransport {
                     service_for_checks.intercept(asked)
                 }),
                 connections,
-                self.closing.clone().closed(),
+                self.closing().closed(),
             );
         // Both loops end only when the transport closes, and return no error.
         let (serving, ended) =
@@ -255,7 +249,7 @@ impl GrpcTransport {
 
     /// Returns a member, and the hello for it.
     fn member(&self, id: RaftId) -> Result<(Peer, pb::Hello), TransportError> {
-        let found = lock(&self.links).by_raft.get(&id).map(|l| (l.peer.clone(), l.hello()));
+        let found = lock(&self.links).by_raft.get(&id).map(|l| (l.peer().clone(), l.hello()));
         found.ok_or_else(|| TransportError::unreachable("a former member", "it is not a member"))
     }
 }
@@ -270,7 +264,7 @@ impl Links {
         for peer in &peers.others {
             let hello = handler.hello(peers, peer);
             let link = match old.remove(&peer.raft_id) {
-                Some(link) if link.peer == *peer && link.adopt(&hello) => link,
+                Some(link) if link.peer() == peer && link.adopt(&hello) => link,
                 before => {
                     replaced.extend(before.map(|_| peer.raft_id));
                     Link::new(peer.clone(), hello, options, handler.clone())
@@ -291,10 +285,8 @@ impl Transport for GrpcTransport {
         links.adjust(&self.options);
         drop(links);
         if !self.options.security.is_off() {
-            let (watch, closed) = (self.options.security.clone().watch(), self.closing.clone());
-            tasks::spawn(async move {
-                tokio::select! { () = watch => {}, () = closed.closed() => {} }
-            });
+            let reloading = self.closing().interrupt(self.options.security.clone().watch());
+            tasks::spawn(reloading.map(drop));
         }
         let listener = lock(&self.listener).take();
         match listener {
@@ -333,18 +325,14 @@ impl Transport for GrpcTransport {
         body: SnapshotStream,
     ) -> Result<(), TransportError> {
         let (peer, hello) = self.member(message.to())?;
-        tokio::select! {
-            result = snapshot::send(&peer, hello, message, body, &self.options) => result,
-            () = self.closing.clone().closed() => Err(closed(&peer.addr)),
-        }
+        let sent = snapshot::send(&peer, hello, message, body, &self.options);
+        self.closing().interrupt(sent).await.ok_or_else(|| closed(&peer.addr))?
     }
 
     async fn snapshot_held(&self, to: RaftId, file: u64) -> Result<Held, TransportError> {
         let (peer, hello) = self.member(to)?;
-        tokio::select! {
-            result = snapshot_resume::ask(&peer, hello, file, &self.options) => result,
-            () = self.closing.clone().closed() => Err(closed(&peer.addr)),
-        }
+        let held = snapshot_resume::ask(&peer, hello, file, &self.options);
+        self.closing().interrupt(held).await.ok_or_else(|| closed(&peer.addr))?
     }
 
     fn check_addr(&self, addr: &str) -> Result<String, String> {
@@ -354,11 +342,9 @@ impl Transport for GrpcTransport {
     async fn places(&self, addr: &str) -> Vec<String> {
         // An SRV look-up has the time limits of the system's resolver.
         let limit = srv_name(addr).map_or(self.options.connect_timeout, |_| LONGEST_TIMEOUT);
-        match timeout(limit, names::places(addr, self.local_addr)).await {
-            Ok(places) => places,
-            // The attempt to connect will report the error.
-            Err(_) => vec![addr.to_owned()],
-        }
+        let places = timeout(limit, names::places(addr, self.local_addr)).await;
+        // After a timeout, the attempt to connect will report the error.
+        places.unwrap_or_else(|_| vec![addr.to_owned()])
     }
 
     fn has_common_names(&self) -> bool {
@@ -378,17 +364,15 @@ impl Transport for GrpcTransport {
         let until = Instant::now() + limit.min(LONGEST_TIMEOUT);
         let mut attempts = 0;
         loop {
-            let (Dialled { channel, state, .. }, number) = self.channel(addr, until).await?;
+            let (Dialled { mut client, state, .. }, number) = self.channel(addr, until).await?;
             let left = until.saturating_duration_since(Instant::now());
-            let mut client = dial::client(channel, &self.options);
-            let answer = client.call(client::deadline(request.clone(), left));
-            let status = tokio::select! {
-                answer = timeout(left, answer) => match answer {
-                    Ok(Ok(response)) => return Ok(response.into_inner()),
-                    Ok(Err(status)) => status,
-                    Err(_) => return Err(TransportError::unanswered(addr, limit)),
-                },
-                () = self.closing.clone().closed() => return Err(closed(addr)),
+            let mut request = tonic::Request::new(request.clone());
+            request.set_timeout(left);
+            let status = match self.closing().interrupt(timeout(left, client.call(request))).await {
+                Some(Ok(Ok(response))) => return Ok(response.into_inner()),
+                Some(Ok(Err(status))) => status,
+                Some(Err(_)) => return Err(TransportError::unanswered(addr, limit)),
+                None => return Err(closed(addr)),
             };
             let error = state.explain(status::failure(addr, &status));
             // If the peer refused only this stream, keep the connection: it now knows the peer's
@@ -409,12 +393,12 @@ impl Transport for GrpcTransport {
 
     fn plain_is_unneeded(&self) -> bool {
         let links = lock(&self.links);
-        let members = links.by_raft.values().map(|link| link.peer.node_id);
+        let members = links.by_raft.values().map(|link| link.peer().node_id);
         links.peers.is_some() && self.options.security.plain_is_unneeded(members)
     }
 
     async fn close(&self) {
-        self.closer.close();
+        self.closer.send_replace(true);
         self.service.set_handler(None);
         drop(std::mem::take(&mut *lock(&self.links)));
         self.channels.clear();

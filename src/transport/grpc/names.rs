@@ -57,12 +57,10 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
     if let Ok(literal) = at.parse() {
         return Ok(vec![literal]);
     }
-    // Such an entry is only dialled if `places` has found no other machine behind it.
+    // An `srv:` entry is only dialled if `places` has found no other machine behind it.
     if let Some(name) = srv_name(addr) {
-        let reason = srv::lookup(name)
-            .await
-            .err()
-            .unwrap_or("its SRV records list no other node yet".into());
+        let failure = srv::lookup(name).await.err();
+        let reason = failure.as_deref().unwrap_or("its SRV records list no other node yet");
         return Err(format!("the name does not resolve ({reason})"));
     }
     normalize(addr)?;

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex};
 use prost::Message as _;
 use tokio::sync::Notify;
 
+use super::GrpcOptions;
 use crate::lock::lock;
 use crate::pb;
 use crate::transport::convert;
@@ -25,6 +26,8 @@ use crate::types::Message;
 const BATCH_TARGET: usize = 1 << 20;
 /// Maximum messages per batch, far below what the receiver's memory limit allows.
 const BATCH_MESSAGES: usize = 16 << 10;
+/// Bytes of a batch that are reserved for fields other than messages.
+const BATCH_SLACK: usize = 4 << 10;
 /// An empty queue keeps capacity for this many messages.
 const KEPT_CAPACITY: usize = 64;
 /// Bytes of tags and lengths around each message of a batch.
@@ -42,7 +45,14 @@ pub(super) enum Push {
 #[derive(Debug)]
 pub(super) struct Outbox {
     queue: Mutex<Queue>,
+    /// Maximum bytes in the queue.
     bound: usize,
+    /// Maximum bytes of a batch with several messages.
+    max_batch: usize,
+    /// Maximum bytes of a single message.
+    max_message: usize,
+    /// Notified when a message is dropped because it exceeds `max_message`.
+    pub(super) oversized: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -57,8 +67,12 @@ struct Queue {
 }
 
 impl Outbox {
-    pub(super) fn new(bound: usize) -> Self {
-        Self { queue: Mutex::default(), bound }
+    pub(super) fn new(options: &GrpcOptions) -> Self {
+        let (bound, max_message) =
+            (options.outbox_bytes, options.message_size.saturating_sub(BATCH_SLACK));
+        let max_batch =
+            options.batch_size.saturating_sub(BATCH_SLACK).min(max_message).min(BATCH_TARGET);
+        Self { queue: Mutex::default(), bound, max_batch, max_message, oversized: Notify::new() }
     }
 
     /// Queues a message. An empty queue accepts a message of any size.
@@ -78,26 +92,12 @@ impl Outbox {
     }
 
     /// Ends the current session and begins a new one, which gets the queued messages.
-    pub(super) fn begin(
-        self: &Arc<Self>,
-        hello: pb::Hello,
-        lane: u32,
-        limits: (usize, usize),
-    ) -> Session {
+    pub(super) fn begin(self: &Arc<Self>) -> Session {
         let mut q = lock(&self.queue);
         let wake = Arc::new(Notify::new());
         mem::replace(&mut q.wake, wake.clone()).notify_one();
         q.open = false;
-        Session {
-            first: Some(pb::Batch { hello: Some(hello), messages: Vec::new(), lane }),
-            outbox: self.clone(),
-            wake,
-            pending: VecDeque::new(),
-            next: None,
-            together: limits.0.min(BATCH_TARGET),
-            limit: limits.1,
-            oversized: Arc::default(),
-        }
+        Session { outbox: self.clone(), wake, pending: VecDeque::new(), next: None }
     }
 
     /// Allows the newest session to send.
@@ -119,81 +119,45 @@ impl Outbox {
         drop(q);
         dropped.wake.notify_one();
     }
-
-    /// Swaps the queued messages with the empty queue of a session.
-    fn take(&self, wake: &Arc<Notify>, emptied: &mut VecDeque<Message>) -> Taken {
-        emptied.shrink_to(KEPT_CAPACITY);
-        let mut q = lock(&self.queue);
-        if !Arc::ptr_eq(&q.wake, wake) {
-            return Taken::Ended;
-        }
-        if !q.open || q.messages.is_empty() {
-            return Taken::Nothing;
-        }
-        mem::swap(&mut q.messages, emptied);
-        Taken::Messages
-    }
-
-    fn release(&self, session: &Session, bytes: usize) {
-        let mut q = lock(&self.queue);
-        if Arc::ptr_eq(&q.wake, &session.wake) {
-            q.bytes = q.bytes.saturating_sub(bytes);
-            q.overflowing &= q.bytes > 0;
-        }
-    }
 }
 
-enum Taken {
-    Messages,
-    Nothing,
-    Ended,
-}
-
-/// Produces the batches of one connection: first its hello, then the queued messages.
+/// Takes the queued messages for one connection, in batches.
 #[derive(Debug)]
 pub(super) struct Session {
-    first: Option<pb::Batch>,
     outbox: Arc<Outbox>,
     wake: Arc<Notify>,
     pending: VecDeque<Message>,
     /// A message that did not fit into the last batch: its size in the queue, and its wire form.
     next: Option<(usize, pb::Message)>,
-    /// Maximum bytes of a batch with several messages.
-    together: usize,
-    /// Maximum bytes of a single message.
-    limit: usize,
-    oversized: Arc<Notify>,
 }
 
 impl Session {
-    /// Omits the hello, for a connection that has already sent it.
-    pub(super) fn without_hello(self) -> Self {
-        Self { first: None, ..self }
-    }
-
-    /// Notified when a message is dropped because it exceeds `limit`.
-    pub(super) fn oversized(&self) -> Arc<Notify> {
-        self.oversized.clone()
-    }
-
     /// The next batch; None once the session has ended.
     ///
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
     pub(super) async fn batch(&mut self) -> Option<pb::Batch> {
-        if let Some(first) = self.first.take() {
-            return Some(first);
-        }
         loop {
             if let Some(messages) = self.fill() {
                 return Some(pb::Batch { messages, ..pb::Batch::default() });
             }
-            match self.outbox.take(&self.wake, &mut self.pending) {
-                Taken::Messages => {}
-                Taken::Ended => return None,
-                Taken::Nothing => self.wake.notified().await,
+            self.take_queued()?;
+            if self.pending.is_empty() {
+                self.wake.notified().await;
             }
         }
+    }
+
+    /// Moves the queued messages to `pending`, which must be empty, unless the peer's welcome is
+    /// still missing. Returns `None` if the session has ended.
+    fn take_queued(&mut self) -> Option<()> {
+        self.pending.shrink_to(KEPT_CAPACITY);
+        let mut q = lock(&self.outbox.queue);
+        let is_newest = Arc::ptr_eq(&q.wake, &self.wake);
+        if is_newest && q.open && !q.messages.is_empty() {
+            mem::swap(&mut q.messages, &mut self.pending);
+        }
+        is_newest.then_some(())
     }
 
     /// Takes as many pending messages as fit into one batch. Returns `None` if there are none.
@@ -210,12 +174,12 @@ impl Session {
             });
             let Some((cost, message)) = next else { break };
             let bytes = message.encoded_len() + FRAMING;
-            if bytes > self.limit {
+            if bytes > self.outbox.max_message {
                 released += cost;
-                self.oversized.notify_one();
+                self.outbox.oversized.notify_one();
                 continue;
             }
-            if size > 0 && size + bytes > self.together {
+            if size > 0 && size + bytes > self.outbox.max_batch {
                 self.next = Some((cost, message));
                 break;
             }
@@ -223,7 +187,11 @@ impl Session {
             released += cost;
             messages.push(message);
         }
-        self.outbox.release(self, released);
+        let mut q = lock(&self.outbox.queue);
+        if Arc::ptr_eq(&q.wake, &self.wake) {
+            q.bytes = q.bytes.saturating_sub(released);
+            q.overflowing &= q.bytes > 0;
+        }
         (!messages.is_empty()).then_some(messages)
     }
 }
@@ -232,55 +200,45 @@ impl Session {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::types::eraftpb;
+    use crate::transport::recorder;
 
     const LIMIT: usize = 4 << 20;
 
     fn append(index: u64, bytes: usize) -> Message {
-        let entry = eraftpb::Entry { data: vec![1; bytes].into(), ..eraftpb::Entry::default() };
-        let mut inner = eraftpb::Message::default();
-        inner.set_msg_type(eraftpb::MessageType::MsgAppend);
-        inner.index = index;
-        inner.entries = vec![entry].into();
-        Message::new(inner)
+        recorder::append(1, 2, index, bytes)
     }
 
-    async fn opened(outbox: &Arc<Outbox>) -> Session {
-        let mut session = outbox.begin(pb::Hello::default(), 0, (LIMIT, LIMIT));
-        assert!(session.batch().await.unwrap().hello.is_some());
+    fn opened(outbox_bytes: usize) -> (Arc<Outbox>, Session) {
+        let options = GrpcOptions {
+            outbox_bytes,
+            message_size: LIMIT + BATCH_SLACK,
+            ..GrpcOptions::default()
+        };
+        let outbox = Arc::new(Outbox::new(&options));
+        let session = outbox.begin();
         outbox.open();
-        session
+        (outbox, session)
     }
 
-    fn indexes(batch: &pb::Batch) -> Vec<u64> {
-        batch.messages.iter().map(|m| m.index).collect()
+    async fn indexes(session: &mut Session) -> Vec<u64> {
+        session.batch().await.unwrap().messages.iter().map(|m| m.index).collect()
     }
 
     #[tokio::test]
-    async fn everything_that_waits_leaves_in_one_batch_in_order() {
-        let outbox = Arc::new(Outbox::new(1 << 20));
-        let mut session = opened(&outbox).await;
+    async fn everything_that_waits_leaves_after_the_welcome_in_one_batch_in_order() {
+        let (outbox, _) = opened(1 << 20);
+        let mut session = outbox.begin();
         for i in 0..5 {
             assert_eq!(outbox.push(append(i, 10)), Push::Queued);
         }
-        assert_eq!(indexes(&session.batch().await.unwrap()), [0, 1, 2, 3, 4]);
-    }
-
-    #[tokio::test]
-    async fn nothing_leaves_before_the_welcome() {
-        let outbox = Arc::new(Outbox::new(1 << 20));
-        let mut session = outbox.begin(pb::Hello::default(), 0, (LIMIT, LIMIT));
-        outbox.push(append(7, 1));
-        session.batch().await.unwrap();
         assert!(futures::poll!(Box::pin(session.batch())).is_pending());
         outbox.open();
-        assert_eq!(indexes(&session.batch().await.unwrap()), [7]);
+        assert_eq!(indexes(&mut session).await, [0, 1, 2, 3, 4]);
     }
 
     #[tokio::test]
     async fn large_queues_are_split_and_stay_in_order() {
-        let outbox = Arc::new(Outbox::new(usize::MAX));
-        let mut session = opened(&outbox).await;
+        let (outbox, mut session) = opened(usize::MAX);
         for i in 0..20 {
             outbox.push(append(i, 300 << 10));
         }
@@ -288,53 +246,51 @@ mod tests {
         while seen.len() < 20 {
             let batch = session.batch().await.unwrap();
             assert!(batch.encoded_len() <= BATCH_TARGET, "{}", batch.encoded_len());
-            seen.extend(indexes(&batch));
+            seen.extend(batch.messages.iter().map(|m| m.index));
         }
         assert_eq!(seen, (0..20).collect::<Vec<_>>());
     }
 
     #[tokio::test]
     async fn a_message_over_the_limit_is_dropped_alone_and_told() {
-        let outbox = Arc::new(Outbox::new(usize::MAX));
-        let mut session = opened(&outbox).await;
+        let (outbox, mut session) = opened(usize::MAX);
         for (i, size) in [(0, 1), (1, LIMIT), (2, LIMIT - 1000), (3, 1)] {
             outbox.push(append(i, size));
         }
-        let oversized = session.oversized();
-        assert_eq!(indexes(&session.batch().await.unwrap()), [0]);
-        assert_eq!(indexes(&session.batch().await.unwrap()), [2]);
-        assert_eq!(indexes(&session.batch().await.unwrap()), [3]);
-        oversized.notified().await;
+        assert_eq!(indexes(&mut session).await, [0]);
+        assert_eq!(indexes(&mut session).await, [2]);
+        assert_eq!(indexes(&mut session).await, [3]);
+        outbox.oversized.notified().await;
         assert_eq!(lock(&outbox.queue).bytes, 0, "what is dropped is released too");
     }
 
     #[tokio::test]
     async fn the_bound_drops_the_newest_once_told_until_it_drains() {
-        let outbox = Arc::new(Outbox::new(1000));
-        let mut session = opened(&outbox).await;
+        let (outbox, mut session) = opened(1000);
         assert_eq!(outbox.push(append(0, 5000)), Push::Queued, "alone it fits");
         assert_eq!(outbox.push(append(1, 1)), Push::Dropped { first: true });
         assert_eq!(outbox.push(append(2, 1)), Push::Dropped { first: false });
-        assert_eq!(indexes(&session.batch().await.unwrap()), [0]);
+        assert_eq!(indexes(&mut session).await, [0]);
         assert_eq!(outbox.push(append(3, 5000)), Push::Queued);
         assert_eq!(outbox.push(append(4, 1)), Push::Dropped { first: true });
     }
 
     #[tokio::test]
     async fn an_old_session_ends_and_takes_nothing() {
-        let outbox = Arc::new(Outbox::new(1 << 20));
-        let mut old = opened(&outbox).await;
+        let (outbox, mut old) = opened(1 << 20);
         let mut waiting = Box::pin(old.batch());
         assert!(futures::poll!(&mut waiting).is_pending());
-        let mut new = opened(&outbox).await;
+        let mut new = outbox.begin();
+        outbox.open();
         outbox.push(append(1, 1));
         assert!(waiting.await.is_none());
-        assert_eq!(indexes(&new.batch().await.unwrap()), [1]);
+        assert_eq!(indexes(&mut new).await, [1]);
         outbox.push(append(2, 1));
         outbox.reset();
         assert!(new.batch().await.is_none());
-        let mut fresh = opened(&outbox).await;
+        let mut fresh = outbox.begin();
+        outbox.open();
         outbox.push(append(3, 1));
-        assert_eq!(indexes(&fresh.batch().await.unwrap()), [3], "what waited was dropped");
+        assert_eq!(indexes(&mut fresh).await, [3], "what waited was dropped");
     }
 }

@@ -5,7 +5,6 @@
 //! - A lasting outage and its end are each logged once. A quick restart of the peer is not logged,
 //!   and at most one outage of a flapping peer is logged in ten seconds.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -34,17 +33,17 @@ pub(super) struct PeerStatus {
     peer: RaftId,
     log: Logger,
     handler: Arc<dyn Handler>,
-    down: AtomicBool,
-    refusal: Mutex<Option<Refusal>>,
     outage: Mutex<Outage>,
     /// Notified when the fast lane breaks, so that the bulk lane need not wait for its longer
     /// timeout.
     pub(super) broke: Notify,
 }
 
-/// The logging state of the current outage.
+/// What has been reported and logged about the current outage.
 #[derive(Debug, Default)]
 struct Outage {
+    reported: bool,
+    refusal: Option<Refusal>,
     since: Option<Instant>,
     throttle: Throttle,
     /// Whether the current outage was logged.
@@ -53,23 +52,14 @@ struct Outage {
 
 impl PeerStatus {
     pub(super) fn new(peer: &Peer, logger: &Logger, handler: Arc<dyn Handler>) -> Self {
-        Self {
-            peer: peer.raft_id,
-            log: logger.new(o!("peer" => peer.node_id, "addr" => peer.addr.clone())),
-            handler,
-            down: AtomicBool::new(false),
-            refusal: Mutex::default(),
-            outage: Mutex::default(),
-            broke: Notify::new(),
-        }
+        let log = logger.new(o!("peer" => peer.node_id, "addr" => peer.addr.clone()));
+        Self { peer: peer.raft_id, log, handler, outage: Mutex::default(), broke: Notify::new() }
     }
 
     pub(super) fn up(&self) {
-        self.down.store(false, Ordering::Relaxed);
         self.handler.connected(self.peer, None);
-        *lock(&self.refusal) = None;
         let mut outage = lock(&self.outage);
-        outage.since = None;
+        (outage.reported, outage.refusal, outage.since) = (false, None, None);
         let logged = std::mem::take(&mut outage.logged);
         drop(outage);
         if logged {
@@ -79,7 +69,7 @@ impl PeerStatus {
 
     /// Called after every failed attempt.
     pub(super) fn down(&self, end: End) {
-        let first = !self.down.swap(true, Ordering::Relaxed);
+        let first = !std::mem::replace(&mut lock(&self.outage).reported, true);
         match end {
             End::Lost(reason) => {
                 self.log_outage(&reason);
@@ -88,7 +78,7 @@ impl PeerStatus {
             End::Refused(refusal) => {
                 // A peer that refuses is reachable.
                 self.handler.connected(self.peer, None);
-                let is_due = refusal.is_due(&mut lock(&self.refusal));
+                let is_due = refusal.is_due(&mut lock(&self.outage).refusal);
                 if is_due {
                     self.handler.refused(self.peer, refusal);
                 }

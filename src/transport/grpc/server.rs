@@ -104,6 +104,7 @@ impl RaftService {
         handler.clone().ok_or_else(|| refuse(Refusal::Busy("the node is not running".to_owned())))
     }
 
+    /// Waits for the first message of a stream, within the handshake timeout.
     async fn first<T>(
         &self,
         next: impl Future<Output = Result<Option<T>, Status>>,
@@ -179,8 +180,8 @@ impl RaftService {
         Ok((lane, pb::Welcome { hello: Some(ours) }))
     }
 
-    /// Serves a connection of bare frames, or passes it on to the gRPC server. `max_connections`
-    /// bounds that channel.
+    /// Serves a connection of bare frames, or passes it on to the gRPC server. The length of
+    /// `for_grpc` is bounded by `max_connections`.
     pub(super) async fn dispatch(
         self,
         socket: TcpStream,
@@ -201,17 +202,14 @@ impl RaftService {
             let first = self.first(async { frames.receive().await.map(Some) }).await?;
             self.open_lane(first, Some(activity))
         };
-        let opened = tokio::select! {
-            opened = opening => opened,
-            () = self.shared.closing.clone().closed() => return,
-        };
-        match opened {
-            Ok((lane, welcome)) => {
+        match self.shared.closing.clone().interrupt(opening).await {
+            Some(Ok((lane, welcome))) => {
                 frames.allow(options.message_size);
                 frames.push(welcome);
                 lane.run(Source::Frames(frames)).await;
             }
-            Err(status) => frames.close(&status).await,
+            Some(Err(status)) => frames.close(&status).await,
+            None => {}
         }
     }
 }
@@ -233,12 +231,11 @@ impl pb::raft_server::Raft for RaftService {
         let welcome = stream::iter([Ok(welcome)]);
         // Kept until the response stream is dropped, so that the final status is sent first.
         let mut kept = None;
-        let rest = stream::once(lane.run(Source::Stream(Box::new(batches)))).map(
-            move |(status, hang_up)| {
-                drop(mem::replace(&mut kept, hang_up));
-                Err(status)
-            },
-        );
+        let ended = stream::once(lane.run(Source::Stream(Box::new(batches))));
+        let rest = ended.map(move |(status, hang_up)| {
+            drop(mem::replace(&mut kept, hang_up));
+            Err(status)
+        });
         let mut response = Response::new(welcome.chain(rest).boxed());
         if offers {
             response.metadata_mut().insert(frames::OFFER, 1u16.into());
@@ -273,13 +270,10 @@ impl pb::raft_server::Raft for RaftService {
             return Err(malformed("a snapshot that is resumed beyond its end"));
         };
         let body = snapshot::body(chunks, rest, self.shared.options.stall_timeout);
-        tokio::select! {
-            result = handler.snapshot(hello.from, message, body) => {
-                result.map_err(refuse)?;
-                Ok(Response::new(pb::SnapshotReceived {}))
-            }
-            () = self.shared.closing.clone().closed() => Err(closed()),
-        }
+        let stored =
+            self.shared.closing.clone().interrupt(handler.snapshot(hello.from, message, body));
+        stored.await.ok_or_else(closed)?.map_err(refuse)?;
+        Ok(Response::new(pb::SnapshotReceived {}))
     }
 
     async fn call(&self, request: Request<pb::Request>) -> Result<Response<pb::Response>, Status> {
@@ -288,12 +282,8 @@ impl pb::raft_server::Raft for RaftService {
         let _busy = activity.map(Activity::begin);
         let _permit = permit(&self.shared.calls, "too many requests")?;
         let handler = self.handler()?;
-        tokio::select! {
-            biased;
-            // A finished response is sent even during shutdown.
-            answer = handler.call(request.into_inner()) => Ok(Response::new(answer)),
-            () = self.shared.closing.clone().closed() => Err(closed()),
-        }
+        let response = self.shared.closing.clone().interrupt(handler.call(request.into_inner()));
+        response.await.map(Response::new).ok_or_else(closed)
     }
 }
 
@@ -371,10 +361,8 @@ impl Lane {
         if wire.is_empty() {
             return Ok(());
         }
-        let messages = wire
-            .into_iter()
-            .map(|m| receive(m, self.hello.from, self.hello.to))
-            .collect::<Result<Vec<_>, Status>>()?;
+        let messages = wire.into_iter().map(|m| receive(m, self.hello.from, self.hello.to));
+        let messages = messages.collect::<Result<Vec<_>, Status>>()?;
         if messages.iter().any(|m| m.snapshot.is_some()) {
             return Err(malformed("a snapshot without its body"));
         }

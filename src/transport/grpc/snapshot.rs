@@ -4,13 +4,12 @@
 //! offset. The handler verifies the checksum.
 
 use std::io;
-use std::pin::pin;
-use std::sync::Arc;
+use std::io::ErrorKind::{ConnectionReset, InvalidData, TimedOut, UnexpectedEof};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -39,74 +38,49 @@ pub(super) async fn send(
     let mut client = dial::bulk_client(peer, options).await?;
     let resume = message.resume;
     let start = pb::SnapshotStart { hello: Some(hello), message: Some(convert::to_wire(message)) };
-    let (broken, failure) = oneshot::channel();
-    let progress = Arc::new(Notify::new());
-    let done = Arc::new(Notify::new());
-    let outgoing = Outgoing {
-        body,
-        rest: Bytes::new(),
-        broken,
-        progress: progress.clone(),
-        done: done.clone(),
-    };
+    let (progress, reports) = mpsc::channel(1);
     let first = stream::iter([pb::Chunk { part: Some(Part::Start(start)) }]);
-    let transfer = client.snapshot(snapshot_resume::request(first.chain(chunks(outgoing)), resume));
+    let request = snapshot_resume::request(first.chain(chunks(body, progress)), resume);
     tokio::select! {
-        answer = transfer => answer.map(drop).map_err(|s| status::failure(addr, &s)),
+        answer = client.snapshot(request) => answer.map(drop).map_err(|s| status::failure(addr, &s)),
         // Dropping the request resets the stream. The peer's HTTP stack may report that as a normal
         // end, so the receiver detects a truncated body by its length.
-        Ok(error) = failure => {
-            Err(TransportError::lost(addr, format!("reading the snapshot failed: {error}")))
-        }
-        () = stalled(progress, done, options) => {
-            Err(TransportError::lost(addr, "the transfer stalled"))
-        }
+        reason = failure(reports, options) => Err(TransportError::lost(addr, reason)),
     }
 }
 
-/// Returns when the transfer has stalled, or the response to the last chunk is overdue.
-async fn stalled(progress: Arc<Notify>, done: Arc<Notify>, options: &GrpcOptions) {
-    let mut done = pin!(done.notified());
+/// Waits until the body fails, the transfer stalls, or the response to the last chunk is overdue.
+/// Returns the reason.
+async fn failure(mut reports: Receiver<io::Result<()>>, options: &GrpcOptions) -> String {
     loop {
-        tokio::select! {
-            () = &mut done => break,
-            step = timeout(options.stall_timeout, progress.notified()) => {
-                if step.is_err() {
-                    return;
-                }
-            }
+        match timeout(options.stall_timeout, reports.recv()).await {
+            Ok(Some(Ok(()))) => continue,
+            Ok(Some(Err(error))) => return format!("reading the snapshot failed: {error}"),
+            Ok(None) => tokio::time::sleep(options.finish_timeout).await,
+            Err(_) => {}
         }
+        return "the transfer stalled".to_owned();
     }
-    tokio::time::sleep(options.finish_timeout).await;
 }
 
-struct Outgoing {
-    body: SnapshotStream,
-    rest: Bytes,
-    broken: oneshot::Sender<io::Error>,
-    progress: Arc<Notify>,
-    done: Arc<Notify>,
-}
-
-fn chunks(outgoing: Outgoing) -> impl Stream<Item = pb::Chunk> + Send + 'static {
-    stream::unfold(outgoing, |mut out| async move {
-        while out.rest.is_empty() {
-            match out.body.next().await {
-                Some(Ok(bytes)) => out.rest = bytes,
-                Some(Err(error)) => {
-                    let _ = out.broken.send(error);
+/// Splits a body into chunks. Reports each chunk and any error to `progress`, and closes that
+/// channel at the end of the body.
+fn chunks(body: SnapshotStream, progress: Sender<io::Result<()>>) -> impl Stream<Item = pb::Chunk> {
+    stream::unfold((body, Bytes::new(), progress), |(mut body, mut rest, progress)| async move {
+        while rest.is_empty() {
+            match body.next().await? {
+                Ok(bytes) => rest = bytes,
+                Err(error) => {
+                    let _ = progress.send(Err(error)).await;
                     // Do not end the stream normally: `send` resets it.
                     return std::future::pending().await;
                 }
-                None => {
-                    out.done.notify_one();
-                    return None;
-                }
             }
         }
-        let data = out.rest.split_to(out.rest.len().min(CHUNK));
-        out.progress.notify_one();
-        Some((pb::Chunk { part: Some(Part::Data(data)) }, out))
+        let data = rest.split_to(rest.len().min(CHUNK));
+        // If the channel is full, it already holds a report of progress.
+        let _ = progress.try_send(Ok(()));
+        Some((pb::Chunk { part: Some(Part::Data(data)) }, (body, rest, progress)))
     })
 }
 
@@ -129,29 +103,20 @@ async fn next(
     left: u64,
     stall: Duration,
 ) -> io::Result<Option<Bytes>> {
-    let invalid = |reason: String| Err(io::Error::new(io::ErrorKind::InvalidData, reason));
-    let chunk = match timeout(stall, chunks.try_next()).await {
-        Ok(Ok(chunk)) => chunk,
-        Ok(Err(s)) => {
-            return Err(io::Error::new(io::ErrorKind::ConnectionReset, status::describe(&s)));
-        }
-        Err(_) => {
-            let reason = format!("the sender was silent for {stall:?}");
-            return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
-        }
+    let silent = |_| io::Error::new(TimedOut, format!("the sender was silent for {stall:?}"));
+    let chunk = timeout(stall, chunks.try_next()).await.map_err(silent)?;
+    let Some(chunk) = chunk.map_err(|s| io::Error::new(ConnectionReset, status::describe(&s)))?
+    else {
+        let early =
+            || io::Error::new(UnexpectedEof, format!("the snapshot ended {left} bytes early"));
+        return if left == 0 { Ok(None) } else { Err(early()) };
     };
-    match chunk.map(|c| c.part) {
-        None if left == 0 => Ok(None),
-        None => {
-            let reason = format!("the snapshot ended {left} bytes early");
-            Err(io::Error::new(io::ErrorKind::UnexpectedEof, reason))
-        }
-        Some(Some(Part::Data(data))) if data.is_empty() => invalid("an empty chunk".to_owned()),
-        Some(Some(Part::Data(data))) if data.len() as u64 > left => {
-            invalid("the snapshot is longer than the size in its header".to_owned())
-        }
-        Some(Some(Part::Data(data))) => Ok(Some(data)),
-        Some(Some(Part::Start(_))) => invalid("a second snapshot header".to_owned()),
-        Some(None) => invalid("a chunk without content".to_owned()),
-    }
+    let reason = match chunk.part {
+        Some(Part::Data(data)) if data.is_empty() => "an empty chunk",
+        Some(Part::Data(data)) if data.len() as u64 <= left => return Ok(Some(data)),
+        Some(Part::Data(_)) => "the snapshot is longer than the size in its header",
+        Some(Part::Start(_)) => "a second snapshot header",
+        None => "a chunk without content",
+    };
+    Err(io::Error::new(InvalidData, reason))
 }

@@ -42,7 +42,8 @@ impl State {
         let now = Instant::now();
         let jitter =
             Duration::from_millis(getrandom::u32().map_or(0, |n| n % RETIRE_JITTER_MS).into());
-        // A connection made this late is already the replacement: the certificate was not renewed.
+        // If so little time is left, this connection has already replaced one, and the certificate
+        // was not renewed. Replacing it again would not help.
         let latest = RETIRE_MIN * 2 + Duration::from_millis(RETIRE_JITTER_MS.into());
         let left = time_left.filter(|left| *left > latest);
         Self {
@@ -78,15 +79,12 @@ impl State {
     /// Replaces the reason of a request's error by the socket's error, if there is one. If the peer
     /// refused the certificate, the request was not processed, and the error becomes `Unreachable`.
     pub(super) fn explain(&self, error: TransportError) -> TransportError {
+        use TransportError::{Lost, Refused, Unreachable};
         let Some((reason, is_refusal)) = self.failure.get().cloned() else { return error };
         match error {
-            TransportError::Lost { addr, .. } if !is_refusal => {
-                TransportError::Lost { addr, reason }
-            }
-            TransportError::Lost { addr, .. } | TransportError::Unreachable { addr, .. } => {
-                TransportError::Unreachable { addr, reason }
-            }
-            refused @ TransportError::Refused(_) => refused,
+            Lost { addr, .. } if !is_refusal => Lost { addr, reason },
+            Lost { addr, .. } | Unreachable { addr, .. } => Unreachable { addr, reason },
+            refused @ Refused(_) => refused,
         }
     }
 
@@ -114,8 +112,8 @@ impl Observed {
     }
 
     /// With TLS 1.3, a server refuses a certificate after the client's handshake. A write can then
-    /// fail before the alert with the reason was read. The socket is broken, so this reads a
-    /// bounded rest.
+    /// fail before the alert with the reason was read. So this reads the remaining input to find
+    /// the alert. That input is bounded, because the socket is broken.
     fn written<T>(&mut self, cx: &mut Context<'_>, wrote: io::Result<T>) -> Poll<io::Result<T>> {
         let Err(error) = wrote else { return Poll::Ready(wrote) };
         if !is_closed_by_peer(&error) {

@@ -8,10 +8,10 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
-use super::hub::{Listener, MemoryNetwork};
-use super::{deliver, lock};
+use super::hub::Listener;
+use super::{Route, lock};
 use crate::tasks::Task;
-use crate::types::{Message, RaftId};
+use crate::types::Message;
 
 /// The messages in transit to one peer. Dropping it ends the task that delivers them.
 pub(super) struct DelayQueue {
@@ -40,15 +40,6 @@ impl Drop for DelayQueue {
     }
 }
 
-/// The addresses and raft ids of a sender and a receiver.
-pub(super) struct Route {
-    pub(super) network: MemoryNetwork,
-    pub(super) here: String,
-    pub(super) there: String,
-    pub(super) from: RaftId,
-    pub(super) to: RaftId,
-}
-
 impl DelayQueue {
     /// Starts the task that delivers messages when they are due.
     pub(super) fn start(route: Route) -> Self {
@@ -57,13 +48,13 @@ impl DelayQueue {
         let deliveries: Task = Box::pin(async move {
             loop {
                 let due = there.due().await;
-                let Some(listener) = route.network.route(&route.here, &route.there) else {
+                let Some(listener) = route.listener() else {
                     continue;
                 };
                 // Messages that were in transit during a cut or a restart of the peer are lost.
                 let messages =
                     due.into_iter().filter(|(then, _)| then.same(&listener)).map(|(_, m)| m);
-                deliver(&listener, route.from, route.to, messages.collect());
+                route.deliver(&listener, messages.collect());
             }
         });
         Self { shared, task: tokio::spawn(deliveries).abort_handle() }

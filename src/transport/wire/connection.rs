@@ -246,6 +246,7 @@ async fn receive(
     }
 }
 
+/// Passes a snapshot to the handler, and feeds its body from the frames that follow.
 async fn receive_snapshot(
     reader: &mut Reader,
     message: Message,

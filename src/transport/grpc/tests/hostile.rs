@@ -1,56 +1,36 @@
 //! The node keeps serving despite unknown clients, invalid bytes and forged senders.
 
-use std::marker::PhantomData;
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes};
 use futures::{StreamExt, stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::{Code, Status};
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status, Streaming};
 
-use super::super::dial::{self, Target, Traffic};
+use super::super::codec::Codec;
 use super::super::status::refusal;
 use super::*;
 use crate::pb;
+use crate::pb::raft_client::RaftClient;
 use crate::transport::recorder::{append, arrived, snapshot, until};
+use crate::transport::shape::{Shape, Shaped};
 use crate::transport::{Refusal, convert};
 
-/// Longer than any successful operation takes.
+/// The start of a connection: preface, empty settings.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\0\x01\x02\x03\x04\x05\x06\x07\x08";
 const LONG: Duration = Duration::from_secs(60);
 
-/// Sends bytes as they are.
-#[derive(Default)]
-struct Raw(PhantomData<()>);
+/// A message whose encoding is these bytes.
+#[derive(prost::Message)]
+struct Raw(#[prost(bytes = "vec", tag = "1")] Vec<u8>);
 
-impl Codec for Raw {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = Self;
-    type Decoder = Self;
-    fn encoder(&mut self) -> Self {
-        Self::default()
-    }
-    fn decoder(&mut self) -> Self {
-        Self::default()
-    }
-}
+impl Shaped for Raw {
+    const SHAPE: &'static Shape = pb::Welcome::SHAPE;
 
-impl Encoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-    fn encode(&mut self, item: Bytes, buf: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        buf.put(item);
-        Ok(())
-    }
-}
-
-impl Decoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-    fn decode(&mut self, buf: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(buf.copy_to_bytes(buf.remaining())))
+    fn take_extension(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.0)
     }
 }
 
@@ -78,26 +58,48 @@ async fn serves(two: &mut Node) {
     one.transport.close().await;
 }
 
-fn light(addr: &str) -> Target<'_> {
-    Target { addr, node: None, traffic: Traffic::Light }
+/// A new connection to a node.
+async fn connect(to: &Node) -> Channel {
+    Endpoint::from_shared(format!("http://{}", to.addr)).unwrap().connect().await.unwrap()
+}
+
+/// Opens a stream that sends these batches and stays open.
+async fn open(channel: Channel, batches: Vec<pb::Batch>) -> Result<Streaming<pb::Welcome>, Status> {
+    let request = stream::iter(batches).chain(stream::pending());
+    Ok(RaftClient::new(channel).exchange(request).await?.into_inner())
+}
+
+/// The status that ends a stream.
+async fn end(answers: Result<Streaming<pb::Welcome>, Status>) -> Status {
+    let Ok(mut answers) = answers else { return answers.unwrap_err() };
+    loop {
+        if let Err(status) = answers.message().await {
+            return status;
+        }
+    }
+}
+
+fn batch(hello: Option<pb::Hello>, messages: &[&pb::Message]) -> pb::Batch {
+    pb::Batch { hello, messages: messages.iter().copied().cloned().collect(), lane: 1 }
+}
+
+#[track_caller]
+fn assert_malformed(status: &Status, words: &str) {
+    let Some(Refusal::Malformed(reason)) = refusal(status) else { panic!("{words}: {status:?}") };
+    assert!(reason.contains(words), "{words}: {reason}");
 }
 
 #[tokio::test]
 async fn garbage_on_the_port_disturbs_nobody() {
     let mut two = node(2);
-    let mut preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-    preface.extend_from_slice(&[0, 0, 0, 4, 0, 0, 0, 0, 0]);
-    let mut torn_headers = preface.clone();
-    torn_headers.extend_from_slice(&[0, 0, 5, 1, 4, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0xff]);
-    let mut huge_frame = preface.clone();
-    huge_frame.extend_from_slice(&[0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1]);
     let inputs = [
         b"GET / HTTP/1.1\r\n\r\n".to_vec(),
         b"PRI * HTTP/1.0\r\n\r\n".to_vec(),
         vec![0xff; 100_000],
         (0..50_000u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect(),
-        torn_headers,
-        huge_frame,
+        // Invalid headers, and a frame above the size limit.
+        [PREFACE, &[0, 0, 5, 1, 4, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0xff]].concat(),
+        [PREFACE, &[0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1]].concat(),
     ];
     for (i, input) in inputs.into_iter().enumerate() {
         let mut io = TcpStream::connect(&two.addr).await.unwrap();
@@ -113,96 +115,49 @@ async fn garbage_on_the_port_disturbs_nobody() {
 #[tokio::test]
 async fn garbage_in_place_of_a_message_is_malformed() {
     let mut two = node(2);
-    let channel = dial::connect(light(&two.addr), &GrpcOptions::default()).await.unwrap().channel;
-    let amplified = Bytes::from([0x12, 0].repeat(1 << 20));
-    let cases = [("Exchange", amplified)].into_iter().chain(
-        ["Exchange", "Snapshot", "Call"].into_iter().flat_map(|path| {
-            [(path, Bytes::from_static(&[0xff; 50])), (path, Bytes::from_static(b"\x0a\x7f"))]
-        }),
-    );
-    for (path, bytes) in cases {
-        let mut client =
-            tonic::client::Grpc::new(channel.clone()).max_encoding_message_size(usize::MAX);
+    let mut client = tonic::client::Grpc::new(connect(&two).await);
+    let garbage = |path| [(path, vec![0xff; 50]), (path, b"\x0a\x7f".to_vec())];
+    let cases = ["Exchange", "Snapshot", "Call"].into_iter().flat_map(garbage);
+    for (path, bytes) in [("Exchange", [0x12, 0].repeat(1 << 20))].into_iter().chain(cases) {
         client.ready().await.unwrap();
         let path = format!("/raftline.v1.Raft/{path}").parse().unwrap();
-        let garbage = stream::iter([bytes]).chain(stream::pending());
-        let answers = client.streaming(tonic::Request::new(garbage), path, Raw::default()).await;
-        let status = match answers {
-            Ok(answers) => answers.into_inner().message().await.unwrap_err(),
-            Err(status) => status,
-        };
-        let Some(Refusal::Malformed(reason)) = refusal(&status) else { panic!("{status:?}") };
+        let request = tonic::Request::new(stream::iter([Raw(bytes)]).chain(stream::pending()));
+        let answers = client.streaming(request, path, Codec::default()).await;
         // The codec refuses it before decoding.
-        assert!(reason.contains("bytes in memory"), "{reason}");
+        assert_malformed(&end(answers.map(tonic::Response::into_inner)).await, "bytes in memory");
     }
     serves(&mut two).await;
 }
 
 #[tokio::test]
 async fn a_message_over_the_receivers_limit_ends_the_stream() {
-    let options = GrpcOptions { message_size: 10_000, ..GrpcOptions::default() };
-    let mut two = node_with(2, options, |_| {});
-    let batch = pb::Batch {
-        hello: Some(hello(&two)),
-        messages: vec![convert::to_wire(append(1, 2, 1, 20_000))],
-        lane: 1,
-    };
-    let status = exchange(&two, vec![batch]).await;
+    let mut two =
+        node_with(2, GrpcOptions { message_size: 10_000, ..GrpcOptions::default() }, |_| {});
+    let batch = batch(Some(hello(&two)), &[&convert::to_wire(append(1, 2, 1, 20_000))]);
+    let status = end(open(connect(&two).await, vec![batch]).await).await;
     assert_eq!(status.code(), Code::OutOfRange, "{status:?}");
     serves(&mut two).await;
-}
-
-/// Sends these batches and waits for the end of the stream.
-async fn exchange(to: &Node, batches: Vec<pb::Batch>) -> Status {
-    let options = GrpcOptions::default();
-    let channel = dial::connect(light(&to.addr), &options).await.unwrap().channel;
-    let mut client = dial::client(channel, &options);
-    let request = stream::iter(batches).chain(stream::pending());
-    let mut answers = match client.exchange(request).await {
-        Ok(answers) => answers.into_inner(),
-        Err(status) => return status,
-    };
-    loop {
-        if let Err(status) = answers.message().await {
-            return status;
-        }
-    }
 }
 
 #[tokio::test]
 async fn liars_are_cut_off_and_nothing_of_theirs_is_delivered() {
     let mut two = node(2);
     let good = convert::to_wire(append(1, 2, 5, 1));
-    let batch = |hello, messages| pb::Batch { hello, messages, lane: 1 };
-    let body_less = convert::to_wire(snapshot(1, 2, 10));
-    let hi = || Some(hello(&two));
-    let cases = [
-        ("no hello", vec![batch(None, vec![good.clone()])]),
-        ("another sender", vec![batch(hi(), vec![pb::Message { from: 3, ..good.clone() }])]),
-        (
-            "another receiver",
-            vec![batch(hi(), vec![]), batch(None, vec![pb::Message { to: 3, ..good.clone() }])],
-        ),
-        (
-            "half a batch",
-            vec![
-                batch(hi(), vec![]),
-                batch(None, vec![good.clone(), pb::Message { from: 9, ..good.clone() }]),
-            ],
-        ),
-        (
-            "an unknown type",
-            vec![
-                batch(hi(), vec![]),
-                batch(None, vec![pb::Message { msg_type: 99, ..good.clone() }]),
-            ],
-        ),
-        ("no body", vec![batch(hi(), vec![]), batch(None, vec![body_less])]),
-        ("two hellos", vec![batch(hi(), vec![]), batch(hi(), vec![good.clone()])]),
-    ];
-    for (name, batches) in cases {
-        let status = exchange(&two, batches).await;
-        assert!(matches!(refusal(&status), Some(Refusal::Malformed(_))), "{name}: {status:?}");
+    let [forged, misrouted] =
+        [(3, 2), (1, 3)].map(|(from, to)| pb::Message { from, to, ..good.clone() });
+    let unknown = pb::Message { msg_type: 99, ..good.clone() };
+    let first = |messages: &[_]| batch(Some(hello(&two)), messages);
+    let later = |messages: &[&_]| vec![first(&[]), batch(None, messages)];
+    for (batches, words) in [
+        (vec![batch(None, &[&good])], "without a hello"),
+        (vec![first(&[&forged])], "a message 3 -> 2"),
+        (later(&[&misrouted]), "a message 1 -> 3"),
+        (later(&[&good, &forged]), "a message 3 -> 2"),
+        (later(&[&unknown]), "message type 99"),
+        (later(&[&convert::to_wire(snapshot(1, 2, 10))]), "without its body"),
+        (vec![first(&[]), first(&[&good])], "a second hello"),
+    ] {
+        assert_malformed(&end(open(connect(&two).await, batches).await).await, words);
     }
     while let Ok(told) = two.events.try_recv() {
         assert!(matches!(told, Event::Admitted(1)), "{told:?}");
@@ -214,39 +169,28 @@ async fn liars_are_cut_off_and_nothing_of_theirs_is_delivered() {
 async fn a_stream_without_a_hello_is_closed_on_a_good_connection_too() {
     let handshake_timeout = Duration::from_millis(250);
     let mut two = node_with(2, GrpcOptions { handshake_timeout, ..GrpcOptions::default() }, |_| {});
-    let options = GrpcOptions::default();
-    let channel = dial::connect(light(&two.addr), &options).await.unwrap().channel;
-    let mut client = dial::client(channel, &options);
-    let first = pb::Batch { hello: Some(hello(&two)), ..pb::Batch::default() };
-    let request = stream::iter([first]).chain(stream::pending());
-    let mut good = client.exchange(request).await.unwrap().into_inner();
+    let channel = connect(&two).await;
+    let mut good = open(channel.clone(), vec![batch(Some(hello(&two)), &[])]).await.unwrap();
     assert!(good.message().await.unwrap().is_some());
-    let status = client.exchange(stream::pending::<pb::Batch>()).await.unwrap_err();
-    let Some(Refusal::Malformed(reason)) = refusal(&status) else { panic!("{status:?}") };
-    assert!(reason.contains("no hello within"), "{reason}");
+    assert_malformed(&open(channel, Vec::new()).await.unwrap_err(), "no hello within");
     serves(&mut two).await;
 }
 
 #[tokio::test]
 async fn a_newer_stream_of_a_lane_ends_the_older_one() {
     let mut two = node(2);
-    let options = GrpcOptions::default();
     let mut streams = Vec::new();
     for lane in [1, 2, 1] {
         // Two connections: one was abandoned with messages still in transit.
-        let channel = dial::connect(light(&two.addr), &options).await.unwrap().channel;
-        let mut client = dial::client(channel, &options);
-        let (batches, request) = tokio::sync::mpsc::unbounded_channel();
-        batches.send(pb::Batch { hello: Some(hello(&two)), lane, ..pb::Batch::default() }).unwrap();
-        let request = stream::unfold(request, |mut r| async move { Some((r.recv().await?, r)) });
+        let mut client = RaftClient::new(connect(&two).await);
+        let (batches, mut queue) = tokio::sync::mpsc::unbounded_channel();
+        batches.send(pb::Batch { lane, ..batch(Some(hello(&two)), &[]) }).unwrap();
+        let request = stream::poll_fn(move |cx| queue.poll_recv(cx));
         let mut answers = client.exchange(request).await.unwrap().into_inner();
         assert!(answers.message().await.unwrap().is_some());
         streams.push((batches, answers, client));
     }
-    let late = |index| pb::Batch {
-        messages: vec![convert::to_wire(append(1, 2, index, 1))],
-        ..pb::Batch::default()
-    };
+    let late = |index| batch(None, &[&convert::to_wire(append(1, 2, index, 1))]);
     // Even if it arrives, it does not reach the handler.
     let _ = streams[0].0.send(late(1));
     assert_eq!(streams[0].1.message().await.unwrap_err().code(), Code::Aborted);
@@ -260,29 +204,20 @@ async fn a_newer_stream_of_a_lane_ends_the_older_one() {
 /// the newer stream can end it.
 #[tokio::test]
 async fn a_newer_stream_closes_the_connection_of_the_older_one() {
-    const AGES: Duration = Duration::from_secs(10_000);
-    let options = GrpcOptions {
-        max_connections: 2,
-        handshake_timeout: AGES,
-        idle_timeout: AGES,
-        ..GrpcOptions::default()
-    };
+    let (handshake_timeout, idle_timeout) = (LONG * 100, LONG * 100);
+    let options = GrpcOptions { max_connections: 2, handshake_timeout, idle_timeout, ..patient() };
     let two = node_with(2, options, |_| {});
     let mut held = Vec::new();
     for n in 0..6_usize {
-        let options = GrpcOptions { handshake_timeout: AGES, ..GrpcOptions::default() };
-        let channel = dial::connect(light(&two.addr), &options).await.unwrap().channel;
-        let mut client = dial::client(channel.clone(), &options);
-        let first = pb::Batch { hello: Some(hello(&two)), messages: Vec::new(), lane: 1 };
-        let request = stream::iter([first]).chain(stream::pending());
-        let opened = tokio::time::timeout(LONG, client.exchange(request)).await;
-        let mut answers = opened.unwrap_or_else(|_| panic!("{n} is let in")).unwrap().into_inner();
+        let channel = connect(&two).await;
+        let opened = open(channel.clone(), vec![batch(Some(hello(&two)), &[])]);
+        let mut answers = tokio::time::timeout(LONG, opened).await.expect("a free slot").unwrap();
         assert!(answers.message().await.unwrap().is_some(), "{n} is welcome");
-        held.push((channel, answers));
-        if let Some((_, older)) = n.checked_sub(1).and_then(|n| held.get_mut(n)) {
-            let status = older.message().await.unwrap_err();
-            assert_eq!(status.code(), Code::Aborted, "it is told first: {status:?}");
+        if let Some((_, older)) = held.last_mut() {
+            let status = Streaming::<pb::Welcome>::message(older).await.unwrap_err();
+            assert_eq!(status.code(), Code::Aborted, "the status comes first: {status:?}");
         }
+        held.push((channel, answers));
     }
 }
 
@@ -336,10 +271,6 @@ async fn a_used_connection_outlives_the_handshake_timeout() {
     }
     assert!(!strays.iter().any(|t| matches!(t, Event::Admitted(_))), "{strays:?}");
 }
-
-/// The start of a connection: preface, empty settings.
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\0\x01\x02\x03\x04\x05\x06\x07\x08";
 
 /// Waits for the next answered ping, skipping other frames.
 async fn pong(io: &mut TcpStream) {

@@ -25,7 +25,7 @@ pub(super) fn now() -> Time {
     Time::try_from(since.as_secs()).unwrap_or(Time::MAX)
 }
 
-/// Another provider would need more than a C compiler to build.
+/// The cryptography of rustls: ring, because other providers need more than a C compiler to build.
 #[expect(deprecated, reason = "it has no post-quantum key exchange, and needs none between nodes")]
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
@@ -113,8 +113,8 @@ impl Trust {
         }
     }
 
-    /// The certificates that a chain needs to verify at this time, and the one whose expiry ends
-    /// it. A file may hold others, such as the predecessor of an intermediate certificate.
+    /// The certificates without which a chain does not verify at this time, and the one whose
+    /// expiry will make it fail. A file may hold others, such as a former intermediate certificate.
     pub(super) fn needed(&self, chain: &[Certificate], at: Time) -> Vec<Certificate> {
         let fails = |chain: &[Certificate], at| self.verify(chain, Role::Client, at).is_err();
         let ends = chain.iter().map(|certificate| certificate.not_after);

@@ -55,25 +55,27 @@ impl Files {
 
     pub(super) fn read_with(tls: &Tls, read: impl Fn(&Path) -> io::Result<Vec<u8>>) -> Self {
         let mut out_of_files = false;
-        let mut one = |field: &str, path: &Path| match read(path) {
+        let mut one = |field: &str, path: &Path| match (read(path), path.display()) {
             _ if path.as_os_str().is_empty() => {
                 Err("it needs three files: cert, key and ca".to_owned())
             }
-            Ok(bytes) if bytes.len() as u64 <= MAX_FILE => Ok(bytes),
-            Ok(_) => Err(format!(
-                "{}: the file is larger than {} MiB; correct the path in Config::tls",
-                path.display(),
+            (Ok(bytes), _) if bytes.len() as u64 <= MAX_FILE => Ok(bytes),
+            (Ok(_), path) => Err(format!(
+                "{path}: the file is larger than {} MiB; correct the path in Config::tls",
                 MAX_FILE >> 20
             )),
-            Err(_) if Tls::is_content(path) => Err(format!(
+            _ if Tls::is_content(path) => Err(format!(
                 "{field} is the content of a PEM file: write it to a file, and give the path in \
                  Config::tls"
             )),
-            Err(e) if is_out_of_files(&e) => {
-                out_of_files = true;
-                Err(format!("{}: {e}; raise the limit of open files", path.display()))
+            (Err(e), path) => {
+                out_of_files |= is_out_of_files(&e);
+                let remedy = match is_out_of_files(&e) {
+                    true => "raise the limit of open files",
+                    false => "correct the path in Config::tls",
+                };
+                Err(format!("{path}: {e}; {remedy}"))
             }
-            Err(e) => Err(format!("{}: {e}; correct the path in Config::tls", path.display())),
         };
         let (cert, key, ca) = (one("cert", &tls.cert), one("key", &tls.key), one("ca", &tls.ca));
         Self { cert, key, ca, out_of_files }
@@ -164,15 +166,6 @@ pub(super) struct Requirements<'a> {
     pub(super) now: Time,
 }
 
-/// The result of reading the files again.
-#[derive(Default)]
-pub(super) struct Renewal {
-    /// None: nothing changes.
-    pub(super) loaded: Option<Loaded>,
-    /// Why some of the files are not in use.
-    pub(super) reload_error: Option<String>,
-}
-
 impl Requirements<'_> {
     /// Parses the files.
     ///
@@ -184,10 +177,15 @@ impl Requirements<'_> {
         Ok(Loaded { source: Some(files.clone()), has_revocation_list, ..loaded })
     }
 
-    /// Applies as much of the new files as is valid.
-    pub(super) fn renew(&self, files: &Files, current: &Loaded) -> Renewal {
+    /// Applies as much of the new files as is valid. Returns what to use from now on, unless
+    /// nothing changes, and the reason if some of the files are not used.
+    pub(super) fn renew(
+        &self,
+        files: &Files,
+        current: &Loaded,
+    ) -> (Option<Loaded>, Option<String>) {
         if current.source.as_ref() == Some(files) {
-            return Renewal::default();
+            return (None, None);
         }
         // If the current certificate lacks the node's name too, that is no reason to reject the new
         // one.
@@ -195,7 +193,7 @@ impl Requirements<'_> {
         let required = Requirements { member, ..*self };
         let working = |loaded: Loaded| required.fault(&loaded).map_or(Ok(loaded), Err);
         let reason = match self.load(files).and_then(working) {
-            Ok(loaded) => return Renewal { loaded: Some(loaded), reload_error: None },
+            Ok(loaded) => return (Some(loaded), None),
             Err(reason) => reason,
         };
         let mixed = |identity, trust| self.combine(identity, trust).and_then(working).ok();
@@ -213,7 +211,7 @@ impl Requirements<'_> {
         };
         let loaded = with_ca.or_else(|| mixed(identity?, current.trust.clone()));
         let reload_error = format!("the new files of Config::tls cannot be used, {kept}: {reason}");
-        Renewal { loaded, reload_error: Some(reload_error) }
+        (loaded, Some(reload_error))
     }
 
     /// Why peers with the same CAs refuse this node now. None: they accept it.
@@ -225,10 +223,8 @@ impl Requirements<'_> {
         validity.fault(self.tls, self.now).or_else(|| {
             let (node, addr) = self.member?;
             let reason = names::check_member(self.tls, &loaded.identity.names, node, addr).err()?;
-            Some(format!(
-                "other nodes refuse the certificate {}: {reason}",
-                self.tls.cert.display()
-            ))
+            let cert = self.tls.cert.display();
+            Some(format!("other nodes refuse the certificate {cert}: {reason}"))
         })
     }
 

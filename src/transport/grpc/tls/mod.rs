@@ -39,7 +39,7 @@ use crate::tasks;
 use crate::transport::Refusal;
 use crate::types::NodeId;
 use chain::{Role, Time};
-use files::{Files, Loaded, Renewal, Requirements};
+use files::{Files, Loaded, Requirements};
 
 pub(super) use io::{Io, time_left};
 pub(super) use messages::ended;
@@ -119,16 +119,12 @@ impl Security {
     /// `Config`, naming the invalid file.
     pub(super) fn check(&self) -> Result<()> {
         let Some(tls) = &self.tls else { return Ok(()) };
-        let wrong = |reason| Err(Error::Config { field: "tls", reason });
-        if let Some(reason) =
-            self.loaded().map_or_else(Some, |l| l.validity.as_ref().err().cloned())
-        {
-            return wrong(reason);
-        }
+        let wrong = |reason| Error::Config { field: "tls", reason };
+        self.loaded().map_err(wrong)?.validity.as_ref().map_err(|reason| wrong(reason.clone()))?;
         match tls.names.iter().find(|(_, name)| ServerName::try_from(name.as_str()).is_err()) {
-            Some((node, name)) => wrong(format!(
+            Some((node, name)) => Err(wrong(format!(
                 "names: {name:?} of node {node} is neither a host name nor an IP address"
-            )),
+            ))),
             None => Ok(()),
         }
     }
@@ -236,17 +232,14 @@ impl Security {
         member: Option<(NodeId, &str)>,
     ) -> Result<(), Refusal> {
         let Some(tls) = &self.tls else { return Ok(()) };
-        let refuse = |reason: String| Err(Refusal::Sender(reason));
-        let Some(has) = &shown.0 else {
-            if tls.allow_plain {
-                return Ok(());
+        let required = "this node requires TLS: set Config::tls on the node that connects";
+        match (&shown.0, member) {
+            (None, _) if !tls.allow_plain => Err(Refusal::Sender(required.to_owned())),
+            (Some(has), Some((node, addr))) => {
+                check_member(tls, has, node, addr).map_err(Refusal::Sender)
             }
-            return refuse(
-                "this node requires TLS: set Config::tls on the node that connects".into(),
-            );
-        };
-        let Some((node, addr)) = member else { return Ok(()) };
-        check_member(tls, has, node, addr).or_else(refuse)
+            (None, _) | (_, None) => Ok(()),
+        }
     }
 
     /// Logs the failed handshake of an accepted connection, at a limited rate.
@@ -282,10 +275,8 @@ impl Security {
             )
         });
         let reload_error = lock(&self.reload_error).clone();
-        [reload_error, in_use, ignored]
-            .into_iter()
-            .flatten()
-            .reduce(|all, next| format!("{all}; {next}"))
+        let all: Vec<String> = [reload_error, in_use, ignored].into_iter().flatten().collect();
+        (!all.is_empty()).then(|| all.join("; "))
     }
 
     /// Whether this node still accepts connections without TLS, although all these members use TLS.
@@ -323,13 +314,14 @@ impl Security {
         files
     }
 
+    /// Starts using as much of these files as is valid.
     fn take(&self, files: &Files, now: Time) {
         let (Some(tls), member) = (&self.tls, lock(&self.member).clone()) else { return };
         let member = member.as_ref().map(|(node, addr)| (*node, addr.as_str()));
         let required = Requirements { tls, roles: self.roles, member, now };
-        let Renewal { loaded, reload_error } = match self.loaded() {
+        let (loaded, reload_error) = match self.loaded() {
             Ok(current) => required.renew(files, &current),
-            Err(_) => Renewal { loaded: required.load(files).ok(), reload_error: None },
+            Err(_) => (required.load(files).ok(), None),
         };
         if let Some(loaded) = loaded {
             *lock(&self.loaded) = Ok(Arc::new(loaded));

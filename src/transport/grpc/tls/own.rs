@@ -53,7 +53,7 @@ pub(super) fn verify(
             valid.ok_or_else(|| refused(explain(tls, chain, &error)))?
         }
     };
-    if roles.iter().any(|role| matches!(role, Role::Server)) {
+    if roles.contains(&Role::Server) {
         Names::of(&leaf.der).check().map_err(refused)?;
     }
     Ok(Validity { chain: trust.needed(chain, time), root: trust.root_of(chain, time) })
@@ -103,7 +103,7 @@ impl Validity {
         })
     }
 
-    /// The certificate that has to be renewed first, if one is due.
+    /// A warning about the certificate that expires first, if one is close to its expiry.
     pub(super) fn warning(&self, tls: &Tls, now: Time) -> Option<String> {
         let ca = tls.ca.display();
         let root =
