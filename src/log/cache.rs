@@ -183,8 +183,8 @@ impl LogCache {
         self.snapshot_lost = true;
     }
 
-    /// Uses the snapshot again, because no other could be taken. Its disk may have failed only for
-    /// a moment.
+    /// Offers a snapshot that was unreadable again, because no new one could be taken. The read
+    /// error may have been transient.
     pub(crate) fn try_snapshot_again(&mut self) {
         self.snapshot_lost = false;
     }

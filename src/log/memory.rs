@@ -28,10 +28,6 @@ fn count(compacted: Position, index: Index) -> usize {
     usize::try_from(index.saturating_sub(compacted.index)).unwrap_or(usize::MAX)
 }
 
-fn last(held: &Recovered) -> Index {
-    held.compacted.index + held.entries.len() as u64
-}
-
 fn apply(held: &mut Recovered, batch: &LogBatch) {
     if let Some(position) = batch.reset {
         held.entries.clear();
@@ -62,7 +58,8 @@ impl LogStorage for MemoryLog {
 
     fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError> {
         let mut held = lock(&self.held);
-        batches.iter().try_fold((held.compacted, last(&held)), |log, batch| batch.check(log))?;
+        let bounds = (held.compacted, held.last_position().index);
+        batches.iter().try_fold(bounds, |bounds, batch| batch.check(bounds))?;
         for batch in batches {
             apply(&mut held, batch);
         }
@@ -74,7 +71,7 @@ impl LogStorage for MemoryLog {
         if through.index <= held.compacted.index {
             return Ok(());
         }
-        check_compaction(through.index, held.snapshot, last(&held))?;
+        check_compaction(through.index, held.snapshot, held.last_position().index)?;
         let dropped = count(held.compacted, through.index);
         held.entries.drain(..dropped);
         held.compacted = through;

@@ -170,6 +170,13 @@ pub struct Recovered {
     pub dropped_tail: Option<String>,
 }
 
+impl Recovered {
+    /// The last entry, or the compaction point if there are no entries.
+    pub(crate) fn last_position(&self) -> Position {
+        self.entries.last().map_or(self.compacted, |e| Position { index: e.index, term: e.term })
+    }
+}
+
 /// A read that [`LogStorage::read_back`] has prepared. It runs on another thread, concurrently with
 /// writes.
 pub type ReadBack = Box<dyn FnOnce() -> Result<Vec<Entry>, StorageError> + Send>;

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use super::{OpenMode, Vfs, VfsFile, read_full};
 
-/// Runs all tests. Returns for each freedom that Windows takes whether this file layer takes it:
-/// a removed open file keeps its name, an open file is not replaced, a locked file is not read.
+/// Runs all tests. Returns whether the file layer behaves like Windows in each of three points: a
+/// removed open file keeps its name, an open file is not replaced, a locked file is not read.
 pub(crate) fn run(vfs: &dyn Vfs, dir: &Path) -> [bool; 3] {
     directories(vfs, dir);
     contents(vfs, &dir.join("one"));

@@ -49,12 +49,8 @@ fn missing(path: &Path) -> io::Error {
 
 impl Tree {
     fn require_parent(&self, path: &Path) -> io::Result<()> {
-        match path.parent() {
-            Some(dir) if !self.directories.contains(dir) && !dir.as_os_str().is_empty() => {
-                Err(missing(dir))
-            }
-            Some(_) | None => Ok(()),
-        }
+        let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+        dir.filter(|dir| !self.directories.contains(*dir)).map_or(Ok(()), |dir| Err(missing(dir)))
     }
 }
 
@@ -65,11 +61,8 @@ impl MemVfs {
         let tree = held(&self.tree);
         let files =
             tree.files.iter().map(|(p, b)| (p.clone(), Arc::new(Mutex::new(held(b).clone()))));
-        let copy = Tree {
-            files: files.collect(),
-            directories: tree.directories.clone(),
-            locks: BTreeSet::new(),
-        };
+        let directories = tree.directories.clone();
+        let copy = Tree { files: files.collect(), directories, locks: BTreeSet::new() };
         Self { tree: Arc::new(Mutex::new(copy)) }
     }
 }
@@ -79,10 +72,8 @@ impl Vfs for MemVfs {
         let mut tree = held(&self.tree);
         for part in dir.ancestors() {
             if tree.files.contains_key(part) {
-                return Err(io::Error::new(
-                    io::ErrorKind::NotADirectory,
-                    format!("{} is a file", part.display()),
-                ));
+                let reason = format!("{} is a file", part.display());
+                return Err(io::Error::new(io::ErrorKind::NotADirectory, reason));
             }
             tree.directories.insert(part.to_path_buf());
         }

@@ -78,24 +78,20 @@ impl LogCache {
 
     /// The peers for which entries are kept, each with the index of the last one.
     pub(crate) fn reloaded(&self) -> Vec<(RaftId, Index)> {
-        self.unloaded
-            .read
-            .iter()
-            .map(|(peer, read)| (*peer, read.last().map_or(0, |e| e.index)))
-            .collect()
+        let last = |read: &[eraftpb::Entry]| read.last().map_or(0, |e| e.index);
+        self.unloaded.read.iter().map(|(peer, read)| (*peer, last(read))).collect()
     }
 
+    /// Frees the entries that were read back for a peer.
     pub(crate) fn release(&mut self, peer: RaftId) {
         self.unloaded.read.remove(&peer);
     }
 
     /// The entries from this index on that were read back.
     pub(super) fn read_from(&self, index: Index) -> &[eraftpb::Entry] {
-        let mut rests = self
-            .unloaded
-            .read
-            .values()
-            .filter_map(|read| read.get(index.checked_sub(read.first()?.index)? as usize..));
+        let rests = self.unloaded.read.values();
+        let mut rests =
+            rests.filter_map(|read| read.get(index.checked_sub(read.first()?.index)? as usize..));
         rests.find(|rest| !rest.is_empty()).unwrap_or_default()
     }
 }

@@ -11,7 +11,7 @@ use super::identity::LOCK;
 use super::{StorageError, explain, io_error};
 use crate::vfs::{OpenMode, Vfs, VfsLock};
 
-/// How often to create a directory that another process removes at the same time.
+/// How often to retry creating a directory if another process removes its parent at the same time.
 const TRIES: usize = 16;
 
 /// The directories that were created for a data directory, innermost first. They are removed when
@@ -32,7 +32,7 @@ pub(super) struct DirLock {
     new_dirs: NewDirs,
 }
 
-// Both ignore errors: no caller is left to get them, and leftovers do no harm.
+// These two `Drop`s ignore errors: no caller is left to get them, and leftovers do no harm.
 impl Drop for DirLock {
     fn drop(&mut self) {
         if let Some(path) = &self.new_file {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::frame::Salt;
 use super::identity::{self, Stored};
-use super::record::{Record, State};
+use super::record::Record;
 use super::recovery::{self, Found, Recovery};
 use super::scan::Scan;
 use super::segment::{SegmentHeader, Start, slot_of};
@@ -140,8 +140,24 @@ pub(crate) fn examine(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Examined>, Sto
     let Some(stored) = identity::read(vfs, dir)? else {
         return identity::survey(vfs, dir, false).map(|_| None);
     };
-    let Read { recovered, found, .. } = read(vfs, dir, &stored, false, NEWEST)?;
-    Ok(Some(Examined { recovered, sealed: found.sealed }))
+    examine_stored(vfs, dir, &stored).map(Some)
+}
+
+/// Like [`examine`], for a log whose identity file is lost and had this content.
+///
+/// # Errors
+/// The same errors as for a start.
+pub(crate) fn examine_as(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    identity: Identity,
+) -> Result<Examined, StorageError> {
+    examine_stored(vfs, dir, &Stored { identity, has_log: true })
+}
+
+fn examine_stored(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<Examined, StorageError> {
+    let Read { recovered, found, .. } = read(vfs, dir, stored, false, NEWEST)?;
+    Ok(Examined { recovered, sealed: found.sealed })
 }
 
 /// The identity of a directory. None if there is no identity file.
@@ -164,25 +180,19 @@ pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError>
     }
     scanned.sort_by(|(a, _), (b, _)| (a.generation, &a.path).cmp(&(b.generation, &b.path)));
     let mut salvaged = Salvaged::default();
-    let mut state = State::default();
     for (file, scan) in scanned {
         for frame in scan.into_iter().flat_map(|scan| scan.frames) {
-            match frame.record {
-                Record::State(s) => {
-                    salvaged.hard_state = Some(s.hard_state);
-                    state.adopt(None, s.membership, s.snapshot);
-                }
-                Record::Batch(b) => {
-                    salvaged.hard_state = b.hard_state.or(salvaged.hard_state);
-                    state.adopt(None, b.membership, b.snapshot);
-                }
-                Record::Compact(_) | Record::Seal { .. } => {}
-            }
+            let (hard_state, membership, snapshot) = match frame.record {
+                Record::State(s) => (Some(s.hard_state), s.membership, s.snapshot),
+                Record::Batch(b) => (b.hard_state, b.membership, b.snapshot),
+                Record::Compact(_) | Record::Seal { .. } => continue,
+            };
+            salvaged.hard_state = hard_state.or(salvaged.hard_state);
+            salvaged.membership = membership.or(salvaged.membership);
+            salvaged.snapshot = snapshot.or(salvaged.snapshot);
         }
         salvaged.files.push(file);
     }
-    salvaged.membership = state.membership;
-    salvaged.snapshot = state.snapshot;
     Ok(salvaged)
 }
 
@@ -203,11 +213,10 @@ fn scan_file(vfs: &dyn Vfs, path: PathBuf) -> Result<(SegmentFile, Option<Scan>)
     seen.records = scan.frames.len();
     for frame in &scan.frames {
         let Record::Batch(batch) = &frame.record else { continue };
-        let (Some(first), Some(last)) = (batch.entries.first(), batch.entries.last()) else {
-            continue;
-        };
-        let (low, high) = seen.entries.unwrap_or((first.index, last.index));
-        seen.entries = Some((low.min(first.index), high.max(last.index)));
+        for entry in &batch.entries {
+            let (low, high) = seen.entries.unwrap_or((entry.index, entry.index));
+            seen.entries = Some((low.min(entry.index), high.max(entry.index)));
+        }
     }
     Ok((seen, Some(scan)))
 }

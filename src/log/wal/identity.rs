@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use super::frame::{u32_at, u64_at};
 
 use super::segment::slot_of;
-use super::{corrupt, explain, io_error, is_full};
+use super::{corrupt, explain, io_error, is_full, sync_dir};
 use crate::error::StorageError;
 use crate::protocol::{self, Release};
 use crate::types::{ClusterId, Identity, Incarnation};
@@ -140,7 +140,7 @@ pub(super) fn write(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), St
         }
     }
     exchanged.map_err(io_error("replace identity", &path))?;
-    vfs.sync_dir(dir).map_err(io_error("sync directory", dir))
+    sync_dir(vfs, dir)
 }
 
 /// Writes an identity into the second file, and syncs it.
@@ -156,11 +156,7 @@ pub(super) fn write_spare(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<
 /// Creates a file with this identity. If that fails, the file is removed.
 fn create(vfs: &dyn Vfs, path: &Path, stored: &Stored) -> Result<(), StorageError> {
     let file = vfs.open(path, OpenMode::Create).map_err(io_error("create", path))?;
-    let written = put(file, path, stored);
-    if written.is_err() {
-        let _ = vfs.remove(path);
-    }
-    written
+    put(file, path, stored).inspect_err(|_| drop(vfs.remove(path)))
 }
 
 fn put(mut file: Box<dyn VfsFile>, path: &Path, stored: &Stored) -> Result<(), StorageError> {

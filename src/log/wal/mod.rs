@@ -73,6 +73,10 @@ fn io_error(op: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageE
     }
 }
 
+fn sync_dir(vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
+    vfs.sync_dir(dir).map_err(io_error("sync directory", dir))
+}
+
 fn corrupt(path: &Path, offset: u64, reason: impl Into<String>) -> StorageError {
     StorageError::Corrupt { path: path.to_owned(), offset, reason: reason.into(), remedy: REMEDY }
 }
@@ -125,6 +129,7 @@ enum Phase {
     Opened,
     /// The log was read and is unchanged. The first change begins the next segment.
     Read(Box<examine::Read>),
+    /// The log can be changed. There is no writer until the directory has an identity.
     Loaded(Option<Box<Writer>>),
     Poisoned,
     Closed,
@@ -192,7 +197,8 @@ impl Wal {
         self.stored.map(|stored| stored.identity)
     }
 
-    /// Begins the next segment, which also repeats the last write, unless that was done before.
+    /// Before the first change after `load`, begins the next segment and repeats the last write in
+    /// it. Later calls do nothing.
     fn begin(&mut self) -> Result<(), StorageError> {
         let read = match mem::replace(&mut self.phase, Phase::Poisoned) {
             Phase::Read(read) => *read,
@@ -202,10 +208,10 @@ impl Wal {
             }
         };
         let Some(stored) = self.stored else { return Err(contract("it has no identity")) };
-        // The name of a file or of the identity may only be in the page cache. From now on the log
-        // relies on these files, so they must not vanish. The previous identity will be
-        // overwritten, so it must not come back.
-        self.vfs.sync_dir(&self.dir).map_err(io_error("sync directory", &self.dir))?;
+        // The previous process may have created or renamed files without a sync. From now on the log
+        // relies on these names, and it will overwrite the file of the previous identity, so a
+        // crash must not undo any of that.
+        sync_dir(&*self.vfs, &self.dir)?;
         let incarnation = stored.identity.incarnation;
         let writer = Writer::restart(self.vfs.clone(), &self.dir, self.options, incarnation, read)?;
         self.lock.keep_files();
@@ -234,22 +240,18 @@ impl Wal {
     /// [`StorageError::Io`] of the kind `StorageFull`.
     pub(crate) fn require_space(&self) -> Result<(), StorageError> {
         let least = MIN_FREE_SPACE.min(self.options.segment_size);
-        match self.vfs.free_space(&self.dir) {
-            Some(free) if free < least => {
-                Err(io_error("create a log in", &self.dir)(io::ErrorKind::StorageFull.into()))
-            }
-            Some(_) | None => Ok(()),
+        if self.vfs.free_space(&self.dir).is_some_and(|free| free < least) {
+            return Err(io_error("create a log in", &self.dir)(io::ErrorKind::StorageFull.into()));
         }
+        Ok(())
     }
 
     /// The writer, if a change is allowed now.
     fn writer(&mut self) -> Result<&mut Writer, StorageError> {
         self.require_loaded()?;
-        let Phase::Loaded(slot) = &mut self.phase else {
-            return Err(contract("it was not loaded"));
+        let Phase::Loaded(Some(writer)) = &mut self.phase else {
+            return Err(contract("the directory has no identity yet"));
         };
-        let writer = slot.as_deref_mut();
-        let writer = writer.ok_or_else(|| contract("the directory has no identity yet"))?;
         writer.pool.leave = self.leave;
         Ok(writer)
     }
@@ -295,7 +297,7 @@ impl Wal {
         let Some(stored) = self.stored.filter(|stored| !stored.has_log) else { return Ok(()) };
         if self.writer()?.first.is_some() {
             // An earlier attempt may have exchanged the identity files without a sync.
-            self.vfs.sync_dir(&self.dir).map_err(io_error("sync directory", &self.dir))?;
+            sync_dir(&*self.vfs, &self.dir)?;
         }
         self.writer()?.ready_file()?;
         self.write_identity(&Stored { has_log: true, ..stored })

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use super::{StorageError, WalOptions, io_error, is_full};
+use super::{StorageError, WalOptions, io_error, is_full, sync_dir};
 use crate::tasks;
 use crate::vfs::{self, OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
@@ -45,18 +45,12 @@ pub(super) struct Fresh {
 #[derive(Clone, Copy, Debug)]
 struct Size {
     wanted: u64,
-    /// If less than `wanted` is free: the minimum length, and the share of the free space to take,
-    /// which is one part in `parts`.
+    /// The minimum length, if less than `wanted` is free.
     least: u64,
+    /// If less than `wanted` is free, the file takes `1 / parts` of the free space.
     parts: u64,
     /// Whether to sync in steps, because the log is being written at the same time.
     paced: bool,
-}
-
-impl Size {
-    fn of(size: u64) -> Self {
-        Self { wanted: size, least: size, parts: 1, paced: false }
-    }
 }
 
 /// The supply of files for segments.
@@ -113,6 +107,7 @@ impl Pool {
         self.leave > 0 && self.surplus() == Some(0)
     }
 
+    /// The free space beyond twice what must stay free for the Store.
     fn surplus(&self) -> Option<u64> {
         Some(self.vfs.free_space(&self.dir)?.saturating_sub(self.leave.saturating_mul(2)))
     }
@@ -173,7 +168,8 @@ impl Pool {
         self.take_part(need, 1, false)
     }
 
-    /// Takes one part in `parts` of the remaining space if that is less than a whole segment.
+    /// Returns a file of at least `need` bytes: a spare one, the prepared one, or a new one. If less
+    /// than a whole segment is free, a new file takes `1 / parts` of the free space.
     fn take_part(&mut self, need: u64, parts: u64, quickly: bool) -> Result<Fresh, StorageError> {
         self.hurried = false;
         if need <= self.segment_size {
@@ -198,7 +194,8 @@ impl Pool {
         let path = self.next_path();
         let made = if need > self.segment_size {
             // The file grows as it is written.
-            create(&*self.vfs, &self.dir, path, Size::of(0)).map(|f| Fresh { capacity: need, ..f })
+            let empty = Size { wanted: 0, least: 0, parts: 1, paced: false };
+            create(&*self.vfs, &self.dir, path, empty).map(|f| Fresh { capacity: need, ..f })
         } else {
             self.hurried = quickly;
             let wanted =
@@ -212,6 +209,7 @@ impl Pool {
         }
     }
 
+    /// Opens the spare file at this position in `spares`.
     fn reuse(&mut self, at: usize) -> Result<Fresh, StorageError> {
         // If the file cannot be opened, it remains a spare file for the retry.
         let path = &self.spares[at].0;
@@ -356,23 +354,20 @@ fn remove(vfs: &dyn Vfs, path: &Path) -> Result<(), StorageError> {
 /// Creates a file that is filled with zeros, and makes its data, length and name durable. If that
 /// fails, the file is removed.
 fn create(vfs: &dyn Vfs, dir: &Path, path: PathBuf, size: Size) -> Result<Fresh, StorageError> {
-    let file = vfs.open(&path, OpenMode::Create).map_err(io_error("create segment", &path))?;
-    let filled = fill(vfs, dir, file, path.clone(), size);
-    if filled.is_err() {
-        // On a nearly full disk, the remains of an unused file must not take space. Errors are
-        // ignored: a file that stays is removed at the next start.
-        let _ = vfs.remove(&path);
-    }
-    filled
+    let mut file = vfs.open(&path, OpenMode::Create).map_err(io_error("create segment", &path))?;
+    let filled = fill(&mut *file, &path, size).and_then(|capacity| {
+        if !zoo::has(Bug::SegmentUnlisted) {
+            sync_dir(vfs, dir)?;
+        }
+        Ok(Fresh { path: path.clone(), file, capacity, is_new: true })
+    });
+    // On a nearly full disk, the remains of an unused file must not take space. Errors are ignored: a
+    // file that stays is removed at the next start.
+    filled.inspect_err(|_| drop(vfs.remove(&path)))
 }
 
-fn fill(
-    vfs: &dyn Vfs,
-    dir: &Path,
-    mut file: Box<dyn VfsFile>,
-    path: PathBuf,
-    size: Size,
-) -> Result<Fresh, StorageError> {
+/// Fills a file with zeros and syncs it. Returns its length.
+fn fill(file: &mut dyn VfsFile, path: &Path, size: Size) -> Result<u64, StorageError> {
     let Size { wanted: size, least, parts, paced } = size;
     let zeros = vec![0u8; ZEROS.min(usize::try_from(size).unwrap_or(ZEROS))];
     let mut capacity = 0;
@@ -380,27 +375,24 @@ fn fill(
         let n = usize::try_from(size - capacity).unwrap_or(ZEROS).min(ZEROS);
         if paced && capacity > 0 {
             // One sync of the whole segment would hold up the writes of the log.
-            file.sync_data().map_err(io_error("sync segment", &path))?;
+            file.sync_data().map_err(io_error("sync segment", path))?;
         }
         match file.write_all_at(&zeros[..n], capacity) {
             Ok(()) => capacity += n as u64,
             Err(e) if vfs::is_full(&e) => {
-                let written = file.len().map_err(io_error("fill segment", &path))?;
+                let written = file.len().map_err(io_error("fill segment", path))?;
                 if written < least.max(1) {
-                    return Err(io_error("fill segment", &path)(e));
+                    return Err(io_error("fill segment", path)(e));
                 }
                 capacity = least.max(written / parts);
-                file.set_len(capacity).map_err(io_error("fill segment", &path))?;
+                file.set_len(capacity).map_err(io_error("fill segment", path))?;
                 break;
             }
-            Err(e) => return Err(io_error("fill segment", &path)(e)),
+            Err(e) => return Err(io_error("fill segment", path)(e)),
         }
     }
-    file.sync_data().map_err(io_error("sync segment", &path))?;
-    if !zoo::has(Bug::SegmentUnlisted) {
-        vfs.sync_dir(dir).map_err(io_error("sync directory", dir))?;
-    }
-    Ok(Fresh { path, file, capacity, is_new: true })
+    file.sync_data().map_err(io_error("sync segment", path))?;
+    Ok(capacity)
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ pub(super) struct State {
 }
 
 impl State {
+    /// Replaces each record for which a new one is given.
     pub(super) fn adopt(
         &mut self,
         hard_state: Option<HardState>,
@@ -70,13 +71,7 @@ pub(super) enum Kind {
 
 impl Kind {
     pub(super) fn from_u8(byte: u8) -> Option<Self> {
-        Some(match byte {
-            1 => Self::State,
-            2 => Self::Batch,
-            3 => Self::Compact,
-            4 => Self::Seal,
-            _ => return None,
-        })
+        [Self::State, Self::Batch, Self::Compact, Self::Seal].into_iter().find(|k| *k as u8 == byte)
     }
 }
 
@@ -110,8 +105,9 @@ const HAS_ENTRIES: u8 = 16;
 /// The size of an entry without its data and context, in bytes.
 const ENTRY_OVERHEAD: usize = 8 + 1 + 4 + 4;
 
-fn blob_size(blob: &Option<Bytes>) -> usize {
-    blob.as_ref().map_or(0, |b| 8 + b.len())
+/// The number of bytes that [`put_records`] writes.
+fn records_size(snapshot: Option<SnapshotRecord>, membership: &Option<Bytes>) -> usize {
+    snapshot.map_or(0, |_| 17) + membership.as_ref().map_or(0, |b| 8 + b.len())
 }
 
 impl Frame<'_> {
@@ -126,14 +122,13 @@ impl Frame<'_> {
 
     pub(super) fn payload_size(&self) -> usize {
         match self {
-            Self::State(s) => 1 + 24 + 24 + s.snapshot.map_or(0, |_| 17) + blob_size(&s.membership),
+            Self::State(s) => 1 + 24 + 24 + records_size(s.snapshot, &s.membership),
             Self::Batch(b) => {
                 let entries: usize =
                     b.entries.iter().map(|e| ENTRY_OVERHEAD + e.data.len() + e.context.len()).sum();
                 1 + b.reset.map_or(0, |_| 16)
                     + b.hard_state.map_or(0, |_| 24)
-                    + b.snapshot.map_or(0, |_| 17)
-                    + blob_size(&b.membership)
+                    + records_size(b.snapshot, &b.membership)
                     + if b.entries.is_empty() { 0 } else { 16 + entries }
             }
             Self::Compact(_) => 24,
@@ -165,14 +160,16 @@ fn put_hard_state(buf: &mut Vec<u8>, h: HardState) {
     buf.extend(h.commit.to_le_bytes());
 }
 
-fn put_snapshot(buf: &mut Vec<u8>, s: SnapshotRecord) {
-    put_position(buf, s.position);
-    buf.push(u8::from(s.installing));
-}
-
-fn put_blob(buf: &mut Vec<u8>, blob: &[u8]) {
-    buf.extend((blob.len() as u64).to_le_bytes());
-    buf.extend_from_slice(blob);
+/// Writes the snapshot record and the membership record, which a state and a batch both have.
+fn put_records(buf: &mut Vec<u8>, snapshot: Option<SnapshotRecord>, membership: &Option<Bytes>) {
+    if let Some(snapshot) = snapshot {
+        put_position(buf, snapshot.position);
+        buf.push(u8::from(snapshot.installing));
+    }
+    if let Some(membership) = membership {
+        buf.extend((membership.len() as u64).to_le_bytes());
+        buf.extend_from_slice(membership);
+    }
 }
 
 fn flag(set: bool, bit: u8) -> u8 {
@@ -187,12 +184,7 @@ fn put_state(buf: &mut Vec<u8>, s: &State) {
     put_hard_state(buf, HardState { vote, ..s.hard_state });
     put_position(buf, s.compacted);
     buf.extend(s.last.to_le_bytes());
-    if let Some(snapshot) = s.snapshot {
-        put_snapshot(buf, snapshot);
-    }
-    if let Some(membership) = &s.membership {
-        put_blob(buf, membership);
-    }
+    put_records(buf, s.snapshot, &s.membership);
 }
 
 fn put_batch(buf: &mut Vec<u8>, b: &LogBatch) {
@@ -209,12 +201,7 @@ fn put_batch(buf: &mut Vec<u8>, b: &LogBatch) {
     if let Some(hard_state) = b.hard_state {
         put_hard_state(buf, hard_state);
     }
-    if let Some(snapshot) = b.snapshot {
-        put_snapshot(buf, snapshot);
-    }
-    if let Some(membership) = &b.membership {
-        put_blob(buf, membership);
-    }
+    put_records(buf, b.snapshot, &b.membership);
     if let Some(first) = b.entries.first() {
         buf.extend(first.index.to_le_bytes());
         buf.extend((b.entries.len() as u64).to_le_bytes());
@@ -287,12 +274,8 @@ impl Reader {
 
     fn entry(&mut self, index: Index) -> Option<Entry> {
         let term: Term = self.u64()?;
-        let kind = match self.u8()? {
-            0 => EntryKind::Normal,
-            1 => EntryKind::ConfChange,
-            2 => EntryKind::ConfChangeV2,
-            _ => return None,
-        };
+        let kinds = [EntryKind::Normal, EntryKind::ConfChange, EntryKind::ConfChangeV2];
+        let kind = *kinds.get(usize::from(self.u8()?))?;
         let (data, context) = (self.u32()? as usize, self.u32()? as usize);
         Some(Entry { term, index, kind, data: self.take(data)?, context: self.take(context)? })
     }
@@ -308,10 +291,7 @@ impl Reader {
     }
 
     fn batch(&mut self) -> Option<LogBatch> {
-        let flags = self.u8()?;
-        if flags >= HAS_ENTRIES * 2 {
-            return None;
-        }
+        let flags = self.u8().filter(|flags| *flags < HAS_ENTRIES * 2)?;
         // The fields are in the order of the format.
         Some(LogBatch {
             reset: self.optional(flags & HAS_RESET, Self::position)?,
@@ -323,10 +303,7 @@ impl Reader {
     }
 
     fn state(&mut self) -> Option<State> {
-        let flags = self.u8()?;
-        if flags & !(HAS_SNAPSHOT | HAS_MEMBERSHIP) != 0 {
-            return None;
-        }
+        let flags = self.u8().filter(|flags| flags & !(HAS_SNAPSHOT | HAS_MEMBERSHIP) == 0)?;
         Some(State {
             hard_state: self.hard_state()?,
             compacted: self.position()?,

@@ -17,7 +17,7 @@ use litemap::LiteMap;
 
 use super::frame::Salt;
 use super::record::{Record, State};
-use super::replay::{Closed, Replay};
+use super::replay::{Replay, Segment};
 use super::scan::{Listed, Scan, Strays, strays};
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader, Start};
 use super::{corrupt, io_error};
@@ -31,7 +31,7 @@ use crate::zoo::{self, Bug};
 /// The next segment may repeat all records of a segment that is not longer than this, in bytes.
 const MAX_REPEATED: u64 = 256 << 10;
 
-/// A file that is longer than the part that the log needs.
+/// A file with unused space: the log needs only its bytes up to `end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Slack {
     pub(super) path: PathBuf,
@@ -49,7 +49,7 @@ pub(super) struct Found {
     /// The batches of the last write, or of all writes if the segment is nearly empty.
     pub(super) pending: Vec<LogBatch>,
     /// The segments that the log needs, oldest first.
-    pub(super) closed: Vec<Closed>,
+    pub(super) closed: Vec<Segment>,
     /// The link to the previous segment, for the header of the next one.
     pub(super) link: Link,
     /// The number of the last write, which the next segment repeats.
@@ -116,40 +116,37 @@ impl Recovery<'_> {
         Ok(Found { protocol: protocol.unwrap_or(protocol::OLDEST), ..found })
     }
 
+    /// Reads the header of a file, and checks that it belongs to this log.
     fn inspect(&self, path: &Path) -> Result<Listed, StorageError> {
         let file = self.vfs.open(path, OpenMode::Read).map_err(io_error("open segment", path))?;
         let length = file.len().map_err(io_error("read segment", path))?;
         let mut head = [0u8; SEGMENT_HEADER];
         let n = read_full(&*file, &mut head, 0).map_err(io_error("read segment", path))?;
-        let foreign = |reason| StorageError::Foreign { path: path.to_path_buf(), reason };
-        let header = match SegmentHeader::parse(&head[..n]) {
-            Start::Header(header) if header.incarnation != self.incarnation => {
-                return Err(foreign(
-                    "belongs to another data directory than the identity beside it: move it \
-                     away, or restore the directory it came with"
-                        .to_owned(),
-                ));
-            }
-            Start::Header(header) if header.protocol > self.speaks => {
-                let release = Release::of(header.protocol);
-                return Err(foreign(protocol::too_new(header.protocol, self.speaks, release)));
-            }
-            Start::Header(header) => {
-                let reason = "its header refers to earlier segments that are no older than itself";
-                if header.oldest > header.generation {
-                    return Err(corrupt(path, 48, reason));
-                }
-                if header.previous.generation >= header.generation {
-                    return Err(corrupt(path, 56, reason));
-                }
-                Some(header)
-            }
-            Start::Newer(version, release) => {
-                return Err(foreign(protocol::too_new(version, self.speaks, release)));
-            }
-            Start::Nothing => None,
+        let newer = |version, release| {
+            StorageError::foreign(path, protocol::too_new(version, self.speaks, release))
         };
-        Ok(Listed { path: path.to_path_buf(), length, header, held: false })
+        let listed = Listed { path: path.to_path_buf(), length, header: None, held: false };
+        let header = match SegmentHeader::parse(&head[..n]) {
+            Start::Header(header) => header,
+            Start::Newer(version, release) => return Err(newer(version, release)),
+            Start::Nothing => return Ok(listed),
+        };
+        if header.incarnation != self.incarnation {
+            let reason = "belongs to another data directory than the identity beside it: move it \
+                          away, or restore the directory it came with";
+            return Err(StorageError::foreign(path, reason));
+        }
+        if header.protocol > self.speaks {
+            return Err(newer(header.protocol, Release::of(header.protocol)));
+        }
+        let reason = "its header refers to earlier segments that are no older than itself";
+        if header.oldest > header.generation {
+            return Err(corrupt(path, 48, reason));
+        }
+        if header.previous.generation >= header.generation {
+            return Err(corrupt(path, 56, reason));
+        }
+        Ok(Listed { header: Some(header), ..listed })
     }
 
     /// Takes the newest segment whose first write is complete out of `generations`. Also returns
@@ -168,29 +165,26 @@ impl Recovery<'_> {
             if scan.has_begun() {
                 return Ok((Some((scan, bytes)), torn));
             }
-            self.require_no_later(&file.path, &bytes, scan.end, &scan, header.write)?;
+            self.require_no_later(&scan, &bytes, header.write)?;
             torn.push(file);
         }
         Ok((None, torn))
     }
 
+    /// Refuses a segment if a frame beyond its valid records proves that `write` was synced.
     fn require_no_later(
         &self,
-        path: &Path,
-        bytes: &[u8],
-        from: usize,
         scan: &Scan,
+        bytes: &[u8],
         write: u64,
     ) -> Result<Strays, StorageError> {
-        let found = strays(bytes, from, self.salt, scan.header.generation, write);
-        match found.later.filter(|_| !zoo::has(Bug::LaterIgnored)) {
-            Some(later) => Err(corrupt(
-                path,
-                scan.end as u64,
-                format!("an acknowledged record is damaged: a later one follows at offset {later}"),
-            )),
-            None => Ok(found),
-        }
+        let found = strays(bytes, scan.end, self.salt, scan.header.generation, write);
+        let Some(later) = found.later.filter(|_| !zoo::has(Bug::LaterIgnored)) else {
+            return Ok(found);
+        };
+        let reason =
+            format!("an acknowledged record is damaged: a later one follows at offset {later}");
+        Err(corrupt(&scan.path, scan.end as u64, reason))
     }
 
     /// Takes the segments below the newest one that are still needed out of `generations`. Oldest
@@ -265,6 +259,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
+    /// Replays the `chain` of closed segments and the newest one, and checks all other files.
     fn finish(
         &self,
         newest: Option<Newest>,
@@ -286,7 +281,7 @@ impl Recovery<'_> {
             damaged = scan.next_write();
             found.next_write = scan.frames.last().map_or(damaged, |last| last.frame.write);
             found.next_write += u64::from(zoo::has(Bug::TakeOverAnew));
-            let rest = self.require_no_later(&scan.path, &bytes, scan.end, &scan, damaged)?;
+            let rest = self.require_no_later(&scan, &bytes, damaged)?;
             // Truncate the log at a torn write, which was never acknowledged.
             if scan.is_torn(&bytes) || rest.generation != 0 {
                 found.drop_tail(&scan.path, scan.end as u64);
@@ -304,10 +299,9 @@ impl Recovery<'_> {
         }
         for file in torn {
             found.drop_tail(&file.path, 0);
-            if let Some(header) = file.header.filter(|h| h.write > damaged) {
+            if let Some(write) = file.header.map(|h| h.write).filter(|write| *write > damaged) {
                 let reason = format!(
-                    "the segment begins with write {}, but write {} is missing",
-                    header.write, damaged
+                    "the segment begins with write {write}, but write {damaged} is missing"
                 );
                 return Err(corrupt(&file.path, SEGMENT_HEADER as u64, reason));
             }
@@ -359,12 +353,8 @@ impl Found {
     }
 
     fn drop_tail(&mut self, path: &Path, offset: u64) {
-        if self.dropped_tail.is_none() {
-            self.dropped_tail = Some(format!(
-                "{} at offset {offset}: the rest of a write that was never acknowledged",
-                path.display()
-            ));
-        }
+        let what = "the rest of a write that was never acknowledged";
+        self.dropped_tail.get_or_insert(format!("{} at offset {offset}: {what}", path.display()));
     }
 }
 

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use super::identity::{self, FILE, Stored, TEMP};
 use super::segment::slot_of;
-use super::{StorageError, examine, io_error};
+use super::{StorageError, examine, io_error, sync_dir};
 use crate::types::{Identity, Incarnation, NodeId};
 use crate::vfs::{self, Vfs};
 
@@ -59,7 +59,7 @@ pub(crate) fn finish(
         return Err(StorageError::Foreign { path: dir.to_path_buf(), reason });
     }
     // A process that was killed may not have synced its last rename.
-    sync(vfs, dir)?;
+    sync_dir(vfs, dir)?;
     match first(vfs, dir)? {
         None => rename(vfs, dir, FILE, FIRST)?,
         Some(_) => remove(vfs, dir, |name| name == FILE)?,
@@ -88,15 +88,11 @@ pub(crate) fn first(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Incarnation>, St
 fn rename(vfs: &dyn Vfs, dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
     let from = dir.join(from);
     vfs.rename(&from, &dir.join(to)).map_err(io_error("rename", &from))?;
-    sync(vfs, dir)
+    sync_dir(vfs, dir)
 }
 
 fn remove(vfs: &dyn Vfs, dir: &Path, matches: impl Fn(&str) -> bool) -> Result<(), StorageError> {
     vfs::remove_all(vfs, dir, matches).map_err(io_error("remove files in", dir))
-}
-
-fn sync(vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
-    vfs.sync_dir(dir).map_err(io_error("sync directory", dir))
 }
 
 #[cfg(test)]

@@ -12,9 +12,9 @@ use crate::log::LogBatch;
 use crate::types::{Entry, Index, Position};
 use crate::zoo::{self, Bug};
 
-/// A segment that gets no more frames.
+/// A segment that the log needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Closed {
+pub(super) struct Segment {
     pub(super) generation: u64,
     pub(super) path: PathBuf,
     pub(super) length: u64,
@@ -31,7 +31,7 @@ pub(super) struct Replay {
     pub(super) entries: Vec<Entry>,
     /// Entries up to this index are compacted, or were in segments that no longer exist.
     pub(super) floor: Index,
-    pub(super) closed: Vec<Closed>,
+    pub(super) closed: Vec<Segment>,
     pub(super) begun: bool,
 }
 
@@ -39,7 +39,7 @@ impl Replay {
     /// The records that follow are those of this segment, whose file has `length` bytes.
     pub(super) fn begin_segment(&mut self, scan: &Scan, length: u64) {
         let (generation, path) = (scan.header.generation, scan.path.clone());
-        self.closed.push(Closed { generation, path, length, max: 0 });
+        self.closed.push(Segment { generation, path, length, max: 0 });
     }
 
     pub(super) fn record(&mut self, record: Record) -> Result<(), &'static str> {

@@ -26,6 +26,7 @@ use crate::vfs::{OpenMode, Vfs};
 use crate::zoo::{self, Bug};
 
 impl Writer {
+    /// Creates the writer of a log that recovery has read, and begins its next segment.
     pub(super) fn restart(
         vfs: Arc<dyn Vfs>,
         dir: &Path,
@@ -110,11 +111,8 @@ impl Writer {
         let kept =
             |slack: &Slack| if is_surplus(slack) { (slack.length - slack.end) / 2 } else { 0 };
         let given: u64 = found.slack.iter().map(|s| s.length - s.end - kept(s)).sum();
-        let cuts: Vec<_> = found
-            .slack
-            .iter()
-            .map(|s| (s.path.clone(), if given >= need { s.end + kept(s) } else { s.end }))
-            .collect();
+        let end = |s: &Slack| if given >= need { s.end + kept(s) } else { s.end };
+        let cuts: Vec<_> = found.slack.iter().map(|s| (s.path.clone(), end(s))).collect();
         for (path, end) in cuts {
             shorten(&*self.vfs, &path, end)?;
             let closed = self.closed.iter_mut().map(|s| (&s.path, &mut s.length));

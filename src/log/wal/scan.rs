@@ -121,7 +121,7 @@ impl Scan {
     }
 }
 
-/// What is known from valid frames outside the chain.
+/// A summary of the valid frames that lie beyond the first invalid one, or in an unused file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Strays {
     /// The offset of the first frame that was written after the given write had been synced. Such a

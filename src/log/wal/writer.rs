@@ -11,19 +11,19 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use super::frame::{Encoder, SEAL_FRAME, Salt};
 use super::pool::{Fresh, Pool};
 use super::record::{Compaction, Frame, State};
-use super::replay::Closed;
+use super::replay::Segment;
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader};
 use super::{WalOptions, contract, io_error, read_back};
 use crate::error::StorageError;
 use crate::log::{LogBatch, ReadBack, check_compaction};
 use crate::protocol::OLDEST;
-use crate::types::{Incarnation, Index, Position};
+use crate::types::{HardState, Incarnation, Index, Position};
 use crate::vfs::{Vfs, VfsFile};
 use crate::zoo::{self, Bug};
 
@@ -47,16 +47,13 @@ const SMALL_WRITE: usize = 64 << 10;
 /// The segment that is being written.
 #[derive(Debug)]
 struct Current {
+    segment: Segment,
     file: Box<dyn VfsFile>,
-    path: PathBuf,
     protocol: u32,
-    generation: u64,
-    length: u64,
     offset: u64,
     /// Where the last [`VfsFile::prefetch`] ended.
     fetched: u64,
     chain: u32,
-    max: Index,
 }
 
 #[derive(Debug)]
@@ -68,7 +65,7 @@ pub(super) struct Writer {
     salt: Salt,
     pub(super) pool: Pool,
     pub(super) state: State,
-    pub(super) closed: VecDeque<Closed>,
+    pub(super) closed: VecDeque<Segment>,
     current: Option<Current>,
     /// A file for the first segment of a new log.
     pub(super) first: Option<Fresh>,
@@ -127,7 +124,7 @@ impl Writer {
                           lost when the node ends. If its data directory is gone, start it again \
                           with an empty one";
             let error = io::Error::new(io::ErrorKind::NotFound, reason);
-            return Err(io_error("write segment", &current.path)(error));
+            return Err(io_error("write segment", &current.segment.path)(error));
         }
         self.pool.check_removals()?;
         self.release_unused()?;
@@ -141,10 +138,7 @@ impl Writer {
             return Ok(());
         };
         let kept = current.offset + SEALS as u64 + self.pool.least_unused();
-        if kept < current.length {
-            current.file.set_len(kept).map_err(io_error("truncate segment", &current.path))?;
-            current.length = kept;
-        }
+        current.truncate(kept)?;
         self.pool.release_spares()
     }
 
@@ -152,8 +146,8 @@ impl Writer {
         let (free, spare) = self.pool.free_and_spare()?;
         let Some(current) = &self.current else { return Some(free) };
         // On file systems where zeros take no space, a file full of zeros reserves none.
-        let is_solid = current.file.held().is_none_or(|held| held >= current.length);
-        let rest = current.length.saturating_sub(current.offset);
+        let is_solid = current.file.held().is_none_or(|held| held >= current.segment.length);
+        let rest = current.segment.length.saturating_sub(current.offset);
         let files = if is_solid { spare.saturating_add(rest) } else { 0 };
         Some(free.saturating_add(files).saturating_sub(self.last))
     }
@@ -161,13 +155,9 @@ impl Writer {
     /// Truncates the current segment to release some unused space. Returns whether there was any.
     pub(super) fn release_space(&mut self) -> Result<bool, StorageError> {
         let Some(current) = &mut self.current else { return Ok(false) };
-        let unused = current.length.saturating_sub(current.offset + SEALS as u64);
+        let unused = current.segment.length.saturating_sub(current.offset + SEALS as u64);
         let given = MAX_RELEASED.min(unused / 2);
-        if given > 0 {
-            let length = current.length - given;
-            current.file.set_len(length).map_err(io_error("truncate segment", &current.path))?;
-            current.length = length;
-        }
+        current.truncate(current.segment.length - given)?;
         Ok(given > 0)
     }
 
@@ -190,12 +180,11 @@ impl Writer {
         if frames.is_empty() {
             return Ok(());
         }
-        let mut vote = (self.state.hard_state.term, self.state.hard_state.vote);
-        let mut votes = false;
-        for hard_state in batches.iter().filter_map(|b| b.hard_state) {
-            votes |= vote != (hard_state.term, hard_state.vote);
-            vote = (hard_state.term, hard_state.vote);
-        }
+        let vote = |h: HardState| (h.term, h.vote);
+        let votes = batches
+            .iter()
+            .filter_map(|b| b.hard_state)
+            .any(|h| vote(h) != vote(self.state.hard_state));
         self.write(&frames, SEALS)?;
         self.track(batches);
         self.state = after;
@@ -210,7 +199,7 @@ impl Writer {
                 released => released?,
             }
         }
-        if self.current.as_ref().is_some_and(|c| c.offset > c.length / 2) {
+        if self.current.as_ref().is_some_and(|c| c.offset > c.segment.length / 2) {
             self.pool.prepare();
         }
         Ok(())
@@ -225,14 +214,15 @@ impl Writer {
         self.release(true).inspect_err(|_| self.state.compacted = before)
     }
 
-    /// Records the compaction point, then frees the segments that are no longer needed.
+    /// Records the compaction point, then frees the segments that are no longer needed. Unless
+    /// `always` is set, it writes nothing if no segment can be freed.
     fn release(&mut self, always: bool) -> Result<(), StorageError> {
         let compacted = self.state.compacted;
         let dead = self.closed.iter().take_while(|s| s.max <= compacted.index).count();
         if dead == 0 && !always {
             return Ok(());
         }
-        let current = self.current.as_ref().map_or(self.next_generation, |c| c.generation);
+        let current = self.current.as_ref().map_or(self.next_generation, |c| c.segment.generation);
         let oldest = self.closed.get(dead).map_or(current, |s| s.generation);
         let early = if zoo::has(Bug::FreeFirst) { dead } else { 0 };
         self.free(early)?;
@@ -248,10 +238,8 @@ impl Writer {
 
     /// Prepares to read the segment that holds this entry.
     pub(super) fn read_back(&self, from: Index) -> Option<ReadBack> {
-        let closed = self.closed.iter().map(|s| (&s.path, s.max));
-        let (path, max) = closed
-            .chain(self.current.iter().map(|c| (&c.path, c.max)))
-            .find(|(_, max)| *max >= from)?;
+        let mut all = self.closed.iter().chain(self.current.iter().map(|c| &c.segment));
+        let &Segment { ref path, max, .. } = all.find(|segment| segment.max >= from)?;
         let (vfs, path, salt) = (self.vfs.clone(), path.clone(), self.salt);
         Some(Box::new(move || read_back::entries(&*vfs, path, salt, from..=max)))
     }
@@ -295,14 +283,10 @@ impl Writer {
 
     fn extend(&mut self, frames: &[Frame<'_>]) -> Result<(), StorageError> {
         let Some(current) = &mut self.current else { return Err(contract("it has no segment")) };
-        let mut encoder = Encoder {
-            buf: &mut self.buf,
-            salt: self.salt,
-            generation: current.generation,
-            begins: false,
-            write: self.next_write,
-            chain: current.chain,
-        };
+        let (salt, write) = (self.salt, self.next_write);
+        let (generation, chain) = (current.segment.generation, current.chain);
+        let mut encoder =
+            Encoder { buf: &mut self.buf, salt, generation, begins: false, write, chain };
         current.chain = encoder.put_all(frames);
         current.write(&self.buf)
     }
@@ -324,12 +308,12 @@ impl Writer {
             None => self.pool.take(need)?,
         };
         let previous = self.current.as_ref().map_or(self.link, |c| Link {
-            generation: c.generation,
+            generation: c.segment.generation,
             end: c.offset,
             chain: c.chain,
         });
         let generation = self.next_generation;
-        let below = self.current.as_ref().map_or(generation, |c| c.generation);
+        let below = self.current.as_ref().map_or(generation, |c| c.segment.generation);
         let header = SegmentHeader {
             protocol: self.protocol,
             incarnation: self.incarnation,
@@ -346,31 +330,19 @@ impl Writer {
         encoder.put(state, frames.len());
         let chain = encoder.put_all(frames);
         let Fresh { path, file, capacity: length, is_new } = fresh;
-        let protocol = self.protocol;
-        let mut next = Current {
-            file,
-            path,
-            protocol,
-            generation,
-            length,
-            offset: 0,
-            fetched: 0,
-            chain,
-            max: 0,
-        };
+        let segment = Segment { generation, path, length, max: 0 };
+        let mut next =
+            Current { segment, file, protocol: self.protocol, offset: 0, fetched: 0, chain };
         if let Err(e) = next.write(&self.buf) {
             if is_new {
                 // The new file holds nothing that was acknowledged.
-                let _ = self.vfs.remove(&next.path);
+                let _ = self.vfs.remove(&next.segment.path);
             }
             return Err(e);
         }
         self.next_generation += 1;
         self.link = previous;
-        if let Some(old) = self.current.replace(next) {
-            let Current { path, generation, length, max, .. } = old;
-            self.closed.push_back(Closed { generation, path, length, max });
-        }
+        self.closed.extend(self.current.replace(next).map(|old| old.segment));
         Ok(())
     }
 
@@ -383,18 +355,17 @@ impl Writer {
             if let (Some(first), Some(last)) = (batch.entries.first(), batch.entries.last()) {
                 self.limit(first.index.saturating_sub(1));
                 if let Some(current) = &mut self.current {
-                    current.max = last.index;
+                    current.segment.max = last.index;
                 }
             }
         }
     }
 
+    /// Records that the entries above `last` were replaced or dropped.
     fn limit(&mut self, last: Index) {
-        for segment in &mut self.closed {
+        for segment in self.closed.iter_mut().chain(self.current.iter_mut().map(|c| &mut c.segment))
+        {
             segment.max = segment.max.min(last);
-        }
-        if let Some(current) = &mut self.current {
-            current.max = current.max.min(last);
         }
     }
 }
@@ -411,20 +382,31 @@ fn split(batch: &LogBatch) -> [LogBatch; 2] {
 }
 
 impl Current {
+    /// Shortens the file if it is longer than `length`.
+    fn truncate(&mut self, length: u64) -> Result<(), StorageError> {
+        if length < self.segment.length {
+            self.file.set_len(length).map_err(io_error("truncate segment", &self.segment.path))?;
+            self.segment.length = length;
+        }
+        Ok(())
+    }
+
     fn has_space(&self, size: usize) -> bool {
-        self.offset + size as u64 <= self.length
+        self.offset + size as u64 <= self.segment.length
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
-        let path = &self.path;
+        let path = &self.segment.path;
         self.file.write_all_at(bytes, self.offset).map_err(io_error("write segment", path))?;
         let unsynced = zoo::has(Bug::SealUnsynced) && bytes.len() == SEAL_FRAME;
         if !(unsynced || zoo::has(Bug::SkipSync)) {
             self.file.sync_data().map_err(io_error("sync segment", path))?;
         }
         self.offset += bytes.len() as u64;
-        if bytes.len() <= SMALL_WRITE && self.fetched < self.length.min(self.offset + PREFETCH) {
-            let end = self.length.min(self.offset + 2 * PREFETCH);
+        if bytes.len() <= SMALL_WRITE
+            && self.fetched < self.segment.length.min(self.offset + PREFETCH)
+        {
+            let end = self.segment.length.min(self.offset + 2 * PREFETCH);
             self.file.prefetch(self.fetched.max(self.offset)..end);
             self.fetched = end;
         }
