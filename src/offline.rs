@@ -49,7 +49,7 @@ pub use self::survey::{Advice, Quorum, Survey};
 use crate::error::{Error, Result, StorageError};
 use crate::log::wal::WalOptions;
 use crate::snapshot::sequential::BackupReader;
-use crate::types::{Member, Membership, NodeId};
+use crate::types::{Member, Membership, NodeId, Position};
 use crate::vfs::{OpenMode, RealVfs, Vfs};
 
 /// The name of a backup that comes from a reader, in errors.
@@ -68,7 +68,7 @@ fn real() -> Arc<dyn Vfs> {
 /// # Errors
 /// `Storage` if a node is using the directory, `DataDir` if it holds no data of a node.
 pub fn inspect(dir: impl AsRef<Path>) -> Result<Report> {
-    inspect::inspect(&real(), dir.as_ref())
+    inspect::inspect(&real(), dir.as_ref(), None)
 }
 
 /// Inspects the data directories that are left of one cluster, and compares them.
@@ -79,7 +79,7 @@ pub fn survey<P: AsRef<Path>>(dirs: &[P]) -> Result<Survey> {
     if dirs.is_empty() {
         return Err(refuse(Path::new("."), "name the data directories that are left"));
     }
-    survey::survey(&real(), dirs)
+    dirs.iter().map(inspect).collect::<Result<_>>().map(Survey::of)
 }
 
 /// Reports what [`recover`] would do with this directory, and what may be lost. Changes nothing.
@@ -87,7 +87,7 @@ pub fn survey<P: AsRef<Path>>(dirs: &[P]) -> Result<Survey> {
 /// # Errors
 /// The same as for [`recover`].
 pub fn plan_recovery(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<Plan> {
-    recover::plan(&real(), dir.as_ref(), options)
+    recover::plan(&real(), dir.as_ref(), None, options)
 }
 
 /// Bootstraps a new cluster from the directory of one member, if the majority of the old cluster is
@@ -124,11 +124,8 @@ pub fn plan_recovery_as(
     node_id: NodeId,
     options: &RecoverOptions,
 ) -> Result<Plan> {
-    let (vfs, dir) = (real(), dir.as_ref());
-    match lost_identity::reconstruct(&vfs, dir, node_id)? {
-        Some(named) => recover::plan(&(Arc::new(named) as Arc<dyn Vfs>), dir, options),
-        None => recover::plan(&vfs, dir, options),
-    }
+    let lost = lost_identity::reconstruct(&RealVfs, dir.as_ref(), node_id)?;
+    recover::plan(&real(), dir.as_ref(), lost, options)
 }
 
 /// Like [`recover`], for a directory whose identity file is missing or damaged. The caller names
@@ -151,10 +148,10 @@ pub(crate) fn recover_named(
     node_id: NodeId,
     options: &RecoverOptions,
 ) -> Result<Recovered> {
-    if let Some(named) = lost_identity::reconstruct(vfs, dir, node_id)? {
+    if let Some(identity) = lost_identity::reconstruct(&**vfs, dir, node_id)? {
         // Nothing is written before it is certain that the recovery can be completed.
-        recover::plan(&(Arc::new(named.clone()) as Arc<dyn Vfs>), dir, options)?;
-        named.persist()?;
+        recover::plan(vfs, dir, Some(identity), options)?;
+        lost_identity::persist(&**vfs, dir, identity)?;
     }
     recover::recover(vfs, dir, options)
 }
@@ -243,6 +240,11 @@ fn listed<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
         Some(last) if all.is_empty() => last,
         Some(last) => format!("{} and {last}", all.join(", ")),
     }
+}
+
+/// `index 7 of term 2`.
+fn described(Position { index, term }: Position) -> String {
+    format!("index {index} of term {term}")
 }
 
 /// The member with this node id, or an error that lists the members.

@@ -41,13 +41,8 @@ pub struct Moved {
 
 impl fmt::Display for Moved {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "node {} is recorded at {} and reached at {}",
-            self.node_id,
-            self.recorded.escape_debug(),
-            self.current.escape_debug()
-        )
+        let (recorded, current) = (self.recorded.escape_debug(), self.current.escape_debug());
+        write!(f, "node {} is recorded at {recorded} and reached at {current}", self.node_id)
     }
 }
 
@@ -61,18 +56,14 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError
     };
     let length = file.len().map_err(StorageError::io("read", &path))?;
     if length > MAX_BYTES {
-        return Err(unreadable(
-            path,
-            format!("it has {length} bytes, more than the limit of {MAX_BYTES}"),
-        ));
+        let reason = format!("it has {length} bytes, more than the limit of {MAX_BYTES}");
+        return Err(unreadable(path, reason));
     }
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
     let n = read_full(&*file, &mut bytes, 0).map_err(StorageError::io("read", &path))?;
     bytes.truncate(n);
-    let Ok(text) = String::from_utf8(bytes) else {
-        return Err(unreadable(path, "it is not valid UTF-8".to_owned()));
-    };
-    parse(&text).map_err(|reason| unreadable(path, reason))
+    let text = str::from_utf8(&bytes).map_err(|_| "it is not valid UTF-8".to_owned());
+    text.and_then(parse).map_err(|reason| unreadable(path, reason))
 }
 
 fn unreadable(path: PathBuf, reason: String) -> StorageError {
@@ -165,23 +156,16 @@ pub(super) fn set(
     // The log is opened only for its lock. It is not loaded, so only the file `addresses` is
     // written.
     let _wal = Wal::open(vfs.clone(), dir, WalOptions::default())?;
-    let membership = membership(&**vfs, dir)?;
+    let record = examine::examine(&**vfs, dir)?.and_then(|found| found.recovered.membership);
+    let missing = "it holds no membership yet; start the node with an address of a member";
+    let record = record.ok_or_else(|| refuse(dir, missing))?;
+    let membership = Membership::decode(record).map_err(|reason| refuse(dir, reason))?;
     let moved = moved(dir, &membership, addresses)?;
     write(&**vfs, dir, &moved)?;
     Ok(moved)
 }
 
-fn membership(vfs: &dyn Vfs, dir: &Path) -> Result<Membership> {
-    let record = examine::examine(vfs, dir)?.and_then(|found| found.recovered.membership);
-    let Some(record) = record else {
-        return Err(refuse(
-            dir,
-            "it holds no membership yet; start the node with an address of a member",
-        ));
-    };
-    Membership::decode(record).map_err(|reason| refuse(dir, reason))
-}
-
+/// Validates the new addresses, and returns those that differ from the membership.
 fn moved(
     dir: &Path,
     membership: &Membership,

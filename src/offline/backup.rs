@@ -50,13 +50,8 @@ pub struct Backup {
 
 impl Backup {
     pub(crate) fn of(meta: &SnapshotMeta) -> Self {
-        let SnapshotMeta { position, membership, size, .. } = meta;
-        Self {
-            cluster: membership.cluster_id,
-            position: *position,
-            members: membership.members.clone(),
-            size: *size,
-        }
+        let Membership { cluster_id: cluster, members, .. } = meta.membership.clone();
+        Self { cluster, position: meta.position, members, size: meta.size }
     }
 }
 
@@ -159,19 +154,14 @@ const RAFT_ID: u64 = 1;
 fn restored_identity(dir: &Path, found: &Recovered, node_id: NodeId) -> Result<Identity> {
     match found.identity {
         Some(identity) if identity.cluster.is_none() && identity.node_id == node_id => Ok(identity),
-        Some(identity) => Err(refuse(
-            dir,
-            format!(
-                "it belongs to node {} already: choose an empty directory, or move this one away",
-                identity.node_id
-            ),
-        )),
-        None => Ok(Identity {
-            node_id,
-            incarnation: Incarnation::random().map_err(random)?,
-            cluster: None,
-            boot: 0,
-        }),
+        Some(Identity { node_id: owner, .. }) => {
+            let remedy = "choose an empty directory, or move this one away";
+            Err(refuse(dir, format!("it belongs to node {owner} already: {remedy}")))
+        }
+        None => {
+            let incarnation = Incarnation::random().map_err(random)?;
+            Ok(Identity { node_id, incarnation, cluster: None, boot: 0 })
+        }
     }
 }
 
@@ -210,8 +200,8 @@ fn alone(
     }
 }
 
-/// Verifies the state and copies it into a snapshot of the new cluster, which does not have its
-/// name yet.
+/// Verifies the state and copies it into a snapshot of the new cluster. The snapshot stays a
+/// temporary file until the caller finishes the writer.
 fn copy(
     snapshots: &SnapshotDir,
     reader: BackupReader<impl Read>,

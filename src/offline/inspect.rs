@@ -11,8 +11,9 @@ use super::{addresses, refuse};
 use crate::error::{Result, StorageError};
 use crate::log::Recovered;
 use crate::log::wal::examine::{self, Examined, Salvaged};
+use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::{SnapshotDir, recovery_point};
-use crate::types::{Entry, EntryKind, Index, Membership, Position};
+use crate::types::{Entry, EntryKind, Identity, Index, Membership, Position};
 use crate::vfs::Vfs;
 
 const SPARE_REMEDY: &str = "Nothing has to be done: a start uses what is intact, and takes a new \
@@ -20,18 +21,15 @@ const SPARE_REMEDY: &str = "Nothing has to be done: a start uses what is intact,
 const LOG_REMEDY: &str = "Restore the whole data directory from one moment, or remove this node \
                           from the cluster and let it join again empty";
 
-/// See [`super::inspect`].
-pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<Report> {
-    match vfs.list(dir) {
-        Ok(_) => {}
-        Err(e) if e.kind() == ErrorKind::NotFound => {
-            return Err(refuse(dir, "there is no such directory"));
-        }
-        Err(e) => return Err(StorageError::io("list", dir)(e).into()),
-    }
+/// See [`super::inspect`]. `lost` stands in for an identity file that is missing or damaged.
+pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path, lost: Option<Identity>) -> Result<Report> {
+    vfs.list(dir).map_err(|e| match e.kind() {
+        ErrorKind::NotFound => refuse(dir, "there is no such directory"),
+        _ => StorageError::io("list", dir)(e).into(),
+    })?;
     let _lock = examine::lock(&**vfs, dir)?;
     let mut report = Report::of(dir);
-    let log = inspect_log(&**vfs, &mut report);
+    let log = inspect_log(&**vfs, &mut report, lost);
     match addresses::read(&**vfs, dir) {
         Ok(moved) => report.moved = moved,
         Err(e) => report.damage.push(e),
@@ -48,7 +46,7 @@ pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<Report> {
 }
 
 /// Adds the log to the report, and returns it if it is intact.
-fn inspect_log(vfs: &dyn Vfs, report: &mut Report) -> Option<Recovered> {
+fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Option<Recovered> {
     let dir = report.dir.clone();
     let salvaged = examine::files(vfs, &dir).unwrap_or_else(|e| {
         report.damage.push(e);
@@ -56,9 +54,10 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report) -> Option<Recovered> {
     });
     let mut record = salvaged.membership.clone();
     // Without an identity the log cannot be validated. `examine` returns the same error.
-    report.identity = examine::identity(vfs, &dir).ok().flatten();
+    report.identity = lost.or_else(|| examine::identity(vfs, &dir).ok().flatten());
+    let examined = lost.map(|identity| examine::examine_as(vfs, &dir, identity).map(Some));
     let mut log = None;
-    match examine::examine(vfs, &dir) {
+    match examined.unwrap_or_else(|| examine::examine(vfs, &dir)) {
         Ok(Some(examined)) => {
             record.clone_from(&examined.recovered.membership);
             report.log = whole(&examined, salvaged);
@@ -101,14 +100,15 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report) -> Option<Recovered> {
 fn whole(examined: &Examined, salvaged: Salvaged) -> LogReport {
     let Examined { recovered, sealed } = examined;
     let entries = &recovered.entries;
+    let changes = entries.iter().filter(|e| e.kind != EntryKind::Normal);
     LogReport {
         whole: true,
         hard_state: recovered.hard_state,
         compacted: recovered.compacted,
-        last: entries.last().map_or(recovered.compacted, position),
-        terms: terms(entries),
+        last: recovered.last_position(),
+        terms: entries.chunk_by(|a, b| a.term == b.term).filter_map(term_range).collect(),
         bytes: entries.iter().map(|e| e.size() as u64).sum(),
-        pending_changes: changes(entries),
+        pending_changes: changes.map(|e| e.index).collect(),
         pending_restores: restores(entries, recovered.hard_state.commit),
         snapshot: recovered.snapshot,
         sealed: *sealed,
@@ -129,26 +129,10 @@ fn partial(salvaged: Salvaged) -> LogReport {
     }
 }
 
-fn position(entry: &Entry) -> Position {
-    Position { index: entry.index, term: entry.term }
-}
-
-fn terms(entries: &[Entry]) -> Vec<TermRange> {
-    let mut ranges: Vec<TermRange> = Vec::new();
-    for entry in entries {
-        match ranges.last_mut().filter(|range| range.term == entry.term) {
-            Some(range) => range.last = entry.index,
-            None => {
-                ranges.push(TermRange { term: entry.term, first: entry.index, last: entry.index })
-            }
-        }
-    }
-    ranges
-}
-
-fn changes(entries: &[Entry]) -> Vec<Index> {
-    let changes = entries.iter().filter(|e| e.kind != EntryKind::Normal);
-    changes.map(|e| e.index).collect()
+/// The range of consecutive entries that have the same term.
+fn term_range(entries: &[Entry]) -> Option<TermRange> {
+    let (first, last) = (entries.first()?, entries.last()?);
+    Some(TermRange { term: first.term, first: first.index, last: last.index })
 }
 
 /// The entries above `commit` that replace the state by a backup. `node::envelope` describes their
@@ -172,14 +156,9 @@ fn inspect_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recov
     let reached =
         log.map(|log| recovery_point::find(&snapshots, log, report.in_store.unwrap_or(0)));
     report.starts = matches!(reached, Some(Ok(_)));
-    let remedy = match report.starts {
-        true => SPARE_REMEDY,
-        false => recovery_point::remedy(
-            report.membership.as_ref(),
-            report.place().map_or(0, |(_, id)| id),
-        )
-        .into(),
-    };
+    let raft_id = report.place().map_or(0, |(_, id)| id);
+    let remedy = recovery_point::remedy(report.membership.as_ref(), raft_id).into();
+    let remedy = if report.starts { SPARE_REMEDY } else { remedy };
     let mut damaged = |e| report.damage.push(recovery_point::with_remedy(e, remedy));
     let positions = match snapshots.positions() {
         Ok(positions) => positions,
@@ -188,16 +167,10 @@ fn inspect_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recov
     };
     let relied = report.log.snapshot.filter(|_| in_store.is_none()).map(|record| record.position);
     for position in &positions {
-        let verified = snapshots.open_snapshot(*position).and_then(|mut reader| {
-            reader.verify()?;
-            Ok(reader.meta().clone())
-        });
-        match verified {
-            Ok(meta) => report.snapshots.push(SnapshotFile {
-                path: snapshots.path(*position),
-                meta,
-                relied: relied == Some(*position),
-            }),
+        let (path, relied) = (snapshots.path(*position), relied == Some(*position));
+        let verify = |mut reader: SnapshotReader| reader.verify().map(|_| reader.meta().clone());
+        match snapshots.open_snapshot(*position).and_then(verify) {
+            Ok(meta) => report.snapshots.push(SnapshotFile { path, meta, relied }),
             Err(e) => damaged(e),
         }
     }

@@ -24,8 +24,8 @@ use prost::Message as _;
 use super::addresses::check_addr;
 use super::report::{Report, unfinished};
 use super::survey::{Survey, nodes};
-use super::{WAL, inspect, numbering, random, refuse};
-use crate::error::{Error, Result};
+use super::{WAL, described, inspect, numbering, random, refuse};
+use crate::error::Result;
 use crate::log::wal::{Wal, rejoin};
 use crate::log::{LogBatch, LogStorage, Recovered as Log};
 use crate::types::sessions;
@@ -35,6 +35,9 @@ use crate::types::{
 };
 use crate::vfs::Vfs;
 use crate::{pb, protocol};
+
+const REMOVED: &str =
+    "its node is no member of the cluster any more; recover from the directory of a member";
 
 /// Options for [`super::recover`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,18 +85,20 @@ pub struct Recovered {
     pub raft_id: RaftId,
 }
 
-/// See [`super::plan_recovery`].
-pub(super) fn plan(vfs: &Arc<dyn Vfs>, dir: &Path, options: &RecoverOptions) -> Result<Plan> {
+/// See [`super::plan_recovery`]. `lost` stands in for an identity file that is missing or damaged.
+pub(super) fn plan(
+    vfs: &Arc<dyn Vfs>,
+    dir: &Path,
+    lost: Option<Identity>,
+    options: &RecoverOptions,
+) -> Result<Plan> {
     if let Some(addr) = &options.addr {
         check_addr(addr).map_err(|reason| refuse(dir, reason))?;
     }
-    let mut report = inspect::inspect(vfs, dir)?;
+    let mut report = inspect::inspect(vfs, dir, lost)?;
     // With `force`, the user asserts that the Store holds the state that the snapshots lack.
     report.starts |= options.force && report.has_log;
-    let (identity, membership) = usable(&report)?;
-    let Some((cluster, _)) = identity.cluster else {
-        return Err(refuse(dir, "it belongs to no cluster yet: there is nothing to recover"));
-    };
+    let (identity, cluster, membership) = usable(&report).map_err(|reason| refuse(dir, reason))?;
     let found = unfinished(identity, Some(membership)).map_err(|reason| refuse(dir, reason))?;
     let members = membership.members.iter().map(|m| m.node_id);
     let mut plan = Plan {
@@ -110,96 +115,64 @@ pub(super) fn plan(vfs: &Arc<dyn Vfs>, dir: &Path, options: &RecoverOptions) -> 
     }
     let mut reports = vec![report];
     for other in &options.others {
-        reports.push(inspect::inspect(vfs, other)?);
+        reports.push(inspect::inspect(vfs, other, lost.filter(|_| other == dir))?);
     }
     let survey = Survey::of(reports);
-    check_losses(&survey, dir, options.force)?;
+    check_losses(&survey, options.force).map_err(|reason| refuse(dir, reason))?;
     plan.losses = survey.losses(0);
     Ok(plan)
 }
 
-/// The identity and the membership of a directory, if a node could start from it.
-fn usable(report: &Report) -> Result<(&Identity, &Membership)> {
-    let dir = &report.dir;
+/// The identity, the cluster and the membership of a directory, or why no node could start from it.
+fn usable(report: &Report) -> Result<(&Identity, ClusterId, &Membership), String> {
     if let Some(damage) = report.damage.first().filter(|_| !report.starts) {
-        let forced = match report.has_log {
-            true => format!(
-                ". If its Store keeps its state on disk, and has applied index {} or more, use \
-                 --force (RecoverOptions::force)",
-                report.log.compacted.index
-            ),
-            false => String::new(),
-        };
-        return Err(refuse(
-            dir,
-            format!(
-                "put back an intact copy, or recover from another directory if there is one; this \
-                 one is damaged: {damage}{forced}"
-            ),
+        let forced = format!(
+            ". If its Store keeps its state on disk, and has applied index {} or more, use \
+             --force (RecoverOptions::force)",
+            report.log.compacted.index
+        );
+        return Err(format!(
+            "put back an intact copy, or recover from another directory if there is one; this \
+             one is damaged: {damage}{}",
+            if report.has_log { &forced } else { "" }
         ));
     }
-    let Some(identity) = &report.identity else {
-        return Err(refuse(dir, "it has no identity file; check the path"));
-    };
-    match &report.membership {
-        Some(membership) => Ok((identity, membership)),
-        None if identity.cluster.is_none() => {
-            Err(refuse(dir, "it belongs to no cluster yet: there is nothing to recover"))
-        }
-        None => Err(refuse(
-            dir,
-            "its node has joined a cluster and received nothing of it yet: there is nothing to \
-             recover. Choose the directory of another member",
-        )),
-    }
+    let identity = report.identity.as_ref().ok_or("it has no identity file; check the path")?;
+    let (cluster, _) =
+        identity.cluster.ok_or("it belongs to no cluster yet: there is nothing to recover")?;
+    let membership = report.membership.as_ref().ok_or(
+        "its node has joined a cluster and received nothing of it yet: there is nothing to \
+         recover. Choose the directory of another member",
+    )?;
+    Ok((identity, cluster, membership))
 }
 
-/// Refuses a recovery that would lose more than necessary.
-fn check_losses(survey: &Survey, dir: &Path, force: bool) -> Result<()> {
+/// Refuses a recovery from the first directory of the survey if it would lose more than necessary.
+fn check_losses(survey: &Survey, force: bool) -> Result<(), String> {
     if let Some(conflict) = survey.conflicts.first() {
-        return Err(refuse(dir, conflict.clone()));
+        return Err(conflict.clone());
     }
-    let Some(best) = survey.best.and_then(|best| survey.reports.get(best)) else {
-        return Err(removed(dir));
-    };
-    if let Some(own) = survey.reports.first()
-        && let Some((_, raft_id)) = own.place()
-        && survey.membership.as_ref().is_none_or(|m| m.by_raft(raft_id).is_none())
-    {
-        return Err(removed(dir));
+    let best = survey.best.and_then(|best| survey.reports.get(best)).ok_or(REMOVED)?;
+    if let Some((_, raft_id)) = survey.reports.first().and_then(Report::place) {
+        survey.membership.as_ref().and_then(|m| m.by_raft(raft_id)).ok_or(REMOVED)?;
     }
     if survey.has_majority() && !force {
         let present = survey.voters(|quorum| &quorum.present);
         let them = if present.len() == 1 { "it" } else { "them" };
-        return Err(refuse(
-            dir,
-            format!(
-                "{} can elect a leader without the others: start {them}, and nothing is lost. To \
-                 recover from this directory anyway, use --force (RecoverOptions::force)",
-                nodes(&present)
-            ),
+        return Err(format!(
+            "{} can elect a leader without the others: start {them}, and nothing is lost. To \
+             recover from this directory anyway, use --force (RecoverOptions::force)",
+            nodes(&present)
         ));
     }
     if !survey.is_best(0) && !force {
-        return Err(refuse(
-            dir,
-            format!(
-                "{} is more advanced: its log ends at index {} of term {}. Recover from that one, \
-                 or use --force (RecoverOptions::force) and lose the entries that this one lacks",
-                best.dir.display(),
-                best.log.last.index,
-                best.log.last.term
-            ),
+        let (best, last) = (best.dir.display(), described(best.log.last));
+        return Err(format!(
+            "{best} is more advanced: its log ends at {last}. Recover from that one, or use \
+             --force (RecoverOptions::force) and lose the entries that this one lacks"
         ));
     }
     Ok(())
-}
-
-fn removed(dir: &Path) -> Error {
-    refuse(
-        dir,
-        "its node is no member of the cluster any more; recover from the directory of a member",
-    )
 }
 
 /// See [`super::recover`].
@@ -208,7 +181,7 @@ pub(super) fn recover(
     dir: &Path,
     options: &RecoverOptions,
 ) -> Result<Recovered> {
-    let plan = plan(vfs, dir, options)?;
+    let plan = plan(vfs, dir, None, options)?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let log = wal.load()?;
     // Read again, because now the lock is held until the end.
@@ -239,11 +212,11 @@ fn write_new_cluster(
     old: &Membership,
     addr: Option<String>,
 ) -> Result<(ClusterId, RaftId)> {
-    let own = identity.cluster.and_then(|(_, id)| old.by_raft(id)).ok_or_else(|| removed(dir))?;
+    let own = identity.cluster.and_then(|(_, id)| old.by_raft(id));
+    let own = own.ok_or_else(|| refuse(dir, REMOVED))?;
     let raft_id = highest_raft_id(log, old) + 1;
     let cluster_id = ClusterId::random().map_err(random)?;
-    let last = log.entries.last();
-    let last = last.map_or(log.compacted, |e| Position { index: e.index, term: e.term });
+    let last = log.last_position();
     let addr = addr.unwrap_or_else(|| own.addr.clone());
     let membership = Membership {
         cluster_id,
@@ -292,30 +265,26 @@ fn highest_raft_id(log: &Log, membership: &Membership) -> RaftId {
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { dir, node_id, cluster, last, .. } = self;
+        let Self { node_id, cluster, last, .. } = self;
+        let (dir, end) = (self.dir.display(), described(*last));
         if self.unfinished {
             return write!(
                 f,
-                "{}: a recovery of node {node_id} was interrupted and is finished.",
-                dir.display()
+                "{dir}: a recovery of node {node_id} was interrupted and is finished."
             );
         }
         writeln!(
             f,
-            "Node {node_id} leaves cluster {cluster} and bootstraps a new one from {}, with its \
-             state and its log up to index {} of term {}.",
-            dir.display(),
-            last.index,
-            last.term
+            "Node {node_id} leaves cluster {cluster} and bootstraps a new one from {dir}, with its \
+             state and its log up to {end}."
         )?;
-        match self.dismissed.as_slice() {
-            [] => {}
-            gone => writeln!(
+        if !self.dismissed.is_empty() {
+            writeln!(
                 f,
                 "Not part of it: {}. They stay in the old cluster; to join the new one, each \
                  needs an empty data directory.",
-                nodes(gone)
-            )?,
+                nodes(&self.dismissed)
+            )?;
         }
         writeln!(
             f,
@@ -327,10 +296,7 @@ impl fmt::Display for Plan {
         if self.losses.is_empty() {
             write!(f, "\n  - nothing known")?;
         }
-        for loss in &self.losses {
-            write!(f, "\n  - {loss}")?;
-        }
-        Ok(())
+        self.losses.iter().try_for_each(|loss| write!(f, "\n  - {loss}"))
     }
 }
 

@@ -4,13 +4,13 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::addresses::Moved;
-use super::listed;
+use super::{described, listed};
 use crate::error::StorageError;
 use crate::log::SnapshotRecord;
 use crate::log::wal::SegmentFile;
 use crate::types::{
-    ClusterId, HardState, Identity, Index, MemberRole, Membership, Position, RaftId, SnapshotMeta,
-    Term,
+    ClusterId, HardState, Identity, Index, Member, MemberRole, Membership, Position, RaftId,
+    SnapshotMeta, Term,
 };
 
 /// How many ranges of terms are printed. If there are more, the ones in the middle are left out.
@@ -154,9 +154,9 @@ impl Report {
             Some((cluster, raft_id)) => writeln!(f, " of cluster {cluster}, raft id {raft_id}")?,
             None => writeln!(f, ", not in a cluster yet")?,
         }
-        let times = if identity.boot == 1 { "once" } else { "times" };
-        let count = if identity.boot == 1 { String::new() } else { format!("{} ", identity.boot) };
-        writeln!(f, "  incarnation {}, started {count}{times}", identity.incarnation)?;
+        let times =
+            if identity.boot == 1 { "once".into() } else { format!("{} times", identity.boot) };
+        writeln!(f, "  incarnation {}, started {times}", identity.incarnation)?;
         if let Some((cluster, _)) = self.unfinished() {
             writeln!(
                 f,
@@ -180,40 +180,26 @@ impl Report {
         let Some(m) = &self.membership else { return writeln!(f, "  no membership yet") };
         writeln!(f, "  members as of index {}:", m.index)?;
         let own = self.place().map(|(_, raft_id)| raft_id);
-        for member in &m.members {
-            let role = match m.role(member.raft_id) {
-                Some(MemberRole::Voter) => "voter",
-                Some(MemberRole::Learner) | None => "learner",
-            };
-            let here = if own == Some(member.raft_id) { "  <- this directory" } else { "" };
-            writeln!(
-                f,
-                "    node {:<4} {role:<7}  raft id {:<4} {}{here}",
-                member.node_id,
-                member.raft_id,
-                member.addr.escape_debug()
-            )?;
+        for Member { node_id, raft_id, addr, .. } in &m.members {
+            let role =
+                if m.role(*raft_id) == Some(MemberRole::Voter) { "voter" } else { "learner" };
+            let here = if own == Some(*raft_id) { "  <- this directory" } else { "" };
+            let addr = addr.escape_debug();
+            writeln!(f, "    node {node_id:<4} {role:<7}  raft id {raft_id:<4} {addr}{here}")?;
         }
         if !m.conf_state.voters_outgoing.is_empty() {
-            let name = |ids: &[RaftId]| listed(ids.iter().map(|id| self.node_of(*id)));
+            let [old, new] = [&m.conf_state.voters_outgoing, &m.conf_state.voters]
+                .map(|ids| listed(ids.iter().map(|id| self.node_of(*id))));
             writeln!(
                 f,
-                "    in the middle of a change: majorities both of {} and of {} are needed",
-                name(&m.conf_state.voters_outgoing),
-                name(&m.conf_state.voters)
+                "    in the middle of a change: majorities both of {old} and of {new} are needed"
             )?;
         }
         if !self.log.pending_changes.is_empty() {
-            writeln!(
-                f,
-                "    changes that this node has not applied yet: at index {}",
-                listed(&self.log.pending_changes)
-            )?;
+            let indices = listed(&self.log.pending_changes);
+            writeln!(f, "    changes that this node has not applied yet: at index {indices}")?;
         }
-        for moved in &self.moved {
-            writeln!(f, "    noted: {moved}")?;
-        }
-        Ok(())
+        self.moved.iter().try_for_each(|moved| writeln!(f, "    noted: {moved}"))
     }
 
     fn write_log(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -224,13 +210,9 @@ impl Report {
         } else if log.last == log.compacted {
             writeln!(f, "  log: no entries above index {}", log.compacted.index)?;
         } else {
-            let first = log.compacted.index + 1;
-            let count = log.last.index - log.compacted.index;
-            writeln!(
-                f,
-                "  log: entries {first} to {}, {count} of them, {} bytes",
-                log.last.index, log.bytes
-            )?;
+            let (first, last) = (log.compacted.index + 1, log.last.index);
+            let count = last - log.compacted.index;
+            writeln!(f, "  log: entries {first} to {last}, {count} of them, {} bytes", log.bytes)?;
             self.write_terms(f)?;
         }
         let vote = match vote {
@@ -247,18 +229,14 @@ impl Report {
             (None, true) => writeln!(f, "    It was closed cleanly.")?,
             (None, false) => writeln!(f, "    It was not closed cleanly; nothing is torn.")?,
         }
-        for file in &log.segments {
-            let name = file.path.file_name().unwrap_or_default().to_string_lossy();
-            match (file.generation, file.entries) {
+        for SegmentFile { path, generation, end, records, entries, .. } in &log.segments {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            let entries = entries.map(|(from, to)| format!(", entries {from} to {to}"));
+            match (generation, entries.unwrap_or_default()) {
                 (None, _) => writeln!(f, "    {name}: spare, or without a valid header")?,
-                (Some(_), None) => {
-                    writeln!(f, "    {name}: {} records up to offset {}", file.records, file.end)?;
+                (_, entries) => {
+                    writeln!(f, "    {name}: {records} records up to offset {end}{entries}")?
                 }
-                (Some(_), Some((from, to))) => writeln!(
-                    f,
-                    "    {name}: {} records up to offset {}, entries {from} to {to}",
-                    file.records, file.end
-                )?,
             }
         }
         Ok(())
@@ -286,14 +264,10 @@ impl fmt::Display for Report {
         self.write_identity(f)?;
         self.write_membership(f)?;
         self.write_log(f)?;
-        for snapshot in &self.snapshots {
-            let SnapshotFile { meta, relied, .. } = snapshot;
+        for SnapshotFile { meta, relied, .. } in &self.snapshots {
             let why = if *relied { "the log relies on it" } else { "not needed" };
-            writeln!(
-                f,
-                "  snapshot at index {} of term {}, {} bytes, membership of index {}: {why}",
-                meta.position.index, meta.position.term, meta.size, meta.membership.index
-            )?;
+            let (at, size, index) = (described(meta.position), meta.size, meta.membership.index);
+            writeln!(f, "  snapshot at {at}, {size} bytes, membership of index {index}: {why}")?;
         }
         if let Some(index) = self.in_store {
             writeln!(
@@ -309,10 +283,7 @@ impl fmt::Display for Report {
             return write!(f, "  Every checksum is right.");
         }
         write!(f, "  DAMAGED:")?;
-        for damage in &self.damage {
-            write!(f, "\n    {damage}")?;
-        }
-        Ok(())
+        self.damage.iter().try_for_each(|damage| write!(f, "\n    {damage}"))
     }
 }
 

@@ -6,15 +6,10 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::path::Path;
-use std::sync::Arc;
 
-use super::inspect::inspect;
-use super::listed;
 use super::report::Report;
-use crate::error::Result;
-use crate::types::{Membership, NodeId, RaftId};
-use crate::vfs::Vfs;
+use super::{described, listed};
+use crate::types::{Membership, NodeId, Position, RaftId};
 
 /// The contents of several data directories of one cluster, returned by [`super::survey`].
 /// `Display` describes them.
@@ -69,9 +64,19 @@ impl Quorum {
     }
 }
 
-/// See [`super::survey`].
-pub(super) fn survey(vfs: &Arc<dyn Vfs>, dirs: &[impl AsRef<Path>]) -> Result<Survey> {
-    dirs.iter().map(|dir| inspect(vfs, dir.as_ref())).collect::<Result<_>>().map(Survey::of)
+impl Report {
+    /// The raft id of the directory, if it is intact and belongs to one of these members.
+    fn member(&self, m: &Membership) -> Option<RaftId> {
+        let known =
+            m.by_raft(self.place()?.1).filter(|_| self.starts && self.membership.is_some())?;
+        (known.incarnation == self.identity?.incarnation).then_some(known.raft_id)
+    }
+
+    /// The key by which the most advanced directory is the greatest.
+    fn rank(&self) -> (u64, u64, u64, u64) {
+        let (last, commit) = (self.log.last, self.log.hard_state.commit);
+        (last.term, last.index, commit, self.membership.as_ref().map_or(0, |m| m.index))
+    }
 }
 
 impl Survey {
@@ -86,9 +91,10 @@ impl Survey {
         let groups = [&m.conf_state.voters, &m.conf_state.voters_outgoing];
         let groups = groups.into_iter().filter(|group| !group.is_empty());
         survey.quorums = groups.map(|group| survey.quorum(&m, group)).collect();
-        let usable = (0..survey.reports.len()).filter(|i| survey.is_usable(*i, &m));
+        let usable =
+            survey.reports.iter().enumerate().filter(|(_, report)| report.member(&m).is_some());
         // If several are equally advanced, this is the first of them.
-        survey.best = usable.rev().max_by_key(|i| survey.rank(*i));
+        survey.best = usable.rev().max_by_key(|(_, report)| report.rank()).map(|(i, _)| i);
         survey
     }
 
@@ -96,29 +102,10 @@ impl Survey {
         let mut quorum = Quorum::default();
         for id in voters {
             let node = m.by_raft(*id).map_or(*id, |member| member.node_id);
-            let is_present =
-                (0..self.reports.len()).any(|i| self.is_usable(i, m) && self.is(i, *id));
+            let is_present = self.reports.iter().any(|report| report.member(m) == Some(*id));
             if is_present { &mut quorum.present } else { &mut quorum.missing }.push(node);
         }
         quorum
-    }
-
-    fn is(&self, i: usize, id: RaftId) -> bool {
-        self.reports.get(i).and_then(Report::place).is_some_and(|(_, raft_id)| raft_id == id)
-    }
-
-    /// Whether a directory is intact and belongs to a member.
-    fn is_usable(&self, i: usize, m: &Membership) -> bool {
-        let Some(report) = self.reports.get(i).filter(|r| r.starts) else { return false };
-        let member = report.place().and_then(|(_, raft_id)| m.by_raft(raft_id));
-        report.membership.is_some()
-            && member.map(|known| known.incarnation) == report.identity.map(|i| i.incarnation)
-    }
-
-    fn rank(&self, i: usize) -> (u64, u64, u64, u64) {
-        let Some(report) = self.reports.get(i) else { return (0, 0, 0, 0) };
-        let (last, commit) = (report.log.last, report.log.hard_state.commit);
-        (last.term, last.index, commit, report.membership.as_ref().map_or(0, |m| m.index))
     }
 
     /// Whether the directory with this index has a log as advanced as the best one.
@@ -151,28 +138,22 @@ impl Survey {
         let mut losses = Vec::new();
         let missing = self.voters(|quorum| &quorum.missing);
         if !missing.is_empty() {
-            losses.push(format!(
-                "What only {} had beyond index {} (term {}) is lost for good, acknowledged or not.",
-                nodes(&missing),
-                last.index,
-                last.term
-            ));
+            let (missing, Position { index, term }) = (nodes(&missing), last);
+            losses.push(format!("What only {missing} had beyond index {index} (term {term}) is lost for good, acknowledged or not."));
         }
         for other in self.reports.iter().enumerate().filter(|(at, _)| *at != i).map(|(_, r)| r) {
-            let dir = other.dir.display();
+            let (dir, Position { index, term }) = (other.dir.display(), other.log.last);
             if !other.starts {
                 losses.push(format!("{dir} is damaged; any later entries in it are lost."));
-            } else if (other.log.last.term, other.log.last.index) > (last.term, last.index) {
+            } else if (term, index) > (last.term, last.index) {
                 losses.push(format!(
-                    "{dir} is more advanced: its log ends at index {} of term {}. What it holds \
-                     beyond this one is lost.",
-                    other.log.last.index, other.log.last.term
+                    "{dir} is more advanced: its log ends at index {index} of term {term}. What it \
+                     holds beyond this one is lost."
                 ));
-            } else if other.log.last.index > last.index {
+            } else if index > last.index {
                 losses.push(format!(
-                    "{dir} holds entries up to index {}, of the older term {}; those that this one \
-                     lacks are lost.",
-                    other.log.last.index, other.log.last.term
+                    "{dir} holds entries up to index {index}, of the older term {term}; those that \
+                     this one lacks are lost."
                 ));
             }
         }
@@ -251,11 +232,8 @@ impl fmt::Display for Survey {
         }
         for quorum in &self.quorums {
             let (found, needed) = (quorum.present.len(), quorum.needed());
-            write!(
-                f,
-                "Found {found} of {} voters, {needed} are needed",
-                found + quorum.missing.len()
-            )?;
+            let all = found + quorum.missing.len();
+            write!(f, "Found {found} of {all} voters, {needed} are needed")?;
             match quorum.missing.as_slice() {
                 [] => writeln!(f, ".")?,
                 one @ [_] => writeln!(f, "; {} is missing.", nodes(one))?,
@@ -274,13 +252,11 @@ impl fmt::Display for Survey {
                     f,
                     "They are not a majority. If the missing ones can come back, wait for them: \
                      then nothing is lost.\nIf they are permanently lost, recover from {}, the \
-                     most advanced (its log ends at index {} of term {}). Then:",
+                     most advanced (its log ends at {}). Then:",
                     report.dir.display(),
-                    report.log.last.index,
-                    report.log.last.term
+                    described(report.log.last)
                 )?;
-                let losses = self.losses(best);
-                let lines: Vec<String> = losses.iter().map(|loss| format!("  - {loss}")).collect();
+                let lines: Vec<_> = self.losses(best).iter().map(|l| format!("  - {l}")).collect();
                 write!(f, "{}", lines.join("\n"))
             }
             Advice::Neither => write!(f, "No cluster can be recovered from these as they are."),

@@ -139,12 +139,11 @@ fn cluster() -> FaultyVfs {
 }
 
 fn report_of(disk: &FaultyVfs, id: NodeId) -> Report {
-    inspect::inspect(&shared(disk), &dir(id)).unwrap()
+    inspect::inspect(&shared(disk), &dir(id), None).unwrap()
 }
 
 fn survey_of(disk: &FaultyVfs, ids: &[NodeId]) -> Survey {
-    let dirs: Vec<PathBuf> = ids.iter().map(|id| dir(*id)).collect();
-    survey::survey(&shared(disk), &dirs).unwrap()
+    Survey::of(ids.iter().map(|id| report_of(disk, *id)).collect())
 }
 
 fn options(others: &[NodeId], force: bool) -> RecoverOptions {

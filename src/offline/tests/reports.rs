@@ -72,7 +72,7 @@ fn a_look_changes_nothing_and_a_torn_end_stays() {
         let report = report_of(&disk, 1);
         assert_eq!(report.log.last, at(15, 2));
         assert!(report.to_string().contains("the next start drops the unfinished end"), "{report}");
-        plan(&shared(&disk), &dir(1), &options(&[], false)).unwrap();
+        plan(&shared(&disk), &dir(1), None, &options(&[], false)).unwrap();
         survey_of(&disk, &[1]);
     }
     assert_eq!(image(&disk, &dir(1)), before);
@@ -190,6 +190,6 @@ fn the_plan_names_an_uncommitted_entry_that_restores_a_backup() {
     // The first one only removes files.
     let entries = vec![entry(16, 0), entry(17, 9)];
     open(&disk, 1).append(&[LogBatch { entries, ..LogBatch::default() }]).unwrap();
-    let text = plan(&shared(&disk), &dir(1), &options(&[], false)).unwrap().to_string();
+    let text = plan(&shared(&disk), &dir(1), None, &options(&[], false)).unwrap().to_string();
     assert!(text.contains("Entry 17 restores a backup") && !text.contains("Entry 16"), "{text}");
 }
