@@ -26,32 +26,17 @@ pub(crate) struct Target {
     #[arg(long, global = true, env = "RAFTCTL_AT", value_delimiter = ',')]
     at: Vec<String>,
     /// Your certificate, if the cluster uses TLS.
-    #[arg(
-        long,
-        global = true,
-        env = "RAFTCTL_CERT",
-        hide_env_values = true,
-        allow_hyphen_values = true
-    )]
+    #[arg(long, global = true, env = "RAFTCTL_CERT")]
+    #[arg(hide_env_values = true, allow_hyphen_values = true)]
     cert: Option<OsString>,
     /// The file with its private key.
+    #[arg(long, global = true, env = "RAFTCTL_KEY")]
     // These attributes keep clap from printing a key that is given in place of its path.
-    #[arg(
-        long,
-        global = true,
-        env = "RAFTCTL_KEY",
-        hide_env_values = true,
-        allow_hyphen_values = true
-    )]
+    #[arg(hide_env_values = true, allow_hyphen_values = true)]
     key: Option<OsString>,
     /// The certificate of the cluster's CA.
-    #[arg(
-        long,
-        global = true,
-        env = "RAFTCTL_CA",
-        hide_env_values = true,
-        allow_hyphen_values = true
-    )]
+    #[arg(long, global = true, env = "RAFTCTL_CA")]
+    #[arg(hide_env_values = true, allow_hyphen_values = true)]
     ca: Option<OsString>,
     /// Seconds to wait for a change.
     #[arg(long, global = true, default_value_t = 30)]
@@ -84,14 +69,11 @@ impl Target {
         let transport = Arc::new(GrpcTransport::mounted(options));
         let (mut best, mut failures) = (None::<Connection>, Vec::new());
         for addr in self.addresses(&transport)? {
-            let node = match self.visit(transport.clone(), addr).await {
-                Ok(node) => node,
-                Err(error) => {
-                    failures.push(error.to_string());
-                    continue;
-                }
-            };
-            if best.as_ref().is_none_or(|best| node.is_better_than(best)) {
+            let (transport, timeout) = (transport.clone(), self.timeout);
+            let mut node = Connection { transport, addr, timeout, overview: Value::Null };
+            if let Err(error) = node.fetch_overview().await {
+                failures.push(error.to_string());
+            } else if best.as_ref().is_none_or(|best| node.is_better_than(best)) {
                 best = Some(node);
             }
             if best.as_ref().is_some_and(|best| best.fitness() == Fitness::Serves) {
@@ -128,16 +110,6 @@ impl Target {
         }
     }
 
-    async fn visit(
-        &self,
-        transport: Arc<GrpcTransport>,
-        addr: String,
-    ) -> Result<Connection, BoxError> {
-        let mut node = Connection { transport, addr, timeout: self.timeout, overview: Value::Null };
-        node.overview = serde_json::from_slice(&node.ask("overview", QUICK).await?)?;
-        Ok(node)
-    }
-
     /// An empty value counts as none, as in `RAFTCTL_CERT= raftctl status`.
     fn tls(&self) -> Result<Option<Tls>, Usage> {
         match [&self.cert, &self.key, &self.ca].map(|path| path.as_ref().filter(|p| !p.is_empty()))
@@ -157,7 +129,8 @@ impl Target {
             .ok_or_else(|| Usage("name a node: --at HOST:PORT".to_owned()))
     }
 
-    /// The errors of the transport name `Config::tls`, for which raftctl has flags.
+    /// Joins the errors of all addresses, and adds a hint: they mention `Config::tls`, which raftctl
+    /// sets through flags.
     fn explain(&self, failures: &[String]) -> String {
         let hint = match self.tls() {
             // With TLS 1.3, the rejection of our certificate may be lost when the connection ends.
@@ -190,6 +163,11 @@ enum Fitness {
 }
 
 impl Connection {
+    async fn fetch_overview(&mut self) -> Result<(), BoxError> {
+        self.overview = serde_json::from_slice(&self.ask("overview", QUICK).await?)?;
+        Ok(())
+    }
+
     fn fitness(&self) -> Fitness {
         if self.overview["leader"].is_null() {
             Fitness::NoLeader
@@ -219,14 +197,15 @@ impl Connection {
         self.cluster().is_empty() || self.cluster() == other.cluster()
     }
 
-    /// Returns the index of a snapshot, the number of a download or an upload, or 0.
+    /// Has the node carry out an action. Returns its result: the index of a snapshot, the number of
+    /// a download or an upload, or else 0.
     pub(crate) async fn act(&self, action: &str) -> Result<u64, BoxError> {
         let limit = Duration::from_secs(self.timeout.into()) + QUICK;
-        Ok(serde_json::from_slice(
-            &self.ask(format!("within {} {action}", self.timeout), limit).await?,
-        )?)
+        let reply = self.ask(format!("within {} {action}", self.timeout), limit).await?;
+        Ok(serde_json::from_slice(&reply)?)
     }
 
+    /// Sends a request in raftctl's text format, and returns the reply.
     pub(crate) async fn ask(
         &self,
         order: impl Into<Bytes>,
@@ -237,25 +216,22 @@ impl Connection {
             Err(lost @ TransportError::Lost { .. }) => return Err(Unknown(lost.to_string()).into()),
             answer => answer?.kind,
         };
-        let reply = match answer {
+        match answer {
             Some(response::Kind::Proposed(mut answer)) => {
-                answer.outcomes.pop().and_then(|o| o.kind)
+                if let Some(outcome::Kind::Reply(reply)) =
+                    answer.outcomes.pop().and_then(|o| o.kind)
+                {
+                    return Ok(reply);
+                }
             }
-            Some(response::Kind::Refused(refused)) if refused.code() == Code::Invalid => {
-                return Err(refused.message.into());
-            }
-            Some(response::Kind::Refused(refused)) if refused.code() == Code::UnknownOutcome => {
-                return Err(Unknown(refused.message).into());
-            }
-            _ => None,
-        };
-        match reply {
-            Some(outcome::Kind::Reply(reply)) => Ok(reply),
-            _ => Err(format!(
-                "{} does not support raftctl: its raftline is older than raftctl",
-                self.addr
-            )
-            .into()),
+            Some(response::Kind::Refused(refused)) => match refused.code() {
+                Code::Invalid => return Err(refused.message.into()),
+                Code::UnknownOutcome => return Err(Unknown(refused.message).into()),
+                _ => {}
+            },
+            _ => {}
         }
+        let addr = &self.addr;
+        Err(format!("{addr} does not support raftctl: its raftline is older than raftctl").into())
     }
 }

@@ -146,9 +146,8 @@ pub(crate) async fn run(
             print(&json!({ "index": index, "node": id }), text)?;
         }
         Command::ResetTime => {
-            target
-                .insist(node, Repeat::IfNotApplied, async |node| node.act("reset-time").await)
-                .await?;
+            let reset = async |node: &Connection| node.act("reset-time").await;
+            target.insist(node, Repeat::IfNotApplied, reset).await?;
             print(&json!({ "done": true }), "The agreed time follows the clocks.".to_owned())?;
         }
         Command::Change(change) => {
@@ -169,10 +168,10 @@ fn request(change: Change) -> (String, &'static str) {
         Change::Replace { old, new, .. } => (format!("replace {old} {new}"), "It is replaced."),
         Change::Promote { id } => (format!("promote {id}"), "It votes."),
         Change::Demote { id } => (format!("demote {id}"), "It is a learner."),
-        Change::Transfer { to } => (
-            to.map_or("transfer".into(), |to| format!("transfer {to}")),
-            "Leadership is handed over.",
-        ),
+        Change::Transfer { to: None } => ("transfer".to_owned(), "Leadership is handed over."),
+        Change::Transfer { to: Some(to) } => {
+            (format!("transfer {to}"), "Leadership is handed over.")
+        }
         Change::Prefer { id, weight } => (format!("prefer {id} {weight}"), "The weight is set."),
         Change::SetAddress { id, addr } => (format!("address {id} {addr}"), "The address is set."),
     }
@@ -220,15 +219,8 @@ async fn watch(
         };
         if last.replace(digest.clone()) != Some(digest) {
             let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
-            print(
-                &facts,
-                format!(
-                    "{:02}:{:02}:{:02} UTC\n{text}\n",
-                    now / 3600 % 24,
-                    now / 60 % 60,
-                    now % 60
-                ),
-            )?;
+            let (hour, minute, second) = (now / 3600 % 24, now / 60 % 60, now % 60);
+            print(&facts, format!("{hour:02}:{minute:02}:{second:02} UTC\n{text}\n"))?;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }

@@ -58,10 +58,8 @@ pub(crate) fn status(overview: &Value) -> String {
     for view in views(overview) {
         let [id, role] = ["id", "role"].map(|name| text(&view["status"][name]));
         let [level, summary] = ["level", "summary"].map(|name| text(&view["health"][name]));
-        lines.push(format!(
-            "node {id} ({role}) says {}: {summary}",
-            level.replace('-', " ").to_uppercase()
-        ));
+        let level = level.replace('-', " ").to_uppercase();
+        lines.push(format!("node {id} ({role}) says {level}: {summary}"));
         for problem in list(&view["health"]["problems"]) {
             lines.push(format!("  - {}", text(&problem["what"])));
             let remedy = text(&problem["remedy"]);
@@ -105,21 +103,12 @@ pub(crate) fn members(overview: &Value) -> String {
             (Some(false), None) => json!("no"),
             (None, _) => Value::Null,
         };
-        [
-            &m["id"],
-            &m["addr"],
-            role,
-            &heard,
-            // Only a leader knows the lag, and only of a member that has answered it.
-            if overview["leader"].is_null() || m["matched"] == 0 && m["reachable"] == false {
-                &Value::Null
-            } else {
-                &m["lag"]
-            },
-            &view["weights"][text(&m["id"])],
-            &m["protocol"],
-        ]
-        .map(text)
+        // Only a leader knows the lag, and only of a member that has answered it.
+        let is_unknown =
+            overview["leader"].is_null() || m["matched"] == 0 && m["reachable"] == false;
+        let lag = if is_unknown { &Value::Null } else { &m["lag"] };
+        let weight = &view["weights"][text(&m["id"])];
+        [&m["id"], &m["addr"], role, &heard, lag, weight, &m["protocol"]].map(text)
     };
     let mut rows =
         vec![["NODE", "ADDRESS", "ROLE", "HEARD", "LAG", "WEIGHT", "PROTOCOL"].map(String::from)];
