@@ -298,17 +298,9 @@ pub(crate) fn header(meta: &SnapshotMeta) -> eraftpb::Snapshot {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::types::EntryKind;
-    use bytes::Bytes;
 
     fn entry(index: Index, term: Term, len: usize) -> Entry {
-        Entry {
-            term,
-            index,
-            kind: EntryKind::Normal,
-            data: Bytes::from(vec![0; len]),
-            context: Bytes::new(),
-        }
+        Entry { term, index, data: vec![0; len].into(), ..Entry::default() }
     }
 
     fn cache(n: u64) -> LogCache {
@@ -357,19 +349,8 @@ mod tests {
     #[test]
     fn h13_snapshot_without_the_receiver_is_not_sent() {
         let mut c = cache(4);
-        let mut meta = SnapshotMeta {
-            position: Position { index: 7, term: 2 },
-            membership: crate::types::Membership {
-                cluster_id: crate::ClusterId::from_u128(1),
-                index: 6,
-                conf_state: ConfState { voters: vec![1, 2], ..ConfState::default() },
-                members: Vec::new(),
-                next_raft_id: 3,
-                protocol: 1,
-            },
-            size: 0,
-            crc32: 0,
-        };
+        let mut meta = *crate::transport::recorder::snapshot(1, 2, 0).snapshot.unwrap();
+        meta.position = Position { index: 7, term: 2 };
         c.set_snapshot(meta.clone());
         assert!(c.snapshot(0, 2).is_ok() && !c.take_wanted());
         assert!(c.snapshot(0, 3).is_err() && c.take_wanted(), "3 is no member of it");

@@ -12,7 +12,6 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::frame::{u32_at, u64_at};
-
 use super::segment::slot_of;
 use super::{corrupt, explain, io_error, is_full, sync_dir};
 use crate::error::StorageError;
@@ -203,16 +202,12 @@ pub(super) fn survey(
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+    use crate::testing::crash_states::script::identity;
     use crate::vfs::MemVfs;
 
     fn stored(cluster: bool, has_log: bool) -> Stored {
-        let identity = Identity {
-            node_id: 3,
-            incarnation: Incarnation::from_u128(0xabcdef),
-            cluster: cluster.then(|| (ClusterId::from_u128(99), 7)),
-            boot: 12,
-        };
-        Stored { identity, has_log }
+        let cluster = cluster.then(|| (ClusterId::from_u128(99), 7));
+        Stored { identity: Identity { cluster, ..identity(12) }, has_log }
     }
 
     #[test]
@@ -240,9 +235,7 @@ mod tests {
         for length in 0..LENGTH {
             assert!(Stored::parse(path, &bytes[..length]).is_err(), "{length} bytes");
         }
-        let mut longer = bytes.to_vec();
-        longer.push(0);
-        assert!(Stored::parse(path, &longer).is_err());
+        assert!(Stored::parse(path, &[&bytes[..], &[0]].concat()).is_err());
     }
 
     #[test]
@@ -251,9 +244,7 @@ mod tests {
         bytes[8] = 9;
         bytes[72..76].copy_from_slice(&[0, 0, 7, 0]);
         let error = Stored::parse(Path::new("identity"), &bytes).unwrap_err().to_string();
-        assert!(
-            error.contains("version 9") && error.contains("raftline 0.7.0 or newer"),
-            "{error}"
-        );
+        assert!(error.contains("version 9"), "{error}");
+        assert!(error.contains("raftline 0.7.0 or newer"), "{error}");
     }
 }

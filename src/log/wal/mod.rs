@@ -208,8 +208,8 @@ impl Wal {
             }
         };
         let Some(stored) = self.stored else { return Err(contract("it has no identity")) };
-        // The previous process may have created or renamed files without a sync. From now on the log
-        // relies on these names, and it will overwrite the file of the previous identity, so a
+        // The previous process may have created or renamed files without a sync. From now on the
+        // log relies on these names, and it will overwrite the file of the previous identity, so a
         // crash must not undo any of that.
         sync_dir(&*self.vfs, &self.dir)?;
         let incarnation = stored.identity.incarnation;

@@ -66,8 +66,8 @@ pub(super) struct Pool {
     pub(super) next_slot: u64,
     /// The bytes that must stay free for the Store. 0: it does not write to the disk.
     pub(super) leave: u64,
-    /// Whether the last file was one of [`QUICK_SIZE`] bytes. The thread then had little time to
-    /// prepare the next.
+    /// Whether the last file was a short one of [`QUICK_SIZE`] bytes. It fills up before the next
+    /// file is prepared, so `take` does not wait for that one.
     hurried: bool,
     preparing: Option<JoinHandle<Result<Fresh, StorageError>>>,
     removing: Option<JoinHandle<Result<(), StorageError>>>,
@@ -168,8 +168,8 @@ impl Pool {
         self.take_part(need, 1, false)
     }
 
-    /// Returns a file of at least `need` bytes: a spare one, the prepared one, or a new one. If less
-    /// than a whole segment is free, a new file takes `1 / parts` of the free space.
+    /// Returns a file of at least `need` bytes: a spare one, the prepared one, or a new one. If
+    /// less than a whole segment is free, a new file takes `1 / parts` of the free space.
     fn take_part(&mut self, need: u64, parts: u64, quickly: bool) -> Result<Fresh, StorageError> {
         self.hurried = false;
         if need <= self.segment_size {
@@ -313,7 +313,7 @@ impl Pool {
         Ok(())
     }
 
-    /// Removes the files of [`Pool::set_spares`] that exceed the limit for spare files.
+    /// Applies the limits on number and length of spare files, which [`Pool::set_spares`] ignores.
     pub(super) fn trim(&mut self) -> Result<(), StorageError> {
         let lent = std::mem::take(&mut self.spares);
         lent.into_iter().try_for_each(|(path, length)| self.recycle(path, length))
@@ -361,8 +361,8 @@ fn create(vfs: &dyn Vfs, dir: &Path, path: PathBuf, size: Size) -> Result<Fresh,
         }
         Ok(Fresh { path: path.clone(), file, capacity, is_new: true })
     });
-    // On a nearly full disk, the remains of an unused file must not take space. Errors are ignored: a
-    // file that stays is removed at the next start.
+    // On a nearly full disk, the remains of an unused file must not take space. Errors are ignored:
+    // a file that stays is removed at the next start.
     filled.inspect_err(|_| drop(vfs.remove(&path)))
 }
 

@@ -55,11 +55,11 @@ pub(super) struct Found {
     /// The number of the last write, which the next segment repeats.
     pub(super) next_write: u64,
     pub(super) next_generation: u64,
-    /// Files that are not needed once the next segment is durable.
+    /// Files that can be freed once the next segment is durable, with their lengths.
     pub(super) surplus: Vec<(PathBuf, u64)>,
     /// Files that are not needed even if the last write was never synced.
     pub(super) free: Vec<(PathBuf, u64)>,
-    /// The other files that have unused space at their end.
+    /// The segments that have unused space at their end.
     pub(super) slack: Vec<Slack>,
     /// The newest segment and the offset at which it will end, if it stays part of the log.
     pub(super) cut: Option<(PathBuf, u64)>,
@@ -194,6 +194,8 @@ impl Recovery<'_> {
         newest: &Scan,
         generations: &mut LiteMap<u64, Listed>,
     ) -> Result<Vec<(Listed, Link)>, StorageError> {
+        // `oldest` is the oldest generation that is needed. `proven` is the same without the last
+        // write, which may not have been synced; files between the two must not be overwritten yet.
         let mut oldest = newest.header.oldest;
         let mut proven = oldest;
         let last = newest.next_write().saturating_sub(1);

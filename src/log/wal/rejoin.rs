@@ -112,12 +112,8 @@ mod tests {
 
     fn member(raft_id: u64) -> Identity {
         let cluster = Some((ClusterId::from_u128(9), raft_id));
-        Identity {
-            node_id: 3,
-            incarnation: Incarnation::from_u128(raft_id.into()),
-            cluster,
-            boot: 1,
-        }
+        let incarnation = Incarnation::from_u128(raft_id.into());
+        Identity { node_id: 3, incarnation, cluster, boot: 1 }
     }
 
     fn hand_over(vfs: &FaultyVfs, old: u64) -> Result<(), StorageError> {

@@ -6,7 +6,6 @@
 use std::path::PathBuf;
 
 use super::record::{Compaction, Record, State};
-
 use super::scan::Scan;
 use crate::log::LogBatch;
 use crate::types::{Entry, Index, Position};
@@ -32,6 +31,7 @@ pub(super) struct Replay {
     /// Entries up to this index are compacted, or were in segments that no longer exist.
     pub(super) floor: Index,
     pub(super) closed: Vec<Segment>,
+    /// Whether the state at the head of the oldest segment has been replayed.
     pub(super) begun: bool,
 }
 

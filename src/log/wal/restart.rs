@@ -14,7 +14,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::examine::Read;
-
 use super::record::{Compaction, Frame};
 use super::recovery::{Found, Slack};
 use super::segment::SEGMENT_HEADER;

@@ -9,9 +9,8 @@ use bytes::Bytes;
 
 use super::frame::{FRAME_HEADER, FrameHeader, Salt};
 use super::record::{Record, decode};
-use super::{StorageError, corrupt};
-
 use super::segment::{SEGMENT_HEADER, SegmentHeader};
+use super::{StorageError, corrupt};
 use crate::zoo::{self, Bug};
 
 const UNKNOWN: &str = "holds a record of a kind that this release does not know: start this node \

@@ -20,10 +20,8 @@ fn parse(bytes: &[u8]) -> Option<(FrameHeader, Option<Record>)> {
     let header = FrameHeader::parse(SALT, bytes)?;
     let payload = bytes.get(FRAME_HEADER..FRAME_HEADER + header.length as usize)?;
     let whole = header.payload_matches(SALT, payload);
-    Some((
-        header,
-        whole.then(|| decode(header.kind.unwrap(), Bytes::copy_from_slice(payload)).unwrap()),
-    ))
+    let record = || decode(header.kind.unwrap(), Bytes::copy_from_slice(payload)).unwrap();
+    Some((header, whole.then(record)))
 }
 
 fn blob() -> impl Strategy<Value = Bytes> {
@@ -123,11 +121,7 @@ fn another_directory_salts_its_frames_differently() {
 
 #[test]
 fn lengths_that_lie_allocate_nothing() {
-    let mut payload = vec![HAS_ENTRIES];
-    payload.extend(1u64.to_le_bytes());
-    payload.extend(u64::MAX.to_le_bytes());
-    assert_eq!(decode(Kind::Batch, payload.into()), None);
-    let mut payload = vec![HAS_MEMBERSHIP];
-    payload.extend(u64::MAX.to_le_bytes());
-    assert_eq!(decode(Kind::Batch, payload.into()), None);
+    for head in [&[HAS_ENTRIES, 1, 0, 0, 0, 0, 0, 0, 0][..], &[HAS_MEMBERSHIP]] {
+        assert_eq!(decode(Kind::Batch, [head, &u64::MAX.to_le_bytes()].concat().into()), None);
+    }
 }

@@ -4,30 +4,16 @@ use super::*;
 use crate::log::wal::frame::{SEAL_FRAME, Salt};
 use crate::log::wal::recovery::Recovery;
 use crate::testing::log_suite;
-use crate::vfs::{MemVfs, OpenMode, RealVfs};
-
-fn segments(vfs: &dyn Vfs) -> Vec<(String, u64)> {
-    let mut names = vfs.list(dir()).unwrap();
-    names.retain(|name| name.starts_with("wal-"));
-    names.sort();
-    let length = |name: &String| vfs.open(&dir().join(name), OpenMode::Read).unwrap().len();
-    names.into_iter().map(|name| (name.clone(), length(&name).unwrap())).collect()
-}
-
-fn size(vfs: &dyn Vfs) -> u64 {
-    segments(vfs).iter().map(|(_, length)| length).sum()
-}
+use crate::vfs::{MemVfs, RealVfs};
 
 #[test]
 fn conforms_in_memory_with_segments_of_every_size() {
     for (seed, segment_size, prepare_ahead) in
         [(1, 1 << 10, false), (2, 2 << 10, true), (3, 16 << 10, false), (4, 256 << 10, true)]
     {
-        let vfs = Arc::new(MemVfs::default());
-        let options = WalOptions { segment_size, prepare_ahead };
-        log_suite::run_with(log_suite::Options { seed, steps: 300 }, || {
-            Box::new(Wal::open(vfs.clone(), dir(), options).unwrap())
-        });
+        let (vfs, options) = (MemVfs::default(), WalOptions { segment_size, prepare_ahead });
+        let open = || Box::new(open_with(&vfs, options).unwrap()) as _;
+        log_suite::run_with(log_suite::Options { seed, steps: 300 }, open);
     }
 }
 
@@ -45,82 +31,50 @@ fn conforms_on_disk() {
 /// the vote changes, it makes two of each.
 #[test]
 fn an_append_is_one_write_and_one_sync() {
-    let vfs = FaultyVfs::new();
-    let mut wal = Wal::open(Arc::new(vfs.clone()), dir(), options(1 << 16)).unwrap();
-    wal.load().unwrap();
-    wal.identify(&identity(1)).unwrap();
-    wal.append(&[vote(1, 1)]).unwrap();
+    let (vfs, mut wal) = new_log(1 << 16, [vote(1, 1)]);
     let before = vfs.calls();
     wal.append(&[entries(1, 4, 1, 10), entries(5, 9, 1, 10), membership("m")]).unwrap();
     assert_eq!(vfs.calls() - before, 2);
     wal.append(&[vote(2, 1)]).unwrap();
     assert_eq!(vfs.calls() - before, 6);
-    let same = LogBatch {
-        hard_state: Some(HardState { term: 2, vote: 1, commit: 5 }),
-        ..LogBatch::default()
-    };
-    wal.append(&[same]).unwrap();
+    let hard_state = Some(HardState { term: 2, vote: 1, commit: 5 });
+    wal.append(&[LogBatch { hard_state, ..LogBatch::default() }]).unwrap();
     assert_eq!(vfs.calls() - before, 8);
 }
 
 /// Switching to a recycled file opens it, and does not fill it with zeros again.
 #[test]
 fn freed_segments_are_used_again_or_given_back() {
-    let vfs = MemVfs::default();
-    let mut wal = open_on(Arc::new(vfs.clone())).unwrap();
-    wal.load().unwrap();
-    wal.identify(&identity(1)).unwrap();
-    let mut largest = 0;
-    for round in 0..40 {
-        let first = round * 10 + 1;
-        for i in first..first + 10 {
-            wal.append(&[entries(i, i, 1, 400)]).unwrap();
-        }
-        wal.append(&[snapshot(at(first + 9, 1), false)]).unwrap();
-        wal.compact(at(first + 9, 1)).unwrap();
-        largest = largest.max(size(&vfs));
+    let (vfs, mut wal) = new_log(SEGMENT, []);
+    for last in (10..=400).step_by(10) {
+        fill_and_compact(&mut wal, singles(last - 9..=last, 400), last);
+        assert!(segment_lengths(&vfs).iter().sum::<u64>() <= 9 * SEGMENT, "at index {last}");
     }
-    assert!(largest <= 9 * SEGMENT, "{largest} bytes");
-    let highest = segments(&vfs).pop().unwrap().0;
-    assert!(highest.as_str() < "wal-00000012.seg", "new files instead of old ones: {highest}");
-    let recovered = reload(&vfs, wal);
-    assert_eq!(recovered.compacted, at(400, 1));
-}
-
-fn reload(vfs: &MemVfs, wal: Wal) -> Recovered {
-    drop(wal);
-    open_on(Arc::new(vfs.clone())).unwrap().load().unwrap()
+    let highest = segments(&vfs).pop().unwrap();
+    assert!(highest < dir().join("wal-00000012.seg"), "new files instead of old ones: {highest:?}");
+    assert_eq!(recovered(&vfs).compacted, at(400, 1));
 }
 
 #[test]
 fn a_reset_gives_the_space_of_the_old_log_back() {
-    let vfs = MemVfs::default();
-    let mut wal = open_on(Arc::new(vfs.clone())).unwrap();
-    wal.load().unwrap();
-    wal.identify(&identity(1)).unwrap();
-    for i in 1..100 {
-        wal.append(&[entries(i, i, 1, 800)]).unwrap();
-    }
-    assert!(size(&vfs) > 30 * SEGMENT);
+    let (vfs, mut wal) = new_log(SEGMENT, singles(1..=99, 800));
+    let size = || segment_lengths(&vfs).iter().sum::<u64>();
+    assert!(size() > 30 * SEGMENT);
     wal.append(&[reset(at(50, 2))]).unwrap();
-    assert!(size(&vfs) <= 6 * SEGMENT, "{} bytes", size(&vfs));
-    assert_eq!(reload(&vfs, wal).compacted, at(50, 2));
+    assert!(size() <= 6 * SEGMENT, "{} bytes", size());
+    assert_eq!(recovered(&vfs).compacted, at(50, 2));
 }
 
 /// A node that crashes and restarts again and again must not fill the disk.
 #[test]
 fn restarts_do_not_pile_up_segments() {
-    let vfs = MemVfs::default();
-    let mut wal = open_on(Arc::new(vfs.clone())).unwrap();
-    wal.load().unwrap();
-    wal.identify(&identity(1)).unwrap();
+    let (vfs, mut wal) = new_log(SEGMENT, []);
     wal.append(&[entries(1, 3, 1, 100), vote(1, 1)]).unwrap();
     for round in 0..30 {
         drop(wal);
-        wal = open_on(Arc::new(vfs.clone())).unwrap();
-        let recovered = wal.load().unwrap();
-        assert_eq!((recovered.entries.len(), recovered.hard_state.vote), (3, 1));
-        assert_eq!(recovered.dropped_tail, None);
+        wal = open(&vfs).unwrap();
+        let found = wal.load().unwrap();
+        assert_eq!((found.entries.len(), found.hard_state.vote, found.dropped_tail), (3, 1, None));
         if round % 3 == 0 {
             wal.close().unwrap();
         }
@@ -130,36 +84,23 @@ fn restarts_do_not_pile_up_segments() {
 
 #[test]
 fn one_batch_may_be_larger_than_a_segment() {
-    let vfs = MemVfs::default();
-    let mut wal = open_on(Arc::new(vfs.clone())).unwrap();
-    wal.load().unwrap();
-    wal.identify(&identity(1)).unwrap();
-    let large = entries(1, 3, 1, 1 << 20);
-    wal.append(std::slice::from_ref(&large)).unwrap();
-    wal.append(&[vote(2, 2), entries(4, 4, 2, 10)]).unwrap();
-    let recovered = reload(&vfs, wal);
-    assert_eq!(recovered.entries[..3], large.entries);
-    assert_eq!(recovered.entries.len(), 4);
+    let (large, small) = (entries(1, 3, 1, 1 << 20), entries(4, 4, 2, 10));
+    let (vfs, mut wal) = new_log(SEGMENT, [large.clone()]);
+    wal.append(&[vote(2, 2), small.clone()]).unwrap();
+    assert_eq!(recovered(&vfs).entries, [large.entries, small.entries].concat());
 }
 
 /// Each start may use other segment files, but recovery always returns the same state.
 #[test]
 fn recovery_only_reads() {
-    let vfs = FaultyVfs::new();
-    let mut wal = open(&vfs).unwrap();
-    wal.load().unwrap();
-    wal.identify(&identity(1)).unwrap();
-    wal.append(&[vote(1, 1), entries(1, 9, 1, 150)]).unwrap();
-    wal.append(&[entries(7, 9, 1, 150)]).unwrap();
-    let image = vfs.fork();
-    let paths: Vec<_> = segments(&image).iter().map(|(name, _)| dir().join(name)).collect();
+    let (vfs, _) = new_log(SEGMENT, [vote(1, 1), entries(1, 9, 1, 150), entries(7, 9, 1, 150)]);
+    let (paths, before) = (segments(&vfs), image(&vfs));
     let incarnation = identity(1).incarnation;
     let salt = Salt::of(incarnation);
-    let recovery = Recovery { vfs: &image, incarnation, salt, low_space: false, speaks: 2 };
-    let before: Vec<_> = paths.iter().map(|p| image.contents(p)).collect();
+    let recovery = Recovery { vfs: &vfs, incarnation, salt, low_space: false, speaks: 2 };
     let (first, second) = (recovery.run(&paths).unwrap(), recovery.run(&paths).unwrap());
     assert_eq!(first, second);
-    assert_eq!(before, paths.iter().map(|p| image.contents(p)).collect::<Vec<_>>());
+    assert_eq!(image(&vfs), before);
     assert_eq!(first.pending, [entries(7, 9, 1, 150)]);
 }
 
@@ -169,13 +110,7 @@ fn nothing_is_written_after_the_log_is_dropped() {
     let vfs = FaultyVfs::new();
     for round in 0..20 {
         let options = WalOptions { segment_size: SEGMENT, prepare_ahead: true };
-        let mut wal = Wal::open(Arc::new(vfs.clone()), dir(), options).unwrap();
-        wal.load().unwrap();
-        if round == 0 {
-            wal.identify(&identity(1)).unwrap();
-        }
-        wal.append(&[entries(round + 1, round + 1, 1, 1200)]).unwrap();
-        drop(wal);
+        drop(written(&vfs, options, singles(round + 1..=round + 1, 1200)));
         let calls = vfs.calls();
         assert!(vfs.lock(&dir().join("LOCK")).unwrap().is_some(), "the lock is free");
         assert_eq!(vfs.calls(), calls + 1);
@@ -207,15 +142,9 @@ fn calls_out_of_order_are_refused() {
 #[test]
 fn every_fill_of_a_segment_leaves_room_for_the_seal() {
     for size in (SEGMENT as usize - 3 * SEAL_FRAME - 300)..(SEGMENT as usize - 100) {
-        let vfs = MemVfs::default();
-        let mut wal = open_on(Arc::new(vfs.clone())).unwrap();
-        wal.load().unwrap();
-        wal.identify(&identity(1)).unwrap();
-        wal.append(&[LogBatch { entries: entries(1, 1, 1, size).entries, ..vote(1, 1) }]).unwrap();
-        wal.append(&[vote(2, 1)]).unwrap();
-        let recovered = reload(&vfs, wal);
-        assert_eq!(recovered.hard_state.term, 2, "size {size}");
-        assert_eq!(recovered.entries.len(), 1);
+        let first = LogBatch { entries: entries(1, 1, 1, size).entries, ..vote(1, 1) };
+        let found = recovered(&new_log(SEGMENT, [first, vote(2, 1)]).0);
+        assert_eq!((found.hard_state.term, found.entries.len()), (2, 1), "size {size}");
     }
 }
 
@@ -227,19 +156,14 @@ fn each_entry_is_read_back_as_it_was_written_last() {
     for writes in
         [[(1, 4), (3, 9), (10, 20)], [(21, 25), (8, 12), (12, 30)], [(31, 31), (29, 33), (34, 35)]]
     {
-        let (mut wal, ..) = load(&vfs).unwrap();
-        wal.identify(&identity(1)).unwrap();
+        let mut wal = written(&vfs, options(SEGMENT), []);
         for (from, to) in writes {
             let batch = entries(from, to, held.entries.last().map_or(1, |last| last.term + 1), 100);
             wal.append(std::slice::from_ref(&batch)).unwrap();
             apply(&mut held, &batch);
             for (at, entry) in held.entries.iter().enumerate() {
                 let read = wal.read_back(entry.index).unwrap()().unwrap();
-                assert!(
-                    !read.is_empty() && held.entries[at..].starts_with(&read),
-                    "entry {}",
-                    entry.index
-                );
+                assert!(!read.is_empty() && held.entries[at..].starts_with(&read), "entry {at}");
             }
         }
     }

@@ -16,36 +16,20 @@ fn styles() -> impl Iterator<Item = CrashStyle> {
     [CrashStyle::KeepAll, CrashStyle::LoseAll].into_iter().chain(seeded)
 }
 
-/// Runs a workload until a call fails. Returns the states that recovery may find then: the last
-/// acknowledged one, and those that the failed call passes through.
+/// Starts a log and runs a workload. Returns the states that recovery may find, and whether a call
+/// failed.
 fn run_until_failure(vfs: &FaultyVfs, steps: &[Step]) -> (Vec<Recovered>, bool) {
-    let Ok((wal, ..)) = load(vfs) else { return (vec![Recovered::default()], true) };
-    run_on(wal, steps)
-}
-
-fn run_on(mut wal: Wal, steps: &[Step]) -> (Vec<Recovered>, bool) {
-    let mut acknowledged = Recovered::default();
-    for step in steps {
-        let states = step.states(&acknowledged);
-        if step.run(&mut wal).is_err() {
-            let mut allowed = vec![acknowledged];
-            allowed.extend(states);
-            return (allowed, true);
-        }
-        acknowledged.clone_from(states.last().unwrap());
-    }
-    (vec![acknowledged], false)
+    let Ok((mut wal, ..)) = load(vfs) else { return (vec![Recovered::default()], true) };
+    let (allowed, error) = run_script(&mut wal, steps);
+    (allowed, error.is_some())
 }
 
 /// Recovers twice, then appends. Recovery must return one of the allowed states.
 fn check_recovery(vfs: &FaultyVfs, allowed: &[Recovered], what: &str) {
-    let (wal, found, _) = load(vfs).unwrap_or_else(|e| panic!("{what}: {e}"));
-    assert!(allowed.contains(&found), "{what}: found {found:?}, allowed {allowed:?}");
-    drop(wal);
+    let (_, found, _) = require_allowed(load(vfs), allowed, what);
     // The state that was found must now be as durable as an acknowledged one.
     let again = vfs.crash(CrashStyle::LoseAll);
-    let (mut wal, second, tail) = load(&again).unwrap_or_else(|e| panic!("{what}, again: {e}"));
-    assert_eq!(second, found, "{what}: recovery twice differs");
+    let (mut wal, found, tail) = require_allowed(load(&again), &[found], &format!("{what}, again"));
     assert_eq!(tail, None, "{what}: a dropped tail is dropped once");
     if found.identity.is_none() {
         return;
@@ -94,17 +78,18 @@ fn a_loss_of_power_while_a_thread_removes_segments_loses_nothing() {
     for call in 1.. {
         let vfs = FaultyVfs::new();
         let options = WalOptions { segment_size: SEGMENT, prepare_ahead: true };
-        let mut wal = Wal::open(Arc::new(vfs.clone()), dir(), options).unwrap();
+        let mut wal = open_with(&vfs, options).unwrap();
         wal.load().unwrap();
         let off = vfs.calls() + call;
         vfs.fail_at(call, Fault::PowerOff);
-        let (allowed, failed) = run_on(wal, &steps);
+        let (allowed, error) = run_script(&mut wal, &steps);
+        drop(wal);
         for style in styles().take(6) {
             let what = format!("power off at call {call}, {style:?}");
             check_recovery(&vfs.crash(style), &allowed, &what);
         }
         if vfs.calls() < off {
-            assert!(!failed, "a call has failed with the power on");
+            assert!(error.is_none(), "a call has failed with the power on");
             vfs.disarm();
             let files = vfs.list(dir()).unwrap();
             assert!(files.len() < FREED as usize, "{files:?}");
@@ -163,9 +148,8 @@ fn a_long_life_with_many_crashes_loses_nothing() {
                 }
                 vfs = restart(vfs, fault, &mut rng);
             }
-            let (mut wal, found, tail) = load(&vfs).unwrap_or_else(|e| panic!("{what}: {e}"));
+            let (mut wal, found, tail) = require_allowed(load(&vfs), &allowed, &what);
             tails += usize::from(tail.is_some());
-            assert!(allowed.contains(&found), "{what}: found {found:?}, allowed {allowed:?}");
             let fault = random_fault(&mut rng);
             vfs.fail_at(1 + rng.below(40), fault);
             allowed = live(&mut wal, found, &mut rng);
@@ -177,11 +161,7 @@ fn a_long_life_with_many_crashes_loses_nothing() {
 }
 
 fn random_fault(rng: &mut Rng) -> Fault {
-    match rng.below(5) {
-        0 => Fault::Io,
-        1 | 2 => Fault::Short,
-        _ => Fault::PowerOff,
-    }
+    [Fault::Io, Fault::Short, Fault::Short, Fault::PowerOff, Fault::PowerOff][rng.below(5) as usize]
 }
 
 /// The disk that the next process finds. If the process was only killed, the page cache is still
@@ -195,10 +175,12 @@ fn restart(vfs: FaultyVfs, fault: Fault, rng: &mut Rng) -> FaultyVfs {
 }
 
 /// Makes random calls until one fails. Returns the states that recovery may find then.
-fn live(wal: &mut Wal, mut model: Recovered, rng: &mut Rng) -> Vec<Recovered> {
-    for boot in 1.. {
-        let last = model.compacted.index + model.entries.len() as u64;
-        let step = match (model.identity, model.snapshot) {
+fn live(wal: &mut Wal, model: Recovered, rng: &mut Rng) -> Vec<Recovered> {
+    let mut boot = 0;
+    let next = |model: &Recovered| {
+        boot += 1;
+        let last = model.last_position().index;
+        Some(match (model.identity, model.snapshot) {
             (None, _) => Step::Identify(boot),
             (_, Some(s)) if rng.one_in(5) && s.position.index <= last => Step::Compact(s.position),
             _ if rng.one_in(20) => Step::Identify(boot),
@@ -211,16 +193,9 @@ fn live(wal: &mut Wal, mut model: Recovered, rng: &mut Rng) -> Vec<Recovered> {
                 });
                 Step::Append(batches.collect())
             }
-        };
-        let states = step.states(&model);
-        if step.run(wal).is_err() {
-            let mut allowed = vec![model];
-            allowed.extend(states);
-            return allowed;
-        }
-        model.clone_from(states.last().unwrap());
-    }
-    vec![model]
+        })
+    };
+    run_steps(wal, model, next).0
 }
 
 /// A sync fails and the process ends. The next process recovers a write from the page cache that is
@@ -230,11 +205,7 @@ fn live(wal: &mut Wal, mut model: Recovered, rng: &mut Rng) -> Vec<Recovered> {
 fn a_loss_of_power_while_an_unproven_write_is_taken_over_is_no_damage() {
     let mut found = [0, 0];
     for seed in 0..200 {
-        let vfs = FaultyVfs::new();
-        let (mut wal, ..) = load(&vfs).unwrap();
-        wal.identify(&identity(1)).unwrap();
-        wal.append(&[vote(1, 1)]).unwrap();
-        wal.append(&[entries(1, 2, 1, 300)]).unwrap();
+        let (vfs, mut wal) = new_log(SEGMENT, [vote(1, 1), entries(1, 2, 1, 300)]);
         vfs.fail_at(2, Fault::Short);
         wal.append(&[entries(3, 3, 1, 700)]).unwrap_err();
         drop(wal);
@@ -259,7 +230,7 @@ fn a_loss_of_power_while_an_unproven_write_is_taken_over_is_no_damage() {
 /// or nearly full.
 #[test]
 fn a_long_life_on_a_full_disk_loses_nothing() {
-    let (mut refused, mut begun) = (0, 0);
+    let (mut refused, begun) = (0, WALKS as usize * CRASHES_PER_WALK);
     for seed in 0..WALKS {
         let mut rng = Rng::new(seed);
         let mut vfs = FaultyVfs::SYSTEMS[seed as usize % 2]();
@@ -268,25 +239,17 @@ fn a_long_life_on_a_full_disk_loses_nothing() {
             let what = format!("seed {seed}, crash {crash}");
             let some = [0, rng.below(400), rng.below(SEGMENT), rng.below(4 * SEGMENT)];
             vfs.leave_room(if rng.one_in(5) { None } else { Some(rng.pick(&some)) });
-            let loaded = match load(&vfs) {
-                Err(e) if super::super::is_full(&e) => {
-                    refused += 1;
-                    vfs.leave_room(None);
-                    load(&vfs)
-                }
-                loaded => loaded,
-            };
-            let (mut wal, found, _) = loaded.unwrap_or_else(|e| panic!("{what}: {e}"));
-            begun += 1;
-            assert!(allowed.contains(&found), "{what}: found {found:?}, allowed {allowed:?}");
+            let loaded = load(&vfs).or_else(|error| {
+                assert!(super::super::is_full(&error), "{what}: {error}");
+                refused += 1;
+                vfs.leave_room(None);
+                load(&vfs)
+            });
+            let (mut wal, found, _) = require_allowed(loaded, &allowed, &what);
             let fault = random_fault(&mut rng);
             vfs.fail_at(1 + rng.below(60), fault);
-            if rng.one_in(3) {
-                // The process ends at once, so the next one must find the same state.
-                allowed = vec![found];
-            } else {
-                allowed = live(&mut wal, found, &mut rng);
-            }
+            // If the process ends at once, the next one must find the same state.
+            allowed = if rng.one_in(3) { vec![found] } else { live(&mut wal, found, &mut rng) };
             drop(wal);
             vfs = restart(vfs, fault, &mut rng);
         }

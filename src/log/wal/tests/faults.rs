@@ -21,31 +21,17 @@ fn after_any_failed_call_the_log_stops_and_loses_nothing() {
 fn fails_cleanly(vfs: FaultyVfs, name: &str, steps: &[Step], call: u64, fault: Fault) -> bool {
     let what = format!("{name}: {fault:?} at call {call}");
     vfs.fail_at(call, fault);
-    let mut acknowledged = Recovered::default();
-    let mut allowed = vec![acknowledged.clone()];
     let Ok(mut wal) = open(&vfs) else { return true };
-    if let Err(error) = wal.load() {
-        require_poisoned(&mut wal, &vfs, &error, &what);
-        return true;
-    }
-    let mut failed = false;
-    for step in steps {
-        let states = step.states(&acknowledged);
-        if let Err(error) = step.run(&mut wal) {
-            require_poisoned(&mut wal, &vfs, &error, &what);
-            allowed.extend(states);
-            failed = true;
-            break;
-        }
-        acknowledged.clone_from(states.last().unwrap());
-        allowed = vec![acknowledged.clone()];
-    }
+    let (allowed, error) = match wal.load() {
+        Ok(_) => run_script(&mut wal, steps),
+        Err(error) => (vec![Recovered::default()], Some(error)),
+    };
+    error.iter().for_each(|error| require_poisoned(&mut wal, &vfs, error, &what));
     // On a full disk, the log may succeed in another way.
     let met = vfs.calls() >= call;
     drop(wal);
-    let (_, found, _) = load(&vfs.fork()).unwrap_or_else(|e| panic!("{what}: {e}"));
-    assert!(allowed.contains(&found), "{what}: found {found:?}, allowed {allowed:?}");
-    failed || met
+    require_allowed(load(&vfs.fork()), &allowed, &what);
+    error.is_some() || met
 }
 
 fn require_poisoned(wal: &mut Wal, vfs: &FaultyVfs, error: &StorageError, what: &str) {
@@ -71,10 +57,7 @@ fn require_poisoned(wal: &mut Wal, vfs: &FaultyVfs, error: &StorageError, what: 
 fn a_failed_preparation_is_tried_again_with_another_file() {
     let vfs = FaultyVfs::new();
     let options = WalOptions { segment_size: SEGMENT, prepare_ahead: true };
-    let mut wal = Wal::open(Arc::new(vfs.clone()), dir(), options).unwrap();
-    wal.load().unwrap();
-    wal.identify(&identity(1)).unwrap();
-    wal.append(&[entries(1, 1, 1, 100)]).unwrap();
+    let mut wal = written(&vfs, options, [entries(1, 1, 1, 100)]);
     // Write and sync of this append, then the creation of the next segment's file.
     vfs.fail_at(3, Fault::Full);
     wal.append(&[entries(2, 2, 1, 1200)]).unwrap();
@@ -86,22 +69,14 @@ fn a_failed_preparation_is_tried_again_with_another_file() {
 /// A nearly full disk must not fill up with remains of unused files, start after start.
 #[test]
 fn a_segment_that_could_not_be_made_leaves_nothing_behind() {
-    let names = |vfs: &FaultyVfs| {
-        let mut names = vfs.list(dir()).unwrap();
-        names.sort();
-        names
-    };
     // Creation, filling, sync, and sync of the directory, in this order.
     for call in 1..=4 {
-        let vfs = FaultyVfs::new();
-        let (mut wal, ..) = load(&vfs).unwrap();
-        wal.identify(&identity(1)).unwrap();
-        wal.append(&[entries(1, 1, 1, 1200)]).unwrap();
-        let before = names(&vfs);
+        let (vfs, mut wal) = new_log(SEGMENT, [entries(1, 1, 1, 1200)]);
+        let before = image(&vfs);
         vfs.fail_at(call, Fault::Full);
         let error = wal.append(&[entries(2, 2, 1, 1200)]).unwrap_err();
         assert!(error.to_string().contains("wal-00000002.seg") || call == 4, "{call}: {error}");
         drop(wal);
-        assert_eq!(names(&vfs), before, "call {call}");
+        assert_eq!(image(&vfs), before, "call {call}");
     }
 }

@@ -1,9 +1,8 @@
 //! Full disks: a log on a full disk can be started again and again, and a start that is refused
 //! leaves the directory unchanged.
 
-use std::collections::BTreeMap;
-
 use super::*;
+use crate::log::wal::segment::slot_of;
 use crate::testing::vfs::{CrashStyle, Fault};
 use crate::vfs::OpenMode;
 
@@ -12,28 +11,17 @@ const STARTS: u64 = 100;
 const SEGMENT: u64 = 64 << 10;
 
 fn open(vfs: &FaultyVfs) -> Result<Wal, StorageError> {
-    Wal::open(Arc::new(vfs.clone()), dir(), options(SEGMENT))
+    open_with(vfs, options(SEGMENT))
 }
 
-fn load(vfs: &FaultyVfs) -> Result<(Wal, Recovered), StorageError> {
-    let mut wal = open(vfs)?;
-    let recovered = wal.load()?;
-    if let Some(identity) = &recovered.identity {
-        wal.identify(identity)?;
-    }
-    Ok((wal, recovered))
-}
-
-/// Every file with its bytes. None if the directory is missing.
-fn image(vfs: &FaultyVfs) -> Option<BTreeMap<String, Vec<u8>>> {
-    let names = vfs.list(dir()).ok()?;
-    Some(names.into_iter().map(|n| (n.clone(), vfs.contents(&dir().join(n)).unwrap())).collect())
+fn load(vfs: &FaultyVfs) -> Loaded {
+    resume(open(vfs)?)
 }
 
 /// Logs with one mostly empty segment, and with several segments whose last write is small or
 /// large.
 fn logs() -> Vec<(&'static str, Vec<LogBatch>, bool)> {
-    let many: Vec<LogBatch> = (1..=13).map(|i| entries(i, i, 1, 20_000)).collect();
+    let many: Vec<LogBatch> = singles(1..=13, 20_000).collect();
     vec![
         ("few records", vec![entries(1, 2, 1, 10)], false),
         ("a large last write", vec![entries(1, 1, 1, 10), entries(2, 2, 1, 28_000)], false),
@@ -42,61 +30,43 @@ fn logs() -> Vec<(&'static str, Vec<LogBatch>, bool)> {
     ]
 }
 
-fn filled(batches: &[LogBatch], compacted: bool) -> FaultyVfs {
-    filled_on(FaultyVfs::new(), batches, compacted)
-}
-
-fn filled_on(vfs: FaultyVfs, batches: &[LogBatch], compacted: bool) -> FaultyVfs {
-    let (mut wal, _) = load(&vfs).unwrap();
-    wal.identify(&identity(1)).unwrap();
-    for batch in batches {
-        wal.append(std::slice::from_ref(batch)).unwrap();
-    }
-    if compacted {
-        wal.append(&[snapshot(at(11, 1), false)]).unwrap();
-        wal.compact(at(11, 1)).unwrap();
-    }
-    vfs
+/// A disk with a log of these writes, which is not open.
+fn filled(batches: impl IntoIterator<Item = LogBatch>) -> FaultyVfs {
+    new_log(SEGMENT, batches).0
 }
 
 /// Starts the log once more and counts the start in its identity. One start in three ends at once.
 /// The others append an entry, as a leader does, and half of them are closed cleanly.
 fn start(vfs: &FaultyVfs, model: &mut Recovered, number: u64, what: &str) -> u64 {
-    let started = (|| {
-        let mut wal = open(vfs)?;
-        let mut found = wal.load()?;
-        found.dropped_tail = None;
-        assert_eq!(&found, model, "{what}, start {number}");
-        let mut steps = vec![Step::Identify(number)];
-        if !number.is_multiple_of(3) {
-            let last = found.compacted.index + found.entries.len() as u64;
-            let batch = LogBatch {
-                hard_state: vote(number, 1).hard_state,
-                ..entries(last + 1, last + 1, 1, 0)
-            };
-            steps.push(Step::Append(vec![batch]));
-        }
-        if number.is_multiple_of(2) {
-            steps.push(Step::Close);
-        }
-        let mut room = None;
-        for step in steps {
-            *model = step.states(model).pop().unwrap();
-            step.run(&mut wal)?;
-            room = wal.room().unwrap().or(room);
-        }
-        Ok::<_, StorageError>(room.unwrap())
-    })();
-    started.unwrap_or_else(|e| panic!("{what}, start {number}: {e}"))
+    let mut wal = open(vfs).unwrap();
+    let found = Recovered { dropped_tail: None, ..wal.load().unwrap() };
+    assert_eq!(&found, model, "{what}, start {number}");
+    let next = found.last_position().index + 1;
+    let batch = LogBatch { entries: entries(next, next, 1, 0).entries, ..vote(number, 1) };
+    let append = (!number.is_multiple_of(3)).then_some(Step::Append(vec![batch]));
+    let close = number.is_multiple_of(2).then_some(Step::Close);
+    let mut room = None;
+    for step in [Step::Identify(number)].into_iter().chain(append).chain(close) {
+        *model = step.states(model).pop().unwrap();
+        step.run(&mut wal).unwrap_or_else(|e| panic!("{what}, start {number}: {e}"));
+        room = wal.room().unwrap().or(room);
+    }
+    room.unwrap()
 }
 
-/// This also holds if other programs take freed space at once.
+/// A start uses no space that it does not give back, even if other programs take freed space at
+/// once.
 #[test]
 fn a_log_on_a_full_disk_starts_again_and_again_and_keeps_its_room() {
     for (name, batches, compacted) in logs() {
         for (greedy, windows) in [(false, false), (true, false), (true, true)] {
             let what = format!("{name}, greedy others: {greedy}, Windows: {windows}");
-            let vfs = filled_on(FaultyVfs::SYSTEMS[usize::from(windows)](), &batches, compacted);
+            let vfs = FaultyVfs::SYSTEMS[usize::from(windows)]();
+            let mut wal = written(&vfs, options(SEGMENT), batches.clone());
+            if compacted {
+                fill_and_compact(&mut wal, [], 11);
+            }
+            drop(wal);
             let mut model = load(&vfs.fork()).unwrap().1;
             vfs.leave_room(Some(0));
             let mut first = None;
@@ -123,7 +93,7 @@ fn a_log_on_a_full_disk_starts_again_and_again_and_keeps_its_room() {
 /// A start that ends right after its first write leaves the next start as much space as it had.
 #[test]
 fn starts_that_end_at_once_take_no_room() {
-    let vfs = filled(&[entries(1, 2, 1, 10)], false);
+    let vfs = filled([entries(1, 2, 1, 10)]);
     let mut rooms = Vec::new();
     for _ in 0..STARTS {
         vfs.leave_room(Some(0));
@@ -136,7 +106,7 @@ fn starts_that_end_at_once_take_no_room() {
 /// Older releases do not create the second file for the identity.
 #[test]
 fn a_log_of_an_older_release_starts_on_a_full_disk() {
-    let vfs = filled(&[entries(1, 2, 1, 10)], false);
+    let vfs = filled([entries(1, 2, 1, 10)]);
     vfs.remove(&dir().join("identity.tmp")).unwrap();
     vfs.leave_room(Some(0));
     let mut model = load(&vfs.fork()).unwrap().1;
@@ -152,9 +122,9 @@ fn an_identity_is_replaced_atomically_on_a_full_disk() {
 }
 
 fn replace_identity(empty: fn() -> FaultyVfs) {
-    let vfs = filled_on(empty(), &[entries(1, 2, 1, 10)], false);
+    let vfs = empty();
+    written(&vfs, options(SEGMENT), [entries(1, 2, 1, 10)]);
     vfs.leave_room(Some(0));
-    let mut interrupted = 0;
     for call in 1.. {
         let vfs = vfs.duplicate();
         let mut wal = open(&vfs).unwrap();
@@ -164,17 +134,13 @@ fn replace_identity(empty: fn() -> FaultyVfs) {
         for seed in 0..20 {
             let crashed = vfs.crash(CrashStyle::Seeded(seed));
             let found = Wal::peek(&crashed, dir()).unwrap();
-            assert!(
-                found == Some(identity(2)) || (!done && found == Some(identity(1))),
-                "call {call}, seed {seed}: {found:?}"
-            );
+            let is_old = !done && found == Some(identity(1));
+            assert!(found == Some(identity(2)) || is_old, "call {call}, seed {seed}: {found:?}");
         }
         if done {
-            break;
+            return assert!(call > 6, "only {call} calls");
         }
-        interrupted += 1;
     }
-    assert!(interrupted > 5, "{interrupted}");
 }
 
 /// Starts a node that is refused again and again, as a supervisor does.
@@ -193,16 +159,15 @@ fn refused(vfs: &FaultyVfs, what: &str) -> String {
 
 #[test]
 fn a_start_that_is_refused_leaves_the_directory_as_it_was() {
-    let damaged = filled(&[entries(1, 1, 1, 900), entries(2, 2, 1, 500)], false);
+    let damaged = filled([entries(1, 1, 1, 900), entries(2, 2, 1, 500)]);
     damaged.remove(&dir().join("LOCK")).unwrap();
-    let mut segment = damaged.open(&dir().join("wal-00000001.seg"), OpenMode::Write).unwrap();
-    segment.write_all_at(&[7; 8], 400).unwrap();
+    edit(&damaged, &segments(&damaged)[0], |bytes| bytes[400..408].fill(7));
     assert!(refused(&damaged, "damaged").contains("is damaged"));
 
     let foreign = FaultyVfs::new();
     foreign.create_dir_all(dir()).unwrap();
     foreign.open(&dir().join("thesis.txt"), OpenMode::Create).unwrap();
-    assert!(refused(&foreign, "foreign").contains("not written by raftline"));
+    has(refused(&foreign, "foreign"), &["thesis.txt", "not written by raftline", "empty data dir"]);
 
     for (exists, full) in
         [false, true].into_iter().flat_map(|e| FaultyVfs::SYSTEMS.map(|new| (e, new())))
@@ -212,9 +177,7 @@ fn a_start_that_is_refused_leaves_the_directory_as_it_was() {
         }
         for room in [0, 79, 80, SEGMENT - 1] {
             full.leave_room(Some(room));
-            let said = refused(&full, "full");
-            assert!(said.contains("the disk is full: free some space"), "{said}");
-            assert!(said.contains("/data/log"), "{said}");
+            has(refused(&full, "full"), &["the disk is full: free some space", "/data/log"]);
         }
     }
 }
@@ -222,19 +185,12 @@ fn a_start_that_is_refused_leaves_the_directory_as_it_was() {
 /// There is no space left, neither on the disk nor in the files of the log.
 #[test]
 fn a_log_that_finds_no_room_says_so_and_leaves_its_files_as_they_were() {
-    let vfs = filled(&[entries(1, 3, 1, 18_000)], false);
+    let vfs = filled([entries(1, 3, 1, 18_000)]);
     // The last write must be repeated, and the file ends right after it.
-    let path = dir().join("wal-00000001.seg");
-    let bytes = vfs.contents(&path).unwrap();
-    let end = bytes.iter().rposition(|b| *b != 0).unwrap() + 8;
-    vfs.open(&path, OpenMode::Write).unwrap().set_len(end as u64).unwrap();
+    let end = |bytes: &[u8]| bytes.iter().rposition(|b| *b != 0).unwrap() + 8;
+    edit(&vfs, &segments(&vfs)[0], |bytes| bytes.truncate(end(bytes)));
     vfs.leave_room(Some(300));
-    let before = image(&vfs);
-    for _ in 0..STARTS {
-        let said = load(&vfs).unwrap_err().to_string();
-        assert!(said.contains("the disk is full") && said.contains("wal-0000"), "{said}");
-        assert_eq!(image(&vfs), before);
-    }
+    has(refused(&vfs, "no space"), &["the disk is full", "wal-0000"]);
     vfs.leave_room(None);
     assert_eq!(load(&vfs).unwrap().1.entries.len(), 3);
 }
@@ -243,7 +199,7 @@ fn a_log_that_finds_no_room_says_so_and_leaves_its_files_as_they_were() {
 #[test]
 fn a_segment_that_could_not_be_begun_leaves_nothing_behind() {
     for call in 1..=8 {
-        let vfs = filled(&[entries(1, 2, 1, 10)], false);
+        let vfs = filled([entries(1, 2, 1, 10)]);
         let before = image(&vfs);
         let mut wal = open(&vfs).unwrap();
         wal.load().unwrap();
@@ -258,9 +214,8 @@ fn a_segment_that_could_not_be_begun_leaves_nothing_behind() {
 /// again.
 #[test]
 fn a_file_that_the_last_write_alone_gives_up_is_not_written_over() {
-    let batches: Vec<LogBatch> = (1..=13).map(|i| entries(i, i, 1, 20_000)).collect();
-    let vfs = filled(&batches, false);
-    let (mut wal, _) = load(&vfs).unwrap();
+    let vfs = filled(singles(1..=13, 20_000));
+    let (mut wal, ..) = load(&vfs).unwrap();
     // These entries go into the spare file that this start has left.
     (14..=16).for_each(|i| wal.append(&[entries(i, i, 1, 20_000)]).unwrap());
     wal.append(&[snapshot(at(11, 1), false)]).unwrap();
@@ -276,7 +231,7 @@ fn a_file_that_the_last_write_alone_gives_up_is_not_written_over() {
         let done = wal.identify(&identity(2)).is_ok();
         drop(wal);
         for seed in 0..20 {
-            let (_, found) = load(&vfs.crash(CrashStyle::Seeded(seed))).unwrap();
+            let found = load(&vfs.crash(CrashStyle::Seeded(seed))).unwrap().1;
             assert!(found.compacted == at(11, 1) || !done && found.entries.len() == 16, "{call}");
         }
         if done {
@@ -285,16 +240,13 @@ fn a_file_that_the_last_write_alone_gives_up_is_not_written_over() {
     }
 }
 
-/// So a process that reads the log, and then finds that the directory belongs to another node,
-/// changes nothing.
+/// A process may read the log, and only then find that the directory belongs to another node.
 #[test]
 fn a_log_that_was_only_read_is_as_it_was() {
-    let vfs = filled(&[entries(1, 2, 1, 10)], false);
+    let vfs = filled([entries(1, 2, 1, 10)]);
     let before = image(&vfs);
     for _ in 0..STARTS {
-        let mut wal = open(&vfs).unwrap();
-        assert_eq!(wal.load().unwrap().entries.len(), 2);
-        drop(wal);
+        assert_eq!(open(&vfs).unwrap().load().unwrap().entries.len(), 2);
         assert_eq!(image(&vfs), before);
     }
 }
@@ -315,9 +267,9 @@ fn a_start_that_finds_the_directory_locked_removes_nothing() {
 /// of it, and the log can use it to the end.
 #[test]
 fn the_room_is_told_and_used() {
-    let vfs = filled(&[entries(1, 2, 1, 10)], false);
+    let vfs = filled([entries(1, 2, 1, 10)]);
     vfs.leave_room(Some(3 * SEGMENT));
-    let (mut wal, _) = load(&vfs).unwrap();
+    let (mut wal, ..) = load(&vfs).unwrap();
     let all = wal.room().unwrap().unwrap();
     assert!(all > 3 * SEGMENT && all < 5 * SEGMENT, "{all}");
     let mut written = 0;
@@ -339,40 +291,28 @@ fn the_room_is_told_and_used() {
 #[test]
 fn a_log_that_was_short_of_room_uses_its_files_again_afterwards() {
     let made = |was_full: bool| {
-        let vfs = FaultyVfs::new();
-        let (mut wal, _) = load(&vfs).unwrap();
-        wal.identify(&identity(1)).unwrap();
-        let mut last = 0;
-        let fill = |wal: &mut Wal, last: &mut u64| {
-            for _ in 0..12 {
-                *last += 1;
-                wal.append(&[entries(*last, *last, 1, 20_000)]).unwrap();
-            }
-            wal.append(&[snapshot(at(*last, 1), false)]).unwrap();
-            wal.compact(at(*last, 1)).unwrap();
+        let (vfs, mut wal) = new_log(SEGMENT, []);
+        let fill = |wal: &mut Wal, last: u64| {
+            fill_and_compact(wal, singles(last + 1..=last + 12, 20_000), last + 12)
         };
-        fill(&mut wal, &mut last);
+        fill(&mut wal, 0);
         if was_full {
             vfs.leave_room(Some(SEGMENT / 2));
-            for _ in 0..6 {
+            for batch in singles(13..=18, 2_000) {
                 drop(wal);
                 wal = load(&vfs).unwrap().0;
-                last += 1;
-                wal.append(&[entries(last, last, 1, 2_000)]).unwrap();
+                wal.append(&[batch]).unwrap();
                 // Other programs take the space that becomes free.
                 vfs.leave_room(Some(0));
             }
-            wal.append(&[snapshot(at(last, 1), false)]).unwrap();
+            wal.append(&[snapshot(at(18, 1), false)]).unwrap();
             vfs.leave_room(Some(0));
-            wal.compact(at(last, 1)).unwrap();
+            wal.compact(at(18, 1)).unwrap();
             vfs.leave_room(None);
         }
-        let slots = || {
-            let names = vfs.list(dir()).unwrap();
-            names.iter().filter_map(|n| super::super::segment::slot_of(n)).max().unwrap()
-        };
-        let before = slots();
-        (0..50).for_each(|_| fill(&mut wal, &mut last));
+        let slots = || vfs.list(dir()).unwrap().iter().filter_map(|n| slot_of(n)).max().unwrap();
+        let (before, last) = (slots(), if was_full { 18 } else { 12 });
+        (0..50).for_each(|round| fill(&mut wal, last + 12 * round));
         slots() - before
     };
     let (never, once) = (made(false), made(true));

@@ -5,17 +5,8 @@ use super::*;
 use crate::protocol::NEWEST;
 
 /// A log with segments of this size and one entry.
-fn begun(vfs: &FaultyVfs, segment: u64) -> Wal {
-    let mut wal = Wal::open(Arc::new(vfs.clone()), dir(), options(segment)).unwrap();
-    wal.load().unwrap();
-    wal.identify(&identity(1)).unwrap();
-    wal.append(&[vote(1, 1), entries(1, 1, 1, 10)]).unwrap();
-    wal
-}
-
-fn segment_lengths(vfs: &FaultyVfs) -> Vec<usize> {
-    let names = vfs.list(dir()).unwrap().into_iter().filter(|name| name.ends_with(".seg"));
-    names.map(|name| vfs.contents(&dir().join(name)).unwrap().len()).collect()
+fn begun(segment: u64) -> (FaultyVfs, Wal) {
+    new_log(segment, [LogBatch { entries: entries(1, 1, 1, 10).entries, ..vote(1, 1) }])
 }
 
 #[test]
@@ -30,71 +21,60 @@ fn a_change_that_finds_no_file_descriptor_can_be_retried() {
             vfs.set_out_of_files(false);
             if let Err(error) = result {
                 assert!(error.is_out_of_files(), "{name}: {error}");
-                assert_eq!(load(&vfs.fork()).unwrap().1, expected, "{name}: it changed the log");
+                assert_eq!(recovered(&vfs), expected, "{name}: it changed the log");
                 step.run(&mut wal).unwrap();
                 retries += 1;
             }
             expected = step.states(&expected).pop().unwrap();
-            assert_eq!(load(&vfs.fork()).unwrap().1, expected, "{name}");
+            assert_eq!(recovered(&vfs), expected, "{name}");
         }
         assert!(retries > 1, "{name}");
     }
 }
 
-/// The record of a compaction or of a reset is the write that needs the next segment, for some of
-/// these sizes.
+/// For some of these sizes, the record of the compaction or of the reset needs a new segment.
 #[test]
 fn freeing_segments_needs_no_free_file_descriptor_or_can_be_retried() {
     for size in (1200..1900).step_by(10) {
         for step in [Step::Compact(at(2, 1)), Step::Append(vec![reset(at(9, 1))])] {
-            let vfs = FaultyVfs::new();
-            let mut wal = begun(&vfs, SEGMENT);
+            let (vfs, mut wal) = begun(SEGMENT);
             wal.append(&[entries(2, 2, 1, 1000)]).unwrap();
             wal.append(&[snapshot(at(2, 1), false), entries(3, 3, 1, size)]).unwrap();
-            let expected = step.states(&load(&vfs.fork()).unwrap().1).pop().unwrap();
+            let expected = step.states(&recovered(&vfs)).pop().unwrap();
             vfs.set_out_of_files(true);
             let result = step.run(&mut wal);
             vfs.set_out_of_files(false);
             result.or_else(|_| step.run(&mut wal)).unwrap();
-            assert_eq!(load(&vfs.fork()).unwrap().1, expected, "{size} bytes");
+            assert_eq!(recovered(&vfs), expected, "{size} bytes");
         }
     }
 }
 
 #[test]
 fn a_new_protocol_version_does_not_wait_for_a_whole_segment() {
-    let vfs = FaultyVfs::new();
-    let mut wal = begun(&vfs, 4 << 20);
+    let (vfs, mut wal) = begun(4 << 20);
     wal.use_protocol(NEWEST);
     wal.append(&[entries(2, 2, 1, 600_000)]).unwrap();
     assert_eq!(segment_lengths(&vfs), [4 << 20, 1 << 20]);
     wal.append(&[entries(3, 3, 1, 600_000)]).unwrap();
     assert_eq!(segment_lengths(&vfs), [4 << 20, 1 << 20, 4 << 20]);
-    assert_eq!(load(&vfs.fork()).unwrap().1.entries.len(), 3);
+    assert_eq!(recovered(&vfs).entries.len(), 3);
 }
 
 #[test]
 fn a_new_segment_leaves_the_store_its_space() {
-    let vfs = FaultyVfs::new();
-    let mut wal = begun(&vfs, 64 << 10);
+    let (vfs, mut wal) = begun(64 << 10);
     wal.leave_free(16 << 10);
     vfs.leave_room(Some(66 << 10));
-    for index in 2..80 {
-        wal.append(&[entries(index, index, 1, 1000)]).unwrap();
-    }
+    singles(2..=79, 1000).for_each(|batch| wal.append(&[batch]).unwrap());
     assert!(segment_lengths(&vfs).len() > 1);
     assert!(vfs.free_space(dir()).unwrap() >= 32 << 10);
 }
 
 #[test]
 fn the_log_gives_its_unused_space_to_a_store_on_a_full_disk() {
-    let vfs = FaultyVfs::new();
-    let mut wal = begun(&vfs, 64 << 10);
-    for index in 2..=4 {
-        wal.append(&[entries(index, index, 1, 40_000)]).unwrap();
-    }
-    wal.append(&[snapshot(at(4, 1), false)]).unwrap();
-    wal.compact(at(4, 1)).unwrap();
+    let (vfs, mut wal) = begun(64 << 10);
+    fill_and_compact(&mut wal, singles(2..=4, 40_000), 4);
     wal.leave_free(64 << 10);
     vfs.leave_room(Some(0));
     wal.room().unwrap();
@@ -102,5 +82,5 @@ fn the_log_gives_its_unused_space_to_a_store_on_a_full_disk() {
     assert!(vfs.free_space(dir()).unwrap() > 140 << 10);
     vfs.leave_room(Some(0));
     wal.append(&[vote(2, 2)]).unwrap();
-    assert_eq!(load(&vfs.fork()).unwrap().1.hard_state.term, 2, "a vote still fits");
+    assert_eq!(recovered(&vfs).hard_state.term, 2, "a vote still fits");
 }
