@@ -245,37 +245,19 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::types::{ClusterId, ConfState, Incarnation, Member, Membership, Position};
+    use crate::transport::recorder;
+    use crate::types::{ConfState, Position};
 
     const TYPES: u32 = 19;
 
     fn meta() -> SnapshotMeta {
-        SnapshotMeta {
-            position: Position { index: 77, term: 6 },
-            membership: Membership {
-                cluster_id: ClusterId::from_u128(1),
-                index: 70,
-                conf_state: ConfState {
-                    voters: vec![1, 2],
-                    learners: vec![3],
-                    voters_outgoing: vec![4],
-                    learners_next: vec![4],
-                    auto_leave: true,
-                },
-                members: vec![Member {
-                    node_id: 10,
-                    raft_id: 1,
-                    incarnation: Incarnation::from_u128(9),
-                    addr: "host:1".to_owned(),
-                    metadata: Bytes::from_static(b"m"),
-                    learner_only: false,
-                }],
-                next_raft_id: 5,
-                protocol: 2,
-            },
-            size: 1234,
-            crc32: 99,
-        }
+        let mut meta = *recorder::snapshot(1, 2, 1234).snapshot.unwrap();
+        let conf = &mut meta.membership.conf_state;
+        (conf.learners, conf.voters_outgoing, conf.learners_next) = (vec![3], vec![4], vec![4]);
+        conf.auto_leave = true;
+        meta.membership.members[0].metadata = "m".into();
+        (meta.membership.next_raft_id, meta.membership.protocol) = (5, 2);
+        SnapshotMeta { position: Position { index: 77, term: 6 }, crc32: 99, ..meta }
     }
 
     fn entry(kind: u32, term: u64, index: u64, data: Bytes, context: Bytes) -> pb::Entry {
@@ -284,6 +266,7 @@ mod tests {
 
     /// Every field differs from its default and from every other.
     fn full(msg_type: u32) -> pb::Message {
+        let entry = |k| entry(k, 106, 107 + u64::from(k), vec![k as u8; 5].into(), "entry".into());
         pb::Message {
             msg_type,
             to: 101,
@@ -291,12 +274,7 @@ mod tests {
             term: 103,
             log_term: 104,
             index: 105,
-            entries: (0..3)
-                .map(|k| {
-                    let data = Bytes::from(vec![k as u8; 5]);
-                    entry(k, 106, 107 + u64::from(k), data, Bytes::from_static(b"entry"))
-                })
-                .collect(),
+            entries: (0..3).map(entry).collect(),
             commit: 110,
             commit_term: 111,
             snapshot: (msg_type == MessageType::MsgSnapshot as u32).then(|| meta().to_pb()),
@@ -319,18 +297,13 @@ mod tests {
             let message = from_wire(wire.clone()).unwrap();
             assert_eq!(message.inner.get_msg_type() as u32, msg_type);
             let i = &message.inner;
-            assert_eq!(
-                (i.to, i.from, i.term, i.log_term, i.index, i.commit, i.commit_term),
-                (101, 102, 103, 104, 105, 110, 111)
-            );
+            assert_eq!((i.to, i.from, i.term, i.log_term), (101, 102, 103, 104));
+            assert_eq!((i.index, i.commit, i.commit_term), (105, 110, 111));
             assert_eq!((i.request_snapshot, i.reject, i.reject_hint), (112, true, 113));
             assert_eq!((&i.context[..], i.priority), (&b"context"[..], -114));
-            assert_eq!(i.entries[2].get_entry_type(), EntryType::EntryConfChangeV2);
-            assert_eq!((i.entries[2].term, i.entries[2].index), (106, 109));
-            assert_eq!(
-                (&i.entries[2].data[..], &i.entries[2].context[..]),
-                (&[2; 5][..], &b"entry"[..])
-            );
+            let e = &i.entries[2];
+            assert_eq!((e.entry_type, e.term, e.index), (EntryType::EntryConfChangeV2, 106, 109));
+            assert_eq!((&e.data[..], &e.context[..]), (&[2; 5][..], &b"entry"[..]));
             assert_eq!(message.snapshot.as_deref(), wire.snapshot.is_some().then(meta).as_ref());
             assert_eq!(to_wire(message), wire);
         }
@@ -341,11 +314,9 @@ mod tests {
         let message = from_wire(full(MessageType::MsgSnapshot as u32)).unwrap();
         let snapshot = message.inner.get_snapshot();
         assert!(snapshot.data.is_empty());
-        assert_eq!((snapshot.get_metadata().index, snapshot.get_metadata().term), (77, 6));
-        assert_eq!(
-            ConfState::from(snapshot.get_metadata().get_conf_state()),
-            meta().membership.conf_state
-        );
+        let header = snapshot.get_metadata();
+        assert_eq!((header.index, header.term), (77, 6));
+        assert_eq!(ConfState::from(header.get_conf_state()), meta().membership.conf_state);
     }
 
     #[test]
@@ -386,13 +357,12 @@ mod tests {
         assert!(range.contains(&wire.entries[1].data.as_ptr()), "the payload was copied");
     }
 
-    prop_compose! {
-        fn any_entry()(
-            kind in 0u32..3, term: u64, index: u64,
-            data: Vec<u8>, context: Vec<u8>,
-        ) -> pb::Entry {
-            entry(kind, term, index, data.into(), context.into())
-        }
+    fn any_entry() -> impl Strategy<Value = pb::Entry> {
+        (0u32..3, any::<(u64, u64, Vec<u8>, Vec<u8>)>()).prop_map(
+            |(kind, (term, index, data, context))| {
+                entry(kind, term, index, data.into(), context.into())
+            },
+        )
     }
 
     prop_compose! {

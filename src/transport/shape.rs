@@ -8,7 +8,6 @@
 use bytes::Bytes;
 
 use super::convert::BatchExtension;
-
 use super::{Refusal, convert, encoded};
 use crate::pb;
 
@@ -186,6 +185,15 @@ mod tests {
 
     use super::*;
 
+    /// Nests a message in these fields, innermost first.
+    fn inside(fields: &[u8], wire: Vec<u8>) -> Vec<u8> {
+        fields.iter().fold(wire, |inner, field| {
+            let mut head = vec![field << 3 | 2];
+            prost::encoding::encode_varint(inner.len() as u64, &mut head);
+            [head, inner].concat()
+        })
+    }
+
     proptest! {
         #[test]
         fn any_bytes_are_judged_without_a_panic(bytes: Vec<u8>) {
@@ -235,15 +243,6 @@ mod tests {
 
     #[test]
     fn many_empty_members_are_refused_wherever_they_hide() {
-        let inside = |fields: &[u8], mut wire: Vec<u8>| {
-            for field in fields {
-                let mut outer = vec![field << 3 | 2];
-                prost::encoding::encode_varint(wire.len() as u64, &mut outer);
-                outer.append(&mut wire);
-                wire = outer;
-            }
-            wire
-        };
         let all: [(&'static Shape, &[u8]); 5] = [
             (&RESPONSE, &[5, 1]),
             (&RESPONSE, &[6, 6, 1]),
@@ -263,20 +262,14 @@ mod tests {
         let data = vec![1; 8].into();
         let entry = pb::Entry { term: 1, index: 1 << 20, data, ..pb::Entry::default() };
         let one = pb::Message { entries: vec![entry], ..pb::Message::default() };
-        let message = one.encode_to_vec().repeat(1 << 20);
-        let mut batch = vec![0x12];
-        prost::encoding::encode_varint(message.len() as u64, &mut batch);
-        batch.extend_from_slice(&message);
+        let batch = inside(&[2], one.encode_to_vec().repeat(1 << 20));
         assert_eq!(check(&batch, &BATCH), Ok(()));
     }
 
     #[test]
     fn torn_and_grouped_bytes_are_refused() {
-        let whole = pb::Batch {
-            hello: Some(pb::Hello { from: 1 << 40, ..pb::Hello::default() }),
-            ..pb::Batch::default()
-        }
-        .encode_to_vec();
+        let hello = Some(pb::Hello { from: 1 << 40, ..pb::Hello::default() });
+        let whole = pb::Batch { hello, ..pb::Batch::default() }.encode_to_vec();
         check(&whole, &BATCH).unwrap();
         for end in 1..whole.len() {
             assert!(check(&whole[..end], &BATCH).is_err(), "cut at {end}");

@@ -140,7 +140,7 @@ pub(super) struct Activity {
 struct Usage {
     begun: AtomicUsize,
     ended: AtomicUsize,
-    /// The connection is no longer needed.
+    /// A newer connection has replaced this one, which closes as soon as it is idle.
     over: AtomicBool,
     /// Wakes the connection when `over` is set.
     waker: AtomicWaker,
@@ -189,7 +189,7 @@ pub(super) struct Connection {
     /// The byte that `peek` has read, until it is read again.
     first: Option<u8>,
     activity: Activity,
-    /// The value of `Usage::begun` when the timer was set.
+    /// How many streams and requests had begun when the timer was set.
     seen: usize,
     timer: Pin<Box<Sleep>>,
     idle: Duration,
@@ -198,7 +198,7 @@ pub(super) struct Connection {
     /// A blocked write has made progress since the timer was set.
     resumed: bool,
     closed: BoxFuture<'static, ()>,
-    /// `Usage::over` was seen in an earlier poll.
+    /// The connection was replaced, and closes in the next poll.
     leaving: bool,
     permit: OwnedSemaphorePermit,
 }

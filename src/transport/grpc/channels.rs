@@ -177,88 +177,85 @@ async fn evict_when_stale(addr: String, cache: Weak<Mutex<Cache>>, number: u64, 
 mod tests {
     use std::future::ready;
 
+    use tokio::net::TcpListener;
     use tokio::time::{sleep, timeout};
 
     use super::*;
 
-    fn later() -> Instant {
-        Instant::now() + Duration::from_secs(3600)
+    /// An empty cache, and a listener that never responds, with its address.
+    async fn fixture() -> (Channels, TcpListener, String) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap().to_string();
+        (Channels::default(), listener, addr)
+    }
+
+    /// Gets a channel that sends no ping during a test, so that it never counts as silent.
+    async fn get(channels: &Channels, addr: &str) -> Result<(Dialled, u64), String> {
+        let options = GrpcOptions { keepalive_interval: MAX_IDLE * 9, ..GrpcOptions::default() };
+        channels.get(addr, &Arc::new(options), Instant::now() + MAX_IDLE * 100).await
     }
 
     /// The server never answers a ping, as behind a firewall that has dropped the connection.
     #[tokio::test]
     async fn a_channel_that_was_cut_in_silence_is_replaced() {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let addr = listener.local_addr().unwrap().to_string();
-        let (channels, options) = (Channels::default(), Arc::<GrpcOptions>::default());
-        let (_, old) = channels.get(&addr, &options, later()).await.unwrap();
+        let (channels, _listener, addr) = fixture().await;
+        let (_, old) = get(&channels, &addr).await.unwrap();
         tokio::time::pause();
+        let options = Arc::<GrpcOptions>::default();
         tokio::time::advance(options.keepalive_interval + OVERDUE * 2).await;
         tokio::time::resume();
-        assert_ne!(channels.get(&addr, &options, later()).await.unwrap().1, old);
+        assert_ne!(channels.attempt(&addr, &options).0.number, old);
     }
 
     #[tokio::test]
     async fn a_channel_that_was_closed_does_not_count_as_a_connection() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let addr = listener.local_addr().unwrap().to_string();
-        let (channels, options) = (Channels::default(), Arc::default());
-        let (dialled, _) = channels.get(&addr, &options, later()).await.unwrap();
+        let (channels, listener, addr) = fixture().await;
+        let (dialled, _) = get(&channels, &addr).await.unwrap();
         drop((listener.accept().await.unwrap(), listener));
         while dialled.state.is_usable(Duration::MAX) {
             tokio::task::yield_now().await;
         }
-        let reason = channels.get(&addr, &options, later()).await.unwrap_err();
+        let reason = get(&channels, &addr).await.unwrap_err();
         assert!(reason.contains("refused"), "{reason}");
     }
 
     /// Bootstrap asks its peers one last time, and must not get an earlier failure as the answer.
     #[tokio::test]
     async fn a_failure_that_nobody_waited_for_is_not_kept_for_the_next() {
-        let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let addr = closed.local_addr().unwrap();
-        drop(closed);
-        let (channels, options) = (Channels::default(), Arc::new(GrpcOptions::default()));
-        let target = addr.to_string();
-        assert!(channels.get(&target, &options, later()).now_or_never().is_none(), "under way");
+        let (channels, _, addr) = fixture().await;
+        assert!(get(&channels, &addr).now_or_never().is_none(), "under way");
         let forgotten = async {
             while !lock(&channels.cache).by_addr.is_empty() {
                 tokio::task::yield_now().await;
             }
         };
         timeout(Duration::from_secs(30), forgotten).await.unwrap();
-        let _open = std::net::TcpListener::bind(addr).unwrap();
-        channels.get(&target, &options, later()).await.unwrap();
+        let _open = std::net::TcpListener::bind(&addr).unwrap();
+        get(&channels, &addr).await.unwrap();
     }
 
     #[tokio::test]
     async fn a_channel_that_failed_takes_only_itself_along() {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let addr = listener.local_addr().unwrap().to_string();
-        let (channels, options) = (Channels::default(), Arc::default());
-        let (_, old) = channels.get(&addr, &options, later()).await.unwrap();
-        assert_eq!(channels.get(&addr, &options, later()).await.unwrap().1, old, "it is kept");
+        let (channels, _listener, addr) = fixture().await;
+        let (_, old) = get(&channels, &addr).await.unwrap();
+        assert_eq!(get(&channels, &addr).await.unwrap().1, old, "it is kept");
         channels.forget(&addr, old);
-        let (_, new) = channels.get(&addr, &options, later()).await.unwrap();
+        let (_, new) = get(&channels, &addr).await.unwrap();
         assert_ne!(new, old);
         // The other requests on the old one fail after it was replaced.
         channels.forget(&addr, old);
-        assert_eq!(channels.get(&addr, &options, later()).await.unwrap().1, new);
+        assert_eq!(get(&channels, &addr).await.unwrap().1, new);
     }
 
     /// The server sees the connection close. Each use postpones that.
     #[tokio::test]
     async fn a_channel_that_nobody_uses_is_closed() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let addr = listener.local_addr().unwrap().to_string();
-        let options = GrpcOptions { keepalive_interval: MAX_IDLE * 9, ..GrpcOptions::default() };
-        let (channels, options) = (Channels::default(), Arc::new(options));
-        let (channel, old) = channels.get(&addr, &options, later()).await.unwrap();
-        drop(channel);
+        let (channels, listener, addr) = fixture().await;
+        let (_, old) = get(&channels, &addr).await.unwrap();
         let (mut far, _) = listener.accept().await.unwrap();
         tokio::time::pause();
         tokio::time::advance(MAX_IDLE / 2).await;
-        assert_eq!(channels.get(&addr, &options, later()).await.unwrap().1, old, "used again");
+        assert_eq!(get(&channels, &addr).await.unwrap().1, old, "used again");
         tokio::time::advance(MAX_IDLE * 3 / 4).await;
         tokio::task::yield_now().await;
         assert!(lock(&channels.cache).by_addr.contains_key(&addr), "not idle for long enough");
@@ -268,7 +265,7 @@ mod tests {
         let end = tokio::io::AsyncReadExt::read_to_end(&mut far, &mut sent);
         timeout(Duration::from_secs(30), end).await.unwrap().unwrap();
         assert!(lock(&channels.cache).by_addr.is_empty());
-        assert_ne!(channels.get(&addr, &options, later()).await.unwrap().1, old);
+        assert_ne!(get(&channels, &addr).await.unwrap().1, old);
     }
 
     #[tokio::test(start_paused = true)]
@@ -298,17 +295,15 @@ mod tests {
     #[tokio::test]
     async fn the_least_recently_used_channel_goes_first() {
         // One listener under many names: macOS allows a process only 256 files by default.
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let addr = |n: usize| format!("n{n}@{}", listener.local_addr().unwrap());
-        let options = GrpcOptions { keepalive_interval: MAX_IDLE, ..GrpcOptions::default() };
-        let (channels, options) = (Channels::default(), Arc::new(options));
+        let (channels, _listener, addr) = fixture().await;
+        let addr = |n: usize| format!("n{n}@{addr}");
         for n in 0..MAX_CHANNELS {
-            channels.get(&addr(n), &options, later()).await.unwrap();
+            get(&channels, &addr(n)).await.unwrap();
         }
-        let (_, first) = channels.get(&addr(0), &options, later()).await.unwrap();
-        channels.get(&addr(MAX_CHANNELS), &options, later()).await.unwrap();
+        let (_, first) = get(&channels, &addr(0)).await.unwrap();
+        get(&channels, &addr(MAX_CHANNELS)).await.unwrap();
         assert_eq!(lock(&channels.cache).by_addr.len(), MAX_CHANNELS);
-        assert_eq!(channels.get(&addr(0), &options, later()).await.unwrap().1, first);
+        assert_eq!(get(&channels, &addr(0)).await.unwrap().1, first);
         assert!(!lock(&channels.cache).by_addr.contains_key(&addr(1)));
     }
 }

@@ -62,7 +62,7 @@ struct Shared {
 #[derive(Debug)]
 struct Handshake {
     hello: pb::Hello,
-    /// The newest protocol version of the peer, by the last welcome on each lane.
+    /// For each lane, the newest protocol version that the peer supported in its last welcome.
     spoken: [Option<u32>; 2],
 }
 
@@ -318,7 +318,8 @@ impl Lane {
             Ok(Err(reason)) => reason,
             Err(_) => "the handshake timed out".to_owned(),
         };
-        info!(self.link.options.logger, "cannot use bare frames with this peer; falling back to gRPC";
+        info!(self.link.options.logger,
+            "cannot use bare frames with this peer; falling back to gRPC";
             "peer" => self.link.peer.node_id, "reason" => reason);
         self.frames_failed.store(true, Ordering::Relaxed);
         None

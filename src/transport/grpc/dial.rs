@@ -220,7 +220,7 @@ struct Once(Option<Observed>);
 
 impl Service<Uri> for Once {
     type Response = TokioIo<Observed>;
-    /// The caller concludes from this type that its request was not sent.
+    /// `status::failure` concludes from this type that the request was not sent.
     type Error = ConnectError;
     type Future = Ready<Result<Self::Response, ConnectError>>;
 

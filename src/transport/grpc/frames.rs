@@ -56,9 +56,11 @@ pub(super) struct Frames<S = Io> {
     /// The keep-alive interval and timeout.
     keepalive: (Duration, Duration),
     timer: Pin<Box<Sleep>>,
+    /// When bytes were last received.
     heard: Instant,
     /// When this end last sent a keep-alive.
     answered: Instant,
+    /// A ping was sent, and nothing has been received since.
     pinged: bool,
 }
 

@@ -141,10 +141,7 @@ mod tests {
         assert_eq!(resolve(place).await.unwrap(), ["[::1]:5000".parse().unwrap()]);
         assert_eq!((host(place), host("[::1]:5000"), host("kv-1:5000")), ("kv-all", "::1", "kv-1"));
         assert_eq!(places("10.0.0.1:5000", None).await, ["10.0.0.1:5000"]);
-        assert_eq!(
-            places("localhost:5000", None).await,
-            ["localhost:5000"],
-            "one machine, two families"
-        );
+        // Its IPv4 and its IPv6 address are one machine.
+        assert_eq!(places("localhost:5000", None).await, ["localhost:5000"]);
     }
 }

@@ -41,8 +41,9 @@ pub(super) async fn send(
     let (progress, reports) = mpsc::channel(1);
     let first = stream::iter([pb::Chunk { part: Some(Part::Start(start)) }]);
     let request = snapshot_resume::request(first.chain(chunks(body, progress)), resume);
+    let transfer = client.snapshot(request);
     tokio::select! {
-        answer = client.snapshot(request) => answer.map(drop).map_err(|s| status::failure(addr, &s)),
+        answer = transfer => answer.map(drop).map_err(|s| status::failure(addr, &s)),
         // Dropping the request resets the stream. The peer's HTTP stack may report that as a normal
         // end, so the receiver detects a truncated body by its length.
         reason = failure(reports, options) => Err(TransportError::lost(addr, reason)),

@@ -316,10 +316,8 @@ mod tests {
     async fn the_settings_give_the_time_limits_and_the_interface() {
         let text = "nameserver fe80::53%1\nnameserver 10.0.0.1\noptions timeout:7 attempts:99\n";
         let resolver = Resolver::new(&resolv_conf::Config::parse(text).unwrap()).await.unwrap();
-        assert_eq!(
-            resolver.servers,
-            ["[fe80::53%1]:53", "10.0.0.1:53"].map(|a| a.parse().unwrap())
-        );
+        let servers = ["[fe80::53%1]:53", "10.0.0.1:53"].map(|a| a.parse().unwrap());
+        assert_eq!(resolver.servers, servers);
         assert_eq!((resolver.timeout.as_secs(), resolver.attempts), (7, MAX_ATTEMPTS));
     }
 

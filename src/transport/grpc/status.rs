@@ -147,10 +147,8 @@ mod tests {
             panic!("{failed:?}")
         };
         assert!(reason.contains("no route"), "{reason}");
-        assert!(matches!(
-            failure("h:1", &Status::from_error(cause())),
-            TransportError::Lost { .. }
-        ));
+        let other = Status::from_error(cause());
+        assert!(matches!(failure("h:1", &other), TransportError::Lost { .. }));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use crate::transport::recorder::{
 
 struct Node {
     transport: MemoryTransport,
+    handler: Recorder,
     events: UnboundedReceiver<Event>,
 }
 
@@ -18,15 +19,8 @@ impl Node {
     }
 
     fn indexes(&mut self) -> Vec<u64> {
-        self.told()
-            .into_iter()
-            .filter_map(|told| match told {
-                Event::Messages(_, messages) => Some(messages),
-                _ => None,
-            })
-            .flatten()
-            .map(|m| m.inner.index)
-            .collect()
+        let messages = |told| if let Event::Messages(_, all) = told { all } else { Vec::new() };
+        self.told().into_iter().flat_map(messages).map(|m| m.inner.index).collect()
     }
 }
 
@@ -34,12 +28,11 @@ fn node(network: &MemoryNetwork, raft_id: RaftId, adjust: impl FnOnce(&mut Recor
     let transport = network.endpoint(format!("n{raft_id}"));
     let (mut handler, events) = recorder(raft_id);
     adjust(&mut handler);
-    transport.start(handler.arc()).unwrap();
-    let others: Vec<(RaftId, String)> =
-        (1..=3).filter(|&id| id != raft_id).map(|id| (id, format!("n{id}"))).collect();
-    let others: Vec<(RaftId, &str)> = others.iter().map(|(id, a)| (*id, a.as_str())).collect();
+    transport.start(handler.clone().arc()).unwrap();
+    let mut others = vec![(1, "n1"), (2, "n2"), (3, "n3")];
+    others.retain(|(id, _)| *id != raft_id);
     transport.set_peers(peers(raft_id, &others));
-    Node { transport, events }
+    Node { transport, handler, events }
 }
 
 fn pair(seed: u64) -> (MemoryNetwork, Node, Node) {
@@ -84,13 +77,10 @@ fn a_cut_is_told_once_and_healing_says_hello_again() {
 
 #[test]
 fn one_that_was_removed_since_it_was_admitted_is_told_so() {
-    let network = MemoryNetwork::new(1);
-    let mut handler = None;
-    let mut one = node(&network, 1, |_| {});
-    let mut two = node(&network, 2, |r| handler = Some(r.clone()));
+    let (_network, mut one, mut two) = pair(1);
     one.transport.send(appends(1..=1));
     assert_eq!(two.indexes(), [1]);
-    handler.unwrap().remove(1);
+    two.handler.remove(1);
     two.transport.set_peers(peers(2, &[]));
     one.transport.send(appends(2..=2));
     assert_eq!(one.told()[0], Event::Refused(2, Refusal::Removed(10)));
@@ -218,31 +208,22 @@ async fn faults_follow_their_seed_and_their_percentages() {
     assert!(!shuffled.is_sorted());
     shuffled.sort_unstable();
     assert_eq!(shuffled, (1..=200).collect::<Vec<_>>());
-    let all = Faults {
-        max_delay: Duration::from_millis(30),
-        drop_percent: 10,
-        duplicate_percent: 10,
-        reorder_percent: 10,
-        ..Faults::default()
-    };
+    let (min_delay, max_delay) = (Duration::ZERO, Duration::from_millis(30));
+    let [drop_percent, duplicate_percent, reorder_percent] = [10; 3];
+    let all = Faults { min_delay, max_delay, drop_percent, duplicate_percent, reorder_percent };
     let first = run(11, all).await;
     assert_eq!(first, run(11, all).await);
     assert_ne!(first, run(12, all).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_go_through_are_cut_and_time_out() {
-    let network = MemoryNetwork::new(1);
-    let (one, _two) = (node(&network, 1, |_| {}), node(&network, 2, |_| {}));
-    let mut three = node(&network, 3, |r| r.hung = true);
+async fn a_cut_request_is_unreachable_and_a_cut_response_is_lost() {
+    let (network, one, _two) = pair(1);
     let limit = Duration::from_secs(1);
     let ask = |addr: &'static str| one.transport.call(addr, pb::Request::default(), limit);
     assert!(ask("n2").await.is_ok());
     let error = ask("nowhere").await.unwrap_err();
     assert!(matches!(error, TransportError::Unreachable { .. }), "{error}");
-    let error = ask("n3").await.unwrap_err();
-    assert!(matches!(error, TransportError::Lost { .. }), "{error}");
-    assert_eq!(three.told().len(), 1);
     network.cut_one_way("n2", "n1");
     assert!(matches!(ask("n2").await.unwrap_err(), TransportError::Lost { .. }));
     network.cut_one_way("n1", "n2");
@@ -257,19 +238,14 @@ async fn snapshots_go_through_and_break_with_their_link() {
         one.transport.send_snapshot(snapshot(1, 2, size), stream::iter(body).boxed())
     };
     send(1000, vec![chunk(), chunk()]).await.unwrap();
-    let told = two.told();
-    assert_eq!(told[1], Event::Snapshot { from: 1, index: 9, body: Ok(vec![5; 1000]) });
+    assert_eq!(two.told()[1], Event::Snapshot { from: 1, index: 9, body: Ok(vec![5; 1000]) });
     for (size, kind) in [(600, io::ErrorKind::InvalidData), (2000, io::ErrorKind::UnexpectedEof)] {
-        assert!(send(size, vec![chunk(), chunk()]).await.is_err());
+        send(size, vec![chunk(), chunk()]).await.unwrap_err();
         assert_eq!(two.told(), [Event::Snapshot { from: 1, index: 9, body: Err(kind) }]);
     }
-    let cutting = network.clone();
-    let body = stream::iter([chunk()]).chain(stream::once(async move {
-        cutting.cut("n1", "n2");
-        Ok(Bytes::from_static(&[5; 500]))
-    }));
-    let result = one.transport.send_snapshot(snapshot(1, 2, 1000), body.boxed()).await;
-    assert!(result.is_err());
+    let cut = stream::once(async move { network.cut("n1", "n2") }).map(move |()| chunk());
+    let body = stream::iter([chunk()]).chain(cut);
+    one.transport.send_snapshot(snapshot(1, 2, 1000), body.boxed()).await.unwrap_err();
     let kind = io::ErrorKind::ConnectionReset;
     assert_eq!(two.told(), [Event::Snapshot { from: 1, index: 9, body: Err(kind) }]);
     let error = send(1000, vec![chunk(), chunk()]).await.unwrap_err();

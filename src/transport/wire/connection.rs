@@ -172,9 +172,9 @@ impl Connection {
 ///
 /// Run it in a task of its own, and abort the task to close the connection.
 ///
-/// `max_request` limits the first frame in bytes, and so the memory that an unknown client can take.
-/// Pass the node's `Config::message_size()`. A lower value than 2 MiB counts as 2 MiB. An admitted
-/// member may send up to [`MAX_FRAME`].
+/// `max_request` limits the first frame in bytes, and so the memory that an unknown client can
+/// take. Pass the node's `Config::message_size()`. A lower value than 2 MiB counts as 2 MiB. An
+/// admitted member may send up to [`MAX_FRAME`].
 ///
 /// # Errors
 /// The connection failed, was silent for 10 s, or a member sent an invalid frame. The peer

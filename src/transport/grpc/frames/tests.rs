@@ -10,7 +10,7 @@ type Frames = super::Frames<DuplexStream>;
 const SECOND: Duration = Duration::from_secs(1);
 const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(4));
 
-/// An end, and the far end of its pipe, which holds so many bytes.
+/// One end of a connection, and the raw other end. The pipe between them buffers `pipe` bytes.
 fn end(pipe: usize) -> (Frames, DuplexStream) {
     let (near, far) = duplex(pipe);
     (Frames::accepted(near, KEEPALIVE), far)
@@ -25,19 +25,13 @@ fn ends(pipe: usize) -> (Frames, Frames) {
 
 fn chunk(size: usize) -> pb::Batch {
     let context = (0..size).map(|n| (n % 251) as u8).collect();
-    pb::Batch {
-        messages: vec![pb::Message { context, ..Default::default() }],
-        ..Default::default()
-    }
+    let messages = vec![pb::Message { context, ..Default::default() }];
+    pb::Batch { messages, ..Default::default() }
 }
 
-fn run(test: impl Future<Output = ()>) {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap()
-        .block_on(test);
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn run(test: impl Future<Output = ()>) {
+    test.await;
 }
 
 proptest! {

@@ -1,26 +1,16 @@
 //! The node keeps serving despite unknown clients, invalid bytes and forged senders.
 
-use std::time::Duration;
-
-use futures::{StreamExt, stream};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status, Streaming};
 
 use super::super::codec::Codec;
-use super::super::status::refusal;
 use super::*;
-use crate::pb;
 use crate::pb::raft_client::RaftClient;
-use crate::transport::recorder::{append, arrived, snapshot, until};
 use crate::transport::shape::{Shape, Shaped};
-use crate::transport::{Refusal, convert};
 
 /// The start of a connection: preface, empty settings.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\0\x01\x02\x03\x04\x05\x06\x07\x08";
-const LONG: Duration = Duration::from_secs(60);
 
 /// A message whose encoding is these bytes.
 #[derive(prost::Message)]
@@ -34,11 +24,6 @@ impl Shaped for Raw {
     }
 }
 
-fn hello(from: &Node) -> pb::Hello {
-    let peers = peers(1, &[(2, &from.addr)]);
-    peers.hello(&peers.others[0])
-}
-
 /// Waits until node 1 can talk to `two`.
 async fn serves(two: &mut Node) {
     let mut one = node(1);
@@ -46,13 +31,9 @@ async fn serves(two: &mut Node) {
     loop {
         one.transport.send(vec![append(1, 2, 77, 10)]);
         // On a slow machine a short timeout of a test can hit this connection too.
-        let lost = until(&mut one.events, |t| matches!(t, Event::Unreachable(_)).then_some(()));
         tokio::select! {
-            seen = arrived(&mut two.events, 1) => {
-                assert_eq!(seen, [77]);
-                break;
-            }
-            () = lost => {}
+            seen = arrived(&mut two.events, 1) => break assert_eq!(seen, [77]),
+            () = one.expect(Event::Unreachable(2)) => {}
         }
     }
     one.transport.close().await;
@@ -77,16 +58,6 @@ async fn end(answers: Result<Streaming<pb::Welcome>, Status>) -> Status {
             return status;
         }
     }
-}
-
-fn batch(hello: Option<pb::Hello>, messages: &[&pb::Message]) -> pb::Batch {
-    pb::Batch { hello, messages: messages.iter().copied().cloned().collect(), lane: 1 }
-}
-
-#[track_caller]
-fn assert_malformed(status: &Status, words: &str) {
-    let Some(Refusal::Malformed(reason)) = refusal(status) else { panic!("{words}: {status:?}") };
-    assert!(reason.contains(words), "{words}: {reason}");
 }
 
 #[tokio::test]
@@ -133,7 +104,7 @@ async fn garbage_in_place_of_a_message_is_malformed() {
 async fn a_message_over_the_receivers_limit_ends_the_stream() {
     let mut two =
         node_with(2, GrpcOptions { message_size: 10_000, ..GrpcOptions::default() }, |_| {});
-    let batch = batch(Some(hello(&two)), &[&convert::to_wire(append(1, 2, 1, 20_000))]);
+    let batch = batch(Some(hello()), &[&convert::to_wire(append(1, 2, 1, 20_000))]);
     let status = end(open(connect(&two).await, vec![batch]).await).await;
     assert_eq!(status.code(), Code::OutOfRange, "{status:?}");
     serves(&mut two).await;
@@ -146,7 +117,7 @@ async fn liars_are_cut_off_and_nothing_of_theirs_is_delivered() {
     let [forged, misrouted] =
         [(3, 2), (1, 3)].map(|(from, to)| pb::Message { from, to, ..good.clone() });
     let unknown = pb::Message { msg_type: 99, ..good.clone() };
-    let first = |messages: &[_]| batch(Some(hello(&two)), messages);
+    let first = |messages: &[_]| batch(Some(hello()), messages);
     let later = |messages: &[&_]| vec![first(&[]), batch(None, messages)];
     for (batches, words) in [
         (vec![batch(None, &[&good])], "without a hello"),
@@ -159,9 +130,7 @@ async fn liars_are_cut_off_and_nothing_of_theirs_is_delivered() {
     ] {
         assert_malformed(&end(open(connect(&two).await, batches).await).await, words);
     }
-    while let Ok(told) = two.events.try_recv() {
-        assert!(matches!(told, Event::Admitted(1)), "{told:?}");
-    }
+    two.drain().into_iter().for_each(|event| assert_eq!(event, Event::Admitted(1)));
     serves(&mut two).await;
 }
 
@@ -170,7 +139,7 @@ async fn a_stream_without_a_hello_is_closed_on_a_good_connection_too() {
     let handshake_timeout = Duration::from_millis(250);
     let mut two = node_with(2, GrpcOptions { handshake_timeout, ..GrpcOptions::default() }, |_| {});
     let channel = connect(&two).await;
-    let mut good = open(channel.clone(), vec![batch(Some(hello(&two)), &[])]).await.unwrap();
+    let mut good = open(channel.clone(), vec![batch(Some(hello()), &[])]).await.unwrap();
     assert!(good.message().await.unwrap().is_some());
     assert_malformed(&open(channel, Vec::new()).await.unwrap_err(), "no hello within");
     serves(&mut two).await;
@@ -184,7 +153,7 @@ async fn a_newer_stream_of_a_lane_ends_the_older_one() {
         // Two connections: one was abandoned with messages still in transit.
         let mut client = RaftClient::new(connect(&two).await);
         let (batches, mut queue) = tokio::sync::mpsc::unbounded_channel();
-        batches.send(pb::Batch { lane, ..batch(Some(hello(&two)), &[]) }).unwrap();
+        batches.send(pb::Batch { lane, ..batch(Some(hello()), &[]) }).unwrap();
         let request = stream::poll_fn(move |cx| queue.poll_recv(cx));
         let mut answers = client.exchange(request).await.unwrap().into_inner();
         assert!(answers.message().await.unwrap().is_some());
@@ -210,7 +179,7 @@ async fn a_newer_stream_closes_the_connection_of_the_older_one() {
     let mut held = Vec::new();
     for n in 0..6_usize {
         let channel = connect(&two).await;
-        let opened = open(channel.clone(), vec![batch(Some(hello(&two)), &[])]);
+        let opened = open(channel.clone(), vec![batch(Some(hello()), &[])]);
         let mut answers = tokio::time::timeout(LONG, opened).await.expect("a free slot").unwrap();
         assert!(answers.message().await.unwrap().is_some(), "{n} is welcome");
         if let Some((_, older)) = held.last_mut() {
@@ -223,11 +192,8 @@ async fn a_newer_stream_closes_the_connection_of_the_older_one() {
 
 #[tokio::test]
 async fn a_flood_of_half_open_connections_is_bounded_and_ends() {
-    let options = GrpcOptions {
-        max_connections: 4,
-        handshake_timeout: Duration::from_millis(250),
-        ..GrpcOptions::default()
-    };
+    let handshake_timeout = Duration::from_millis(250);
+    let options = GrpcOptions { max_connections: 4, handshake_timeout, ..GrpcOptions::default() };
     let mut two = node_with(2, options, |_| {});
     let mut strangers = Vec::new();
     for i in 0..20 {
@@ -239,67 +205,45 @@ async fn a_flood_of_half_open_connections_is_bounded_and_ends() {
     }
     serves(&mut two).await;
     for mut io in strangers {
-        let mut rest = Vec::new();
         // The server closes or resets the connection.
-        let _ = io.read_to_end(&mut rest).await;
+        let _ = io.read_to_end(&mut Vec::new()).await;
     }
 }
 
 #[tokio::test]
 async fn a_used_connection_outlives_the_handshake_timeout() {
-    let options = GrpcOptions {
-        handshake_timeout: Duration::from_millis(250),
-        idle_timeout: Duration::from_millis(250),
-        ..GrpcOptions::default()
-    };
-    let mut two = node_with(2, options, |_| {});
-    let one = node(1);
-    one.knows(1, &[&two]);
-    one.transport.send(vec![append(1, 2, 1, 1)]);
-    arrived(&mut two.events, 1).await;
+    let [handshake_timeout, idle_timeout] = [Duration::from_millis(250); 2];
+    let options = GrpcOptions { handshake_timeout, idle_timeout, ..GrpcOptions::default() };
+    let (one, mut two) = pair_with(patient(), options);
+    one.deliver(&mut two, 1).await;
     // Unknown clients connect and are disconnected one after the other, so several timeouts pass.
     for _ in 0..4 {
         let mut io = TcpStream::connect(&two.addr).await.unwrap();
         let _ = io.read_to_end(&mut Vec::new()).await;
     }
     one.transport.send(vec![append(1, 2, 2, 1)]);
-    let told = two.events.recv().await;
-    assert!(!matches!(told, Some(Event::Admitted(_))), "{told:?}");
-    let mut strays = Vec::new();
-    while let Ok(told) = two.events.try_recv() {
-        strays.push(told);
-    }
-    assert!(!strays.iter().any(|t| matches!(t, Event::Admitted(_))), "{strays:?}");
+    let events = (two.events.recv().await, two.drain());
+    assert!(!events.0.iter().chain(&events.1).any(|e| *e == Event::Admitted(1)), "{events:?}");
 }
 
 /// Waits for the next answered ping, skipping other frames.
 async fn pong(io: &mut TcpStream) {
-    loop {
-        let mut header = [0; 9];
-        io.read_exact(&mut header).await.unwrap();
-        let [a, b, c, kind, flags, ..] = header;
-        let mut body = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
-        io.read_exact(&mut body).await.unwrap();
-        if (kind, flags) == (6, 1) {
-            return;
-        }
-    }
+    while read_frame(io).await != (6, 1, 0) {}
 }
 
 #[tokio::test]
 async fn connections_above_the_bound_wait_for_their_turn() {
     let two = node_with(2, GrpcOptions { max_connections: 3, ..GrpcOptions::default() }, |_| {});
     let mut served = Vec::new();
-    for _ in 0..3 {
+    for _ in 0..4 {
         let mut io = TcpStream::connect(&two.addr).await.unwrap();
-        io.write_all(PREFACE).await.unwrap();
-        io.write_all(PING).await.unwrap();
-        pong(&mut io).await;
+        io.write_all(&[PREFACE, PING].concat()).await.unwrap();
+        if served.len() < 3 {
+            pong(&mut io).await;
+        }
         served.push(io);
     }
-    let mut waiting = TcpStream::connect(&two.addr).await.unwrap();
-    waiting.write_all(PREFACE).await.unwrap();
-    waiting.write_all(PING).await.unwrap();
+    let mut waiting = served.pop().unwrap();
     // Plenty of turns in which the node could have answered it.
     for _ in 0..50 {
         served[0].write_all(PING).await.unwrap();

@@ -1,17 +1,13 @@
 //! R24: the question how much of a snapshot a peer holds, and the rest of the body.
 
-use bytes::Bytes;
-use futures::{StreamExt, stream};
-
 use super::*;
+use crate::transport::Held;
 use crate::transport::memory::MemoryNetwork;
-use crate::transport::recorder::{snapshot, until};
-use crate::transport::{Held, Refusal, TransportError};
-use crate::types::{Message, Resume};
+use crate::types::Resume;
 
 /// Sends four bytes of a snapshot of ten.
 async fn send_rest(transport: &dyn Transport, resume: Resume) -> Result<(), TransportError> {
-    let body = stream::iter([Ok(Bytes::from_static(b"rest"))]).boxed();
+    let body = stream::iter([Ok("rest".into())]).boxed();
     transport.send_snapshot(Message { resume, ..snapshot(1, 2, 10) }, body).await
 }
 
@@ -48,15 +44,4 @@ async fn r24_the_network_in_memory_resumes_in_the_same_way() {
 async fn r24_a_peer_that_does_not_know_the_question_holds_nothing() {
     let (one, _two) = pair();
     assert_eq!(one.transport.snapshot_held(2, 0).await, Ok(Held::default()));
-}
-
-#[tokio::test]
-async fn r24_a_refused_question_is_no_answer() {
-    let one = node(1);
-    let two = node_with(2, GrpcOptions::default(), |r| r.busy = true);
-    let three = node_with(3, GrpcOptions::default(), |r| r.remove(1));
-    one.knows(1, &[&two, &three]);
-    for (to, refusal) in [(2, Refusal::Busy("no room".to_owned())), (3, Refusal::Removed(10))] {
-        assert_eq!(one.transport.snapshot_held(to, 7).await, Err(refusal.into()));
-    }
 }

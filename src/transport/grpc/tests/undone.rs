@@ -1,27 +1,15 @@
 //! Requests that the peer did not process are retried, or reported as not applied.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
-
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::time::Instant;
 
 use super::*;
-use crate::pb;
-use crate::transport::TransportError;
 
-const LONG: Duration = Duration::from_secs(60);
 /// The frames of HTTP/2 that matter here (RFC 9113, section 6).
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
 const REFUSED_STREAM: u32 = 7;
-
-fn info() -> pb::Request {
-    pb::Request { kind: Some(pb::request::Kind::Info(pb::Info {})), ..pb::Request::default() }
-}
 
 fn frame(kind: u8, stream: u32, payload: &[u32]) -> Vec<u8> {
     let mut frame = vec![0, 0, payload.len() as u8 * 4, kind, 0];
@@ -30,34 +18,20 @@ fn frame(kind: u8, stream: u32, payload: &[u32]) -> Vec<u8> {
     frame
 }
 
-/// The server end of a connection, frame by frame.
-struct Far(TcpStream);
+/// Accepts a connection as an HTTP/2 server does.
+async fn accept(listener: &TcpListener) -> TcpStream {
+    let (mut socket, _) = listener.accept().await.unwrap();
+    socket.read_exact(&mut [0; 24]).await.unwrap();
+    socket.write_all(&frame(SETTINGS, 0, &[])).await.unwrap();
+    socket
+}
 
-impl Far {
-    async fn accept(listener: &TcpListener) -> Self {
-        let (mut socket, _) = listener.accept().await.unwrap();
-        let mut preface = [0; 24];
-        socket.read_exact(&mut preface).await.unwrap();
-        socket.write_all(&frame(SETTINGS, 0, &[])).await.unwrap();
-        Self(socket)
-    }
-
-    /// The stream of the next request.
-    async fn request(&mut self) -> u32 {
-        loop {
-            let mut head = [0; 9];
-            self.0.read_exact(&mut head).await.unwrap();
-            let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
-            let mut payload = vec![0; length as usize];
-            self.0.read_exact(&mut payload).await.unwrap();
-            if head[3] == HEADERS {
-                return u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
-            }
+/// The stream of the next request.
+async fn request(io: &mut TcpStream) -> u32 {
+    loop {
+        if let (HEADERS, _, stream) = read_frame(io).await {
+            return stream;
         }
-    }
-
-    async fn say(&mut self, frame: Vec<u8>) {
-        self.0.write_all(&frame).await.unwrap();
     }
 }
 
@@ -83,16 +57,14 @@ async fn more_requests_than_a_fresh_connection_takes_are_all_answered() {
 
 #[tokio::test]
 async fn a_stream_that_is_refused_again_and_again_is_known_to_be_undone() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addr = listener.local_addr().unwrap().to_string();
+    let (one, (listener, addr)) = (node(1), listen().await);
     let refuse = async {
-        let mut far = Far::accept(&listener).await;
+        let mut far = accept(&listener).await;
         loop {
-            let stream = far.request().await;
-            far.say(frame(RST_STREAM, stream, &[REFUSED_STREAM])).await;
+            let stream = request(&mut far).await;
+            far.write_all(&frame(RST_STREAM, stream, &[REFUSED_STREAM])).await.unwrap();
         }
     };
-    let one = node(1);
     tokio::select! {
         answer = one.transport.call(&addr, info(), LONG) => {
             assert!(matches!(answer, Err(TransportError::Unreachable { .. })), "{answer:?}");
@@ -104,21 +76,20 @@ async fn a_stream_that_is_refused_again_and_again_is_known_to_be_undone() {
 /// Sends a GOAWAY with the last stream that it has processed.
 #[tokio::test]
 async fn a_request_that_an_end_goes_away_from_is_sent_again_or_unknown() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addr = listener.local_addr().unwrap().to_string();
+    let (one, (listener, addr)) = (node(1), listen().await);
     let asked = AtomicUsize::new(0);
     let far = async {
         // Nothing on the first connection was processed. On the second one, the request may have
         // been.
         for looked_at in [false, true] {
-            let mut far = Far::accept(&listener).await;
-            let stream = far.request().await;
+            let mut far = accept(&listener).await;
+            let stream = request(&mut far).await;
             asked.fetch_add(1, Ordering::Relaxed);
-            far.say(frame(GOAWAY, 0, &[if looked_at { stream } else { 0 }, 0])).await;
+            let last = if looked_at { stream } else { 0 };
+            far.write_all(&frame(GOAWAY, 0, &[last, 0])).await.unwrap();
         }
         std::future::pending::<()>().await;
     };
-    let one = node(1);
     tokio::select! {
         answer = one.transport.call(&addr, info(), LONG) => {
             assert!(matches!(answer, Err(TransportError::Lost { .. })), "{answer:?}");
@@ -130,16 +101,15 @@ async fn a_request_that_an_end_goes_away_from_is_sent_again_or_unknown() {
 
 #[tokio::test]
 async fn a_request_on_a_kept_connection_that_has_ended_gets_a_new_one() {
-    let (one, listener) = (node(1), TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let addr = listener.local_addr().unwrap().to_string();
-    let until = Instant::now() + LONG;
-    let (kept, mut far) = tokio::join!(one.transport.channel(&addr, until), Far::accept(&listener));
+    let (one, (listener, addr)) = (node(1), listen().await);
+    let until = tokio::time::Instant::now() + LONG;
+    let (kept, mut far) = tokio::join!(one.transport.channel(&addr, until), accept(&listener));
     drop(kept.unwrap());
-    far.0.shutdown().await.unwrap();
+    far.shutdown().await.unwrap();
     // The client closes its end after reading that. A reset means the same.
-    let _ = far.0.read_to_end(&mut Vec::new()).await;
+    let _ = far.read_to_end(&mut Vec::new()).await;
     tokio::select! {
         answer = one.transport.call(&addr, info(), LONG) => panic!("{answer:?}"),
-        _ = async { Far::accept(&listener).await.request().await } => {}
+        _ = async { request(&mut accept(&listener).await).await } => {}
     }
 }

@@ -305,8 +305,8 @@ impl Security {
         }
     }
 
-    /// Applies the files only if they equal the `previous` read: a half-written CA file may lack a
-    /// CA, which would close connections. Returns the files for the next call.
+    /// Applies the files only if they equal the `previous` read, because a half-written CA file may
+    /// lack a CA, which would close connections. Returns the files for the next call.
     fn reread(&self, files: Files, previous: Option<Files>, now: Time) -> Files {
         if !files.out_of_files && previous.as_ref() == Some(&files) {
             self.take(&files, now);

@@ -25,7 +25,8 @@ use crate::lock::lock;
 pub(in crate::transport::grpc) struct Grant {
     /// The role of this node in the handshake.
     role: Role,
-    /// None if the CAs of this node have never accepted it, as for an operator of another CA.
+    /// This node's chain. None if its own CAs do not accept it, as when an operator has a
+    /// certificate of another CA.
     own: Option<Vec<Certificate>>,
     peer: Vec<Certificate>,
     /// The CAs and the time of the last verification.

@@ -125,6 +125,7 @@ impl Validity {
         Some(format!("{name} expires in {left}, on {date}"))
     }
 
+    /// Each certificate of the chain, with the words that name it in a message.
     fn named<'a>(&'a self, tls: &'a Tls) -> impl Iterator<Item = (String, &'a Certificate)> {
         let file = tls.cert.display();
         self.chain.iter().enumerate().map(move |(index, c)| match index {

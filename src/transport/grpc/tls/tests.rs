@@ -19,7 +19,7 @@ use crate::transport::grpc::{GrpcOptions, GrpcTransport, status};
 use crate::transport::recorder::{peers, recorder};
 use crate::transport::{Transport, TransportError};
 
-/// A CA in a folder of its own.
+/// A CA with a directory for the files that it issues.
 struct Ca {
     issuer: CertifiedIssuer<'static, KeyPair>,
     dir: tempfile::TempDir,
@@ -86,14 +86,19 @@ impl Ca {
     }
 }
 
-fn with(tls: Option<Tls>) -> Arc<Security> {
-    let security = Security::new(tls, true, Logger::root(slog::Discard, slog::o!()));
+/// The TLS state of a node that starts with these files.
+fn with(tls: &Tls) -> Arc<Security> {
+    let security = unchecked(tls);
     security.check().unwrap();
-    Arc::new(security)
+    security
 }
 
 fn unchecked(tls: &Tls) -> Arc<Security> {
     Arc::new(Security::new(Some(tls.clone()), true, Logger::root(slog::Discard, slog::o!())))
+}
+
+fn text(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap()
 }
 
 /// Why a node does not start with these files.
@@ -110,9 +115,8 @@ async fn meet(from: &Security, to: &Arc<Security>, host: &str) -> Result<PeerCer
         loop {
             let accepted = to.accept(listener.accept().await.unwrap().0).await;
             let Ok((mut io, shown)) = accepted else { continue };
-            let mut byte = [0];
-            if io.read_exact(&mut byte).await.is_ok() && byte == [7] {
-                io.write_all(&byte).await.unwrap();
+            if io.read_u8().await.is_ok_and(|byte| byte == 7) {
+                io.write_u8(7).await.unwrap();
                 io.flush().await.unwrap();
                 return (io, shown);
             }
@@ -123,24 +127,19 @@ async fn meet(from: &Security, to: &Arc<Security>, host: &str) -> Result<PeerCer
         let told = |e: std::io::Error| ended(&e).unwrap_or_else(|| e.to_string());
         io.write_all(&[7]).await.map_err(told)?;
         io.flush().await.map_err(told)?;
-        let mut byte = [0];
-        io.read_exact(&mut byte).await.map_err(told)?;
+        io.read_u8().await.map_err(told)?;
         Ok::<_, String>(io)
     };
-    tokio::pin!(answering);
     tokio::select! {
-        asked = asking => {
-            asked?;
-            Ok(answering.await.1)
-        }
-        answered = &mut answering => Ok(answered.1),
+        Err(error) = asking => Err(error),
+        answered = answering => Ok(answered.1),
     }
 }
 
 #[tokio::test]
 async fn both_ends_show_a_certificate_of_one_ca() {
     let ca = Ca::new();
-    let (one, two) = (with(Some(ca.node())), with(Some(ca.node())));
+    let (one, two) = (with(&ca.node()), with(&ca.node()));
     for host in ["localhost", "127.0.0.1"] {
         let shown = meet(&one, &two, host).await.unwrap();
         assert_eq!(shown.0.as_ref().unwrap().describe(), "localhost, 127.0.0.1");
@@ -161,19 +160,18 @@ async fn each_end_says_what_is_wrong_and_who_has_to_change_it() {
         (&expired, &fine, "refuses this node's certificate: it has expired"),
     ];
     for (from, to, words) in cases {
-        let (from, to) = (with(Some(from.clone())), with(Some(to.clone())));
-        let error = meet(&from, &to, "localhost").await.unwrap_err();
+        let error = meet(&with(from), &with(to), "localhost").await.unwrap_err();
         assert!(error.contains(words), "{error}");
     }
     let named = Tls { names: [(1, "kv-9".to_owned())].into(), ..fine.clone() };
-    meet(&with(Some(named)), &with(Some(elsewhere)), "localhost").await.unwrap();
+    meet(&with(&named), &with(&elsewhere), "localhost").await.unwrap();
 }
 
 #[tokio::test]
 async fn a_plain_end_is_told_to_use_tls_unless_the_cluster_is_changing() {
     let ca = Ca::new();
-    let (plain, required) = (with(None), with(Some(ca.node())));
-    let changing = with(Some(Tls { allow_plain: true, ..ca.node() }));
+    let (plain, required) = (Arc::<Security>::default(), with(&ca.node()));
+    let changing = with(&Tls { allow_plain: true, ..ca.node() });
     let shown = meet(&plain, &required, "localhost").await.unwrap();
     let refusal = required.admit(&shown, None).unwrap_err().to_string();
     assert!(refusal.contains("this node requires TLS"), "{refusal}");
@@ -195,8 +193,7 @@ async fn a_plain_end_is_told_to_use_tls_unless_the_cluster_is_changing() {
 async fn names_are_bound_to_members_and_operators_are_none() {
     let ca = Ca::new();
     let names = [(1, "kv-1".to_owned()), (2, "kv-2".to_owned())].into();
-    let judge = Tls { names, operators: vec!["alice".to_owned()], ..ca.node() };
-    let judge = with(Some(judge));
+    let judge = with(&Tls { names, operators: vec!["alice".to_owned()], ..ca.node() });
     for (name, member, words) in [
         ("kv-1", Some((1, "elsewhere:1")), ""),
         ("KV-1", Some((1, "kv-1:1")), ""),
@@ -219,8 +216,8 @@ async fn names_are_bound_to_members_and_operators_are_none() {
         let said = judge.admit(&shown, member).map_or_else(|e| e.to_string(), |()| String::new());
         assert!(said.contains(words) && said.is_empty() == words.is_empty(), "{name}: {said}");
     }
-    let alice = with(Some(ca.issue("alice", &["alice"], 3000)));
-    let sender = with(Some(Tls { operators: vec!["alice".to_owned()], ..ca.node() }));
+    let alice = with(&ca.issue("alice", &["alice"], 3000));
+    let sender = with(&Tls { operators: vec!["alice".to_owned()], ..ca.node() });
     let error = meet(&sender, &alice, "alice").await.unwrap_err();
     assert!(error.contains("is an operator's"), "{error}");
 }
@@ -229,7 +226,7 @@ async fn names_are_bound_to_members_and_operators_are_none() {
 async fn new_files_are_used_and_broken_ones_are_reported() {
     let ca = Ca::new();
     let tls = ca.issue("own", &["kv-1"], 3000);
-    let (own, peer) = (with(Some(tls.clone())), with(Some(ca.node())));
+    let (own, peer) = (with(&tls), with(&ca.node()));
     let says = || {
         own.take(&Files::read(&tls), chain::now());
         own.notice().unwrap_or_default()
@@ -269,6 +266,7 @@ async fn a_call_with_a_refused_certificate_says_so_every_time() {
 fn files_that_cannot_be_used_are_named() {
     let ca = Ca::new();
     let (one, two) = (ca.issue("one", &["a"], 3000), ca.issue("two", &["a"], 3000));
+    let names = [(3, "kv-3:1".to_owned())].into();
     let missing = Path::new("/nowhere/at/all").to_path_buf();
     for (tls, words) in [
         (Tls { cert: missing.clone(), ..one.clone() }, "/nowhere/at/all: "),
@@ -276,10 +274,7 @@ fn files_that_cannot_be_used_are_named() {
         (Tls { key: one.cert.clone(), ..one.clone() }, "one.crt: no private key in PEM"),
         (Tls { ca: one.key.clone(), ..one.clone() }, "one.key: holds no certificate"),
         (Tls { key: two.key, ..one.clone() }, "cannot be used together"),
-        (
-            Tls { names: [(3, "kv-3:1".to_owned())].into(), ..one },
-            "\"kv-3:1\" of node 3 is neither",
-        ),
+        (Tls { names, ..one }, "\"kv-3:1\" of node 3 is neither"),
     ] {
         let error = refusal(&tls);
         assert!(error.starts_with("config: tls: ") && error.contains(words), "{error}");
@@ -299,7 +294,7 @@ async fn bare_frames_need_the_certificate_of_the_member() {
     for (name, words) in
         [(None, "requires TLS"), (Some("kv-9"), "must show"), (Some("kv-1"), "welcome")]
     {
-        let caller = with(name.map(|name| ca.issue("caller", &[name], 3000)));
+        let caller = name.map(|name| with(&ca.issue("caller", &[name], 3000))).unwrap_or_default();
         let io = caller.dial(at, "localhost:1", Some(2)).await.unwrap();
         let mut frames = Frames::dialled(io, options.accepted_keepalive());
         frames.push(pb::Batch { hello: Some(hello.clone()), ..Default::default() });
@@ -315,13 +310,10 @@ async fn bare_frames_need_the_certificate_of_the_member() {
 async fn a_peer_that_hangs_up_during_the_handshake_is_no_failure() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     for (bytes, is_logged) in [(&[0x16, 3, 1][..], false), (&[0x16; 100], true)] {
-        let security = with(Some(Ca::new().node()));
-        TcpStream::connect(listener.local_addr().unwrap())
-            .await
-            .unwrap()
-            .write_all(bytes)
-            .await
-            .unwrap();
+        let security = with(&Ca::new().node());
+        let mut io = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        io.write_all(bytes).await.unwrap();
+        drop(io);
         assert!(security.accept(listener.accept().await.unwrap().0).await.is_err());
         assert_eq!(lock(&security.failures).admit().is_none(), is_logged);
     }

@@ -5,10 +5,6 @@ use rcgen::SanType;
 
 use super::*;
 
-fn text(path: &Path) -> String {
-    std::fs::read_to_string(path).unwrap()
-}
-
 /// Ways to save a text without changing what it means.
 const FORMS: [fn(&str) -> Vec<u8>; 12] = [
     |pem| format!("\u{feff}{pem}").into(),
@@ -36,7 +32,7 @@ fn every_form_gives_the_same_certificates_and_key() {
         std::fs::write(&tls.cert, [form(&middle.pem()), form(&leaf)].concat()).unwrap();
         std::fs::write(&tls.key, form(&key)).unwrap();
         std::fs::write(&tls.ca, [form(&other.pem()), form(&root.pem())].concat()).unwrap();
-        let loaded = with(Some(tls.clone())).loaded().unwrap();
+        let loaded = with(&tls).loaded().unwrap();
         let cas: Vec<_> = loaded.identity.chain.iter().map(|c| c.is_ca).collect();
         assert_eq!((cas, loaded.trust.roots.len()), (vec![false, true], 2), "form {number}");
     }
@@ -48,7 +44,7 @@ fn a_ca_that_is_commented_out_is_not_trusted() {
     let tls = ca.node();
     let commented: String = old.pem().lines().map(|line| format!("# {line}\n")).collect();
     std::fs::write(&tls.ca, commented + &ca.pem()).unwrap();
-    assert_eq!(with(Some(tls)).loaded().unwrap().trust.roots.len(), 1);
+    assert_eq!(with(&tls).loaded().unwrap().trust.roots.len(), 1);
 }
 
 #[test]
@@ -86,6 +82,8 @@ fn a_file_that_cannot_be_read_is_refused_with_its_cause() {
 fn a_certificate_that_peers_would_refuse_is_refused_at_the_start() {
     let (ca, other) = (Ca::new(), Ca::new());
     let middle = ca.intermediate(3000);
+    let nameless =
+        ca.issue_with("f", |p| (p.subject_alt_names, p.is_ca) = (vec![], IsCa::ExplicitNoCa));
     let dns = |name: &str| vec![SanType::DnsName(name.try_into().unwrap())];
     for (tls, words) in [
         (Tls { ca: other.node().ca, ..ca.node() }, "is not signed by the CA"),
@@ -95,10 +93,7 @@ fn a_certificate_that_peers_would_refuse_is_refused_at_the_start() {
         (ca.issue_with("c", |p| p.is_ca = IsCa::Ca(BasicConstraints::Unconstrained)), "CA:TRUE"),
         (ca.issue_with("d", |p| p.subject_alt_names = dns("*.kv")), "two labels"),
         (ca.issue_with("e", |p| p.subject_alt_names = dns("10.0.0.1")), "listed as IP"),
-        (
-            ca.issue_with("f", |p| (p.subject_alt_names, p.is_ca) = (vec![], IsCa::ExplicitNoCa)),
-            "no subjectAltName",
-        ),
+        (nameless, "no subjectAltName"),
     ] {
         let error = refusal(&tls);
         assert!(error.contains(words), "{error}");
@@ -111,7 +106,7 @@ async fn a_program_that_only_asks_needs_no_certificate_of_a_node() {
     let tls = ca.issue_with("alice", |p| {
         (p.subject_alt_names, p.extended_key_usages) = (Vec::new(), vec![ClientAuth]);
     });
-    meet(&unchecked(&tls), &with(Some(ca.node())), "localhost").await.unwrap();
+    meet(&unchecked(&tls), &with(&ca.node()), "localhost").await.unwrap();
 }
 
 #[test]
@@ -141,11 +136,8 @@ fn no_message_shows_a_part_of_the_key() {
         let tls = Tls { key: content.into(), ..fine.clone() };
         said.extend([refusal(&tls), format!("{tls:?} {:?}", unchecked(&tls))]);
     }
-    let numbers = format!("{:?}", secret.as_bytes());
+    let numbers = format!("{:?}", secret.as_bytes()).replace(['[', ']'], "");
     for said in said {
-        assert!(
-            !said.contains(secret) && !said.contains(numbers.trim_matches(['[', ']'])),
-            "{said}"
-        );
+        assert!(!said.contains(secret) && !said.contains(&numbers), "{said}");
     }
 }

@@ -44,7 +44,7 @@ async fn connect(from: &Security, to: &Arc<Security>) -> (Io, Io) {
     (dialled.unwrap(), accepted)
 }
 
-/// Why this end has ended. Empty: it is open.
+/// The error with which a read fails at once. Empty if the connection is open.
 fn end(io: &mut (impl tokio::io::AsyncRead + Unpin)) -> String {
     io.read_u8().now_or_never().map_or_else(String::new, |read| read.unwrap_err().to_string())
 }
@@ -54,7 +54,7 @@ fn a_renewal_that_would_not_work_is_reported_and_the_old_certificate_stays() {
     let (ca, other) = (Ca::new(), Ca::new());
     let middle = ca.intermediate(3000);
     let tls = ca.issue("own", &["localhost"], 3000);
-    let own = with(Some(tls.clone()));
+    let own = with(&tls);
     own.set_member(1, "localhost:1");
     let before = own.loaded().unwrap();
     for (new, words) in [
@@ -80,15 +80,12 @@ fn a_renewal_that_would_not_work_is_reported_and_the_old_certificate_stays() {
 fn the_good_half_of_an_update_is_taken() {
     let (old, new) = (Ca::new(), Ca::new());
     let tls = old.issue("own", &["kv-1"], 3000);
-    let own = with(Some(tls.clone()));
+    let own = with(&tls);
     let state = || {
         pass(&own, 2500);
         let loaded = own.loaded().unwrap();
-        (
-            loaded.identity.names.describe(),
-            loaded.trust.roots.len(),
-            own.notice().unwrap_or_default(),
-        )
+        let notice = own.notice().unwrap_or_default();
+        (loaded.identity.names.describe(), loaded.trust.roots.len(), notice)
     };
     trust(&tls, &[&old, &new]);
     std::fs::remove_file(&tls.key).unwrap();
@@ -111,7 +108,7 @@ fn the_steps_of_a_ca_replacement_may_come_in_any_order() {
     for order in ["+c-", "c+-", "+-c", "c-", "-c"] {
         let tls = old.node();
         trust(&tls, &[&old]);
-        let own = with(Some(tls.clone()));
+        let own = with(&tls);
         for step in order.chars() {
             match step {
                 '+' => trust(&tls, &[&old, &new]),
@@ -132,7 +129,7 @@ fn a_file_that_is_being_written_and_a_lack_of_descriptors_change_nothing() {
     let (ca, other) = (Ca::new(), Ca::new());
     let tls = ca.node();
     trust(&tls, &[&ca, &other]);
-    let (own, whole) = (with(Some(tls.clone())), Files::read(&tls));
+    let (own, whole) = (with(&tls), Files::read(&tls));
     trust(&tls, &[&ca]);
     own.reread(Files::read(&tls), Some(whole), year(2500));
     let failed = Files::read_with(&tls, |_| Err(crate::vfs::out_of_files()));
@@ -150,10 +147,10 @@ fn the_warning_comes_in_the_last_fifth_of_the_lifetime_and_at_most_30_days_ahead
         (5 * DAY, DAY, "23 hours"),
         (365 * DAY, 30 * DAY, "29 days"),
     ] {
-        let own = with(Some(ca.issue_with("own", |p| {
+        let own = with(&ca.issue_with("own", |p| {
             p.not_after = date_time_ymd(2500, 1, 1);
             p.not_before = p.not_after - Duration::from_secs(lifetime.try_into().unwrap());
-        })));
+        }));
         let before_end = |left| own.notice_at(year(2500) - left).unwrap_or_default();
         assert_eq!([before_end(lifetime), before_end(ahead)], ["", ""]);
         assert!(before_end(ahead - 1).contains(&format!("expires in {words}")), "{words}");
@@ -167,17 +164,16 @@ fn only_the_certificates_in_use_are_reported() {
     let (root, expired) = (Ca::until(2700), Ca::until(2001));
     let (middle, former) = (root.intermediate(2600), root.intermediate(2001));
     let tls = middle.node();
-    let leaf = std::fs::read_to_string(&tls.cert).unwrap();
-    std::fs::write(&tls.cert, leaf + &former.pem() + &middle.pem()).unwrap();
+    std::fs::write(&tls.cert, text(&tls.cert) + &former.pem() + &middle.pem()).unwrap();
     trust(&tls, &[&expired, &root]);
-    let own = with(Some(tls));
+    let own = with(&tls);
     assert_eq!(own.notice_at(year(2500)), None);
     for (time, words) in [(year(2600) - 9 * DAY, "expires in 9 days"), (year(2601), "has expired")]
     {
         let notice = own.notice_at(time).unwrap();
         assert!(notice.starts_with("the intermediate") && notice.contains(words), "{notice}");
     }
-    let notice = with(Some(root.node())).notice_at(year(2701)).unwrap();
+    let notice = with(&root.node()).notice_at(year(2701)).unwrap();
     assert!(notice.starts_with("the CA certificate") && !notice.contains("refuse"), "{notice}");
 }
 
@@ -187,14 +183,14 @@ fn a_revocation_list_is_not_ignored_in_silence() {
     let list = "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
     let tls = ca.node();
     std::fs::write(&tls.ca, ca.pem() + list).unwrap();
-    assert!(with(Some(tls)).notice().unwrap().contains("has no effect"));
+    assert!(with(&tls).notice().unwrap().contains("has no effect"));
 }
 
 #[tokio::test]
 async fn a_connection_outlives_a_renewal_and_ends_with_the_certificate_of_either_end() {
     let ca = Ca::new();
     let tls = ca.issue("short", &["localhost"], 2600);
-    let (short, long) = (with(Some(tls.clone())), with(Some(ca.node())));
+    let (short, long) = (with(&tls), with(&ca.node()));
     let (mut a, mut b) = connect(&short, &long).await;
     let (mut c, mut d) = connect(&long, &short).await;
     ca.issue("short", &["localhost"], 3000);
@@ -216,13 +212,12 @@ async fn a_connection_ends_with_an_intermediate_certificate_or_with_its_ca() {
     let (root, other) = (Ca::new(), Ca::new());
     let middle = root.intermediate(2600);
     let (tls, below, apart) = (root.node(), middle.node(), other.node());
-    let leaf = std::fs::read_to_string(&below.cert).unwrap();
-    std::fs::write(&below.cert, leaf + &middle.pem()).unwrap();
+    std::fs::write(&below.cert, text(&below.cert) + &middle.pem()).unwrap();
     trust(&tls, &[&root, &other]);
     trust(&apart, &[&root, &other]);
-    let own = with(Some(tls.clone()));
-    let (_far, mut first) = connect(&with(Some(below)), &own).await;
-    let (mut second, _far) = connect(&own, &with(Some(apart))).await;
+    let own = with(&tls);
+    let (_far, mut first) = connect(&with(&below), &own).await;
+    let (mut second, _far) = connect(&own, &with(&apart)).await;
     trust(&tls, &[&root]);
     pass(&own, 2500);
     assert!(end(&mut second).contains("is not signed by the CA"));
