@@ -20,7 +20,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::addresses::check_addr;
-
 use super::{WAL, numbering, random, refuse};
 use crate::error::{Result, StorageError};
 use crate::log::wal::Wal;

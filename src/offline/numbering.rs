@@ -48,8 +48,8 @@ fn above(known: u64, now: Duration, ticks: u64, step: u64) -> u64 {
     if PLAUSIBLE.contains(&now.as_secs()) && ticks > known {
         return ticks;
     }
-    // This clock is wrong, or that of an earlier restore was. It still separates two restores of
-    // one backup.
+    // This clock is wrong, or that of an earlier restore was. Adding a part of its reading still
+    // gives two restores of one backup different numbers.
     known.saturating_add(step + ticks % step)
 }
 

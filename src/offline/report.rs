@@ -65,7 +65,8 @@ pub struct LogReport {
     pub terms: Vec<TermRange>,
     /// Roughly the size of all entries in bytes.
     pub bytes: u64,
-    /// The indices above the membership at which entries change voters or learners.
+    /// The indices of the entries that change voters or learners, and that the recorded membership
+    /// does not include yet.
     pub pending_changes: Vec<Index>,
     /// The indices above the commit index at which entries replace the state by a backup.
     pub pending_restores: Vec<Index>,

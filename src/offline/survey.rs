@@ -139,7 +139,10 @@ impl Survey {
         let missing = self.voters(|quorum| &quorum.missing);
         if !missing.is_empty() {
             let (missing, Position { index, term }) = (nodes(&missing), last);
-            losses.push(format!("What only {missing} had beyond index {index} (term {term}) is lost for good, acknowledged or not."));
+            losses.push(format!(
+                "What only {missing} had beyond index {index} (term {term}) is lost for good, \
+                 acknowledged or not."
+            ));
         }
         for other in self.reports.iter().enumerate().filter(|(at, _)| *at != i).map(|(_, r)| r) {
             let (dir, Position { index, term }) = (other.dir.display(), other.log.last);

@@ -20,7 +20,8 @@ use crate::log::wal::{Wal, WalOptions};
 use crate::log::{LogBatch, LogStorage, SnapshotRecord};
 use crate::pb;
 use crate::snapshot::dir::SnapshotDir;
-use crate::testing::vfs::FaultyVfs;
+use crate::testing::crash_states::script::at;
+use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
 use crate::types::{
     ClusterId, ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Index, Member,
     Membership, NodeId, Position, Term,
@@ -31,19 +32,8 @@ const FOUNDING: Position = Position { index: 1, term: 1 };
 /// So small that the log has several files.
 const WAL: WalOptions = WalOptions { segment_size: 2048, prepare_ahead: false };
 
-fn at(index: Index, term: Term) -> Position {
-    Position { index, term }
-}
-
 fn member(id: NodeId) -> Member {
-    Member {
-        node_id: id,
-        raft_id: id,
-        incarnation: Incarnation::from_u128(u128::from(id)),
-        addr: format!("old-{id}:1"),
-        metadata: Bytes::from_static(b"rack 7"),
-        learner_only: false,
-    }
+    Member { addr: format!("old-{id}:1"), metadata: "rack 7".into(), ..Member::numbered(id) }
 }
 
 fn membership(voters: &[NodeId], index: Index) -> Membership {
@@ -74,13 +64,8 @@ fn change(index: Index, term: Term) -> Entry {
     let context = pb::MembershipChange { upsert: vec![member(7).to_pb()], next_raft_id: 8 };
     let single = pb::ConfChangeSingle { change_type: 2, node_id: 7 };
     let data = pb::ConfChangeV2 { changes: vec![single], ..pb::ConfChangeV2::default() };
-    Entry {
-        term,
-        index,
-        kind: EntryKind::ConfChangeV2,
-        data: data.encode_to_vec().into(),
-        context: context.encode_to_vec().into(),
-    }
+    let (data, context) = (data.encode_to_vec().into(), context.encode_to_vec().into());
+    Entry { term, index, kind: EntryKind::ConfChangeV2, data, context }
 }
 
 fn dir(id: NodeId) -> PathBuf {
@@ -95,6 +80,16 @@ fn open(disk: &FaultyVfs, id: NodeId) -> Wal {
     let mut wal = Wal::open(shared(disk), &dir(id), WAL).unwrap();
     wal.load().unwrap();
     wal
+}
+
+fn record_membership(disk: &FaultyVfs, id: NodeId, record: Bytes) {
+    open(disk, id).append(&[LogBatch { membership: Some(record), ..LogBatch::default() }]).unwrap();
+}
+
+#[track_caller]
+fn has(text: impl ToString, words: &[&str]) {
+    let text = text.to_string();
+    words.iter().for_each(|words| assert!(text.contains(words), "{words:?} is missing: {text}"));
 }
 
 /// Creates the directory of a member whose log ends at `last`. The log is not closed.
@@ -163,12 +158,7 @@ fn flip(disk: &FaultyVfs, path: &Path, at: usize) {
 
 /// Every file in a directory, with its bytes.
 fn image(disk: &FaultyVfs, dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    let mut all = Vec::new();
-    for dir in [dir.to_path_buf(), dir.join(SnapshotDir::NAME)] {
-        for name in disk.list(&dir).unwrap() {
-            let path = dir.join(name);
-            all.push((path.clone(), disk.contents(&path).unwrap()));
-        }
-    }
-    all
+    let files = |dir: PathBuf| disk.list(&dir).unwrap().into_iter().map(move |name| dir.join(name));
+    let paths = files(dir.to_path_buf()).chain(files(dir.join(SnapshotDir::NAME)));
+    paths.map(|path| (path.clone(), disk.contents(&path).unwrap())).collect()
 }

@@ -126,7 +126,8 @@ fn follow_links(path: &Path) -> Result<PathBuf, BoxError> {
     Err(format!("{} leads through too many symbolic links", path.display()).into())
 }
 
-/// An older backup at this path stays until the new one is durable and verified.
+/// Downloads a backup into a regular file. An older backup at this path stays until the new one is
+/// durable and verified.
 async fn replace(node: &Connection, download: Download, path: &Path) -> Result<Backup, BoxError> {
     let mut partial = path.as_os_str().to_owned();
     partial.push(format!(".{}.partial", SystemTime::UNIX_EPOCH.elapsed()?.as_micros()));

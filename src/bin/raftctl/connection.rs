@@ -110,7 +110,7 @@ impl Target {
         }
     }
 
-    /// An empty value counts as none, as in `RAFTCTL_CERT= raftctl status`.
+    /// The TLS settings. An empty value counts as none, as in `RAFTCTL_CERT= raftctl status`.
     fn tls(&self) -> Result<Option<Tls>, Usage> {
         match [&self.cert, &self.key, &self.ca].map(|path| path.as_ref().filter(|p| !p.is_empty()))
         {
@@ -120,7 +120,8 @@ impl Target {
         }
     }
 
-    /// Checks the whole list, so that a mistake does not show only when the first node is down.
+    /// The addresses of `--at`. All are validated now, so that a mistake in a later one is not
+    /// found only when the first node is down.
     fn addresses(&self, transport: &GrpcTransport) -> Result<Vec<String>, Usage> {
         let given = self.at.iter().flat_map(|part| part.split_whitespace());
         let all: Result<Vec<_>, _> = given.map(|addr| transport.check_addr(addr)).collect();
@@ -129,8 +130,8 @@ impl Target {
             .ok_or_else(|| Usage("name a node: --at HOST:PORT".to_owned()))
     }
 
-    /// Joins the errors of all addresses, and adds a hint: they mention `Config::tls`, which raftctl
-    /// sets through flags.
+    /// Joins the errors of all addresses, and adds a hint: they mention `Config::tls`, which
+    /// raftctl sets through flags.
     fn explain(&self, failures: &[String]) -> String {
         let hint = match self.tls() {
             // With TLS 1.3, the rejection of our certificate may be lost when the connection ends.
@@ -193,6 +194,7 @@ impl Connection {
         rank(self) > rank(other) && other.may_move_to(self)
     }
 
+    /// Whether a request for this node may go to the other, which must be in the same cluster.
     fn may_move_to(&self, other: &Self) -> bool {
         self.cluster().is_empty() || self.cluster() == other.cluster()
     }

@@ -1,4 +1,4 @@
-//! Notes of new addresses: when they count, and which are refused.
+//! Overrides of the members' addresses: when they apply, and which are refused.
 
 use super::*;
 
@@ -52,8 +52,7 @@ fn what_cannot_be_an_address_of_a_member_is_refused_by_name() {
         (&[(1, "a:1"), (1, "b:1")], "node 1 is named twice"),
         (&[(1, "a:1"), (2, "a:1")], "nodes 1 and 2 cannot both be at a:1"),
     ] {
-        let error = set(&disk, all).unwrap_err().to_string();
-        assert!(error.contains(words) && error.contains("/data/n1"), "{error}");
+        has(set(&disk, all).unwrap_err(), &[words, "/data/n1"]);
     }
     assert_eq!(image(&disk, &dir(1)), before);
 }
@@ -68,8 +67,7 @@ fn a_note_that_cannot_be_read_stops_the_start_and_names_the_line() {
         ("1 old-1:1 a", "line 1: \"a\" is not a host:port address"),
     ] {
         disk.set_contents(&path, text.as_bytes().to_vec());
-        let error = live_addresses(&disk, &dir(1), Some(&m)).unwrap_err().to_string();
-        assert!(error.contains(words) && error.contains("set_addresses"), "{error}");
+        has(live_addresses(&disk, &dir(1), Some(&m)).unwrap_err(), &[words, "set_addresses"]);
         assert!(report_of(&disk, 1).to_string().contains(words));
     }
     disk.set_contents(&path, vec![0xff, 0xfe]);
@@ -81,7 +79,6 @@ fn a_note_that_cannot_be_read_stops_the_start_and_names_the_line() {
 
 #[test]
 fn a_note_that_could_not_be_written_leaves_the_one_before() {
-    use crate::testing::vfs::{CrashStyle, Fault};
     let (disk, m) = (cluster(), membership(&[1, 2, 3], 4));
     set(&disk, &[(1, "a:1")]).unwrap();
     let whole = disk.duplicate();

@@ -1,7 +1,6 @@
 //! Every refusal names a remedy and changes nothing.
 
 use super::*;
-use crate::log::LogBatch;
 
 /// Returns the text of a refusal, and checks that the directory is unchanged.
 fn refused(disk: &FaultyVfs, id: NodeId, others: &[NodeId]) -> String {
@@ -10,12 +9,6 @@ fn refused(disk: &FaultyVfs, id: NodeId, others: &[NodeId]) -> String {
     assert_eq!(image(disk, &dir(id)), before, "{error}");
     assert_eq!(error.outcome(), crate::error::Outcome::NotApplied, "{error}");
     error.to_string()
-}
-
-fn has(text: &str, words: &[&str]) {
-    for words in words {
-        assert!(text.contains(words), "{words:?} is missing: {text}");
-    }
 }
 
 #[test]
@@ -39,14 +32,11 @@ fn a_directory_in_use_is_refused_by_every_call() {
 fn a_path_without_a_node_is_refused_and_left_alone() {
     let tmp = tempfile::tempdir().unwrap();
     let nowhere = tmp.path().join("nowhere");
-    let error = inspect(&nowhere).unwrap_err().to_string();
-    has(&error, &["there is no such directory"]);
-    let error = set_addresses(&nowhere, &[]).unwrap_err().to_string();
-    has(&error, &["check the path"]);
+    has(inspect(&nowhere).unwrap_err(), &["there is no such directory"]);
+    has(set_addresses(&nowhere, &[]).unwrap_err(), &["check the path"]);
     assert!(!nowhere.exists());
     std::fs::write(tmp.path().join("notes.txt"), "mine").unwrap();
-    let error = inspect(tmp.path()).unwrap_err().to_string();
-    has(&error, &["holds nothing of a node", "check the path"]);
+    has(inspect(tmp.path()).unwrap_err(), &["holds nothing of a node", "check the path"]);
     assert_eq!(std::fs::read_dir(tmp.path()).unwrap().count(), 1);
     let none: [&Path; 0] = [];
     has(&survey(&none).unwrap_err().to_string(), &["name the data directories"]);
@@ -109,9 +99,7 @@ fn copies_and_other_clusters_are_told_apart() {
 fn a_directory_without_a_cluster_or_without_data_is_refused() {
     let disk = FaultyVfs::new();
     disk.create_dir_all(&dir(1).join(SnapshotDir::NAME)).unwrap();
-    let mut wal = open(&disk, 1);
-    wal.identify(&Identity { cluster: None, ..identity(1) }).unwrap();
-    drop(wal);
+    open(&disk, 1).identify(&Identity { cluster: None, ..identity(1) }).unwrap();
     has(&refused(&disk, 1, &[]), &["belongs to no cluster yet", "nothing to recover"]);
     open(&disk, 1).identify(&identity(1)).unwrap();
     has(&refused(&disk, 1, &[]), &["received nothing of it yet", "another member"]);
@@ -120,10 +108,7 @@ fn a_directory_without_a_cluster_or_without_data_is_refused() {
 #[test]
 fn one_that_was_removed_does_not_bring_the_cluster_back() {
     let disk = cluster();
-    let mut wal = open(&disk, 3);
-    let record = Some(membership(&[1, 2], 12).encode());
-    wal.append(&[LogBatch { membership: record, ..LogBatch::default() }]).unwrap();
-    drop(wal);
+    record_membership(&disk, 3, membership(&[1, 2], 12).encode());
     has(&refused(&disk, 3, &[]), &["no member of the cluster any more", "of a member"]);
 }
 

@@ -1,7 +1,6 @@
 //! What `inspect` reports, and that it changes nothing.
 
 use super::*;
-use crate::testing::vfs::{CrashStyle, Fault};
 
 #[test]
 fn a_report_tells_who_whom_and_what() {
@@ -12,8 +11,7 @@ fn a_report_tells_who_whom_and_what() {
     assert_eq!(report.log.pending_changes, [15]);
     assert_eq!(report.place(), Some((OLD, 1)));
     assert_eq!((report.snapshots.len(), report.snapshots[0].relied), (1, true));
-    let text = report.to_string();
-    for words in [
+    let words = [
         "/data/n1",
         "node 1 of cluster 0000000000000000000000000000001d, raft id 1",
         "started 3 times",
@@ -28,9 +26,8 @@ fn a_report_tells_who_whom_and_what() {
         "not closed cleanly; nothing is torn",
         "snapshot at index 6 of term 1, 17 bytes, membership of index 4: the log relies on it",
         "Every checksum is right.",
-    ] {
-        assert!(text.contains(words), "{words:?} is missing:\n{text}");
-    }
+    ];
+    has(report, &words);
     open(&disk, 1).close().unwrap();
     assert!(report_of(&disk, 1).log.sealed);
 }
@@ -38,21 +35,16 @@ fn a_report_tells_who_whom_and_what() {
 #[test]
 fn what_was_agreed_to_and_never_founded_is_no_membership() {
     let disk = FaultyVfs::new();
-    let mut wal = open(&disk, 1);
-    wal.identify(&Identity { cluster: None, ..identity(1) }).unwrap();
+    open(&disk, 1).identify(&Identity { cluster: None, ..identity(1) }).unwrap();
     let agreed = membership(&[1, 2, 3], 0);
     for record in [agreed.encode(), Bytes::new()] {
-        let batch = LogBatch { membership: Some(record.clone()), ..LogBatch::default() };
-        wal.append(&[batch]).unwrap();
-        drop(wal);
+        record_membership(&disk, 1, record.clone());
         let report = report_of(&disk, 1);
         assert_eq!((&report.membership, report.damage.len()), (&None, 0));
         assert_eq!(report.agreed, Some(agreed.clone()).filter(|_| !record.is_empty()));
         let said = report.to_string();
         assert_eq!(said.contains("with nodes 1, 2 and 3, and does not know"), !record.is_empty());
-        let refused = recover_alone(&disk, 1).unwrap_err().to_string();
-        assert!(refused.contains("nothing to recover"), "{refused}");
-        wal = open(&disk, 1);
+        has(recover_alone(&disk, 1).unwrap_err(), &["nothing to recover"]);
     }
 }
 
@@ -101,19 +93,9 @@ fn damage_is_told_with_file_offset_and_remedy_and_the_rest_is_shown() {
     assert!(!report.is_sound() && !report.log.whole);
     assert_eq!(report.membership, Some(membership(&[1, 2, 3], 4)));
     assert_eq!(report.log.hard_state.term, 2);
-    let text = report.to_string();
-    let name = segment.file_name().unwrap().to_string_lossy().into_owned();
-    for words in [
-        "DAMAGED:",
-        &name,
-        "is damaged at offset",
-        "let it join again",
-        "not whole",
-        "node 2    voter",
-        "snapshot at index 6",
-    ] {
-        assert!(text.contains(words), "{words:?} is missing:\n{text}");
-    }
+    let name = segment.file_name().unwrap().to_str().unwrap();
+    has(&report, &["DAMAGED:", name, "is damaged at offset", "let it join again", "not whole"]);
+    has(&report, &["node 2    voter", "snapshot at index 6"]);
     flip(&disk, &dir(1).join("identity"), 20);
     let report = report_of(&disk, 1);
     assert!(report.identity.is_none() && report.membership.is_some());
@@ -126,13 +108,11 @@ fn the_body_of_every_snapshot_is_verified_and_a_missing_one_is_missed() {
     let path = report_of(&disk, 2).snapshots[0].path.clone();
     let size = disk.contents(&path).unwrap().len();
     flip(&disk, &path, size - 1);
-    let text = report_of(&disk, 2).to_string();
-    assert!(text.contains("checksum of the body is"), "{text}");
+    has(report_of(&disk, 2), &["checksum of the body is"]);
     disk.remove(&path).unwrap();
     let report = report_of(&disk, 2);
     assert!(!report.is_sound());
-    assert!(report.to_string().contains("relies on this snapshot, and it is missing"), "{report}");
-    assert!(report.to_string().contains("Put back an intact copy"), "{report}");
+    has(report, &["relies on this snapshot, and it is missing", "Put back an intact copy"]);
 }
 
 #[test]
@@ -146,15 +126,13 @@ fn the_longest_log_of_the_highest_term_is_the_one_to_recover_from() {
     let survey = survey_of(&disk, &[3, 4, 2]);
     assert_eq!((survey.best, survey.advice()), (Some(2), Advice::Recover(2)));
     assert_eq!(survey.quorums[0].missing, [1, 5, 6, 7]);
-    let text = survey.to_string();
-    for words in [
-        "Found 3 of 7 voters, 4 are needed; nodes 1, 5, 6 and 7 are missing.",
-        "recover from /data/n2, the most advanced (its log ends at index 14 of term 2)",
-        "What only nodes 1, 5, 6 and 7 had beyond index 14 (term 2) is lost for good",
-        "Entries 13 to 14 of this directory are not known to be committed",
-    ] {
-        assert!(text.contains(words), "{words:?} is missing:\n{text}");
-    }
+    has(&survey, &["Found 3 of 7 voters, 4 are needed; nodes 1, 5, 6 and 7 are missing."]);
+    has(
+        &survey,
+        &["recover from /data/n2, the most advanced (its log ends at index 14 of term 2)"],
+    );
+    has(&survey, &["What only nodes 1, 5, 6 and 7 had beyond index 14 (term 2) is lost for good"]);
+    has(&survey, &["Entries 13 to 14 of this directory are not known to be committed"]);
 }
 
 #[test]
@@ -170,9 +148,7 @@ fn in_the_middle_of_a_change_both_majorities_count() {
     assert_eq!(half.advice(), Advice::Recover(0), "{half}");
     assert!(half.quorums[0].is_met() && !half.quorums[1].is_met());
     assert!(half.to_string().contains("Found 0 of 3 voters, 2 are needed"), "{half}");
-    assert!(
-        report_of(&disk, 1).to_string().contains("majorities both of node 3, node 4 and node 5")
-    );
+    has(report_of(&disk, 1), &["majorities both of node 3, node 4 and node 5"]);
     assert_eq!(survey_of(&disk, &[1, 3, 4]).advice(), Advice::Start);
     let done = recover(&shared(&disk), &dir(1), &options(&[2], false)).unwrap();
     assert_eq!(done.plan.dismissed, [2, 3, 4, 5]);
