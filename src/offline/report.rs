@@ -200,14 +200,14 @@ impl Report {
             let indices = listed(&self.log.pending_changes);
             writeln!(f, "    changes that this node has not applied yet: at index {indices}")?;
         }
-        self.moved.iter().try_for_each(|moved| writeln!(f, "    noted: {moved}"))
+        self.moved.iter().try_for_each(|moved| writeln!(f, "    address override: {moved}"))
     }
 
     fn write_log(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let log = &self.log;
         let HardState { term, vote, commit } = log.hard_state;
         if !log.whole {
-            writeln!(f, "  log: not whole; the newest that could be read, file by file:")?;
+            writeln!(f, "  log: damaged; these are the newest values that its files still hold:")?;
         } else if log.last == log.compacted {
             writeln!(f, "  log: no entries above index {}", log.compacted.index)?;
         } else {
@@ -217,8 +217,8 @@ impl Report {
             self.write_terms(f)?;
         }
         let vote = match vote {
-            0 => "no vote in it".to_owned(),
-            id => format!("vote in it for {}", self.node_of(id)),
+            0 => "has not voted".to_owned(),
+            id => format!("voted for {}", self.node_of(id)),
         };
         writeln!(f, "    term {term}, {vote}; known to be committed up to index {commit}")?;
         match (&log.dropped_tail, log.sealed) {

@@ -121,9 +121,7 @@ pub(crate) fn run(command: Command) -> Result<Output> {
             let noted = offline::set_addresses(dir, &all)?;
             let mut lines: Vec<_> = noted.iter().map(|moved| format!("Noted: {moved}.")).collect();
             if noted.is_empty() {
-                lines.push(
-                    "Nothing is noted: every member is where the membership has it.".to_owned(),
-                );
+                lines.push("No overrides: the addresses in the membership apply.".to_owned());
             }
             let noted: Value =
                 noted.into_iter().map(|m| (m.node_id.to_string(), m.current)).collect();

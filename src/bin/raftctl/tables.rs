@@ -85,9 +85,9 @@ pub(crate) fn member_facts(overview: &Value) -> Value {
 fn source(overview: &Value) -> String {
     let id = text(&view(overview)["status"]["id"]);
     match overview["leader"].is_null() {
-        true => format!(
-            "This is the own view of node {id}, which reaches no leader: it may be out of date."
-        ),
+        true => {
+            format!("Node {id} reaches no leader. This is its own view, which may be out of date.")
+        }
         false => format!("This is the view of the leader, node {id}."),
     }
 }

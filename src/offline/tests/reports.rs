@@ -22,7 +22,7 @@ fn a_report_tells_who_whom_and_what() {
         "log: entries 6 to 15, 10 of them",
         "term 1: 6 to 12",
         "term 2: 13 to 15",
-        "term 2, vote in it for node 1; known to be committed up to index 12",
+        "term 2, voted for node 1; known to be committed up to index 12",
         "not closed cleanly; nothing is torn",
         "snapshot at index 6 of term 1, 17 bytes, membership of index 4: the log relies on it",
         "Every checksum is right.",
@@ -94,7 +94,7 @@ fn damage_is_told_with_file_offset_and_remedy_and_the_rest_is_shown() {
     assert_eq!(report.membership, Some(membership(&[1, 2, 3], 4)));
     assert_eq!(report.log.hard_state.term, 2);
     let name = segment.file_name().unwrap().to_str().unwrap();
-    has(&report, &["DAMAGED:", name, "is damaged at offset", "let it join again", "not whole"]);
+    has(&report, &["DAMAGED:", name, "is damaged at offset", "let it join again", "log: damaged"]);
     has(&report, &["node 2    voter", "snapshot at index 6"]);
     flip(&disk, &dir(1).join("identity"), 20);
     let report = report_of(&disk, 1);
