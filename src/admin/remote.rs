@@ -56,8 +56,9 @@ impl Remote {
             ["trouble"] => Ok(self.mailbox.trouble().into()),
             ["overview"] => Ok(self.mailbox.overview(&[]).await.into()),
             _ if !self.may_act => Err(Error::Invalid(
-                "this node only shows its status, because it does not require TLS itself: set \
-                 Config::tls without allow_plain, or Config::admin_without_tls"
+                "this node refuses backups and changes from raftctl, because it accepts connections \
+                 without TLS: set Config::admin_without_tls, or Config::tls without allow_plain, \
+                 and restart it"
                     .to_owned(),
             )),
             ["piece", id] => match self.download.exchange(number(id)?, Bytes::new()).await {

@@ -316,8 +316,8 @@ async fn warn_of_other_cluster(cx: Context, addrs: Vec<String>, own: ClusterId) 
                 directory";
                 "addr" => &addr, "own" => %own, "other" => %theirs);
             group.host.set_foreign_cluster(format!(
-                "the data directory belongs to cluster {own}, and {addr}, which was given, to \
-                 cluster {theirs}"
+                "the data directory belongs to cluster {own}, and {addr}, from the list of \
+                 peers, to cluster {theirs}"
             ));
             group.refresh_status();
         }

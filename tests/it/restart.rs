@@ -172,7 +172,7 @@ async fn a_node_with_data_warns_when_it_is_sent_to_another_cluster() {
     assert_eq!(node.count().await, 1);
     lines.until(slog::Level::Warning, "belongs to another cluster").await;
     let elsewhere = node.until(|s| !s.elsewhere.is_empty()).await.elsewhere;
-    let given = format!("and {}, which was given, to cluster", other.addr);
+    let given = format!("and {}, from the list of peers, to cluster", other.addr);
     assert_contains(&elsewhere, &["the data directory belongs to cluster", &given]);
     assert_eq!(node.status().await.unwrap().elsewhere, elsewhere);
     node.stop().await;
