@@ -42,10 +42,16 @@ pub struct RealVfs;
 #[derive(Debug)]
 struct RealFile(File);
 
-/// The open lock file. Closing it releases the lock.
+/// The open lock file.
 #[derive(Debug)]
-struct RealLock {
-    _file: File,
+struct RealLock(File);
+
+impl Drop for RealLock {
+    fn drop(&mut self) {
+        // Closing the file is not enough: a child process that the program is starting holds a copy
+        // of the descriptor until it calls `exec`. If this fails, the last close releases the lock.
+        let _ = os::unlock(&self.0);
+    }
 }
 
 impl VfsLock for RealLock {}
@@ -163,7 +169,7 @@ impl Vfs for RealVfs {
             // The previous owner may have removed the file, and another process may then lock a new
             // file of the same name.
             match os::is_at(&file, path) {
-                Ok(true) => return Ok(Some(Box::new(RealLock { _file: file }))),
+                Ok(true) => return Ok(Some(Box::new(RealLock(file)))),
                 Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
                 Ok(false) | Err(_) => {}
             }

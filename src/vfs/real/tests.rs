@@ -38,6 +38,17 @@ fn a_directory_sync_may_be_unsupported_but_a_file_sync_may_not() {
 }
 
 #[test]
+fn a_lock_is_released_although_a_child_process_holds_its_descriptor() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("LOCK");
+    let file = File::create(&path).unwrap();
+    assert!(os::try_lock(&file).unwrap());
+    let _inherited = file.try_clone().unwrap();
+    drop(RealLock(file));
+    assert!(os::try_lock(&File::open(&path).unwrap()).unwrap());
+}
+
+#[test]
 fn a_file_system_without_locks_gets_a_remedy() {
     for code in os::UNSUPPORTED.into_iter().chain(os::NO_LOCKS) {
         let text = explain_lock(io::Error::from_raw_os_error(code)).to_string();

@@ -86,6 +86,10 @@ pub(super) fn try_lock(file: &File) -> io::Result<bool> {
     }
 }
 
+pub(super) fn unlock(file: &File) -> io::Result<()> {
+    Ok(rustix::fs::flock(file, FlockOperation::Unlock)?)
+}
+
 /// Whether the path refers to this file.
 pub(super) fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     let (open, named) = (file.metadata()?, fs::metadata(path)?);

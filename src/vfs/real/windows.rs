@@ -96,6 +96,10 @@ pub(super) fn try_lock(file: &File) -> io::Result<bool> {
     }
 }
 
+pub(super) fn unlock(file: &File) -> io::Result<()> {
+    fs4::FileExt::unlock(file)
+}
+
 /// Whether the path refers to this file.
 pub(super) fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     let id = |file: &File| information(file).map(|i| (i.volume_serial_number(), i.file_index()));
