@@ -58,6 +58,7 @@ bugs! {
     EndsAtRemoval "ends-at-removal" "R17" Lifecycle(3000), "a removed node ends before the others know of its removal";
     MoveUnannounced "move-unannounced" "L3" Lifecycle(100), "a node does not announce its new address";
     CopyAnnounces "copy-announces" "R18" Lifecycle(300), "an old copy of a directory may change the address of its member";
+    LeaderCopyAnnounces "leader-copy-announces" "R18" Lifecycle(1000), "a copy of the leader's directory may change the address of the leader";
     RecoveredServes "recovered-serves" "L5" Lifecycle(300), "a recovered node serves although its list names another cluster";
 
     // Reads.

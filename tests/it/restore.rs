@@ -112,7 +112,7 @@ async fn the_old_state_outlives_a_backup_that_the_store_cannot_read() {
     let error = node.restore_foreign(back_up(&stranger).await).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
     let Err(Error::StoreFailed { index, remedy, .. }) = node.task.await.unwrap() else { panic!() };
-    assert_contains(&remedy, &["skip_apply"]);
+    assert_contains(remedy, &["skip_apply"]);
     node.mailbox.shutdown().await.unwrap();
     let skips = Config { skip_apply: vec![index], ..config() };
     let node = alone(dir.path(), Journal::default(), skips);

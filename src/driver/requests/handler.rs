@@ -148,7 +148,8 @@ impl PeerHandler {
         let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
         let view = self.group.host.view();
         // A node records no boot counter for itself, and it knows its own address.
-        if view.identity.is_some_and(|own| own.incarnation == *incarnation) && *addr != view.addr {
+        let is_own = view.identity.is_some_and(|own| own.incarnation == *incarnation);
+        if is_own && *addr != view.addr && !zoo::has(Bug::LeaderCopyAnnounces) {
             return Err(Error::Membership(format!(
                 "node {node_id} is running at {}, so the node at {addr} runs on a copy of its data \
                  directory. Stop the copy, or start it with an empty directory and its own node id",

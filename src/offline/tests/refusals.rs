@@ -24,7 +24,7 @@ fn a_directory_in_use_is_refused_by_every_call() {
         set_addresses(tmp.path(), &[]).map(drop),
     ];
     for result in all {
-        has(&result.unwrap_err().to_string(), &["locked by another process; stop it"]);
+        has(result.unwrap_err().to_string(), &["locked by another process; stop it"]);
     }
 }
 
@@ -39,7 +39,7 @@ fn a_path_without_a_node_is_refused_and_left_alone() {
     has(inspect(tmp.path()).unwrap_err(), &["holds nothing of a node", "check the path"]);
     assert_eq!(std::fs::read_dir(tmp.path()).unwrap().count(), 1);
     let none: [&Path; 0] = [];
-    has(&survey(&none).unwrap_err().to_string(), &["name the data directories"]);
+    has(survey(&none).unwrap_err().to_string(), &["name the data directories"]);
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn with_a_majority_at_hand_nobody_recovers_unless_forced() {
     let done = recover(&shared(&disk), &dir(1), &options(&[2], true)).unwrap();
     assert_ne!(done.cluster, OLD);
     // After the recovery, node 1 needs no other node.
-    has(&refused(&disk, 1, &[]), &["node 1 can elect a leader", "start it"]);
+    has(refused(&disk, 1, &[]), &["node 1 can elect a leader", "start it"]);
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn damage_is_no_ground_to_build_on() {
     // Damage in another directory counts as a loss, and its node as missing.
     let survey = survey_of(&disk, &[1, 3]);
     assert_eq!(survey.advice(), Advice::Recover(0));
-    has(&survey.losses(0).join("\n"), &["/data/n3 is damaged"]);
+    has(survey.losses(0).join("\n"), &["/data/n3 is damaged"]);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn copies_and_other_clusters_are_told_apart() {
         disk.create_dir_all(&dir(9).join(SnapshotDir::NAME)).unwrap();
         disk.set_contents(&dir(9).join(inside), bytes);
     }
-    has(&refused(&disk, 2, &[9]), &["copies of one directory", "only the newer one"]);
+    has(refused(&disk, 2, &[9]), &["copies of one directory", "only the newer one"]);
     recover_alone(&disk, 3).unwrap();
     let text = refused(&disk, 1, &[3]);
     has(&text, &["/data/n1 belongs to cluster", "directories of one cluster only"]);
@@ -100,16 +100,16 @@ fn a_directory_without_a_cluster_or_without_data_is_refused() {
     let disk = FaultyVfs::new();
     disk.create_dir_all(&dir(1).join(SnapshotDir::NAME)).unwrap();
     open(&disk, 1).identify(&Identity { cluster: None, ..identity(1) }).unwrap();
-    has(&refused(&disk, 1, &[]), &["belongs to no cluster yet", "nothing to recover"]);
+    has(refused(&disk, 1, &[]), &["belongs to no cluster yet", "nothing to recover"]);
     open(&disk, 1).identify(&identity(1)).unwrap();
-    has(&refused(&disk, 1, &[]), &["received nothing of it yet", "another member"]);
+    has(refused(&disk, 1, &[]), &["received nothing of it yet", "another member"]);
 }
 
 #[test]
 fn one_that_was_removed_does_not_bring_the_cluster_back() {
     let disk = cluster();
     record_membership(&disk, 3, membership(&[1, 2], 12).encode());
-    has(&refused(&disk, 3, &[]), &["no member of the cluster any more", "of a member"]);
+    has(refused(&disk, 3, &[]), &["no member of the cluster any more", "of a member"]);
 }
 
 #[test]

@@ -205,6 +205,7 @@ mod tests {
         tokio::time::advance(options.keepalive_interval + OVERDUE * 2).await;
         tokio::time::resume();
         assert_ne!(channels.attempt(&addr, &options).0.number, old);
+        assert_ne!(get(&channels, &addr).await.unwrap().1, old, "the replacement connects");
     }
 
     #[tokio::test]

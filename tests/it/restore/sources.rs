@@ -111,7 +111,7 @@ async fn a_backup_that_one_member_cannot_read_stops_no_node() {
         stranger.put("more").await;
         let error = sender.restore_foreign(back_up(&stranger).await).await.unwrap_err();
         let Error::Invalid(reason) = &error else { panic!("{error}") };
-        assert_contains(&reason, &["node 2", "an unknown format"]);
+        assert_contains(reason, &["node 2", "an unknown format"]);
         assert_eq!((first.count().await, second.count().await), (1, 1));
     }
     first.crash().await;

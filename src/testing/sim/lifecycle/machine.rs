@@ -39,6 +39,8 @@ pub(super) struct Machine {
     pub(super) is_leaving: bool,
     /// The number of the disk call that fails since the last start, and how.
     pub(super) disk_fault: Option<(u64, Fault)>,
+    /// An earlier fault since the last start, which has happened.
+    pub(super) earlier_fault: Option<Fault>,
 }
 
 pub(super) struct Process {
@@ -52,7 +54,17 @@ pub(super) struct Process {
 impl Machine {
     pub(super) fn new(id: NodeId, addr: String, config: Config, call: Call) -> Self {
         let disk = FaultyVfs::new();
-        Self { id, addr, disk, config, call, process: None, is_leaving: false, disk_fault: None }
+        Self {
+            id,
+            addr,
+            disk,
+            config,
+            call,
+            process: None,
+            is_leaving: false,
+            disk_fault: None,
+            earlier_fault: None,
+        }
     }
 
     pub(super) fn start(&mut self, network: &Network, logger: Logger) {
@@ -85,12 +97,13 @@ impl Machine {
             mailbox.watch().wait_for(|status| status.role == Role::Stopped).map(drop).await;
         }
         self.disk = self.disk.duplicate();
-        self.disk_fault = None;
+        (self.disk_fault, self.earlier_fault) = (None, None);
     }
 
-    /// The planned fault of the disk, if it has happened.
+    /// The last fault of the disk that has happened since the last start.
     pub(super) fn failed_disk(&self) -> Option<Fault> {
-        self.disk_fault.filter(|(call, _)| self.disk.calls() >= *call).map(|(_, fault)| fault)
+        let happened = self.disk_fault.filter(|(call, _)| self.disk.calls() >= *call);
+        happened.map(|(_, fault)| fault).or(self.earlier_fault)
     }
 
     pub(super) fn mailbox(&self) -> Option<Mailbox> {

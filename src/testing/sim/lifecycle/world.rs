@@ -256,7 +256,9 @@ impl World {
     pub(super) fn plan_disk_fault(&mut self, id: NodeId, calls: u64) {
         let (nth, fault) =
             (1 + self.rng.below(calls), self.rng.pick(&[Fault::Io, Fault::PowerOff]));
-        if let Some(machine) = self.machines.get_mut(&id).filter(|m| m.disk_fault.is_none()) {
+        let has_power = |m: &&mut Machine| m.failed_disk() != Some(Fault::PowerOff);
+        if let Some(machine) = self.machines.get_mut(&id).filter(has_power) {
+            machine.earlier_fault = machine.failed_disk();
             machine.disk.fail_at(nth, fault);
             machine.disk_fault = Some((machine.disk.calls() + nth, fault));
             self.note("disk faults", id);
@@ -266,9 +268,9 @@ impl World {
     fn heal(&mut self) {
         self.network.links.heal();
         *lock(&self.network.records) = self.addrs();
-        for machine in self.machines.values_mut().filter(|m| m.failed_disk().is_none()) {
+        for machine in self.machines.values_mut() {
             machine.disk.disarm();
-            machine.disk_fault = None;
+            (machine.earlier_fault, machine.disk_fault) = (machine.failed_disk(), None);
         }
     }
 

@@ -146,7 +146,8 @@ async fn refusals_arrive_typed() {
     const OTHER: ClusterId = ClusterId::from_u128(9);
     let other_cluster = Refusal::Cluster { ours: OTHER.to_string(), theirs: CLUSTER.to_string() };
     let other_directory = Refusal::Receiver("another data directory".to_owned());
-    let cases: [(fn(&mut Recorder), Refusal); 3] = [
+    type Change = fn(&mut Recorder);
+    let cases: [(Change, Refusal); 3] = [
         (|r| r.cluster = OTHER, other_cluster),
         (|r| r.incarnation = Incarnation::from_u128(5), other_directory),
         (|r| r.remove(1), Refusal::Removed(10)),
@@ -173,7 +174,8 @@ async fn one_that_is_removed_while_it_is_connected_is_told_so_and_need_not_speak
     one.deliver(&mut two, 2).await;
     two.handler.remove(1);
     two.transport.set_peers(peers(2, &[]));
-    one.expect(Event::Refused(2, Refusal::Removed(10))).await;
+    let first = until(&mut one.events, |e| matches!(e, Event::Refused(..)).then_some(e)).await;
+    assert_eq!(first, Event::Refused(2, Refusal::Removed(10)));
 }
 
 /// The peer admits this node, but responds with the identity of another data directory.
