@@ -48,7 +48,7 @@ pub(crate) enum Phase {
     Ended,
 }
 
-/// What exists once for each node, however many groups it runs.
+/// The state that all Raft groups of one node share.
 pub(crate) struct Host {
     pub(crate) config: Config,
     pub(crate) logger: Logger,
@@ -61,9 +61,10 @@ pub(crate) struct Host {
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
-    /// See [`Status::elsewhere`].
+    /// Describes a configured address that belongs to another cluster ([`Status::elsewhere`]).
     elsewhere: Mutex<String>,
-    /// See [`Status::certificate`] and [`Status::plain_unneeded`].
+    /// The problem with this node's certificate ([`Status::certificate`]), and whether plaintext is
+    /// still accepted needlessly ([`Status::plain_unneeded`]).
     tls: Mutex<(String, bool)>,
     /// The number of calls of `leave` whose removal is under way, or may still happen.
     leaving: AtomicUsize,
@@ -188,9 +189,9 @@ impl Host {
         *self.caller.write().unwrap_or_else(PoisonError::into_inner) = caller;
     }
 
-    /// Passes the current peers to the transport: before the event loop runs, and when a peer
-    /// reports its address. It reads the view in the same task set as the event loop, which also
-    /// does this, so the newest view is always passed last.
+    /// Passes the current peers to the transport. Called before the event loop starts, and when a
+    /// peer reports its address. The event loop passes them too. Both read the view in the same
+    /// task set, so an older list of peers never overwrites a newer one.
     pub(crate) fn set_peers(self: &Arc<Self>, caller: &Caller) {
         let host = self.clone();
         caller.set_peers(move || host.view().peers());
@@ -232,7 +233,7 @@ impl Host {
         self.reports().callers(&self.view()).map_or(given, Foreign::to_string)
     }
 
-    /// Whether the certificate, a foreign cluster or the removal of this node differ from `status`.
+    /// Whether `status` is out of date about TLS, a foreign cluster or the removal of this node.
     pub(crate) fn outdates(&self, status: &Status) -> bool {
         let (certificate, plain_unneeded) = lock(&self.tls).clone();
         status.certificate != certificate

@@ -24,7 +24,7 @@ use crate::error::Leader;
 use crate::transport::Peer;
 use crate::types::{Member, Membership, RaftId};
 
-/// The maximum number of hints for peers that are not in the membership.
+/// The maximum number of self-reported addresses (hints) kept for peers outside the membership.
 const MAX_UNKNOWN: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,8 @@ struct Found {
     recorded: String,
 }
 
-/// The hints and the discovered addresses, by raft id.
+/// Peer addresses by raft id: those that peers reported themselves (hints), and those that
+/// discovery found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KnownAddresses {
     by_raft: LiteMap<RaftId, Peer>,
@@ -43,8 +44,8 @@ pub(crate) struct KnownAddresses {
 }
 
 impl KnownAddresses {
-    /// Records the address of an accepted hello. `fresh`: this start of the peer has not sent it
-    /// before. Returns whether anything changed.
+    /// Records the address in a peer's accepted hello. `fresh` means that the peer has not reported
+    /// this address since it last started. Returns whether anything changed.
     pub(crate) fn heard(
         &mut self,
         membership: Option<&Membership>,
@@ -93,8 +94,9 @@ impl KnownAddresses {
         before != self.found
     }
 
-    /// Records a peer that answered as a member, but is unknown or not yet joined in this
-    /// membership. Returns whether it was added. It may need this node without knowing its address.
+    /// Records the address of a peer that discovery found running as a member, although `m` lacks
+    /// it or lists it as not yet joined. That peer may need this node without knowing its address.
+    /// Returns whether the peer was added.
     pub(crate) fn met(&mut self, m: &Membership, peer: Peer) -> bool {
         let id = peer.raft_id;
         joined(m, id).is_none()
@@ -108,7 +110,7 @@ impl KnownAddresses {
         m.members.iter().map(|member| member.addr.as_str()).chain(self.beside())
     }
 
-    /// The addresses from hints and from discovery, as opposed to those in the membership.
+    /// The addresses that peers reported or discovery found, as opposed to those in the membership.
     pub(crate) fn beside(&self) -> impl Iterator<Item = &str> {
         let said = self.by_raft.values().map(|peer| &peer.addr);
         said.chain(self.found.values().map(|found| &found.at)).map(String::as_str)
@@ -134,8 +136,8 @@ impl KnownAddresses {
     /// The leader with its current address, which the membership may not have yet.
     pub(crate) fn reach(&self, membership: Option<&Membership>, leader: Leader) -> Leader {
         let member = membership.and_then(|m| m.by_node(leader.id));
-        // If the addresses differ, the leader comes from a newer membership, and may be another
-        // data directory.
+        // If the addresses differ, `leader` comes from a newer membership, where its node id may
+        // belong to another data directory. It is then returned unchanged.
         match member.filter(|member| member.addr == leader.addr) {
             Some(member) => Leader { addr: self.addr(member).to_owned(), ..leader },
             None => leader,
@@ -158,8 +160,8 @@ impl KnownAddresses {
         known.chain(self.unknown(membership).cloned())
     }
 
-    /// The peers that the membership does not know: newer ones, and those that it still expects and
-    /// that have joined.
+    /// The peers that reported an address, but that the membership lacks or lists as not yet
+    /// joined.
     pub(crate) fn unknown<'a>(
         &'a self,
         membership: Option<&'a Membership>,
@@ -169,7 +171,8 @@ impl KnownAddresses {
     }
 }
 
-/// The member with this id, if it has joined. One that is only expected reports its own address.
+/// The member with this raft id, or `None` if it has not joined yet. Until the membership records
+/// the join, the address that the member reports itself is used.
 fn joined(m: &Membership, id: RaftId) -> Option<&Member> {
     m.by_raft(id).filter(|member| member.has_joined())
 }

@@ -17,8 +17,8 @@ pub(crate) struct BootCounters {
 }
 
 impl BootCounters {
-    /// Records the boot counter and address of a hello. Returns whether they are new; None if the
-    /// hello has no address and one is already known for this start.
+    /// Records the boot counter and address of a peer's hello. Returns whether they are new, or
+    /// `None` if the hello has no address and one is already known for this boot counter.
     ///
     /// # Errors
     /// `Sender` if the directory is a copy; `Busy` if [`MAX_SENDERS`] is reached.
@@ -34,7 +34,7 @@ impl BootCounters {
             self.by_raft.retain(|id, _| !membership.is_some_and(|m| m.was_removed(*id)));
         }
         if self.by_raft.len() >= MAX_SENDERS && !self.by_raft.contains_key(&from) {
-            return Err(Refusal::Busy(format!("{MAX_SENDERS} senders were heard of already")));
+            return Err(Refusal::Busy(format!("already tracking {MAX_SENDERS} peers, the limit")));
         }
         self.check(from, boot, addr).map_err(Refusal::Sender)?;
         let reported = (boot, addr.to_owned());
@@ -55,13 +55,13 @@ impl BootCounters {
         let Some((highest, at)) = self.by_raft.get(&from) else { return Ok(()) };
         if boot < *highest {
             return Err(format!(
-                "its data directory has been started {boot} times, but {highest} starts were heard \
-                 of: an older copy was restored. Start the node with an empty directory"
+                "the sender's data directory has boot counter {boot}, but had {highest} before: \
+                 an older copy was restored. Start the node with an empty directory"
             ));
         }
         if boot == *highest && !addr.is_empty() && !at.is_empty() && at != addr {
             return Err(format!(
-                "the same start of its data directory was heard of at {at}, and now at {addr}: two \
+                "the sender connected from {at} and now from {addr} without a restart: two \
                  processes run on copies of one directory. Stop one, and let it join with an empty \
                  directory"
             ));

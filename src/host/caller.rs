@@ -43,12 +43,13 @@ impl Caller {
         self.spawner.spawn(Box::pin(work));
     }
 
-    /// See [`Transport::check_addr`].
+    /// Validates an address and returns its canonical form ([`Transport::check_addr`]).
     pub(crate) fn check_addr(&self, addr: &str) -> Result<String, String> {
         self.transport.check_addr(addr)
     }
 
-    /// See [`Transport::has_common_names`].
+    /// Whether the transport can resolve one name to several machines
+    /// ([`Transport::has_common_names`]).
     pub(crate) fn has_common_names(&self) -> bool {
         self.transport.has_common_names()
     }

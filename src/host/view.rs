@@ -17,9 +17,9 @@ pub(crate) struct View {
     pub(crate) addresses: KnownAddresses,
     /// Whether others may know this node's address from an earlier run.
     pub(crate) is_known: bool,
-    /// Whether the node may still discard its identity and rejoin (R25). Meanwhile it reports its
-    /// cluster id but accepts no messages: if it connected under the old identity, its peers would
-    /// make it stop.
+    /// Whether the node may still discard its identity and rejoin as a new member (R25). While this
+    /// is set, it reports its cluster id but accepts no Raft messages: if it connected under the
+    /// old identity, its peers would make it stop.
     pub(crate) may_rejoin: bool,
     /// Configured addresses at which to look for members.
     pub(crate) seeds: Vec<String>,

@@ -19,11 +19,12 @@ use eraftpb::{EntryType, MessageType};
 
 /// Size in memory of an entry of the engine, without its payload.
 pub(super) const ENTRY_SIZE: usize = size_of::<eraftpb::Entry>();
-/// In memory, a last entry of this type holds [`Message::vitals`] on their way to or from the
-/// codec. The generated gRPC service passes only a `pb::Batch`, which is public and can get no new
-/// field. On the wire they have a field of their own: see [`BatchExtension`].
+/// A pseudo entry type. In memory, a last entry of this type carries a message's health data
+/// ([`Message::vitals`]) to or from the codec, because the generated gRPC service passes only a
+/// `pb::Batch`, which is public and can get no new field. On the wire, the data has a field of its
+/// own: see [`BatchExtension`].
 const VITALS: u32 = 100;
-/// Larger vitals are malformed.
+/// Maximum size of a message's health data (vitals), in bytes. More is refused as malformed.
 pub(super) const MAX_VITALS: usize = 16 << 10;
 /// Maximum length of the text of a refusal, in bytes. gRPC sends it in a header of limited size.
 const MAX_TEXT: usize = 512;
@@ -38,7 +39,7 @@ pub(super) struct BatchExtension {
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Vitals {
-    /// The position of their message in the batch.
+    /// The index, in the batch, of the message that this health data belongs to.
     #[prost(uint32, tag = "1")]
     message: u32,
     #[prost(bytes = "bytes", tag = "2")]
@@ -46,17 +47,18 @@ struct Vitals {
 }
 
 impl BatchExtension {
-    /// Moves the vitals out of the messages of a batch.
+    /// Moves the health data (vitals) out of the messages of a batch, for encoding.
     pub(super) fn take(batch: &mut pb::Batch) -> Self {
         let take = |(wire, message)| Some(Vitals { message, data: take_vitals(wire)? });
         Self { vitals: batch.messages.iter_mut().zip(0..).filter_map(take).collect() }
     }
 
-    /// Moves the vitals back into their messages.
+    /// Moves the health data (vitals) back into the messages of a decoded batch.
     pub(super) fn restore(self, batch: &mut pb::Batch) -> Result<(), Refusal> {
         for Vitals { message, data } in self.vitals {
             let wire = batch.messages.get_mut(message as usize);
-            let wire = wire.ok_or_else(|| malformed("vitals without a message"))?;
+            let wire =
+                wire.ok_or_else(|| malformed("health data for a message not in the batch"))?;
             wire.entries.push(vitals_entry(data));
         }
         Ok(())
@@ -131,7 +133,7 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
         }
         (false, None) => None,
         (true, None) => return Err(malformed("snapshot message without a header")),
-        (false, Some(_)) => return Err(malformed("snapshot header on another message")),
+        (false, Some(_)) => return Err(malformed("snapshot header on a non-snapshot message")),
     };
     let pb::Message { applied, health, protocol, program, .. } = wire;
     let aside = HeartbeatExtra { applied, health, protocol, program };

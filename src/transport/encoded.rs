@@ -10,7 +10,8 @@ pub(crate) struct Frame {
     pub(super) kind: Option<Kind>,
 }
 
-/// A frame from a sender that is not admitted yet. The other kinds are skipped, not decoded.
+/// The first frame of a connection, whose sender is not admitted yet. Kinds of frames that cannot
+/// open a connection are skipped, not decoded.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Opening {
     #[prost(message, optional, tag = "1")]

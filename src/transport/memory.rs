@@ -56,7 +56,8 @@ struct Local {
 /// The state of the connection to one peer.
 #[derive(Default)]
 struct Link {
-    /// The `run` and `peer_changes` of the peer's listener when it admitted this node.
+    /// The peer's listener instance (`run`) and its count of `set_peers` calls when it admitted
+    /// this node. If either changes, the handshake is repeated.
     admitted: Option<(u64, u64)>,
     down: bool,
     refusal: Option<Refusal>,
@@ -160,7 +161,8 @@ impl Route {
         self.network.route(&self.here, &self.there)
     }
 
-    /// Passes the messages to the handler that the receiver of a real stream would accept.
+    /// Passes the messages to the receiver's handler, except those that a real transport would
+    /// reject: snapshots, and messages with the wrong sender or receiver.
     fn deliver(&self, listener: &Listener, mut messages: Vec<Message>) {
         // A snapshot needs its body, so it must go through `send_snapshot`.
         messages.retain(|m| (m.from(), m.to()) == (self.from, self.to) && m.snapshot.is_none());

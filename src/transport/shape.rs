@@ -47,7 +47,8 @@ pub(crate) trait Shaped: prost::Message + Default {
     /// Its memory layout.
     const SHAPE: &'static Shape;
 
-    /// Removes what has no field in this type, and returns the bytes to append to its encoding.
+    /// Removes the data that this protobuf type has no field for, and returns it encoded, to be
+    /// appended to the encoding of the message.
     fn take_extension(&mut self) -> Vec<u8> {
         Vec::new()
     }
@@ -149,7 +150,7 @@ fn walk(mut wire: &[u8], shape: &'static Shape, left: &mut usize) -> Option<()> 
         match tag & 7 {
             0 => {
                 varint(&mut wire)?;
-                // The field may be a repeated number.
+                // Charge for one `u64`, because the field may be an element of a repeated field.
                 *left = left.checked_sub(size_of::<u64>())?;
             }
             1 => wire = wire.get(8..)?,

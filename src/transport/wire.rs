@@ -179,7 +179,7 @@ fn unwrap(envelope: encoded::Envelope) -> Result<Message, Refusal> {
     let message = message.ok_or_else(|| malformed("truncated, or not a Raft message"))?;
     let message = convert::from_wire(message)?;
     if vitals.as_ref().is_some_and(|vitals| vitals.len() > MAX_VITALS) {
-        return Err(malformed(format!("a status report above {MAX_VITALS} bytes")));
+        return Err(malformed(format!("health data larger than {MAX_VITALS} bytes")));
     }
     if offset > message.snapshot.as_ref().map_or(0, |meta| meta.size) {
         return Err(malformed("a snapshot that is resumed beyond its end"));

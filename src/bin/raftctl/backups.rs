@@ -133,7 +133,8 @@ async fn replace(node: &Connection, download: Download, path: &Path) -> Result<B
     partial.push(format!(".{}.partial", SystemTime::UNIX_EPOCH.elapsed()?.as_micros()));
     let partial = PathBuf::from(partial);
     let created = system::create_private(&partial);
-    let file = created.map_err(|e| format!("cannot write beside {}: {e}", path.display()))?;
+    let file = created
+        .map_err(|e| format!("cannot create a temporary file next to {}: {e}", path.display()))?;
     let fetch = async {
         let backup = download.copy(node, file).await?;
         RealVfs.rename(&partial, path)?;
@@ -141,7 +142,9 @@ async fn replace(node: &Connection, download: Download, path: &Path) -> Result<B
     };
     let backup = fetch.await.map_err(|error| match fs::remove_file(&partial) {
         Ok(()) => format!("no backup was written: {error}"),
-        Err(e) => format!("no backup was written: {error}; {} is left ({e})", partial.display()),
+        Err(e) => {
+            format!("no backup was written: {error}; cannot delete {} ({e})", partial.display())
+        }
     })?;
     path.parent().map(|dir| RealVfs.sync_dir(dir)).transpose()?;
     Ok(backup)

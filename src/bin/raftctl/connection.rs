@@ -43,7 +43,7 @@ pub(crate) struct Target {
     timeout: u32,
 }
 
-/// A request that may still take effect.
+/// The error for a request whose outcome is unknown: it may still take effect.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Unknown(String);
@@ -83,8 +83,8 @@ impl Target {
         best.ok_or_else(|| self.explain(&failures).into())
     }
 
-    /// Does `work` at `node`. If that fails and the node has lost its leader meanwhile, retries on
-    /// another one. Returns the node that did the work.
+    /// Runs `work` on `node`. If it fails, and `repeat` allows it, reconnects and retries on an
+    /// untried node of the same cluster that has a leader. Returns the node that did the work.
     pub(crate) async fn insist<T>(
         &self,
         mut node: Connection,
@@ -148,10 +148,10 @@ impl Target {
 /// When a request may go to another node after a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// It changes the cluster. After an unknown outcome, a late repetition could undo what happened
-    /// since.
+    /// The request changes the cluster, so it is not retried after an unknown outcome: a late retry
+    /// could undo a change that was made in between.
     IfNotApplied,
-    /// It changes nothing.
+    /// The request changes nothing, so a retry is always safe.
     Always,
 }
 
@@ -179,12 +179,12 @@ impl Connection {
         }
     }
 
-    /// The id of its node.
+    /// The id of the connected node.
     pub(crate) fn id(&self) -> &Value {
         &self.overview["node"]["status"]["id"]
     }
 
-    /// Its cluster; empty if it has none yet.
+    /// The cluster id of the connected node; empty if it has no cluster yet.
     pub(crate) fn cluster(&self) -> &str {
         self.overview["node"]["status"]["cluster_id"].as_str().unwrap_or_default()
     }

@@ -35,7 +35,8 @@ pub(crate) enum Command {
         #[arg(long)]
         yes: bool,
     },
-    /// `main` builds it from `restore` without a directory.
+    /// Replaces the state of the running cluster. `main` builds this variant when `restore` is
+    /// given no directory.
     #[command(skip)]
     Restore { backup: PathBuf, foreign: bool, yes: bool },
 }
@@ -148,7 +149,10 @@ pub(crate) async fn run(
         Command::ResetTime => {
             let reset = async |node: &Connection| node.act("reset-time").await;
             target.insist(node, Repeat::IfNotApplied, reset).await?;
-            print(&json!({ "done": true }), "The agreed time follows the clocks.".to_owned())?;
+            print(
+                &json!({ "done": true }),
+                "The cluster's time was reset to the system clocks.".to_owned(),
+            )?;
         }
         Command::Change(change) => {
             let (action, done) = request(change);
@@ -162,12 +166,18 @@ pub(crate) async fn run(
 /// The request for a change, and the message to print when it succeeds.
 fn request(change: Change) -> (String, &'static str) {
     match change {
-        Change::Add { id, addr, learner: false } => (format!("add-voter {id} {addr}"), "It votes."),
-        Change::Add { id, addr, .. } => (format!("add-learner {id} {addr}"), "It is a learner."),
-        Change::Remove { id, .. } => (format!("remove {id}"), "It is removed."),
-        Change::Replace { old, new, .. } => (format!("replace {old} {new}"), "It is replaced."),
-        Change::Promote { id } => (format!("promote {id}"), "It votes."),
-        Change::Demote { id } => (format!("demote {id}"), "It is a learner."),
+        Change::Add { id, addr, learner: false } => {
+            (format!("add-voter {id} {addr}"), "The node is a voter.")
+        }
+        Change::Add { id, addr, .. } => {
+            (format!("add-learner {id} {addr}"), "The node is a learner.")
+        }
+        Change::Remove { id, .. } => (format!("remove {id}"), "The node is removed."),
+        Change::Replace { old, new, .. } => {
+            (format!("replace {old} {new}"), "The node is replaced.")
+        }
+        Change::Promote { id } => (format!("promote {id}"), "The node is a voter."),
+        Change::Demote { id } => (format!("demote {id}"), "The node is a learner."),
         Change::Transfer { to: None } => ("transfer".to_owned(), "Leadership is handed over."),
         Change::Transfer { to: Some(to) } => {
             (format!("transfer {to}"), "Leadership is handed over.")

@@ -153,7 +153,7 @@ impl Usage {
     }
 }
 
-/// Marks a connection as in use until it is dropped.
+/// A guard that marks a connection as in use, until the guard is dropped.
 #[derive(Debug)]
 pub(super) struct Busy(Activity);
 

@@ -40,7 +40,7 @@ use crate::tasks;
 use crate::transport::{Handler, Peer, Refusal, check_welcome, newest};
 use crate::types::Message;
 
-/// The two lanes to one peer. Dropping it closes their connections.
+/// The two ordered message streams (lanes) to one peer. Dropping it closes their connections.
 pub(super) struct Link {
     shared: Arc<Shared>,
     /// The bulk lane for appends and their responses, and the fast lane for votes, heartbeats and
@@ -62,7 +62,7 @@ struct Shared {
 #[derive(Debug)]
 struct Handshake {
     hello: pb::Hello,
-    /// For each lane, the newest protocol version that the peer supported in its last welcome.
+    /// For each lane, the newest protocol version that the peer announced in its last handshake.
     spoken: [Option<u32>; 2],
 }
 
@@ -76,7 +76,7 @@ struct Lane {
     /// The boot counter of the connected peer. While connecting: the highest one that was known
     /// when the attempt began.
     boot: AtomicU64,
-    /// The last connection failed to switch to bare frames.
+    /// Whether the last connection failed to switch from gRPC to the cheaper bare frames.
     frames_failed: AtomicBool,
 }
 
@@ -200,7 +200,8 @@ impl Lane {
                     }
                 },
             }
-            // Nothing is sent before the welcome, so queued messages can go to the restarted peer.
+            // Nothing is sent before the handshake completes. Until then no message is lost, and
+            // the queue can be kept for the restarted peer.
             if self.outbox.is_open() {
                 return End::Lost("the peer has restarted".to_owned());
             }
@@ -325,10 +326,10 @@ impl Lane {
         None
     }
 
-    /// Checks that the welcome comes from the intended peer.
+    /// Checks that the handshake response (the welcome) comes from the intended peer.
     fn check(&self, welcome: Option<pb::Welcome>) -> Result<(), Refusal> {
         let Some(hello) = welcome.and_then(|w| w.hello) else {
-            return Err(Refusal::Malformed("a welcome without a hello".to_owned()));
+            return Err(Refusal::Malformed("a handshake response without a hello".to_owned()));
         };
         // One lock for both, so that the version cannot change between the check and the update.
         let mut handshake = lock(&self.link.handshake);

@@ -27,9 +27,11 @@ use crate::transport::Refusal;
 use crate::transport::shape::{self, Shaped};
 use input::Input;
 
-/// The first byte of such a connection. Neither HTTP nor TLS begins with it.
+/// The first byte of a connection that uses bare frames instead of gRPC. Neither HTTP nor TLS
+/// begins with it.
 pub(super) const OPENING: u8 = 0xF1;
-/// The metadata key with which the response to `Exchange` offers such connections.
+/// The metadata key with which a server announces, in its response to `Exchange`, that it also
+/// accepts bare frames instead of gRPC.
 pub(super) const OFFER: &str = "raftline-frames";
 
 // The kinds of frames.
@@ -46,11 +48,11 @@ const MAX_KEPT_BUFFER: usize = 2 << 20;
 /// How long `close` may take to write the last frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// One end of a connection of bare frames.
+/// One end of a connection that carries length-prefixed ("bare") frames instead of gRPC.
 pub(super) struct Frames<S = Io> {
     io: S,
     input: Input,
-    /// Empty once all of it is written and flushed.
+    /// The encoded frames to send. Cleared once all of them are written and flushed.
     output: Vec<u8>,
     written: usize,
     /// The keep-alive interval and timeout.
@@ -198,8 +200,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         Ok(())
     }
 
-    /// Queues a keep-alive, unless output is pending: any bytes count as one. So a peer that only
-    /// pings cannot fill the memory.
+    /// Queues a keep-alive, unless output is pending, which the peer counts as a keep-alive too. So
+    /// a peer that only sends pings cannot make the output buffer grow.
     fn answer(&mut self) {
         self.answered = self.heard;
         if self.output.is_empty() {

@@ -416,7 +416,7 @@ fn closed(addr: &str) -> TransportError {
     TransportError::lost(addr, "this node is shutting down")
 }
 
-/// Releases the lock before it calls the handler.
+/// Reports these peers to the handler as unreachable, after releasing the lock.
 fn report_unreachable(links: MutexGuard<'_, Links>, peers: Vec<RaftId>) {
     let Some(handler) = links.handler.clone() else { return };
     drop(links);

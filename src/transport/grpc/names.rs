@@ -57,7 +57,7 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
     if let Ok(literal) = at.parse() {
         return Ok(vec![literal]);
     }
-    // An `srv:` entry is only dialled if `places` has found no other machine behind it.
+    // An `srv:` address gets here only if `places` has found no other node in its SRV records.
     if let Some(name) = srv_name(addr) {
         let failure = srv::lookup(name).await.err();
         let reason = failure.as_deref().unwrap_or("its SRV records list no other node yet");

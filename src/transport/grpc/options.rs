@@ -52,14 +52,15 @@ pub struct GrpcOptions {
     pub backoff_min: Duration,
     /// The longest delay, before a random jitter of up to the same amount. Default 500 ms.
     pub backoff_max: Duration,
-    /// Whether Raft messages use bare frames instead of a gRPC stream, if the peer supports them.
-    /// Default true.
+    /// Whether Raft messages are sent in length-prefixed ("bare") frames, which cost less than a
+    /// gRPC stream, if the peer supports them. Default true.
     pub bare_lanes: bool,
     /// The logger for outages, refusals and recoveries. The default discards all lines.
     pub logger: slog::Logger,
     /// TLS on every connection. Default: none.
     pub tls: Option<Tls>,
-    /// How long a lane waits for the welcome in bare frames, beyond three round trips.
+    /// The timeout for the handshake of a bare-frame connection, in addition to three times the
+    /// duration of the gRPC handshake.
     pub(super) frames_within: Duration,
     /// The certificates that the transport has loaded from the files of `tls`.
     pub(super) security: Arc<Security>,

@@ -60,9 +60,9 @@ struct Queue {
     messages: VecDeque<Message>,
     bytes: usize,
     overflowing: bool,
-    /// The peer has welcomed the newest session.
+    /// Whether the handshake of the newest connection (session) is complete, so that it may send.
     open: bool,
-    /// Wakes the newest session, and identifies it.
+    /// Wakes the sender of the newest connection (session). The pointer also identifies it.
     wake: Arc<Notify>,
 }
 
@@ -91,7 +91,8 @@ impl Outbox {
         Push::Queued
     }
 
-    /// Ends the current session and begins a new one, which gets the queued messages.
+    /// Starts a [`Session`] for a new connection, and ends the previous one. The queued messages
+    /// are kept for the new connection.
     pub(super) fn begin(self: &Arc<Self>) -> Session {
         let mut q = lock(&self.queue);
         let wake = Arc::new(Notify::new());
@@ -100,19 +101,19 @@ impl Outbox {
         Session { outbox: self.clone(), wake, pending: VecDeque::new(), next: None }
     }
 
-    /// Allows the newest session to send.
+    /// Allows the newest connection to send, once its handshake is complete.
     pub(super) fn open(&self) {
         let mut q = lock(&self.queue);
         q.open = true;
         q.wake.notify_one();
     }
 
-    /// Whether the newest session may send.
+    /// Whether the newest connection has completed its handshake, and may send.
     pub(super) fn is_open(&self) -> bool {
         lock(&self.queue).open
     }
 
-    /// Ends the session and drops the queued messages.
+    /// Drops the queued messages, and ends the [`Session`] of the current connection.
     pub(super) fn reset(&self) {
         let mut q = lock(&self.queue);
         let dropped = mem::take(&mut *q);

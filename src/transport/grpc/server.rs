@@ -58,7 +58,7 @@ struct Shared {
     on_admitted: OnAdmitted,
     calls: Semaphore,
     snapshots: Semaphore,
-    /// The newest stream of each peer and lane, as the signal that ends it.
+    /// For each peer and lane number, the signal that ends its newest incoming stream.
     newest: Mutex<LiteMap<(RaftId, u32), Arc<Notify>>>,
     /// Signals open streams to check their hello again.
     peers_changed: watch::Sender<()>,
@@ -126,8 +126,8 @@ impl RaftService {
         Ok(request)
     }
 
-    /// Checks that the client certificate permits a request, or the identity `member`. A mounted
-    /// server does its own checks.
+    /// Checks that the client's certificate allows it to send requests or, if `member` is given, to
+    /// act as that member. Skipped in the user's own server, which does its own checks.
     fn allow(
         &self,
         activity: Option<&Activity>,
@@ -151,7 +151,8 @@ impl RaftService {
         Ok((handler, ours))
     }
 
-    /// Admits a lane by its first batch, and ends the older one of the same peer and number.
+    /// Admits a peer's message stream (lane) by the hello in its first batch, and ends the previous
+    /// stream with the same peer and lane number.
     fn open_lane(
         &self,
         first: pb::Batch,
@@ -261,7 +262,8 @@ impl pb::raft_server::Raft for RaftService {
             let held = handler.snapshot_held(hello.from, resume.file);
             return held.map(snapshot_resume::answer).map_err(refuse);
         }
-        let message = start.message.ok_or_else(|| malformed("a snapshot without a message"))?;
+        let message =
+            start.message.ok_or_else(|| malformed("a snapshot without its Raft message"))?;
         let message = Message { resume, ..receive(message, hello.from, hello.to)? };
         let Some(size) = message.snapshot.as_ref().map(|meta| meta.size) else {
             return Err(malformed("a snapshot without a header"));
@@ -310,7 +312,7 @@ struct Lane {
     handler: Arc<dyn Handler>,
     shared: Arc<Shared>,
     replaced: Arc<Notify>,
-    /// `None` in a mounted server.
+    /// The usage of the connection. `None` if the service is mounted in the user's own server.
     activity: Option<Activity>,
     _busy: Option<Busy>,
 }
@@ -396,7 +398,9 @@ fn member(request: &pb::Request) -> Option<(NodeId, &str)> {
 fn receive(wire: pb::Message, from: RaftId, to: RaftId) -> Result<Message, Status> {
     if (wire.from, wire.to) != (from, to) {
         let (f, t) = (wire.from, wire.to);
-        return Err(malformed(format!("a message {f} -> {t} on the stream {from} -> {to}")));
+        return Err(malformed(format!(
+            "a message {f} -> {t} was sent on the stream for raft ids {from} -> {to}"
+        )));
     }
     convert::from_wire(wire).map_err(refuse)
 }

@@ -23,7 +23,7 @@ const FILE: &str = "raftline-file";
 const OFFSET: &str = "raftline-offset";
 const CRC32: &str = "raftline-crc32";
 
-/// Asks a peer how much of a file it holds.
+/// Asks a peer how much of a snapshot file it has kept from an interrupted transfer.
 ///
 /// # Errors
 /// `Unreachable` when there was no connection, `Refused` by the peer, else `Lost`.

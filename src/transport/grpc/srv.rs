@@ -141,8 +141,9 @@ impl Resolver {
                 Ok(targets) if targets.is_empty() => {}
                 Ok(targets) => return Ok(targets),
                 Err(reason) => {
-                    // This search domain may have records, and the next one could belong to another
-                    // cluster.
+                    // The failed search domain may have records, and a later one could belong to
+                    // another cluster. So skip the other search domains, and try only the name as
+                    // given.
                     only_given |= name != given;
                     failure.get_or_insert(reason);
                 }

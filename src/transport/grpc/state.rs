@@ -42,8 +42,8 @@ impl State {
         let now = Instant::now();
         let jitter =
             Duration::from_millis(getrandom::u32().map_or(0, |n| n % RETIRE_JITTER_MS).into());
-        // If so little time is left, this connection has already replaced one, and the certificate
-        // was not renewed. Replacing it again would not help.
+        // A connection that starts this close to the expiry is not replaced early: the certificate
+        // was not renewed in time, so the next connection would be no better.
         let latest = RETIRE_MIN * 2 + Duration::from_millis(RETIRE_JITTER_MS.into());
         let left = time_left.filter(|left| *left > latest);
         Self {

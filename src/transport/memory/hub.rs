@@ -52,14 +52,14 @@ pub(super) struct Listener {
     pub(super) handler: Arc<dyn Handler>,
     /// Distinguishes this listener from earlier ones at the same address.
     pub(super) run: u64,
-    /// How often the link to it was cut.
+    /// How often the link from the sender to this listener was cut.
     pub(super) cuts: u64,
-    /// How often it has called `set_peers`.
+    /// How often the listening node has called `set_peers`.
     pub(super) peer_changes: u64,
 }
 
 impl Listener {
-    /// Whether there was no cut and no restart between the two.
+    /// Whether both are the same listener, with no link cut and no restart in between.
     pub(super) fn same(&self, other: &Self) -> bool {
         (self.run, self.cuts) == (other.run, other.cuts)
     }

@@ -295,7 +295,8 @@ async fn read(reader: &mut Reader) -> io::Result<Frame> {
 async fn read_body(reader: &mut Reader, length: u32) -> io::Result<Bytes> {
     let (length, mut bytes) = (check_length(length as usize)?, Vec::new());
     while let missing @ 1.. = length - bytes.len() {
-        // The length is untrusted, so the buffer at most doubles.
+        // The announced length is untrusted, so grow the buffer only as bytes arrive, at most
+        // doubling it each time.
         if bytes.len() == bytes.capacity() {
             bytes.reserve_exact(missing.min(bytes.len().max(64 << 10)));
         }

@@ -29,7 +29,7 @@ pub(super) struct Input {
     shared: BytesMut,
     /// Kind and length of the current frame, once its header is parsed.
     begun: Option<(u8, usize)>,
-    /// Its body so far, if it is large.
+    /// The part of the current frame's body received so far, if the frame is above [`LARGE`].
     large: BytesMut,
 }
 
@@ -51,7 +51,7 @@ impl Input {
             let (kind, length) = (self.shared.get_u8(), self.shared.get_u32_le() as usize);
             if length > self.limit {
                 let reason =
-                    format!("a message of {length} bytes, and the limit is {}", self.limit);
+                    format!("a message of {length} bytes exceeds the limit of {}", self.limit);
                 return Err(Status::out_of_range(reason));
             }
             self.begun = Some((kind, length));

@@ -113,8 +113,8 @@ impl Trust {
         }
     }
 
-    /// The certificates without which a chain does not verify at this time, and the one whose
-    /// expiry will make it fail. A file may hold others, such as a former intermediate certificate.
+    /// The certificates of `chain` that matter at time `at`: those needed to verify it, and the one
+    /// whose expiry will make it fail. A file may hold others, such as a former intermediate.
     pub(super) fn needed(&self, chain: &[Certificate], at: Time) -> Vec<Certificate> {
         let fails = |chain: &[Certificate], at| self.verify(chain, Role::Client, at).is_err();
         let ends = chain.iter().map(|certificate| certificate.not_after);

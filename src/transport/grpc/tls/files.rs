@@ -57,7 +57,7 @@ impl Files {
         let mut out_of_files = false;
         let mut one = |field: &str, path: &Path| match (read(path), path.display()) {
             _ if path.as_os_str().is_empty() => {
-                Err("it needs three files: cert, key and ca".to_owned())
+                Err("a path is empty: TLS needs three files: cert, key and ca".to_owned())
             }
             (Ok(bytes), _) if bytes.len() as u64 <= MAX_FILE => Ok(bytes),
             (Ok(_), path) => Err(format!(
@@ -86,8 +86,8 @@ impl Files {
         let mut chain = certificates(&tls.cert, &parse(&tls.cert, &self.cert)?)?;
         if chain.len() > MAX_CHAIN {
             return Err(format!(
-                "{cert}: holds more than {MAX_CHAIN} certificates; keep that of the node and its \
-                 intermediate ones"
+                "{cert}: holds more than {MAX_CHAIN} certificates; keep only the node's \
+                 certificate and its intermediate certificates"
             ));
         }
         let private = parse(&tls.key, &self.key)?.key().map_err(|e| format!("{key}: {e}"))?;
@@ -144,7 +144,8 @@ pub(super) struct Identity {
 
 /// An identity and the trusted CAs, ready for use.
 pub(super) struct Loaded {
-    /// The files, if both parts come from the same read.
+    /// The file contents that were loaded. `None` if `identity` and `trust` come from different
+    /// reads, after a partial reload.
     source: Option<Files>,
     pub(super) identity: Arc<Identity>,
     pub(super) trust: Arc<Trust>,
@@ -197,7 +198,8 @@ impl Requirements<'_> {
             Err(reason) => reason,
         };
         let mixed = |identity, trust| self.combine(identity, trust).and_then(working).ok();
-        // The CA file first: it may revoke a certificate.
+        // The new files cannot be used together. Try the new CA file alone first, because removing
+        // a CA from it revokes certificates.
         let trust = files.trust(self.tls).ok();
         let is_current = trust.as_ref().is_some_and(|trust| trust.roots == current.trust.roots);
         let identity = files.identity(self.tls).ok();

@@ -16,7 +16,7 @@ use super::open::Grant;
 /// An established connection. It is an enum so that a socket operation needs no indirect call.
 pub(in crate::transport::grpc) enum Io {
     Plain(TcpStream),
-    /// It fails once its certificates no longer verify.
+    /// A TLS stream, whose reads and writes fail once its certificates no longer verify.
     Tls(Box<TlsStream<TcpStream>>, Arc<Grant>),
 }
 
@@ -75,7 +75,7 @@ impl AsyncWrite for Io {
         }
     }
 
-    /// Both kinds of stream write vectors.
+    /// Plain and TLS streams both support vectored writes.
     fn is_write_vectored(&self) -> bool {
         true
     }

@@ -179,7 +179,8 @@ impl Security {
         let names = self.expected(tls, addr, node);
         let servers: Result<Vec<_>, _> =
             names.iter().map(|name| ServerName::try_from(name.clone())).collect();
-        let servers = servers.map_err(|e| format!("no certificate can be for {names:?}: {e}"))?;
+        let servers =
+            servers.map_err(|e| format!("{names:?} has an invalid TLS server name: {e}"))?;
         let Some(first) = servers.first().cloned() else {
             return Err("the address has no host name".to_owned());
         };
@@ -195,7 +196,10 @@ impl Security {
                 let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 // An operator that has taken over a member's address must not receive the log.
                 if node.is_some() && peer.first().is_some_and(|c| Names::of(c).is_operator(tls)) {
-                    return Err("the certificate there is an operator's (Config::tls)".to_owned());
+                    return Err(
+                        "the peer's certificate is an operator's, not a member's (Config::tls)"
+                            .to_owned(),
+                    );
                 }
                 lock(&self.with_tls).extend(node);
                 let grant = self.grants.add(&loaded, Role::Client, peer, began);

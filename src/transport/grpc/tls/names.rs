@@ -20,7 +20,7 @@ use crate::types::NodeId;
 pub(super) struct Names {
     /// The DNS names among its alternative names.
     pub(super) dns: Vec<String>,
-    /// The IP addresses among them.
+    /// The IP addresses among the certificate's alternative names.
     pub(super) ips: Vec<IpAddr>,
     /// The common name of the subject.
     common: Vec<String>,
@@ -130,7 +130,7 @@ pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> 
 #[derive(Debug)]
 pub(super) struct AnyOf {
     pub(super) verifier: Arc<WebPkiServerVerifier>,
-    /// At least one.
+    /// The acceptable names; never empty.
     pub(super) names: Vec<ServerName<'static>>,
     /// The names of a certificate that was refused, for the error message.
     pub(super) refused: OnceLock<Names>,

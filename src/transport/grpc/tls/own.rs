@@ -10,16 +10,17 @@ use crate::config::Tls;
 
 const HOUR: Time = 3600;
 const DAY: Time = 24 * HOUR;
-/// A certificate is reported in the last fifth of its lifetime. Automatic issuers renew it earlier.
+/// The expiry warning begins in the last fifth of a certificate's lifetime. Automatic issuers renew
+/// it before that.
 const WARNING_SHARE: Time = 5;
-/// No certificate is reported earlier than this before it expires.
+/// The expiry warning begins at most this long before a certificate expires.
 const MAX_WARNING: Time = 30 * DAY;
 
 /// The certificates on whose dates this node depends.
 pub(super) struct Validity {
-    /// From the file `cert`.
+    /// The certificate chain of this node, from the file `cert`.
     chain: Vec<Certificate>,
-    /// From the file `ca`.
+    /// The CA that has signed the chain, from the file `ca`.
     root: Option<Certificate>,
 }
 

@@ -16,7 +16,7 @@ const BEGIN_IN_BASE64: &str = "LS0tLS1CRUdJT";
 /// The blocks of one file.
 pub(super) struct Pem {
     blocks: Vec<Block>,
-    /// What the file holds if it has no blocks.
+    /// What the file holds instead of PEM blocks, if it has none, for the error message.
     instead: &'static str,
 }
 
@@ -133,7 +133,7 @@ impl Pem {
 impl Block {
     fn decode<T: PemObject>(&self, label: &str, number: usize) -> Result<T, String> {
         let pem = format!("{BEGIN} {label}{DASHES}\n{}\n{END} {label}{DASHES}\n", self.body);
-        // The parser's error quotes its input.
+        // Drop the parser's error: it quotes its input, which may be a private key.
         T::from_pem_slice(pem.as_bytes()).map_err(|_| {
             format!("PEM block {number} is not valid base64: the file is damaged; copy it again")
         })
