@@ -16,7 +16,7 @@ use units::{duration, maybe_duration, size};
 pub(crate) use validate::LONGEST_TIMEOUT;
 
 const MIB: u64 = 1 << 20;
-/// Space for the fields around the payload of a message.
+/// Bytes allowed for the fields of a message other than its payload.
 const ENVELOPE: u64 = 64 << 10;
 /// Every node accepts messages up to this size, even if its own limits are lower: each member must
 /// receive each committed entry. It is no higher, because an unauthenticated client could make a
@@ -24,8 +24,8 @@ const ENVELOPE: u64 = 64 << 10;
 const ALWAYS_ACCEPTED: u64 = MAX_APPEND + ENVELOPE;
 /// The largest `max_size_per_msg` that is used as given.
 const MAX_APPEND: u64 = 256 * MIB;
-/// What a larger one stands for. raft-rs does not count the framing of each entry, so this stays
-/// well below the size that every node accepts.
+/// The limit used when `max_size_per_msg` is above [`MAX_APPEND`]. raft-rs does not count the
+/// framing of each entry, so this stays well below the size that every node accepts.
 const UNLIMITED_APPEND: u64 = 64 * MIB;
 /// raft-rs allocates a buffer of `max_inflight_msgs` slots for each peer.
 const MAX_INFLIGHT: usize = 1 << 16;
@@ -126,15 +126,16 @@ pub struct Config {
     /// next by a different amount, less than a fifth, so that members take their snapshots at
     /// different times. Default 100,000.
     pub snapshot_entries: u64,
-    /// Bytes of log after which a snapshot is taken; if the state is larger, the log must grow by
-    /// the size of the state. A Store that syncs is synced instead, after a quarter of it. Default
-    /// 64 MiB.
+    /// A snapshot is taken once the log has grown by this many bytes, or by the size of the state
+    /// if that is larger. A Store that implements `sync_through` is synced instead, after a quarter
+    /// of this many bytes. Default 64 MiB.
     #[serde(deserialize_with = "size")]
     pub snapshot_bytes: u64,
     /// Entries that compaction keeps below a snapshot, for followers that lag a little. Default
     /// 10,000.
     pub snapshot_trailing_entries: u64,
-    /// The maximum total size of those entries, in bytes. Default 16 MiB.
+    /// The maximum total size in bytes of the entries that `snapshot_trailing_entries` keeps.
+    /// Default 16 MiB.
     #[serde(deserialize_with = "size")]
     pub snapshot_trailing_bytes: u64,
     /// Bytes of snapshots that this node sends per second, to all receivers together; at least 1
@@ -142,8 +143,8 @@ pub struct Config {
     /// Default 0: no limit.
     #[serde(deserialize_with = "size")]
     pub snapshot_rate: u64,
-    /// Bytes of the Store's view that this node writes to a snapshot per second; at least 1 MiB.
-    /// Keep it well above the rate at which the log grows. Default 0: no limit.
+    /// Limits how fast this node writes the Store's state to a snapshot file, in bytes per second;
+    /// at least 1 MiB. Keep it well above the rate at which the log grows. Default 0: no limit.
     #[serde(deserialize_with = "size")]
     pub capture_rate: u64,
     /// How long a call of the `Mailbox` waits, 30 days at most. Default 5 s.
@@ -266,10 +267,11 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Replaces the special values of raft-rs by the limits that they stand for.
+    /// Replaces the special values that raft-rs allows, such as 0 and `u64::MAX`, by actual limits.
     pub(crate) fn effective(self) -> Self {
         Self {
-            // A message holds at least one entry, so 1 has the effect of 0.
+            // A message always holds at least one entry, so a limit of 1 byte acts like a limit of
+            // 0.
             max_size_per_msg: self.append_size().max(1),
             max_inflight_msgs: self.max_inflight_msgs.min(MAX_INFLIGHT),
             ..self
@@ -290,7 +292,8 @@ impl Config {
         self.append_size().saturating_add(self.max_entry_size).saturating_add(ENVELOPE)
     }
 
-    /// The size up to which this node fills gRPC messages, with the automatic value worked out.
+    /// The size up to which this node fills gRPC messages: `grpc_message_size`, or if that is 0, a
+    /// size computed from the entry and append limits.
     pub fn message_size(&self) -> u64 {
         self.grpc_message_size.max(self.needed_message_size())
     }

@@ -21,7 +21,8 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// command, whatever a later call returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was applied: the Store rejected it, as it does on every replica, or its reply was lost.
+    /// The command was applied, despite the error: the Store rejected it, as it does on every
+    /// replica, or its reply was lost.
     Applied,
     /// This call did not apply it and never will: a retry is safe. If the command has a key, retry
     /// with the same key, because an earlier call may have applied it.
@@ -84,9 +85,9 @@ pub enum Error {
     #[error("overloaded: {what} has reached its limit of {bound}; try again later")]
     #[doc(alias = "backpressure")]
     Overloaded {
-        /// What is full.
+        /// The queue or resource that is full.
         what: &'static str,
-        /// Its limit.
+        /// The limit that was reached.
         bound: u64,
     },
     /// The command is larger than `Config::max_entry_size`. Not applied. Split it or raise the
@@ -140,9 +141,9 @@ pub enum Error {
     /// restored a snapshot that holds the command, or the answer under its key was dropped. Do not
     /// repeat the command. Read the state to see its effect.
     #[error(
-        "the command was applied, and its reply is lost: this node took the state from a \
-         snapshot, or newer answers have replaced the one under its key. Do not repeat the \
-         command; read the state to see its effect"
+        "the command was applied, and its reply is lost: this node restored a snapshot that \
+         already includes the command, or the reply cached for its idempotency key was evicted. \
+         Do not repeat the command; read the state to see its effect"
     )]
     ReplyLost,
     /// The Store called the [`Mailbox`](crate::Mailbox) of its own node, and the call would have
@@ -197,7 +198,7 @@ pub enum Error {
         addr: String,
         /// What to do.
         hint: &'static str,
-        /// Why.
+        /// The error from the operating system.
         #[source]
         source: std::io::Error,
     },
@@ -218,7 +219,7 @@ pub enum Error {
     Unreachable {
         /// The address.
         addr: String,
-        /// Why.
+        /// Why the peer could not be reached.
         reason: String,
     },
     /// The Store failed or panicked while it applied, or restored; the node has stopped.
@@ -241,7 +242,7 @@ pub enum Error {
     },
 }
 
-/// What can be wrong with files.
+/// An error in the files of the log, the snapshots or the data directory.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
@@ -249,9 +250,9 @@ pub enum StorageError {
     /// touched again.
     #[error("{op} {}: {source}", .path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         op: &'static str,
-        /// On which file.
+        /// The file or directory that the operation was on.
         path: PathBuf,
         /// Why it failed.
         #[source]
@@ -262,7 +263,7 @@ pub enum StorageError {
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The byte offset of the damage in the file.
         offset: u64,
         /// What is wrong.
         reason: String,
@@ -273,8 +274,8 @@ pub enum StorageError {
     /// that the Store is missing. Nothing was changed.
     #[error(
         "the Store keeps the only copy of this node's state, and its files are lost or too old: \
-         they reach to index {held}, and the log begins above index {compacted}. The file to put \
-         back is that of the Store. {remedy}"
+         they hold the entries up to index {held}, but the log is compacted through index \
+         {compacted}. It is the Store's files that must be put back, not the log. {remedy}"
     )]
     StoreLost {
         /// The last index that the Store has applied.
@@ -290,7 +291,7 @@ pub enum StorageError {
     /// The directory was written by something else, or belongs to another node.
     #[error("{}: {reason}", .path.display())]
     Foreign {
-        /// The file that shows it.
+        /// The file whose content does not belong to this node.
         path: PathBuf,
         /// What was found and what to do.
         reason: String,

@@ -20,14 +20,14 @@ const LINES_PER_SITE: u64 = 30;
 /// The tag of a line that is never throttled.
 pub(crate) const ALWAYS: &str = "always";
 
-/// Wraps a logger so that it is throttled, and its panics only lose lines. With `Drain::fuse`,
-/// which slog recommends, a full disk would otherwise panic in the event loop. Wrap a logger once,
-/// where it enters the crate.
+/// Wraps a logger to throttle it and to catch its panics, so that a panic only loses that line.
+/// With `Drain::fuse`, which slog recommends, a full disk would otherwise panic in the event loop.
+/// Wrap a logger once, where it enters the crate.
 pub(crate) fn harmless(logger: Logger) -> Logger {
     Logger::root(Harmless(logger, Mutex::default()), o!())
 }
 
-/// A logger, and a throttle for each file and line that has used it.
+/// The wrapped logger, and one throttle per call site (source file and line).
 struct Harmless(Logger, Mutex<LiteMap<(&'static str, u32), Throttle<LINES_PER_SITE>>>);
 
 impl Drain for Harmless {

@@ -8,11 +8,11 @@
 /// The newest version that this release reads and writes.
 pub(crate) const NEWEST: u32 = 3;
 
-/// The oldest version. It is in force where nothing names another one.
+/// The oldest protocol version. It is assumed when data or a peer specifies no version.
 pub(crate) const OLDEST: u32 = 1;
 
-/// The first version in which members report their clocks and links, and the agreed time can be set
-/// back.
+/// The first protocol version in which members report their clocks and the state of their
+/// connections, and in which the agreed time can be set back.
 pub(crate) const VITALS: u32 = 3;
 
 /// The first release that reads version 1, version 2, and so on.
@@ -43,12 +43,13 @@ impl std::fmt::Display for Release {
     }
 }
 
-/// The version in a message field. Release 0.1 leaves the field at 0.
+/// Reads a protocol version from a message field. Release 0.1 leaves it at 0, which means version
+/// 1.
 pub(crate) fn or_oldest(field: u32) -> u32 {
     field.max(OLDEST)
 }
 
-/// The version that a reader of a normal log entry needs: its first byte.
+/// The protocol version needed to read a normal log entry. It is the first byte of the payload.
 pub(crate) fn of_entry(payload: &[u8]) -> u32 {
     payload.first().map_or(OLDEST, |version| u32::from(*version))
 }

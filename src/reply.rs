@@ -42,7 +42,7 @@ pub(crate) struct Waiter<T> {
     call: Arc<Call<T>>,
 }
 
-/// What the ends share, in one allocation.
+/// The state that a [`Reply`] and its [`Waiter`] share, in one allocation.
 #[derive(Debug)]
 struct Call<T> {
     /// How far the request has come: `WAITING`, `APPENDED`, `ABANDONED`, `IN_DOUBT` or `APPLIED`.
@@ -54,14 +54,14 @@ struct Call<T> {
 
 #[derive(Debug)]
 struct Slot<T> {
-    /// The replies that may still answer. 0: one has answered.
+    /// How many [`Reply`] handles can still send the answer; 0 once one of them has sent it.
     replies: usize,
     answer: Option<Result<T>>,
     waker: Option<Waker>,
     permit: Option<Permit>,
 }
 
-/// Creates both ends. The permit, if any, is returned when the answer is sent.
+/// Creates a reply and its waiter. The permit, if any, is released when the answer is sent.
 pub(crate) fn reply<T>(permit: Option<Permit>) -> (Reply<T>, Waiter<T>) {
     let slot = Mutex::new(Slot { replies: 1, answer: None, waker: None, permit });
     let call = Arc::new(Call { fate: WAITING.into(), closed: false.into(), slot });
@@ -69,7 +69,7 @@ pub(crate) fn reply<T>(permit: Option<Permit>) -> (Reply<T>, Waiter<T>) {
 }
 
 impl<T> Call<T> {
-    /// Consumes one reply, which was either sent (`Some`) or dropped.
+    /// Ends one [`Reply`] handle, which either sent an answer (`Some`) or was dropped (`None`).
     fn end(&self, answer: Option<Result<T>>) {
         let mut slot = lock(&self.slot);
         if slot.replies == 0 {
@@ -97,7 +97,7 @@ impl<T> Call<T> {
     }
 }
 
-/// The error for a call whose replies were all dropped.
+/// The error that the caller gets if every [`Reply`] handle was dropped without an answer.
 fn unanswered(fate: u8) -> Error {
     match fate {
         APPENDED => Error::unknown("the node stopped before the entry was decided"),
@@ -108,19 +108,19 @@ fn unanswered(fate: u8) -> Error {
 }
 
 impl<T> Reply<T> {
-    /// A reply without a caller.
+    /// A reply that no caller waits for. Its answer is discarded.
     pub(crate) fn to_nobody() -> Self {
         Self { call: None, is_twin: true }
     }
 
-    /// Sends the answer, unless a twin has answered.
+    /// Sends the answer, unless another handle for the same call ([`Reply::twin`]) already has.
     pub(crate) fn send(mut self, answer: Result<T>) {
         if let Some(call) = self.call.take() {
             call.end(Some(answer));
         }
     }
 
-    /// Another reply to the same caller. Only the first answer counts.
+    /// Creates another handle that can answer the same caller. Only the first answer counts.
     pub(crate) fn twin(&mut self) -> Self {
         if let Some(call) = &self.call {
             let mut slot = lock(&call.slot);
@@ -158,8 +158,8 @@ impl<T> Reply<T> {
             .is_some_and(|call| matches!(call.fate.load(Ordering::Acquire), IN_DOUBT | APPLIED))
     }
 
-    /// Drops this handle for a command that is known to be applied. A twin may still deliver the
-    /// Store's reply; otherwise the caller gets `ReplyLost`.
+    /// Drops this handle for a command that is known to be applied. Another handle for the same
+    /// call may still deliver the Store's reply; otherwise the caller gets `ReplyLost`.
     pub(crate) fn leave_to_twin(self) {
         if let Some(call) = &self.call {
             call.fate.store(APPLIED, Ordering::Release);
@@ -238,8 +238,8 @@ impl<T> Drop for Waiter<T> {
     }
 }
 
-/// How many requests other than proposals and reads are allowed when the limit for those is
-/// reached.
+/// Extra slots for status and administrative requests, which remain available when proposals and
+/// reads have reached their limit.
 const RESERVED: u64 = 1024;
 
 /// Limits the number and the size of the requests in flight. Clones share the limits and are cheap.
@@ -277,8 +277,8 @@ impl Admission {
         self.take(bytes, self.shared.max_count)
     }
 
-    /// Admits a request of another kind. So a node can still be inspected and managed under full
-    /// load.
+    /// Admits a request that is neither a proposal nor a read. It may use the extra slots, so that
+    /// a node can still be inspected and managed under full load.
     ///
     /// # Errors
     /// `Overloaded` if there are [`RESERVED`] requests more than the limit for proposals and reads.

@@ -81,16 +81,17 @@ pub enum VotingRole {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StoreState {
-    /// It has applied what was committed an election timeout ago.
+    /// The Store keeps up: it has applied everything that was committed an election timeout ago.
     #[default]
     Current,
-    /// It restores a snapshot, or is about to.
+    /// The Store is restoring a snapshot, or is about to.
     Restoring,
-    /// It applies what was committed before the node started.
+    /// The Store is replaying the entries that were committed before the node started.
     Replaying,
-    /// It applies, and does not keep up.
+    /// The Store is applying entries, but lags more than an election timeout behind the commit
+    /// index.
     Behind,
-    /// It has finished nothing for longer than an election timeout, and does not keep up.
+    /// The Store has entries to apply, and has made no progress for more than an election timeout.
     Hanging,
 }
 
@@ -120,11 +121,11 @@ pub struct MemberStatus {
     pub role: VotingRole,
     /// Whether it is one of the old or the new voters.
     pub voter: bool,
-    /// The last index that it is known to hold; on the leader only. There, None means that it is
-    /// silent and has acknowledged nothing to this leader.
+    /// The last log index that the member is known to have. Only the leader reports it; on the
+    /// leader, None means that the member is silent and has acknowledged nothing to this leader.
     pub matched: Option<Index>,
-    /// Entries of the leader's log that it is not known to hold; on the leader only. If `matched`
-    /// is None, only those that this leader has appended.
+    /// How many entries of the leader's log the member is not known to have. Only the leader
+    /// reports it. If `matched` is None, it counts only the entries that this leader has appended.
     pub lag: Option<u64>,
     /// The last index that its Store has applied, as recently reported; on the leader only. None if
     /// it has not reported one; members of earlier releases never do.
@@ -138,17 +139,17 @@ pub struct MemberStatus {
     /// How much of its snapshot has been sent, 0 to 100; on the leader only, and only in
     /// [`Replication::Snapshot`].
     pub snapshot_percent: Option<u8>,
-    /// Milliseconds since the last message from it; None: none yet, or it is this node. Followers
-    /// hear from each other in elections only, so it is also None if a member fell silent while
-    /// both followed.
+    /// Milliseconds since the last message from the member. None if there was none yet, or the
+    /// member is this node. Followers exchange messages only in elections, so it is also None if
+    /// the member fell silent while both it and this node were followers.
     pub last_contact_ms: Option<u64>,
     /// Whether it is reachable. On the leader: whether it was heard within an election timeout. A
     /// follower knows this only for its leader. Without a leader: whether it answered in the last
     /// three election timeouts. None if unknown.
     pub reachable: Option<bool>,
-    /// Whether it acknowledges new entries; on the leader only. A member whose disk or Store hangs
-    /// is reachable but does not. There, None means that the leader is new and has no
-    /// acknowledgement yet.
+    /// Whether the member acknowledges new entries; one whose disk or Store hangs is reachable, but
+    /// does not. Only the leader reports it; on the leader, None means that it was just elected and
+    /// has no acknowledgement from the member yet.
     pub acknowledges: Option<bool>,
     /// The highest protocol version that it allows the cluster to use; on the leader only. None if
     /// it has not reported that yet.
@@ -176,8 +177,8 @@ pub struct Status {
     pub leader_id: NodeId,
     /// That leader's address; empty: unknown.
     pub leader_addr: String,
-    /// For how long, in milliseconds, it has been running. Like the other times it counts its own
-    /// ticks.
+    /// How long the node has been running, in milliseconds. Like the other times, it is measured in
+    /// ticks of the node, not by the wall clock.
     pub up_ms: u64,
     /// For how long, in milliseconds, `leader_id` has had this value.
     pub leader_ms: u64,
@@ -205,11 +206,11 @@ pub struct Status {
     /// Every member runs this version of your program, or a newer one: see
     /// [`Config::program_version`](crate::Config::program_version).
     pub program_version: u32,
-    /// Whether a command with a key was committed
-    /// ([`Mailbox::propose_once`](crate::Mailbox::propose_once)). Then every member's Store
-    /// remembers answers.
+    /// Whether any command with an idempotency key has been committed
+    /// ([`Mailbox::propose_once`](crate::Mailbox::propose_once)). If so, every member keeps the
+    /// replies to such commands.
     pub uses_keys: bool,
-    /// How many data directories have left the cluster.
+    /// How many members have ever left the cluster. A replaced data directory counts as one.
     pub departed: u64,
     /// The members, by node id.
     pub members: Vec<MemberStatus>,
@@ -222,8 +223,8 @@ pub struct Status {
     /// Bytes that the log can still write: the unused space in its files, plus the free space on
     /// their disk. None: not known.
     pub disk_free: Option<u64>,
-    /// Whether that is less than `Config::disk_reserve`: as the leader, this node then refuses
-    /// proposals.
+    /// Whether `disk_free` is less than `Config::disk_reserve`. If so, this node refuses proposals
+    /// while it is the leader.
     #[doc(alias = "low_disk_space")]
     pub disk_short: bool,
     /// The size of the largest command that this node refused as leader because it would have used
@@ -274,8 +275,8 @@ impl Status {
         self.health_for(Audience::Program, &self.alarms())
     }
 
-    /// The health that follows from the other fields and these alarms, with remedies for this
-    /// audience.
+    /// Computes the health from the other fields and `alarms`. `audience` selects whether remedies
+    /// name API calls or `raftctl` commands.
     pub(crate) fn health_for(&self, audience: Audience, alarms: &[Alarm]) -> Health {
         let volatile = alarms.iter().any(|alarm| alarm.kind == Kind::VolatileNoQuorum);
         let mut health = health::evaluate(self, audience, volatile);

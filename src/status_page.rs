@@ -37,8 +37,8 @@ impl StatusPage {
         Self { mailbox, words: Vec::new() }
     }
 
-    /// Lets the remedies name what your program offers: `.saying("raftctl remove ", "DELETE
-    /// /members/")`.
+    /// Replaces a `raftctl` command in the page's remedies with your program's equivalent, for
+    /// example `.saying("raftctl remove ", "DELETE /members/")`.
     #[must_use]
     pub fn saying(mut self, command: impl Into<String>, instead: impl Into<String>) -> Self {
         self.words.push((command.into(), instead.into()));

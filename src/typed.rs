@@ -199,7 +199,7 @@ fn decode_state<M: StateMachine, C: Codec>(snapshot: &[u8]) -> Result<M> {
         Error::fatal(format!(
             "this program cannot decode the snapshot ({reason}). If the types of the state have changed, start the \
              version that wrote it, or give each new field #[serde(default)] and each renamed field or variant \
-             #[serde(alias = \"old name\")]: a default in place of an alias loses the data of the field"
+             #[serde(alias = \"old name\")]: a renamed field with only a default loses its stored value"
         ))
     })
 }
@@ -248,8 +248,8 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
             let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
             if checked.protocol > protocol {
                 return Err(unencodable(&format!(
-                    "it needs protocol version {}, and the cluster uses {protocol}: upgrade every member, and do not \
-                     hold the version back with Config::max_protocol",
+                    "its encoding needs protocol version {}, and the cluster uses {protocol}: \
+                     upgrade every member, and do not hold the version back with Config::max_protocol",
                     checked.protocol
                 ))
                 .into());
@@ -383,7 +383,8 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// `Reentrant` if [`StateMachine::apply`] of the same node calls it.
     #[doc(alias = "stale_read")]
     pub fn peek<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<R> {
-        // Only the Store takes the write lock, so if the Store cannot read, it holds that lock.
+        // Detect a call from inside `apply`: only the Store takes the write lock, so if the Store
+        // is the caller and the lock is taken, waiting for it would deadlock.
         if matches!(self.shared.state.try_read(), Err(TryLockError::WouldBlock)) {
             self.mailbox.check_caller()?;
         }

@@ -107,7 +107,7 @@ pub struct Entry {
     pub kind: EntryKind,
     /// The payload.
     pub data: Bytes,
-    /// For a membership change: the matching change of the address book.
+    /// For a membership change: the accompanying change to the member list, such as addresses.
     pub context: Bytes,
 }
 
@@ -171,7 +171,7 @@ pub struct Position {
 /// Identifies a backup that was sent to all members to replace their state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BackupId {
-    /// The index of the membership whose members got it.
+    /// The log index of the membership that was in effect when the backup was sent.
     pub(crate) membership: Index,
     /// A random number; 0 if the restore was aborted.
     pub(crate) number: u64,
@@ -235,7 +235,7 @@ impl SnapshotMeta {
     pub fn from_pb(p: pb::SnapshotHeader) -> Result<Self, String> {
         let membership = Membership::from_pb(p.membership.ok_or("snapshot without membership")?)?;
         if p.index == 0 || p.term == 0 {
-            return Err("snapshot at index or term 0".to_owned());
+            return Err("invalid snapshot header: it has index 0 or term 0".to_owned());
         }
         Ok(Self {
             position: Position { index: p.index, term: p.term },
@@ -253,7 +253,8 @@ impl SnapshotMeta {
 pub struct Message {
     pub(crate) inner: eraftpb::Message,
     pub(crate) snapshot: Option<Box<SnapshotMeta>>,
-    /// The sessions at the snapshot's index, for deduplication. None if they are blank.
+    /// With a snapshot: the sessions as of its index, which deduplicate retried commands. None if
+    /// nothing has been recorded in them.
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
     pub(crate) aside: HeartbeatExtra,
     /// Health data, from protocol version 3 on: see `node::vitals`.
@@ -274,7 +275,7 @@ pub(crate) struct Resume {
 /// releases do not send these fields, and ignore them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeartbeatExtra {
-    /// One more than the last index that the sender's Store has applied.
+    /// The applied index of the sender's Store plus one, so that 0 can mean unknown.
     pub(crate) applied: Index,
     /// In a heartbeat, the health level of the cluster: 1 healthy, 2 degraded, 3 at risk, 4
     /// unavailable. In a response, 4 means that the sender is low on disk space or file

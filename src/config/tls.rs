@@ -49,7 +49,7 @@ impl Tls {
     /// Whether a path is the content of a PEM file, given by mistake. It may be a key, so it is
     /// never shown.
     pub(crate) fn is_content(path: &Path) -> bool {
-        /// The base64 of the shortest key, one of Ed25519.
+        /// The length in base64 of the shortest private key, an Ed25519 key.
         const SHORTEST_KEY: usize = 64;
         let text = path.to_string_lossy();
         // In base64, DER begins with an M, and PEM with LS0t.
@@ -74,7 +74,8 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// A node id as the key of a map. Many formats have only text there.
+/// A node id as the key of a map. It may be given as text, because many configuration formats allow
+/// only string keys.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct NodeKey(NodeId);
 

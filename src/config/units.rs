@@ -35,7 +35,7 @@ pub(super) enum NumberOrText {
 }
 
 impl NumberOrText {
-    /// `expected` describes the valid values, for the error.
+    /// Deserializes a number or a text. `expected` describes the valid values, for the error.
     pub(super) fn read<'de, D: Deserializer<'de>>(d: D, expected: &str) -> Result<Self, D::Error> {
         d.deserialize_any(Expected(expected))
     }
@@ -59,7 +59,8 @@ impl Visitor<'_> for Expected<'_> {
         u64::try_from(n).map(NumberOrText::Number).map_err(negative)
     }
 
-    /// Tools write 1500 as `1500.0`. A fraction is refused: it was probably meant in another unit.
+    /// Accepts a whole number such as `1500.0`, which some tools write for 1500. A fraction is
+    /// refused: it was probably meant in another unit.
     fn visit_f64<E: Error>(self, n: f64) -> Result<NumberOrText, E> {
         if n.fract() == 0.0 && (0.0..u64::MAX as f64).contains(&n) {
             return Ok(NumberOrText::Number(n as u64));
@@ -88,7 +89,7 @@ pub(super) fn duration<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::E
     })
 }
 
-/// As [`duration`], or nothing.
+/// Like [`duration`], for an optional value.
 pub(super) fn maybe_duration<'de, D: Deserializer<'de>>(
     d: D,
 ) -> Result<Option<Duration>, D::Error> {

@@ -12,7 +12,8 @@ const LONGEST_TICK: Duration = Duration::from_secs(3600);
 /// The longest that anything waits for an answer.
 pub(crate) const LONGEST_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// More than any machine has open, and within the limit of a tokio semaphore.
+/// The upper limit for `max_connections`: more connections than any machine has open, and within
+/// the limit of a tokio semaphore.
 const MAX_CONNECTIONS: usize = 1 << 20;
 /// The largest command that a configuration allows.
 const MAX_ENTRY: u64 = 1024 * MIB;
@@ -61,8 +62,8 @@ impl Config {
 
     fn bad_count(&self) -> Option<Violation> {
         if self.bootstrap_expect == Some(0) {
-            let reason =
-                "must be at least 1; leave it out to bootstrap with all addresses given to start";
+            let reason = "must be at least 1; leave it out to bootstrap with every address \
+                given to Raft::start";
             Some(("bootstrap_expect", reason))
         } else if self.bootstrap_expect.is_some_and(|expect| expect < self.min_members) {
             let reason = "must not be above bootstrap_expect: the cluster would have too few \

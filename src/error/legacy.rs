@@ -4,15 +4,16 @@
 
 use super::Error;
 
-/// The rejection that answers a repeated key whose answer was evicted. It is a rejection on the
-/// wire because the entry counts as applied.
+/// The rejection for a retried idempotency key whose cached reply was evicted. It is sent as a
+/// rejection because the entry counts as applied.
 pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied before, and its \
     answer is no longer known: read the state";
 
-/// Begins the refusal of a member that has no space for the backup of a restore.
+/// The start of the error with which a member refuses a backup that it has no disk space for.
 pub(crate) const NO_SPACE_FOR_BACKUP: &str = "its disk lacks room for twice the backup";
 
-/// Translates the error of a proposal with a key.
+/// For a proposal with an idempotency key: converts the rejection [`ANSWER_DROPPED`] to
+/// `ReplyLost`.
 pub(crate) fn keyed_error(error: Error) -> Error {
     match error {
         Error::Rejected(reason) if reason == ANSWER_DROPPED => Error::ReplyLost,

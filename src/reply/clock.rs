@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 
 #[cfg(not(any(test, feature = "internal")))]
 pub(crate) use std::time::Instant as Time;
-/// The unit tests and the simulator pause tokio's clock.
+/// tokio's `Instant`, because the unit tests and the simulator pause tokio's clock.
 #[cfg(any(test, feature = "internal"))]
 pub(crate) use tokio::time::Instant as Time;
 
@@ -126,7 +126,7 @@ struct State {
 }
 
 impl Alarms {
-    /// The loop of the thread. Never ends.
+    /// The loop of the timer thread: wakes each waiter when its deadline passes. Never returns.
     async fn ring(&self) {
         loop {
             let until = self.lock().until;
@@ -168,8 +168,8 @@ impl Alarms {
             state.until = Some(at);
         }
         drop(state);
-        // Dropped outside the lock, as in `Drop`: this may be the last waker of a task, whose other
-        // alarms are then dropped too.
+        // Drop the old waker outside the lock. It may be the last reference to a task, and dropping
+        // the task drops its other alarms, which take the same lock.
         drop(before);
         if earlier {
             self.earlier.notify_one();
@@ -208,8 +208,8 @@ impl Drop for Alarm {
     fn drop(&mut self) {
         if let Some((clock, number)) = self.set {
             let waker = clock.alarms.lock().waiting.try_remove(number);
-            // Dropped outside the lock: this may be the last waker of a task, whose other alarms
-            // are then dropped too.
+            // Drop the waker outside the lock. It may be the last reference to a task, and dropping
+            // the task drops its other alarms, which take the same lock.
             drop(waker);
         }
     }

@@ -30,7 +30,8 @@ pub(crate) enum Kind {
     TimeAhead,
     /// The process has no free file descriptors.
     OutOfFiles,
-    /// This node was restored from a backup, is alone, and has found another cluster.
+    /// This node was restored from a backup, is the only member of its cluster, and has found
+    /// another cluster.
     RestoredAlone,
     /// The Store has no free disk space.
     StoreDiskFull,
@@ -38,7 +39,7 @@ pub(crate) enum Kind {
     VolatileNoQuorum,
 }
 
-/// How health presents a kind of alarm.
+/// The code, level and texts with which the health report shows one kind of alarm.
 struct Wording {
     code: &'static str,
     level: Level,
@@ -120,7 +121,7 @@ impl Kind {
     }
 }
 
-/// One alarm.
+/// A health problem that no field of `Status` shows, such as clock skew.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Alarm {
     pub(crate) kind: Kind,
@@ -129,7 +130,7 @@ pub(crate) struct Alarm {
     pub(crate) detail: String,
 }
 
-/// The alarms in the text of a `Health`.
+/// Parses the alarms back out of a health text.
 pub(super) fn parse(health: &str) -> Vec<Alarm> {
     let alarm = |text: &str| {
         let (head, rest) = text.split_once("] ")?;
@@ -142,7 +143,7 @@ pub(super) fn parse(health: &str) -> Vec<Alarm> {
     health.split(START).skip(1).filter_map(alarm).collect()
 }
 
-/// Adds alarms to what the fields of a status show.
+/// Adds the alarms to `health`, which was computed from the fields of a status.
 pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut Health) {
     escape(&mut health.summary);
     for problem in &mut health.problems {

@@ -91,7 +91,7 @@ pub struct Health {
 }
 
 impl Health {
-    /// Takes this level and summary, if the level is worse than the current one.
+    /// Replaces the level and the summary, if `level` is worse than the current one.
     pub(super) fn worsen(&mut self, level: Level, summary: &str) {
         if self.level < level {
             self.level = level;
@@ -112,7 +112,8 @@ impl fmt::Display for Health {
     }
 }
 
-/// `volatile`: the cluster has no data directories to recover from.
+/// Computes the health from a status. `volatile`: the cluster has no data directories to recover
+/// from.
 pub(super) fn evaluate(s: &Status, to: Audience, volatile: bool) -> Health {
     let mut health = match s.role {
         Role::Stopped => summary_only(Level::Unavailable, "stopped"),
@@ -182,7 +183,7 @@ fn spare(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
     spare.min().unwrap_or(0)
 }
 
-/// Whether this node leads, or knows no leader, and reaches no quorum.
+/// Whether this node cannot reach a quorum. Always false for a follower that knows a leader.
 pub(super) fn lacks_quorum(s: &Status) -> bool {
     let is_member = !matches!(s.role, Role::Starting | Role::Stopped) && !s.removed;
     is_member && (s.is_leader() || !s.has_leader()) && spare(s, |m| m.reachable != Some(false)) < 0
@@ -284,7 +285,7 @@ fn member_problem(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Opt
     }
     let (what, remedy) = if m.reachable == Some(false) && is_superseded(s, m) {
         let what = format!("the data directory that node {id} had before is lost");
-        (what, "its new one replaces it automatically once it has caught up")
+        (what, "the new data directory takes its place automatically once it has caught up")
     } else if m.reachable == Some(false) {
         return Some(Problem::new(*id, silence(s, m), remedy_for_silence(to, m, spare)));
     } else if refuses(s, m) {
@@ -384,8 +385,9 @@ fn silence(s: &Status, m: &MemberStatus) -> String {
     format!("not heard from node {id} at {addr} {since}{reason}")
 }
 
-/// Whether a member rejects this node. A lost data directory is ignored: its address now belongs to
-/// its successor or to this node, which reject it as expected.
+/// Whether a member rejects connections from this node. A member whose data directory was replaced
+/// is ignored: its address now belongs to its successor or to this node, so a rejection is
+/// expected.
 fn refuses(s: &Status, m: &MemberStatus) -> bool {
     !m.refusal.is_empty() && m.id != s.id && !is_superseded(s, m)
 }
@@ -419,7 +421,7 @@ fn following(s: &Status) -> Health {
 }
 
 fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
-    // There may have been no leader before the restart either.
+    // Say "since this node started", because the cluster may have had no leader for longer.
     let since = if s.leader_ms >= s.up_ms { " since this node started," } else { "" };
     let none = format!("no leader is known{since} for {}", time(s.leader_ms));
     let mut health = summary_only(Level::Unavailable, none);

@@ -193,8 +193,8 @@ impl<D: DurableStore> Durable<D> {
         Mark { directory: self.directory, index }
     }
 
-    /// Makes a call that changes the database. After an error or a panic, the memory of the Store
-    /// may not match its database any more, so it gets no further call.
+    /// Runs a call that changes the database. After an error or a panic, the Store's in-memory
+    /// state may not match its database any more, so all later calls fail without reaching it.
     fn change<T>(&mut self, call: impl FnOnce(&mut D) -> Result<T, BoxError>) -> Result<T> {
         self.working()?;
         self.has_failed = true;

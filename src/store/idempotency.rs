@@ -166,7 +166,8 @@ impl IdempotencyCache {
     ) -> Source {
         let (time, check) = (millis(command), fingerprint(command.data));
         let ignores_payload = self.ignores_payload;
-        // A long key may be stored plain or hashed, whatever the version of this entry.
+        // A long key may be cached as it is or as a hash, depending on the protocol version of the
+        // entry that first had it, so look up both.
         let hashed = (key.len() > SMALL_BYTES).then(|| hashed(key));
         let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
         let Some(&number) = known else {
@@ -261,8 +262,8 @@ impl OldestKey {
     }
 }
 
-/// Returns the commands of the entries that were applied completely. A failure excludes its whole
-/// entry.
+/// Returns the prefix of `batch` whose log entries were applied completely. If a command failed
+/// fatally, all commands of its entry are left out.
 fn whole_entries<'a, 'b>(
     batch: &'a [Command<'b>],
     replies: &[Result<Vec<u8>>],
@@ -374,7 +375,8 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
             };
             replies.push(reply);
         }
-        // Pass surplus replies on, so that the caller detects this bug of the Store by their count.
+        // If the Store returned too many replies, keep the extra ones: the caller detects that bug
+        // by counting them.
         replies.extend(given);
         replies
     }
@@ -391,7 +393,8 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             (Some(_), Some(_)) if self.store.remembers_answers() => {
                 self.store.apply_commands(batch).await
             }
-            // Other replicas may filter out this command, so stop rather than diverge.
+            // This Store does not support keys. Other replicas may skip the command as a duplicate,
+            // so stop rather than diverge.
             (Some(command), Some(_)) => vec![Err(Error::StoreFailed {
                 index: command.context.index,
                 reason: "the command has an idempotency key, which this Store does not support"

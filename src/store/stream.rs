@@ -16,8 +16,8 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// The bytes of a snapshot.
 pub(super) type Body = Box<dyn Read + Send>;
 
-/// Writes a view. The `u32` is the protocol version of the cluster, which limits the formats that
-/// it may use.
+/// Writes a frozen view of the state to a snapshot. The `u32` is the protocol version of the
+/// cluster, which limits the formats that the function may use.
 type WriteView = Box<dyn FnOnce(&mut dyn Write, u32) -> Result<(), BoxError> + Send>;
 
 /// A frozen view of a Store's state, which is written to a snapshot later.
@@ -46,7 +46,7 @@ pub struct Capture {
     write: WriteView,
     size: Option<u64>,
     protocol: u32,
-    /// Whether the view itself checks that its bytes can be restored.
+    /// Whether the write function verifies its own output, so that `check_snapshot` can be skipped.
     is_checked: bool,
 }
 
@@ -240,7 +240,7 @@ impl fmt::Debug for Snapshot {
 
 /// The error of a Store that implements neither of two alternative methods.
 #[derive(Debug, thiserror::Error)]
-#[error("the Store has neither {one} nor {other}: implement one of them")]
+#[error("the Store implements neither {one} nor {other}: implement one of them")]
 pub(crate) struct Missing {
     pub(crate) one: &'static str,
     pub(crate) other: &'static str,

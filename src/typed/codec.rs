@@ -19,8 +19,8 @@ use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stac
 use super::narrow::Narrow;
 use super::shape::Shape;
 
-/// The first byte of every format after format 1, followed by the format number. No MessagePack
-/// value begins with it.
+/// Data in any format after format 1 begins with this byte, followed by the format number. No
+/// MessagePack value begins with this byte.
 const LATER_FORMAT: u8 = 0xc1;
 const READABLE: u8 = 2;
 /// The protocol version from which every member reads format 2.
@@ -43,7 +43,7 @@ pub struct MessagePack;
 struct Call {
     formats: Formats,
     subject: Subject,
-    /// The shape of the last value encoded.
+    /// The depth and digest of the last value encoded.
     shape: Option<Shape>,
 }
 
@@ -129,7 +129,8 @@ impl Codec for MessagePack {
         let (depth, rest) = match bytes {
             [LATER_FORMAT, format, ..] if *format != READABLE => {
                 return Err(format!(
-                    "it has format {format}, and this release of raftline reads formats 1 and {READABLE}"
+                    "the data is encoded in format {format}, but this release of raftline reads \
+                     only formats 1 and {READABLE}"
                 ));
             }
             [LATER_FORMAT, ..] => (0, bytes),

@@ -29,7 +29,7 @@ pub(super) fn with_stack<R>(depth: usize, work: impl FnOnce() -> R) -> R {
 /// The error message for a value that exceeds `limit`.
 pub(super) fn too_deep(limit: usize) -> String {
     format!(
-        "it is nested more than {limit} levels deep: keep the parts of a recursive type in a list or a map"
+        "the value is nested more than {limit} levels deep: keep the parts of a recursive type in a list or a map"
     )
 }
 

@@ -5,8 +5,8 @@
 
 use serde::ser::{self, Serialize, Serializer};
 
-/// Wraps a value, a serializer or a compound serializer, so that nested 128-bit numbers are
-/// narrowed too.
+/// Wraps a value, a serializer or a compound serializer, so that 128-bit integers at any depth are
+/// written as 64-bit ones where they fit.
 pub(super) struct Narrow<T>(pub(super) T);
 
 impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {

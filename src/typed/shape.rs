@@ -11,8 +11,8 @@ use serde::ser::{self, Error as _, Serialize, Serializer};
 
 use super::depth::{SHALLOW, too_deep};
 
-/// Maximum nested serializer calls per level of depth. Options and newtypes add a call, but no
-/// level.
+/// How many nested serializer calls are allowed for each level of the depth limit. Options and
+/// newtypes nest a call without adding a level.
 const CALLS_PER_LEVEL: usize = 8;
 /// With less stack left than this, the walk continues on a new stack of `NEW_STACK` bytes.
 const RED_ZONE: usize = 128 << 10;

@@ -229,7 +229,8 @@ impl Member {
         lines.find_map(|line| line.strip_prefix(Self::WEIGHT)?.trim().parse().ok()).unwrap_or(0)
     }
 
-    /// Whether this member has joined. A member that was only added holds a reserved raft id.
+    /// Whether this member has joined. One that was added but has not joined only reserves a raft
+    /// id.
     pub fn has_joined(&self) -> bool {
         self.incarnation != Incarnation::from_u128(0)
     }

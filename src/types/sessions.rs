@@ -20,15 +20,16 @@ use super::{Index, Membership, RaftId};
 use crate::pb;
 use crate::zoo::{self, Bug};
 
-/// The maximum number of gaps between the applied numbers of a session. Only commands in flight
-/// leave gaps. Beyond it, the oldest missing numbers are refused.
+/// The maximum number of gaps between the applied sequence numbers of a session. Only commands in
+/// flight leave gaps. Above the limit, the commands of the oldest gap are refused if they arrive.
 const MAX_GAPS: usize = 1024;
-/// How many removed members are remembered. An entry of a removed member comes at most shortly
-/// after its removal.
+/// How many removed members are remembered, in order to refuse their commands. A few suffice: such
+/// a command can only appear in the log shortly after the removal.
 const MAX_REMOVED: usize = 256;
 /// The boot counter of a removed member, which is higher than any real one.
 const REMOVED: u64 = u64::MAX;
-/// Larger numbers mean corruption. Adding to one of these does not overflow.
+/// The largest valid sequence number or id; a larger one means corruption. It leaves room to add a
+/// count without overflow.
 const MAX_NUMBER: u64 = 1 << 62;
 
 /// Identifies a session: one run of one member.
@@ -50,7 +51,7 @@ pub(crate) struct Sender {
     pub(crate) settled: u64,
 }
 
-/// Whether a run of sequence numbers is well-formed.
+/// Whether a `Run`, which describes commands with consecutive sequence numbers, is well-formed.
 pub(crate) fn is_possible(run: &pb::Run) -> bool {
     let largest = [run.origin, run.start, run.settled, run.first].into_iter().max();
     run.origin == 0 || largest <= Some(MAX_NUMBER) && run.first > 0 && run.settled <= run.first
@@ -61,7 +62,8 @@ pub(crate) fn is_possible(run: &pb::Run) -> bool {
 pub(crate) enum Refusal {
     /// It was applied before.
     Repeated,
-    /// It is too old to check: its session has ended, or its number is below `settled`.
+    /// It is too old to check for a duplicate: its session has ended, or its sequence number is
+    /// below `settled`, where applied numbers are no longer recorded.
     Late,
 }
 
@@ -70,11 +72,13 @@ struct Session {
     start: u64,
     token: u64,
     settled: u64,
-    /// The applied numbers from `settled` on, as sorted ranges that neither overlap nor touch.
+    /// The applied sequence numbers from `settled` on, as sorted ranges that neither overlap nor
+    /// touch.
     applied: Vec<Range<u64>>,
 }
 
-/// The sessions of all members, and the other state that is derived from the notes of entries.
+/// The deduplication sessions of all members, and other replicated state that is derived from the
+/// metadata of entries (`pb::Notes`), such as the agreed time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sessions {
     by_origin: LiteMap<RaftId, Session>,
@@ -84,7 +88,7 @@ pub(crate) struct Sessions {
     program: u32,
     /// Whether a command with an idempotency key was ever committed.
     keyed: bool,
-    /// The last entry that gave a command to the Store. None: unknown.
+    /// The index of the last entry that held a command for the Store. None: unknown.
     last_command: Option<Index>,
 }
 
@@ -94,7 +98,8 @@ impl Sessions {
         *self == Self { last_command: self.last_command, ..Self::default() }
     }
 
-    /// Applies the notes of a committed entry. The agreed time and the version never decrease.
+    /// Takes the time, program version and key flag from the metadata of a committed entry. The
+    /// agreed time and the version never decrease here.
     pub(crate) fn record_notes(&mut self, notes: &pb::Notes) {
         self.time = self.time.max(notes.time);
         self.program = self.program.max(notes.program);
@@ -106,12 +111,13 @@ impl Sessions {
         self.time
     }
 
-    /// Sets the agreed time back. It stays above 0, so that the sessions do not become blank.
+    /// Sets the agreed time, also to an earlier value. The minimum is 1: with 0, this state could
+    /// look as if nothing had been recorded ([`Self::is_blank`]), and would then not be saved.
     pub(crate) fn set_time(&mut self, time: u64) {
         self.time = time.max(1);
     }
 
-    /// The Store gets a command at this index.
+    /// Records that the entry at `index` holds a command for the Store.
     pub(crate) fn record_command(&mut self, index: Index) {
         self.last_command = Some(index);
     }
@@ -130,8 +136,8 @@ impl Sessions {
         self.program
     }
 
-    /// Records a run of commands as applied. Calls `refuse` with the offset of each command that
-    /// must not be applied.
+    /// Records commands with consecutive sequence numbers as applied. Calls `refuse` with the
+    /// offset of each command that must not be applied, because it is a duplicate or too old.
     pub(crate) fn apply(&mut self, run: &pb::Run, mut refuse: impl FnMut(usize, Refusal)) {
         let pb::Run { start, token, settled, .. } = *run;
         let fresh = Session { start, token, settled, applied: Vec::new() };
@@ -234,7 +240,8 @@ impl Sessions {
     }
 }
 
-/// The membership record of a log, with the sessions at some indices.
+/// Encodes the membership record that the log stores, including each given copy of the sessions
+/// with the log index that it belongs to.
 pub(crate) fn record<'a>(
     membership: &Membership,
     sessions: impl IntoIterator<Item = (Index, &'a Sessions)>,
@@ -253,11 +260,12 @@ pub(crate) fn record<'a>(
 /// If the record does not decode, or does not have the sessions of that entry.
 pub(crate) fn recorded(record: Bytes, compacted: Index) -> Result<Sessions, String> {
     let record = pb::Membership::decode(record).map_err(|e| e.to_string())?;
-    // After a crash, the record may also hold those of a compaction that did not happen.
+    // After a crash, the record may also hold the sessions for a later compaction that never
+    // completed. Ignore those.
     let known = record.sessions.into_iter().filter(|s| s.index <= compacted);
     match known.max_by_key(|s| s.index) {
         Some(older) if older.index < compacted => Err(format!(
-            "the log begins after entry {compacted}, and the applied commands are recorded as of \
+            "the log begins after entry {compacted}, but its deduplication state is saved as of \
              entry {}: LogStorage::compact must drop exactly the entries that it is given",
             older.index
         )),
@@ -266,7 +274,7 @@ pub(crate) fn recorded(record: Bytes, compacted: Index) -> Result<Sessions, Stri
 }
 
 impl Session {
-    /// Forgets the numbers below this one.
+    /// Forgets the sequence numbers below `settled`, which the session will never retry.
     fn settle(&mut self, settled: u64) {
         if zoo::has(Bug::ForgottenTooEarly) {
             self.applied.clear();
@@ -319,7 +327,8 @@ impl Session {
         Ok(())
     }
 
-    /// Limits the gaps to [`MAX_GAPS`], by settling the oldest one. Its commands count as `Late`.
+    /// If there are more than [`MAX_GAPS`] gaps, moves `settled` past the oldest one. A command
+    /// from that gap is then refused as `Late`.
     fn bound(&mut self) {
         if self.applied.len() > MAX_GAPS {
             self.settled = self.applied.remove(0).end;

@@ -59,9 +59,11 @@ fn store(s: &Status, health: &mut Health) {
         StoreState::Behind => (
             Level::Degraded,
             "the Store of this node does not keep up",
-            format!("the Store has applied {applied} of {commit} entries, and is late for {since}"),
-            "after a start wait until it has caught up; else make Store::apply faster, or write \
-             less",
+            format!(
+                "the Store has applied {applied} of {commit} entries, and has lagged for {since}"
+            ),
+            "if the node has just started, wait until its Store has caught up; otherwise make \
+             Store::apply faster, or write less",
         ),
         StoreState::Hanging => (
             Level::Unavailable,

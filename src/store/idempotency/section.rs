@@ -13,7 +13,8 @@ use crate::pb;
 use crate::store::stream::{Body, BoxError};
 use crate::zoo::{self, Bug};
 
-/// Marks the start of the section. It is random, so that no state begins with it by chance.
+/// Marks the start of the snapshot section that holds the cached idempotency keys and replies. It
+/// is random, so that no Store's state begins with it by chance.
 pub(super) const MAGIC: [u8; 16] =
     *b"\x9d\x3a\xe1\x7c\x05\xb8\x4f\xd2\x61\xf6\x8e\x13\xca\x27\x90\x5b";
 
@@ -28,8 +29,8 @@ pub(super) fn write(kept: &[Arc<pb::Kept>], out: &mut dyn Write) -> Result<(), B
     Ok(out.write_all(&[0; 4])?)
 }
 
-/// Reads the section, if there is one. Returns its records, its size in bytes, and the rest of the
-/// body.
+/// Reads the section of cached replies at the start of a snapshot, if there is one. Returns its
+/// records, its size in bytes, and the rest of the body.
 pub(super) fn read(body: Body) -> io::Result<((Vec<pb::Kept>, u64), Body)> {
     let mut answers = Vec::new();
     let (total, body) = scan(body, |kept| answers.push(kept))?;
@@ -59,8 +60,8 @@ pub(super) fn scan(mut body: Body, mut found: impl FnMut(pb::Kept)) -> io::Resul
     }
 }
 
-/// Writes a state that has no section. If the state happens to begin with [`MAGIC`], an empty
-/// section is written first.
+/// Writes a snapshot that has no section of cached replies. If the Store's state happens to begin
+/// with [`MAGIC`], an empty section is written first, so that the state is not mistaken for one.
 pub(super) struct EscapeMagic<'a> {
     out: &'a mut dyn Write,
     /// The first bytes, buffered until they can be compared with [`MAGIC`].
