@@ -52,10 +52,10 @@ use crate::snapshot::sequential::BackupReader;
 use crate::types::{Member, Membership, NodeId, Position};
 use crate::vfs::{OpenMode, RealVfs, Vfs};
 
-/// The name of a backup that comes from a reader, in errors.
+/// What error messages call a backup that is read from a stream and so has no path.
 pub(crate) const STREAM: &str = "the input";
 
-/// Small segments, because the disk may be full.
+/// The log options of offline operations. Segments are small, because the disk may be full.
 const WAL: WalOptions = WalOptions { segment_size: 64 << 10, prepare_ahead: false };
 
 fn real() -> Arc<dyn Vfs> {
@@ -77,7 +77,7 @@ pub fn inspect(dir: impl AsRef<Path>) -> Result<Report> {
 /// The errors of [`inspect`] for each directory; `DataDir` if `dirs` is empty.
 pub fn survey<P: AsRef<Path>>(dirs: &[P]) -> Result<Survey> {
     if dirs.is_empty() {
-        return Err(refuse(Path::new("."), "name the data directories that are left"));
+        return Err(refuse(Path::new("."), "name the data directories to survey; none was given"));
     }
     dirs.iter().map(inspect).collect::<Result<_>>().map(Survey::of)
 }
@@ -232,7 +232,7 @@ fn refuse(dir: &Path, reason: impl Into<String>) -> Error {
     Error::DataDir { dir: dir.to_path_buf(), reason: reason.into() }
 }
 
-/// `1`, `1 and 2`, `1, 2 and 3`.
+/// Formats items as an English list: `1`, `1 and 2`, `1, 2 and 3`, or `none`.
 fn listed<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
     let mut all: Vec<String> = all.into_iter().map(|one| one.to_string()).collect();
     match all.pop() {
@@ -242,7 +242,7 @@ fn listed<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
     }
 }
 
-/// `index 7 of term 2`.
+/// Formats a log position for messages, as in `index 7 of term 2`.
 fn described(Position { index, term }: Position) -> String {
     format!("index {index} of term {term}")
 }

@@ -30,13 +30,13 @@ pub(crate) struct LogCache {
     unloaded: unloaded::Unloaded,
     entries: VecDeque<eraftpb::Entry>,
     ends: VecDeque<u64>,
-    /// The size of all entries that have been appended and compacted so far, in bytes.
+    /// The total size of all entries that compaction has dropped so far, in bytes.
     base: u64,
     initial: RaftState,
     snapshot: Option<SnapshotMeta>,
     /// Whether the file of `snapshot` is unreadable. Then it is not given to any follower.
     snapshot_lost: bool,
-    /// The snapshots of which peers have received a part (R24).
+    /// For each peer, the snapshot that it has partly received, so the transfer can resume (R24).
     pinned: LiteMap<RaftId, SnapshotMeta>,
     wanted: Cell<bool>,
 }
@@ -92,7 +92,7 @@ impl LogCache {
         let Some(first) = entries.first() else { return };
         assert!(
             first.index > self.unloaded_through() && first.index <= self.last() + 1,
-            "invariant: entries join the log"
+            "invariant: new entries leave no gap and lie above the compaction point"
         );
         let keep = (first.index - self.compacted.index - 1) as usize;
         self.entries.truncate(keep - self.unloaded.terms.len());
@@ -243,9 +243,10 @@ impl Storage for LogCache {
         let count = fit.max(1).min(to - from);
         Ok(match from.checked_sub(self.unloaded.terms.len()) {
             Some(from) => self.entries.range(from..from + count).cloned().collect(),
-            // Only an append to a peer may ask for these. Any other caller would retry forever.
+            // These entries were evicted from memory. Only an append to a peer can wait until they
+            // are read from disk; any other caller would retry forever.
             None if !context.can_async() => return Err(StorageError::Compacted.into()),
-            // If none was read back, the engine sends an empty append.
+            // If the entries are not yet read from disk, raft-rs sends an empty append.
             None => self.read_from(low).iter().take(count).cloned().collect(),
         })
     }

@@ -42,8 +42,8 @@ impl FreeSpace {
         self.free < self.reserve / 2
     }
 
-    /// Whether three quarters of the reserve are used. Then a Store in a database is not asked to
-    /// write, because an error of its disk would stop the node.
+    /// Whether three quarters of the disk reserve are used. Then the node does not ask a Store that
+    /// is backed by a database to write, because a disk error in the Store would stop the node.
     pub(crate) fn is_exhausted(self) -> bool {
         self.free < self.reserve / 4
     }
@@ -62,8 +62,8 @@ impl StorageError {
 pub struct SnapshotRecord {
     /// The last entry that the snapshot covers.
     pub position: Position,
-    /// True until the Store has finished restoring the snapshot. A start must then restore it
-    /// again.
+    /// True until the Store has finished restoring the snapshot. If the node restarts while this is
+    /// true, it must restore the snapshot again.
     pub installing: bool,
 }
 
@@ -215,9 +215,9 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     /// between entries; nothing is written then.
     fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError>;
 
-    /// From the next `append` on, the log may hold what releases before this protocol version would
-    /// misread. A log that such a release might open must make sure that the release refuses it.
-    /// The default does nothing.
+    /// Announces that, from the next `append` on, the log may hold data that releases older than
+    /// this protocol version would misread. If such a release might open the log, the
+    /// implementation must make it refuse the log. The default does nothing.
     fn use_protocol(&mut self, _version: u32) {}
 
     /// Whether `append` may be called on the node's own thread, inside an async runtime, as long as
@@ -264,7 +264,8 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
         None
     }
 
-    /// Seals the log. If anything is missing when it is opened again, that is an error.
+    /// Closes the log and marks the shutdown as clean. If data is missing when the log is opened
+    /// again, that is reported as an error instead of being treated as a torn write.
     ///
     /// # Errors
     /// [`StorageError::Io`].

@@ -22,7 +22,7 @@ use crate::vfs::{OpenMode, Vfs, read_full};
 
 const FILE: &str = "addresses";
 const TEMP: &str = "addresses.tmp";
-/// Large enough for a membership of thousands of members.
+/// The size limit of the address override file, in bytes. It is enough for thousands of members.
 const MAX_BYTES: u64 = 4 << 20;
 const HEAD: &str = "# Where members of this raftline cluster are reached, until it has recorded it \
                     itself.\n# node id, address as recorded, address as it is now\n";
@@ -101,7 +101,8 @@ pub(super) fn check_addr(addr: &str) -> Result<(), String> {
     check_host_and_port(addr)
 }
 
-/// The weaker check for stored overrides: what earlier releases accepted must not stop a start.
+/// Checks only that an address has the form host:port. Stored overrides get this weaker check, so
+/// that an address that an earlier release accepted does not keep the node from starting.
 fn check_host_and_port(addr: &str) -> Result<(), String> {
     let port = addr.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port);
     let fits = port.is_some_and(|port| port.parse::<u16>().is_ok_and(|port| port != 0));
@@ -143,7 +144,7 @@ pub(crate) fn live(
     Ok(all)
 }
 
-/// See [`super::set_addresses`].
+/// Records new addresses of members in a data directory. See [`super::set_addresses`].
 pub(super) fn set(
     vfs: &Arc<dyn Vfs>,
     dir: &Path,

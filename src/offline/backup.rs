@@ -94,7 +94,7 @@ impl fmt::Display for Restored {
     }
 }
 
-/// See [`super::restore_backup`].
+/// Creates the data directory of a new cluster from a backup. See [`super::restore_backup`].
 pub(super) fn restore<R: Read>(
     vfs: &Arc<dyn Vfs>,
     open: impl FnOnce() -> Result<BackupReader<R>, StorageError>,
@@ -164,7 +164,7 @@ fn restored_identity(dir: &Path, found: &Recovered, node_id: NodeId) -> Result<I
     }
 }
 
-/// The cluster that an interrupted call has begun in this directory, if any.
+/// The id of the new cluster, if an interrupted restore has already written it to this log.
 fn written(found: &Recovered, identity: &Identity) -> Option<ClusterId> {
     let membership = Membership::decode(found.membership.clone()?).ok()?;
     let own = membership.by_incarnation(identity.node_id, identity.incarnation)?;

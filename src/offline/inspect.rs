@@ -16,12 +16,13 @@ use crate::snapshot::dir::{SnapshotDir, recovery_point};
 use crate::types::{Entry, EntryKind, Identity, Index, Membership, Position};
 use crate::vfs::Vfs;
 
-const SPARE_REMEDY: &str = "Nothing has to be done: a start uses what is intact, and takes a new \
-                            snapshot";
-const LOG_REMEDY: &str = "Restore the whole data directory from one moment, or remove this node \
-                          from the cluster and let it join again empty";
+const SPARE_REMEDY: &str = "Nothing has to be done: at its next start the node uses the intact \
+                            files, and takes a new snapshot";
+const LOG_REMEDY: &str = "Restore the whole data directory from a single copy, or remove this node \
+                          from the cluster and let it join again with an empty data directory";
 
-/// See [`super::inspect`]. `lost` stands in for an identity file that is missing or damaged.
+/// Inspects a data directory, for [`super::inspect`]. `lost` is the identity to use if the identity
+/// file is missing or damaged.
 pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path, lost: Option<Identity>) -> Result<Report> {
     vfs.list(dir).map_err(|e| match e.kind() {
         ErrorKind::NotFound => refuse(dir, "there is no such directory"),
@@ -135,8 +136,8 @@ fn term_range(entries: &[Entry]) -> Option<TermRange> {
     Some(TermRange { term: first.term, first: first.index, last: last.index })
 }
 
-/// The entries above `commit` that replace the state by a backup. `node::envelope` describes their
-/// bytes.
+/// The indices of the entries above `commit` that restore a backup. `node::envelope` describes the
+/// encoding of such entries.
 fn restores(entries: &[Entry], commit: Index) -> Vec<Index> {
     const REPLACE: u8 = 4;
     let names_a_backup = |entry: &&Entry| match &entry.data[..] {

@@ -13,7 +13,7 @@ use crate::log::wal::identity::{FILE, TEMP, encode_with_log};
 use crate::types::{Identity, Membership, NodeId};
 use crate::vfs::Vfs;
 
-/// The new boot counter. It is higher than any that peers have seen.
+/// The count of node starts in a rebuilt identity. It is higher than any that peers have seen.
 const BOOT: u64 = 1 << 32;
 
 /// Rebuilds the identity of the node `node_id` from the log. None if the directory has an identity.
@@ -45,7 +45,7 @@ pub(super) fn reconstruct(vfs: &dyn Vfs, dir: &Path, node_id: NodeId) -> Result<
             format!("its log was not written by node {node_id}; pass the right id, one of {ids}");
         return Err(refuse(dir, reason));
     }
-    // The plan of the recovery reports any other damage.
+    // Other errors are ignored here, because planning the recovery reports them.
     Ok(Some(identity))
 }
 

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use crate::types::{Index, Term};
 
-/// Clock readings that are used, in seconds since 1970: 2020 to 2096. Within them, an index fits
-/// into a JSON number (2^53), and a term is one that an empty node accepts (2^32).
+/// The clock readings that are trusted, in seconds since 1970: the years 2020 to 2096. An index
+/// derived from one fits into a JSON number (2^53), and a term derived from one is below the limit
+/// that a node without data accepts (2^32).
 const PLAUSIBLE: Range<u64> = 1_577_836_800..4_000_000_000;
 /// The minimum increase of the term if the clock is wrong: twelve days of one election per second.
 const TERM_STEP: Term = 1 << 20;
@@ -19,8 +20,8 @@ const TERM_STEP: Term = 1 << 20;
 /// microsecond.
 const INDEX_STEP: Index = 1 << 40;
 
-/// How long a restore or a recovery waits at its end. Terms are derived from seconds, so a later
-/// restore then starts above the first elections after this one.
+/// How long a restore or a recovery waits before it returns. The new cluster's first term is the
+/// clock in seconds, so the wait puts a later restore above this cluster's first few terms.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// Waits for [`PAUSE`].
@@ -38,8 +39,8 @@ pub(super) fn index_above(known: Index, now: Duration) -> Index {
     above(known, now, u64::try_from(now.as_micros()).unwrap_or(0), INDEX_STEP)
 }
 
-/// Whether a cluster with this term has taken over the state of another one. Elections alone never
-/// reach such a term.
+/// Whether this term is so high that the cluster must come from an offline restore or recovery.
+/// Elections alone never reach such a term.
 pub(crate) fn is_raised(term: Term) -> bool {
     term >= TERM_STEP
 }
@@ -48,8 +49,8 @@ fn above(known: u64, now: Duration, ticks: u64, step: u64) -> u64 {
     if PLAUSIBLE.contains(&now.as_secs()) && ticks > known {
         return ticks;
     }
-    // This clock is wrong, or that of an earlier restore was. Adding a part of its reading still
-    // gives two restores of one backup different numbers.
+    // The clock is wrong, or was wrong at an earlier restore, so advance by a fixed step. Adding
+    // `ticks % step` still gives two restores of the same backup different numbers.
     known.saturating_add(step + ticks % step)
 }
 

@@ -85,7 +85,8 @@ pub struct Recovered {
     pub raft_id: RaftId,
 }
 
-/// See [`super::plan_recovery`]. `lost` stands in for an identity file that is missing or damaged.
+/// Plans a recovery, for [`super::plan_recovery`]. `lost` is the identity to use if the identity
+/// file is missing or damaged.
 pub(super) fn plan(
     vfs: &Arc<dyn Vfs>,
     dir: &Path,
@@ -175,7 +176,7 @@ fn check_losses(survey: &Survey, force: bool) -> Result<(), String> {
     Ok(())
 }
 
-/// See [`super::recover`].
+/// Makes the node of this directory the only voter of a new cluster. See [`super::recover`].
 pub(super) fn recover(
     vfs: &Arc<dyn Vfs>,
     dir: &Path,
@@ -190,7 +191,8 @@ pub(super) fn recover(
         return Err(refuse(dir, "it changed during the recovery; retry"));
     };
     let found = unfinished(&identity, Some(&membership)).map_err(|reason| refuse(dir, reason))?;
-    // Otherwise the next start would delete the log, which is now the last copy (R25).
+    // Cancel an unfinished rejoin. Otherwise the next start would complete it and delete the log,
+    // which is now the last copy (R25).
     rejoin::cancel(&**vfs, dir)?;
     let (cluster, raft_id) = match found {
         Some(place) => place,
@@ -270,7 +272,7 @@ impl fmt::Display for Plan {
         if self.unfinished {
             return write!(
                 f,
-                "{dir}: a recovery of node {node_id} was interrupted and is finished."
+                "{dir}: a recovery of node {node_id} was interrupted; this call only completes it."
             );
         }
         writeln!(
@@ -288,8 +290,8 @@ impl fmt::Display for Plan {
         }
         writeln!(
             f,
-            "Log indices above {} will be reused: reset programs that keep one, such as readers \
-             of a change feed.",
+            "Log indices above {} will be reused: reset programs that store a log index, such as \
+             readers of a change feed.",
             last.index
         )?;
         write!(f, "WHAT MAY BE LOST, AND WHAT MAY COME BACK:")?;

@@ -134,7 +134,7 @@ impl Report {
         self.unfinished().or(self.identity?.cluster)
     }
 
-    /// The cluster and raft id that an interrupted recovery leads to.
+    /// The new cluster and raft id, if a recovery was interrupted before it updated the identity.
     pub(super) fn unfinished(&self) -> Option<(ClusterId, RaftId)> {
         unfinished(self.identity.as_ref()?, self.membership.as_ref()).ok().flatten()
     }
@@ -193,7 +193,7 @@ impl Report {
                 .map(|ids| listed(ids.iter().map(|id| self.node_of(*id))));
             writeln!(
                 f,
-                "    in the middle of a change: majorities both of {old} and of {new} are needed"
+                "    joint configuration: majorities both of {old} and of {new} are needed"
             )?;
         }
         if !self.log.pending_changes.is_empty() {
@@ -278,7 +278,10 @@ impl fmt::Display for Report {
             )?;
         }
         if self.log.snapshot.is_some_and(|record| record.installing) {
-            writeln!(f, "    The Store had not finished restoring it; the next start does.")?;
+            writeln!(
+                f,
+                "    The Store was still restoring a snapshot; the next start repeats that."
+            )?;
         }
         if self.is_sound() {
             return write!(f, "  Every checksum is right.");

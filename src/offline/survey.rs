@@ -43,7 +43,7 @@ pub struct Quorum {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Advice {
-    /// They are a majority: start these nodes, and nothing is lost.
+    /// The directories hold a majority of the voters: start these nodes, and nothing is lost.
     Start,
     /// The majority is missing. If it is permanently lost, recover from the directory with this
     /// index in `reports`.
@@ -72,7 +72,8 @@ impl Report {
         (known.incarnation == self.identity?.incarnation).then_some(known.raft_id)
     }
 
-    /// The key by which the most advanced directory is the greatest.
+    /// The sort key for choosing the most advanced directory: last term, last index, commit index
+    /// and membership index. Greater is more advanced.
     fn rank(&self) -> (u64, u64, u64, u64) {
         let (last, commit) = (self.log.last, self.log.hard_state.commit);
         (last.term, last.index, commit, self.membership.as_ref().map_or(0, |m| m.index))

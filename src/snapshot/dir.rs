@@ -69,7 +69,7 @@ fn file_name(position: Position) -> String {
 fn parse_name(name: &str) -> Option<Position> {
     let (index, term) = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
     let position = Position { index: index.parse().ok()?, term: term.parse().ok()? };
-    // Only the exact spelling counts, so that each position has one file.
+    // Accept only the canonical file name, so that no two files stand for the same position.
     (file_name(position) == name).then_some(position)
 }
 
@@ -281,13 +281,13 @@ pub(crate) struct SnapshotWriter {
     file: Option<Box<dyn VfsFile>>,
     temp: PathBuf,
     meta: SnapshotMeta,
-    /// Whether the body must have the length and the checksum in `meta`.
+    /// Whether the snapshot comes from a peer. Then its length and checksum must match `meta`.
     received: bool,
     head_len: usize,
     cursor: Cursor,
     /// How many bytes of the body were written since the last sync.
     unsynced: usize,
-    /// How many bytes stay free on the disk.
+    /// The disk space that this snapshot must leave free for the log, in bytes.
     keep: u64,
 }
 

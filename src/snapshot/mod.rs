@@ -29,12 +29,13 @@ pub(crate) use file::SnapshotReader;
 pub(crate) use reader::concat;
 
 const MAGIC: [u8; 8] = *b"RAFTSNAP";
-/// The size of magic, version, length of the head, and length of the header, in bytes.
+/// The size in bytes of the fixed fields that begin a snapshot file: magic, version, length of the
+/// head (everything before the Store's data), and length of the protobuf header within the head.
 const PREFIX: usize = 20;
 /// The size of the checksum at the end of the head, in bytes.
 const CRC: usize = 4;
-/// The largest head, in bytes. That is many times the size of a membership with thousands of
-/// members.
+/// The size limit of a file's head (everything before the Store's data), in bytes. That is many
+/// times the size of a membership with thousands of members.
 const MAX_HEAD: usize = 16 << 20;
 /// The largest chunk in which a snapshot or a backup is read, copied or sent, in bytes.
 pub(crate) const CHUNK: usize = 256 << 10;

@@ -4,11 +4,11 @@
 
 use std::ops::Range;
 
-/// The first bytes of a file stay in the cache. So a small snapshot is sent and restored without a
-/// read of the disk.
+/// This many bytes at the start of a snapshot file are never evicted from the page cache, so that a
+/// small snapshot is sent and restored without reading the disk.
 const KEPT: u64 = 256 << 20;
-/// Bytes that are evicted at a time. The system keeps a large page that is only partly in a range,
-/// so steps are aligned.
+/// How many bytes are evicted from the page cache at a time. Ranges are aligned to this size,
+/// because the kernel does not evict a large page that is only partly inside the range.
 const STEP: u64 = 4 << 20;
 
 /// The range to evict when the reader or writer of a file has passed these bytes. It stays a step

@@ -24,7 +24,7 @@ pub(crate) trait Source {
     fn read_at(&mut self, offset: u64, count: usize) -> io::Result<Vec<u8>>;
 }
 
-/// A source, with the name and the remedy for its errors.
+/// A file or stream to read a snapshot from, with the path and the remedy that its errors report.
 #[derive(Debug)]
 pub(super) struct Input<S> {
     pub(super) source: S,
@@ -58,7 +58,7 @@ impl<S: Source> Input<S> {
         }
         head.extend(self.read(PREFIX as u64, len - PREFIX)?);
         if head.len() < len {
-            return Err(self.corrupt(head.len() as u64, "it is incomplete: it ends in its head"));
+            return Err(self.corrupt(head.len() as u64, "it is incomplete: the header is cut off"));
         }
         let meta = self.decode_head(&head)?;
         Ok(self.into_reader(meta, len))
@@ -77,7 +77,7 @@ impl<S: Source> Input<S> {
         let version = u32_at(head, 8).unwrap_or(0);
         let header_len = u32_at(head, 16).unwrap_or(u32::MAX) as usize;
         let Some(header) = covered.get(PREFIX..).and_then(|rest| rest.get(..header_len)) else {
-            return Err(self.corrupt(16, "the header is longer than the head"));
+            return Err(self.corrupt(16, "the header length exceeds the space reserved for it"));
         };
         let header = pb::SnapshotHeader::decode(header);
         if !(OLDEST..=NEWEST).contains(&version) {

@@ -88,7 +88,8 @@ pub(crate) fn out_of_files() -> io::Error {
 /// # Errors
 /// Only those for which [`is_out_of_files`] is true.
 pub(crate) fn check_descriptors() -> io::Result<()> {
-    // A sandbox may forbid this path, but the system allocates the descriptor first.
+    // Opening the null device tests for a free descriptor even in a sandbox that forbids the path,
+    // because the system allocates the descriptor before it checks the path.
     let open = || File::open(os::NULL_DEVICE);
     [open(), open()].into_iter().filter_map(Result::err).find(is_out_of_files).map_or(Ok(()), Err)
 }

@@ -14,11 +14,12 @@ use crate::types::{Entry, Index, RaftId, Term, eraftpb};
 /// The terms of the evicted entries, and the entries that were read back from disk for peers.
 #[derive(Debug, Default)]
 pub(super) struct Unloaded {
-    /// The terms of the entries above the compaction point.
+    /// The term of each evicted entry, starting just above the compaction point.
     pub(super) terms: VecDeque<Term>,
     /// Contiguous entries that were read back, by the peer that needs them.
     read: LiteMap<RaftId, Vec<eraftpb::Entry>>,
-    /// An entry up to this index could not be read back. For peers, the log begins above it.
+    /// Evicted entries up to this index count as unreadable, because a read from disk failed. A
+    /// peer that needs one of them gets a snapshot.
     pub(super) lost: Index,
 }
 
@@ -28,7 +29,8 @@ impl LogCache {
         self.compacted.index + self.unloaded.terms.len() as u64
     }
 
-    /// A peer that lacks the entry at this index needs a snapshot.
+    /// The highest index that can no longer be sent, because it is compacted or unreadable. A peer
+    /// that lacks this entry needs a snapshot.
     pub(crate) fn gone_through(&self) -> Index {
         self.compacted.index.max(self.unloaded.lost)
     }
@@ -42,7 +44,7 @@ impl LogCache {
         }
     }
 
-    /// Whether this entry must be read back before it can be sent.
+    /// Whether this entry was evicted from memory and must be read from disk before it is sent.
     pub(crate) fn must_read(&self, index: Index) -> bool {
         index > self.gone_through()
             && index <= self.unloaded_through()
@@ -76,7 +78,7 @@ impl LogCache {
         self.unloaded.lost = self.unloaded_through();
     }
 
-    /// The peers for which entries are kept, each with the index of the last one.
+    /// The peers for which entries read from disk are cached, each with the last cached index.
     pub(crate) fn reloaded(&self) -> Vec<(RaftId, Index)> {
         let last = |read: &[eraftpb::Entry]| read.last().map_or(0, |e| e.index);
         self.unloaded.read.iter().map(|(peer, read)| (*peer, last(read))).collect()
@@ -87,7 +89,7 @@ impl LogCache {
         self.unloaded.read.remove(&peer);
     }
 
-    /// The entries from this index on that were read back.
+    /// The evicted entries, from this index on, that were read from disk again for a peer.
     pub(super) fn read_from(&self, index: Index) -> &[eraftpb::Entry] {
         let rests = self.unloaded.read.values();
         let mut rests =

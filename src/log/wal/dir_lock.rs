@@ -25,7 +25,7 @@ struct NewDirs {
 /// A locked data directory. The lock is released when this is dropped.
 #[derive(Debug)]
 pub(super) struct DirLock {
-    /// The lock file, if it is new. It is removed while the lock is still held.
+    /// The lock file, if this process created it. Drop removes it before releasing the lock.
     new_file: Option<PathBuf>,
     // Dropped before the directories: on Windows, the name of the file stays until it is closed.
     _lock: Box<dyn VfsLock>,

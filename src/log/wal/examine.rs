@@ -24,8 +24,8 @@ use crate::vfs::{OpenMode, Vfs, VfsLock};
 #[derive(Debug)]
 pub(super) struct Read {
     pub(super) recovered: Recovered,
-    /// What the next segment continues from. Its entries and its dropped tail have moved to
-    /// `recovered`.
+    /// The recovery result from which the writer begins the next segment. Its `entries` and
+    /// `dropped_tail` have been moved to `recovered`.
     pub(super) found: Found,
     pub(super) next_slot: u64,
     pub(super) has_files: bool,
@@ -91,7 +91,8 @@ pub(super) fn read(
     let mut found = Recovery { vfs, incarnation, salt, low_space, speaks }.run(&paths)?;
     let entries = std::mem::take(&mut found.entries);
     let (state, entries) = recovery::complete(&found.state, entries, &found.pending, dir)?;
-    // The next write uses higher numbers, which must stay readable.
+    // Refuse segment and write numbers near the limit: later writes use higher ones, and a reader
+    // rejects numbers above `MAX_NUMBER`.
     if found.next_generation.max(found.next_write) > frame::MAX_NUMBER / 2 {
         let reason = "its segment or write numbers are implausibly high";
         return Err(corrupt(dir, 0, reason));
@@ -143,7 +144,7 @@ pub(crate) fn examine(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Examined>, Sto
     examine_stored(vfs, dir, &stored).map(Some)
 }
 
-/// Like [`examine`], for a log whose identity file is lost and had this content.
+/// Like [`examine`], for a log whose identity file is lost. Uses the given identity instead.
 ///
 /// # Errors
 /// The same errors as for a start.
@@ -205,7 +206,7 @@ fn scan_file(vfs: &dyn Vfs, path: PathBuf) -> Result<(SegmentFile, Option<Scan>)
     let Start::Header(header) = SegmentHeader::parse(&bytes) else { return Ok((seen, None)) };
     seen.generation = Some(header.generation);
     let salt = Salt::of(header.incarnation);
-    // `read` reports records that cannot be decoded.
+    // A record that cannot be decoded is not an error here, because the function `read` reports it.
     let Ok(scan) = Scan::read(seen.path.clone(), &bytes, header, salt) else {
         return Ok((seen, None));
     };

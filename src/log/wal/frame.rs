@@ -16,7 +16,8 @@ use crate::zoo::{self, Bug};
 
 /// The size of a frame's header in bytes.
 pub(super) const FRAME_HEADER: usize = 48;
-/// The size of a sealing frame in bytes.
+/// The size in bytes of a seal: the frame that follows a change of term or vote, or ends the log at
+/// a clean shutdown, and proves that the write before it was synced.
 pub(super) const SEAL_FRAME: usize = FRAME_HEADER + 8;
 /// The largest number of a write or a generation that is accepted. A log is not opened if it has
 /// reached half of this, so that what it writes next stays readable. No real log gets that far.
@@ -25,8 +26,8 @@ const MAGIC: u16 = 0x4652;
 /// The flag of frames in the first write of a segment. No other flag exists.
 const BEGINS: u8 = 1;
 
-/// The initial value of a directory's checksums. Because of it, neither a user's command nor a
-/// frame of another directory is ever taken for a frame of this directory.
+/// The seed of all checksums in one data directory. It ensures that neither bytes in a user's
+/// command nor a frame from another directory are mistaken for a frame of this log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Salt(pub(super) u32);
 
@@ -46,7 +47,7 @@ impl Salt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FrameHeader {
     pub(super) checksum: u32,
-    /// None: a newer release wrote the frame, in a way that this one does not know.
+    /// The kind of record. None if a newer release wrote a frame that this release does not know.
     pub(super) kind: Option<Kind>,
     /// Whether the frame belongs to the first write of its segment.
     pub(super) begins: bool,
@@ -98,8 +99,8 @@ impl FrameHeader {
         })
     }
 
-    /// Whether an invalid header is probably a damaged one of this place in the log, and not a
-    /// remainder of an earlier use of the file: at least two of four known fields are correct.
+    /// Whether an invalid frame header is probably the expected one, but damaged, and not old data
+    /// in a reused file. True if at least two of four fields have their expected values.
     pub(super) fn resembles(bytes: &[u8], generation: u64, write: u64, previous: u32) -> bool {
         let marks = [
             bytes.get(6..8) == Some(&MAGIC.to_le_bytes()),
@@ -125,7 +126,7 @@ pub(super) struct Encoder<'a> {
     /// Whether this is the first write of the segment.
     pub(super) begins: bool,
     pub(super) write: u64,
-    /// The checksum that the next frame must contain.
+    /// The checksum of the previous frame or segment header, which the next frame must contain.
     pub(super) chain: u32,
 }
 

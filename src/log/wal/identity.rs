@@ -142,7 +142,7 @@ pub(super) fn write(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), St
     sync_dir(vfs, dir)
 }
 
-/// Writes an identity into the second file, and syncs it.
+/// Writes an identity to the spare file, which later replaces the identity file, and syncs it.
 pub(super) fn write_spare(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), StorageError> {
     let temp = dir.join(TEMP);
     match vfs.open(&temp, OpenMode::Write) {

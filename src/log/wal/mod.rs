@@ -93,7 +93,7 @@ fn explain(e: io::Error) -> io::Error {
             "make the data directory writable for the user that runs this node, or choose another"
         }
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
-            "the data directory must be a directory, and so must everything above it"
+            "the data directory must be a directory, and so must all its parents"
         }
         _ => return e,
     };
@@ -112,7 +112,8 @@ pub struct WalOptions {
 }
 
 impl WalOptions {
-    /// Reading entries back loads a whole segment, so it would save no memory with large segments.
+    /// Whether evicted entries can be read from disk again. Such a read loads a whole segment, so
+    /// with large segments eviction would save no memory.
     pub(crate) fn reads_back(self) -> bool {
         self.segment_size <= 64 << 20
     }
@@ -138,8 +139,8 @@ enum Phase {
 /// The durable log of one data directory. It keeps the directory locked until it is dropped.
 #[derive(Debug)]
 pub struct Wal {
-    // First, because its drop waits for the threads that prepare and remove segments, and the lock
-    // must be held until then.
+    // Declared first so that it is dropped before the directory lock: its drop waits for the
+    // threads that prepare and remove segments, and the lock must be held until they end.
     phase: Phase,
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
@@ -150,7 +151,7 @@ pub struct Wal {
     speaks: u32,
     /// The protocol version of what will be appended.
     protocol: u32,
-    /// See [`LogStorage::leave_free`].
+    /// The disk space to leave free for the Store, in bytes. See [`LogStorage::leave_free`].
     leave: u64,
 }
 
@@ -197,8 +198,8 @@ impl Wal {
         self.stored.map(|stored| stored.identity)
     }
 
-    /// Before the first change after `load`, begins the next segment and repeats the last write in
-    /// it. Later calls do nothing.
+    /// Before the first change after `load`, begins a new segment and copies the log's last write
+    /// into it, because that write may never have been synced. Later calls do nothing.
     fn begin(&mut self) -> Result<(), StorageError> {
         let read = match mem::replace(&mut self.phase, Phase::Poisoned) {
             Phase::Read(read) => *read,
@@ -261,7 +262,7 @@ impl Wal {
         match &self.phase {
             Phase::Read(_) | Phase::Loaded(_) => Ok(()),
             Phase::Poisoned => Err(StorageError::Poisoned),
-            Phase::Opened => Err(contract("it was not loaded")),
+            Phase::Opened => Err(contract("load() must be called before any change")),
             Phase::Closed => Err(contract("it is closed")),
         }
     }
@@ -296,7 +297,8 @@ impl Wal {
     fn record_has_log(&mut self) -> Result<(), StorageError> {
         let Some(stored) = self.stored.filter(|stored| !stored.has_log) else { return Ok(()) };
         if self.writer()?.first.is_some() {
-            // An earlier attempt may have exchanged the identity files without a sync.
+            // An earlier attempt may have swapped the identity file with its spare without syncing
+            // the directory. Sync now, before the spare is overwritten.
             sync_dir(&*self.vfs, &self.dir)?;
         }
         self.writer()?.ready_file()?;
@@ -314,7 +316,7 @@ impl LogStorage for Wal {
             Phase::Opened => {}
             Phase::Poisoned => return Err(StorageError::Poisoned),
             Phase::Read(_) | Phase::Loaded(_) | Phase::Closed => {
-                return Err(contract("it was loaded before"));
+                return Err(contract("load() was called more than once"));
             }
         }
         let Some(stored) = self.stored else {
@@ -391,7 +393,8 @@ impl LogStorage for Wal {
     }
 
     fn close(&mut self) -> Result<(), StorageError> {
-        // A log that is already sealed stays as it is.
+        // If the log was closed cleanly before and has not changed since, there is nothing to
+        // write.
         if matches!(&self.phase, Phase::Read(read) if !read.found.sealed) {
             self.change(Self::begin)?;
         }

@@ -23,12 +23,13 @@ use crate::zoo::{self, Bug};
 /// The maximum number of spare files; others are removed. With the default sizes, a compaction
 /// frees that many, so a steady load never has to fill new files with zeros.
 const MAX_SPARES: usize = 4;
-/// If a compaction frees more files, as after a long transfer, a thread removes them. Each takes
-/// milliseconds, and a write must not wait for all of them.
+/// The most files that a compaction frees synchronously. If there are more, as after a long
+/// snapshot transfer, a background thread removes them, so that writes do not wait milliseconds for
+/// each.
 const MAX_AT_ONCE: usize = 2 * MAX_SPARES;
 const ZEROS: usize = 1 << 20;
-/// The length of a new file that a write is waiting for. Filling a whole segment with zeros can
-/// take seconds.
+/// The length in bytes of a short segment file, created when a write is waiting and no file is
+/// ready. Filling a full-size segment with zeros can take seconds.
 const QUICK_SIZE: u64 = 1 << 20;
 
 /// A file that is ready to become a segment.
@@ -37,7 +38,7 @@ pub(super) struct Fresh {
     pub(super) path: PathBuf,
     pub(super) file: Box<dyn VfsFile>,
     pub(super) capacity: u64,
-    /// Whether the file was just created. Then it holds nothing else.
+    /// Whether the file was just created rather than reused, so that it holds no old records.
     pub(super) is_new: bool,
 }
 
@@ -64,10 +65,10 @@ pub(super) struct Pool {
     /// Files that the log does not need, with their lengths.
     spares: Vec<(PathBuf, u64)>,
     pub(super) next_slot: u64,
-    /// The bytes that must stay free for the Store. 0: it does not write to the disk.
+    /// The disk space to leave free for the Store, in bytes. 0 if the Store does not use the disk.
     pub(super) leave: u64,
-    /// Whether the last file was a short one of [`QUICK_SIZE`] bytes. It fills up before the next
-    /// file is prepared, so `take` does not wait for that one.
+    /// Whether the last file handed out was a short one of [`QUICK_SIZE`] bytes. It may fill up
+    /// before the next file is prepared, so `take` then does not wait for the preparing thread.
     hurried: bool,
     preparing: Option<JoinHandle<Result<Fresh, StorageError>>>,
     removing: Option<JoinHandle<Result<(), StorageError>>>,
@@ -91,7 +92,7 @@ impl Pool {
 
     fn next_path(&mut self) -> PathBuf {
         let path = self.dir.join(format!("wal-{:08}.seg", self.next_slot));
-        // At the largest number this name already exists, and creating the file fails.
+        // The file number saturates. At `u64::MAX` the name repeats, so creating the file fails.
         self.next_slot = self.next_slot.saturating_add(1);
         path
     }
@@ -112,7 +113,8 @@ impl Pool {
         Some(self.vfs.free_space(&self.dir)?.saturating_sub(self.leave.saturating_mul(2)))
     }
 
-    /// The preallocated bytes that the log keeps for votes and records while the Store needs space.
+    /// How many preallocated bytes the log keeps, for votes and other small records, when it gives
+    /// up disk space to the Store.
     pub(super) fn least_unused(&self) -> u64 {
         self.leave / 8
     }
@@ -124,7 +126,8 @@ impl Pool {
         share.max(self.least_unused()).max(least).min(self.segment_size)
     }
 
-    /// Whether a new file would be shorter than a segment. Then a spare one of any length will do.
+    /// Whether low disk space limits a new file to less than a full segment. In that case a spare
+    /// file of any length may be reused.
     fn is_size_limited(&self) -> bool {
         self.is_low() || self.affordable(0) < self.segment_size
     }
@@ -218,8 +221,8 @@ impl Pool {
         Ok(Fresh { path, file, capacity, is_new: false })
     }
 
-    /// The file that the thread has prepared. None if that failed. Then the caller gets another
-    /// file; the failed one was not needed yet.
+    /// Waits for the background thread and returns the segment file that it prepared. None if there
+    /// is no thread or it failed; its error is ignored, because the caller gets another file.
     fn prepared(&mut self) -> Option<Fresh> {
         self.preparing.take()?.join().ok()?.ok()
     }
@@ -294,8 +297,8 @@ impl Pool {
         odd.try_for_each(|(path, _)| remove(&*self.vfs, &path))
     }
 
-    /// Creates a spare file of the size that the log has just freed, if the disk is so full that
-    /// the space might be lost otherwise.
+    /// On a nearly full disk, creates a spare file from the space that the log has just freed, so
+    /// that another program cannot take that space.
     pub(super) fn reserve_spare(&mut self, size: u64) -> Result<(), StorageError> {
         let is_little = size < self.segment_size / 16;
         if is_little || self.spares.len() >= MAX_SPARES || !self.is_low() {
@@ -341,12 +344,12 @@ impl Pool {
 impl Drop for Pool {
     fn drop(&mut self) {
         self.finish_preparing();
-        // If a file has stayed, the next start removes it.
+        // Errors are ignored: the next start removes any file that the thread left behind.
         let _ = self.removing.take().map(JoinHandle::join);
     }
 }
 
-/// The removal is not synced. If a crash brings the file back, it is still not needed.
+/// Removes a file without syncing the directory. If a crash brings it back, the log ignores it.
 fn remove(vfs: &dyn Vfs, path: &Path) -> Result<(), StorageError> {
     vfs.remove(path).map_err(io_error("remove segment", path))
 }

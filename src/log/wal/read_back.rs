@@ -23,7 +23,7 @@ pub(super) fn entries(
     let bytes = read_segment(vfs, &path)?;
     let Start::Header(header) = SegmentHeader::parse(&bytes) else { return Ok(Vec::new()) };
     let mut frames = Scan::read(path, &bytes, header, salt)?.frames;
-    // A crash may have torn the last write.
+    // Drop the frames of an incomplete last write, which a crash may have torn.
     while frames.pop_if(|last| last.frame.left > 0).is_some() {}
     let mut entries: Vec<Entry> = Vec::new();
     for scanned in frames {

@@ -81,8 +81,8 @@ pub(super) enum Record {
     State(State),
     Batch(LogBatch),
     Compact(Compaction),
-    /// `clean` is set at the end of a log that was closed. Otherwise the seal follows a write that
-    /// changed the term or the vote.
+    /// A marker that proves that the write before it was synced. `clean` is set if it ends a log
+    /// that was closed. Otherwise it follows a write that changed the term or the vote.
     Seal {
         clean: bool,
     },

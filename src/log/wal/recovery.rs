@@ -28,7 +28,8 @@ use crate::types::{Entry, Incarnation};
 use crate::vfs::{OpenMode, Vfs, read_full};
 use crate::zoo::{self, Bug};
 
-/// The next segment may repeat all records of a segment that is not longer than this, in bytes.
+/// On a nearly full disk, a start may copy all records of the newest segment into the next one, so
+/// that the old file can be reused. This is the most that it copies, in bytes.
 const MAX_REPEATED: u64 = 256 << 10;
 
 /// A file with unused space: the log needs only its bytes up to `end`.
@@ -42,26 +43,30 @@ pub(super) struct Slack {
 /// The result of reading the segments.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Found {
-    /// The state after all writes that a later write proves to be synced.
+    /// The log's state after all writes that are known to be synced, because a later write follows.
     pub(super) state: State,
-    /// The entries after the same writes.
+    /// The log's entries after all writes that are known to be synced.
     pub(super) entries: Vec<Entry>,
-    /// The batches of the last write, or of all writes if the segment is nearly empty.
+    /// The batches to write again into the next segment: those of the last write, which may not be
+    /// synced, or all of the newest segment if it is nearly empty and disk space is low.
     pub(super) pending: Vec<LogBatch>,
     /// The segments that the log needs, oldest first.
     pub(super) closed: Vec<Segment>,
     /// The link to the previous segment, for the header of the next one.
     pub(super) link: Link,
-    /// The number of the last write, which the next segment repeats.
+    /// The sequence number of the next write. It equals that of the last write, because the next
+    /// segment begins with a copy of that write.
     pub(super) next_write: u64,
     pub(super) next_generation: u64,
     /// Files that can be freed once the next segment is durable, with their lengths.
     pub(super) surplus: Vec<(PathBuf, u64)>,
-    /// Files that are not needed even if the last write was never synced.
+    /// Files that can be reused at once, with their lengths. The log does not need them even if its
+    /// last write was never synced.
     pub(super) free: Vec<(PathBuf, u64)>,
     /// The segments that have unused space at their end.
     pub(super) slack: Vec<Slack>,
-    /// The newest segment and the offset at which it will end, if it stays part of the log.
+    /// The path of the newest segment and the offset at which to truncate it, once its last write
+    /// is copied to the next segment. None if the log will no longer need that segment.
     pub(super) cut: Option<(PathBuf, u64)>,
     pub(super) dropped_tail: Option<String>,
     /// Whether the disk has no space for another segment.
@@ -81,15 +86,15 @@ pub(super) struct Recovery<'a> {
     pub(super) vfs: &'a dyn Vfs,
     pub(super) incarnation: Incarnation,
     pub(super) salt: Salt,
-    /// Whether the disk has no space for another segment. Then the next segment repeats the
-    /// contents of a small one and goes into a file that the log does not need.
+    /// Whether the disk has no space for another segment. If so, the next segment reuses a file
+    /// that the log does not need, and takes over the records of a nearly empty newest segment.
     pub(super) low_space: bool,
     /// The newest protocol version that this program reads.
     pub(super) speaks: u32,
 }
 
 impl Recovery<'_> {
-    /// Reads these files.
+    /// Reads these segment files and recovers the log from them.
     pub(super) fn run(&self, paths: &[PathBuf]) -> Result<Found, StorageError> {
         let listed = paths.iter().map(|path| self.inspect(path)).collect::<Result<Vec<_>, _>>()?;
         let protocol = listed.iter().filter_map(|file| file.header).map(|h| h.protocol).max();
@@ -132,14 +137,14 @@ impl Recovery<'_> {
             Start::Nothing => return Ok(listed),
         };
         if header.incarnation != self.incarnation {
-            let reason = "belongs to another data directory than the identity beside it: move it \
-                          away, or restore the directory it came with";
+            let reason = "belongs to another data directory than the identity file beside it: \
+                          move it away, or restore the directory it came with";
             return Err(StorageError::foreign(path, reason));
         }
         if header.protocol > self.speaks {
             return Err(newer(header.protocol, Release::of(header.protocol)));
         }
-        let reason = "its header refers to earlier segments that are no older than itself";
+        let reason = "the segment header names a predecessor that is no older than itself";
         if header.oldest > header.generation {
             return Err(corrupt(path, 48, reason));
         }
@@ -171,7 +176,8 @@ impl Recovery<'_> {
         Ok((None, torn))
     }
 
-    /// Refuses a segment if a frame beyond its valid records proves that `write` was synced.
+    /// Reports corruption if a frame of a later write follows the valid records of a segment. Such
+    /// a frame proves that `write` was synced, so its damage is not a torn write.
     fn require_no_later(
         &self,
         scan: &Scan,
@@ -231,7 +237,7 @@ impl Recovery<'_> {
             link = file.header.map(|header| header.previous).unwrap_or_default();
         }
         if newest.header.write >= last {
-            // Not even the first write of this segment is proven to be synced.
+            // Even this segment's first write may be unsynced, so no older file may be reused yet.
             generations.iter_mut().for_each(|(_, file)| file.held = true);
         }
         chain.reverse();
@@ -360,8 +366,8 @@ impl Found {
     }
 }
 
-/// Whether the next segment repeats everything in this one, and not only its last write. Otherwise
-/// each of many starts in a row would leave a file with a few records behind.
+/// Whether this segment is small enough to copy entirely into the next one, instead of only its
+/// last write. Without that, each restart in a series would leave a nearly empty file behind.
 fn is_repeated(scan: &Scan, length: u64) -> bool {
     let compacts = scan.frames.iter().any(|f| matches!(f.record, Record::Compact(_)));
     scan.end as u64 <= MAX_REPEATED.min(length / 4) && !compacts
@@ -401,8 +407,8 @@ fn replay_newest(
         found.link = proven_end;
         found.cut = Some((scan.path, proven_end.end));
     } else {
-        // The only record that is needed besides the last write is the state, which the next
-        // segment repeats.
+        // This segment can be freed: the log needs only its last write and its state record, and
+        // the next segment gets a copy of both.
         replay.closed.pop();
         found.link = chain.last().map(|(_, link)| *link).unwrap_or_default();
         found.surplus.push((scan.path, length));
@@ -410,7 +416,8 @@ fn replay_newest(
     Ok(())
 }
 
-/// Adds the last write to the proven state and entries, and checks that no entry is missing.
+/// Applies the `pending` batches of the last write to the state and entries that are known to be
+/// synced, and checks that no entry is missing.
 pub(super) fn complete(
     found_state: &State,
     entries: Vec<Entry>,

@@ -18,7 +18,8 @@ use crate::vfs::{self, Vfs};
 const NEXT: &str = "identity.next";
 const FIRST: &str = "identity.first";
 
-/// Commits the directory to the identity `new`. [`finish`] completes the change.
+/// Durably records that the directory will switch to the identity `new`, because its node rejoins
+/// the cluster as a new member. [`finish`] completes the switch.
 ///
 /// # Errors
 /// `Locked` if another process runs there, or has run there since `old` was read; `Io`.
@@ -77,7 +78,8 @@ pub(crate) fn cancel(vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
     remove(vfs, dir, |name| name == NEXT)
 }
 
-/// The directory's original incarnation. None if it has never rejoined.
+/// The incarnation (random id) that the directory had before its node first rejoined the cluster.
+/// None if it has never rejoined.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.

@@ -31,7 +31,7 @@ pub(super) struct Replay {
     /// Entries up to this index are compacted, or were in segments that no longer exist.
     pub(super) floor: Index,
     pub(super) closed: Vec<Segment>,
-    /// Whether the state at the head of the oldest segment has been replayed.
+    /// Whether the first record of the oldest segment, which holds the initial state, was replayed.
     pub(super) begun: bool,
 }
 
@@ -51,14 +51,14 @@ impl Replay {
         }
     }
 
-    /// The state at the head of a segment. In the oldest segment it is the start of the replay. In
-    /// later ones it must match what was replayed.
+    /// Replays the state record at the start of a segment. In the oldest segment it is the initial
+    /// state. In later ones its last index must match what was replayed so far.
     pub(super) fn start(&mut self, state: State) -> Result<(), &'static str> {
         if !self.begun {
             self.begun = true;
             self.floor = state.last;
         } else if state.last != self.state.last {
-            return Err("its entries do not continue those of the segment before it");
+            return Err("the segment does not begin at the index where the previous one ends");
         }
         self.state.last = state.last;
         self.compact(state.compacted)?;
@@ -89,9 +89,9 @@ impl Replay {
             self.truncate(position.index);
         }
         if let Some(first) = batch.entries.first() {
-            let above = first.index.checked_sub(1).ok_or("it holds an entry at index 0")?;
+            let above = first.index.checked_sub(1).ok_or("an entry has the invalid index 0")?;
             if above > self.state.last || above < self.state.compacted.index {
-                return Err("its entries do not continue those before them");
+                return Err("a record's entries leave a gap in the log, or replace compacted ones");
             }
             let kept = above.saturating_sub(self.floor);
             if !zoo::has(Bug::ReplayUntruncated) {

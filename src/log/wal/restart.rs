@@ -57,8 +57,8 @@ impl Writer {
         } else {
             writer.append(&pending)?;
         }
-        // A second write proves that the first one was synced. So a later start may overwrite the
-        // files that this segment makes unnecessary.
+        // Add a second write, a seal, as proof that the segment's first write was synced. Only with
+        // that proof may a later start reuse the files that this segment replaces.
         if found.low_space && writer.next_write == found.next_write + 1 {
             writer.write(&[Frame::Seal { clean: false }], 0)?;
         }
@@ -80,7 +80,8 @@ impl Writer {
         found: &mut Found,
     ) -> Result<(), StorageError> {
         let frames = pending.iter().filter(|b| !b.is_empty()).map(|b| Frame::Batch(b).size());
-        // A reset is followed by a write that frees the older segments, perhaps after a seal.
+        // A batch that resets the log is followed by a compaction record, which frees the older
+        // segments, and perhaps by a seal. Reserve space for them too.
         let through = Position { index: u64::MAX, term: u64::MAX };
         let release = Frame::Compact(Compaction { through, oldest: u64::MAX }).size() + SEALS;
         let resets = pending.iter().any(|batch| batch.reset.is_some());
@@ -93,8 +94,8 @@ impl Writer {
         }
         let mut taken = taken?;
         if !taken.is_new {
-            // If the first write is torn, the old header must not be taken for the header of this
-            // segment.
+            // Erase the old header of the reused file. Otherwise, if the first write is torn,
+            // recovery could mistake it for the header of the new segment.
             let (file, path) = (&mut taken.file, &taken.path);
             file.write_all_at(&[0; SEGMENT_HEADER], 0).map_err(io_error("write segment", path))?;
             file.sync_data().map_err(io_error("sync segment", path))?;
@@ -103,8 +104,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Truncates the files to their used length. A file that the log will no longer need keeps half
-    /// of its unused space, if the rest is enough. The next start can then use that file.
+    /// Truncates segment files to their used length, to free `need` bytes. If enough is freed
+    /// anyway, a file that the log will no longer need keeps half of its unused space, so that the
+    /// next start can reuse it.
     fn truncate_slack(&mut self, found: &mut Found, need: u64) -> Result<(), StorageError> {
         let is_surplus = |slack: &Slack| found.surplus.iter().any(|(path, _)| *path == slack.path);
         let kept =
@@ -141,8 +143,8 @@ fn shorten(vfs: &dyn Vfs, path: &Path, end: u64) -> Result<(), StorageError> {
     file.set_len(end).map_err(io_error("truncate segment", path))
 }
 
-/// Merges batches into one, without what later batches replace. Each start repeats these batches,
-/// and must not make them longer.
+/// Merges batches into one, dropping whatever a later batch replaces. Each start copies these
+/// batches into a new segment, so on a full disk they must not grow from start to start.
 fn merged(batches: Vec<LogBatch>) -> Vec<LogBatch> {
     if batches.len() < 2 || batches.iter().any(|b| b.reset.is_some()) {
         return batches;

@@ -23,7 +23,8 @@ pub(super) struct Listed {
     pub(super) length: u64,
     /// Its header. None if the header is invalid.
     pub(super) header: Option<SegmentHeader>,
-    /// Whether the file is still needed if the last write was never synced.
+    /// Whether the file must not be reused yet, because the log still needs it if its last write
+    /// was never synced.
     pub(super) held: bool,
 }
 
@@ -142,8 +143,9 @@ pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: 
             continue;
         }
         found.generation = found.generation.max(frame.generation);
-        // After an unclean shutdown, a new segment may repeat the number of the last write before
-        // it. The second write of that segment then proves that its first one was synced.
+        // A frame of a later write proves that `write` was synced. After a crash, a new segment may
+        // begin with a copy of the last write under the same number, so a frame of a newer segment
+        // is proof too, unless it belongs to that segment's first write.
         let proves = frame.write > write || (frame.generation > newest && !frame.begins);
         if proves && found.later.is_none() {
             found.later = Some(at as u64);

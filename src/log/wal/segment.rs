@@ -16,7 +16,7 @@ const MAGIC: &[u8; 8] = b"RAFTLOG\0";
 /// The end of a closed segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Link {
-    /// Its generation; 0: there is no previous segment.
+    /// The generation (sequence number) of the closed segment. 0 if there is no previous segment.
     pub(super) generation: u64,
     pub(super) end: u64,
     /// The checksum of the last frame of the segment.
@@ -30,9 +30,10 @@ pub(super) struct SegmentHeader {
     pub(super) protocol: u32,
     pub(super) incarnation: Incarnation,
     pub(super) generation: u64,
-    /// The number of its first write.
+    /// The sequence number of the first write to this segment.
     pub(super) write: u64,
-    /// The oldest generation that was still needed at that write.
+    /// The generation (sequence number) of the oldest segment that the log still needed when this
+    /// segment was begun.
     pub(super) oldest: u64,
     /// The end of the previous segment.
     pub(super) previous: Link,

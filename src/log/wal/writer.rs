@@ -27,14 +27,15 @@ use crate::types::{HardState, Incarnation, Index, Position};
 use crate::vfs::{Vfs, VfsFile};
 use crate::zoo::{self, Bug};
 
-/// A larger encoding buffer is freed after the write, in bytes.
+/// The largest encoding buffer that is kept for the next write, in bytes. A larger one is freed.
 const MAX_KEPT_BUFFER: usize = 8 << 20;
 
-/// The space that every write except a seal leaves free for seals.
+/// The bytes that an ordinary write leaves free in its segment for two seals: the small frames that
+/// follow a change of term or vote, and a clean shutdown.
 pub(super) const SEALS: usize = 2 * SEAL_FRAME;
 
-/// The most preallocated space that the log releases for a small file, in bytes. A file system may
-/// need that much for it.
+/// The most preallocated space, in bytes, that the log gives up so that the identity file can be
+/// written on a full disk. A file system may need that much even for a small file.
 const MAX_RELEASED: u64 = 64 << 10;
 
 /// At least this many bytes of a segment are prefetched before small writes replace them. A large
@@ -74,7 +75,8 @@ pub(super) struct Writer {
     pub(super) next_write: u64,
     pub(super) next_generation: u64,
     buf: Vec<u8>,
-    /// The size of the last write, without seals. A start after a crash repeats it.
+    /// The size in bytes of the last write that was not just a seal. A start after a crash needs
+    /// this much space to copy that write into a new segment.
     last: u64,
 }
 
@@ -105,8 +107,8 @@ impl Writer {
         }
     }
 
-    /// The next write may need this protocol version. It then begins a segment with that version in
-    /// its header.
+    /// Raises the protocol version of the log to at least `protocol`. If that changes it, the next
+    /// write begins a new segment with the new version in its header.
     pub(super) fn raise(&mut self, protocol: u32) {
         self.protocol = self.protocol.max(protocol);
     }
@@ -116,8 +118,8 @@ impl Writer {
         (SEGMENT_HEADER + Frame::State(&self.state).size() + size + SEALS) as u64
     }
 
-    /// See [`LogStorage::room`](crate::log::LogStorage::room). Does not count the space that a
-    /// start needs to repeat the last write.
+    /// The free space of the log, for [`LogStorage::room`](crate::log::LogStorage::room). Excludes
+    /// the space that a restart needs to copy the last write into a new segment.
     pub(super) fn room(&mut self) -> Result<Option<u64>, StorageError> {
         if let Some(current) = self.current.as_ref().filter(|current| current.file.is_deleted()) {
             let reason = "the file was deleted while the node ran, and what is written to it is \
@@ -164,7 +166,8 @@ impl Writer {
     /// Makes sure that a new log has a file in its directory.
     pub(super) fn ready_file(&mut self) -> Result<(), StorageError> {
         if self.current.is_none() && self.first.is_none() {
-            // The file stays even if the first write fails, because from now on a log must exist.
+            // `is_new: false` keeps the file even if the first write fails, because the identity
+            // file is about to record that a log exists.
             self.first = Some(Fresh { is_new: false, ..self.pool.take(1)? });
         }
         Ok(())
@@ -282,7 +285,7 @@ impl Writer {
     }
 
     fn extend(&mut self, frames: &[Frame<'_>]) -> Result<(), StorageError> {
-        let Some(current) = &mut self.current else { return Err(contract("it has no segment")) };
+        let Some(current) = &mut self.current else { return Err(contract("no segment is open")) };
         let (salt, write) = (self.salt, self.next_write);
         let (generation, chain) = (current.segment.generation, current.chain);
         let mut encoder =
@@ -301,7 +304,7 @@ impl Writer {
                 self.pool.recycle(first.path, first.capacity)?;
                 self.pool.take(need)?
             }
-            // The current segment ends early, so no file has been prepared.
+            // A new protocol version ends the segment early, before the next file is prepared.
             None if self.current.as_ref().is_some_and(|c| c.protocol != self.protocol) => {
                 self.pool.take_quickly(need)?
             }
@@ -370,12 +373,12 @@ impl Writer {
     }
 }
 
-/// For the bug zoo: whether a batch has entries and another part.
+/// For the injected bug `SplitBatch`: whether a batch has entries and a reset or a hard state.
 fn can_split(batch: &LogBatch) -> bool {
     !batch.entries.is_empty() && (batch.reset.is_some() || batch.hard_state.is_some())
 }
 
-/// For the bug zoo: splits a batch in two, so that a crash can separate its parts.
+/// For the injected bug `SplitBatch`: splits a batch in two, so that a crash can separate them.
 fn split(batch: &LogBatch) -> [LogBatch; 2] {
     let rest = LogBatch { entries: Vec::new(), ..batch.clone() };
     [rest, LogBatch { entries: batch.entries.clone(), ..LogBatch::default() }]

@@ -57,8 +57,8 @@ impl SnapshotDir {
         self.shared.remove(&self.backup_path(backup))
     }
 
-    /// Removes the backups that were staged under a membership below this index. If a crash brings
-    /// one back, the next start removes it again.
+    /// Removes the backup files that were staged for a restore while the index of the membership
+    /// was less than `below`. If a crash brings one back, the next start removes it again.
     ///
     /// # Errors
     /// `Io`.

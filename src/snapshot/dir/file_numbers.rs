@@ -15,13 +15,15 @@ use crate::lock::lock;
 use crate::snapshot::SnapshotReader;
 use crate::types::{Index, Position, Term};
 
-/// The numbers of the files that were sent. The lock is held while a file is opened or replaced, so
-/// that a new file never gets the number of the old one.
+/// A random id for each snapshot file that was sent, so that a transfer resumes only from the same
+/// file. The lock is held while a file is opened or replaced, so that a new file never gets the id
+/// of the old one.
 #[derive(Debug, Default)]
 pub(super) struct Numbers(Mutex<LiteMap<(Index, Term), u64>>);
 
 impl Numbers {
-    /// Forgets the number at a position, while `rename` puts another file there.
+    /// Runs `rename`, which replaces the snapshot file at `position`, and forgets the old file's
+    /// random id, so that no transfer of the old file resumes from the new one.
     pub(super) fn replace<T>(&self, position: Position, rename: impl FnOnce() -> T) -> T {
         let mut numbers = lock(&self.0);
         numbers.remove(&(position.index, position.term));
@@ -30,8 +32,8 @@ impl Numbers {
 }
 
 impl SnapshotDir {
-    /// Opens a snapshot, and returns the number of its file. If the system has no random numbers,
-    /// that is 0, and no transfer of the file is resumed.
+    /// Opens a snapshot, and returns the random id by which a resumed transfer recognises its file.
+    /// If the system provides no random numbers, the id is 0 and transfers are not resumed.
     ///
     /// # Errors
     /// Those of [`SnapshotDir::open_snapshot`].

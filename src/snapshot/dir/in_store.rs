@@ -11,10 +11,10 @@ use crate::vfs::OpenMode;
 use crate::zoo::{self, Bug};
 
 impl SnapshotDir {
-    /// The name of the marker file.
+    /// The name of the empty marker file which records that the Store itself persists the state.
     pub(crate) const IN_STORE: &str = "state-is-in-the-store";
 
-    /// Creates the marker file durably.
+    /// Durably creates the marker file which records that the Store itself persists the state.
     ///
     /// # Errors
     /// `Io`.
@@ -27,7 +27,7 @@ impl SnapshotDir {
         if zoo::has(Bug::NoteUnlisted) {
             return Ok(());
         }
-        // Even if the file exists: the process that created it may have ended before this sync.
+        // Sync even if the file existed: the process that created it may have died before its sync.
         self.shared.sync_dir()
     }
 

@@ -80,7 +80,7 @@ pub(crate) struct RecoveryPoint {
 }
 
 impl RecoveryPoint {
-    /// What replaces the lost snapshot, for the log message.
+    /// Describes, for a log message, what the node starts from instead of an unusable snapshot.
     pub(crate) fn fallback(&self, held: Index) -> String {
         match self.snapshot.as_ref().map(|(_, meta)| meta.position.index) {
             Some(index) => format!("the older snapshot at index {index}, then the log"),

@@ -18,7 +18,7 @@ pub(super) struct Removals {
 }
 
 impl Removals {
-    /// Blocks until none is pending.
+    /// Blocks until no removal of old snapshots is scheduled or running.
     pub(super) fn wait(&self) {
         let waited = self.ended.wait_while(lock(&self.pending), |pending| *pending > 0);
         drop(waited.unwrap_or_else(PoisonError::into_inner));
@@ -30,8 +30,8 @@ impl Removals {
 pub(crate) struct Removal(SnapshotDir);
 
 impl Removal {
-    /// Removes the snapshots below `keep_from`, except those that are in use. If `spare` is set,
-    /// the newest of them stays.
+    /// Removes the snapshots below index `keep_from`, except those that are in use. If `spare` is
+    /// set, the newest snapshot below that index is kept too.
     ///
     /// # Errors
     /// As [`SnapshotDir::retain`].

@@ -14,11 +14,12 @@ use winapi_util::file::information;
 use super::busy::{BY_HANDLE, BY_NAME, retry};
 
 pub(super) const NULL_DEVICE: &str = "NUL";
-/// `ERROR_TOO_MANY_OPEN_FILES`, `WSAEMFILE`.
+/// The error codes for running out of file handles: `ERROR_TOO_MANY_OPEN_FILES`, `WSAEMFILE`.
 pub(super) const OUT_OF_FILES: [i32; 2] = [4, 10024];
-/// `ERROR_LOCK_FAILED`.
+/// The error code of a file system that does not support locks: `ERROR_LOCK_FAILED`.
 pub(super) const NO_LOCKS: [i32; 1] = [167];
-/// `ERROR_INVALID_FUNCTION`, `ERROR_NOT_SUPPORTED`, `ERROR_INVALID_PARAMETER`.
+/// The error codes of an unsupported operation: `ERROR_INVALID_FUNCTION`, `ERROR_NOT_SUPPORTED`,
+/// `ERROR_INVALID_PARAMETER`.
 pub(super) const UNSUPPORTED: [i32; 3] = [1, 50, 87];
 
 const FILE_ADD_FILE: u32 = 0x2;
@@ -37,8 +38,8 @@ pub(super) fn open(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
     retry(BY_NAME, || options.open(path))
 }
 
-/// Opens a directory for a sync, which needs one of two rights. In the root of a drive, users
-/// often have only the second.
+/// Opens a directory for a sync, which needs the right to add files or the right to add
+/// subdirectories. In the root of a drive, users often have only the second.
 pub(super) fn open_dir(dir: &Path) -> io::Result<File> {
     let open = |right| {
         File::options().access_mode(right).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(dir)

@@ -15,8 +15,9 @@ use super::{sync_all, sync_data};
 
 /// A file up to this size is removed at once, in bytes.
 const SMALL: u64 = 64 << 20;
-/// Bytes freed per step. On a disk that discards freed blocks, each request of the log may wait for
-/// one step, and a write consists of several requests.
+/// How many bytes of a large file are freed per truncation step. It is small because, on a disk
+/// that discards freed blocks, each of the several I/O requests of a log write may wait for one
+/// step.
 const STEP: u64 = 2 << 20;
 
 /// Keeps [`remove`] from truncating a file as long as this handle is open.
