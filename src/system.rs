@@ -47,14 +47,14 @@ mod simulated {
         static CURRENT: RefCell<Option<Simulation>> = const { RefCell::new(None) };
     }
 
-    /// The simulator's replacements.
+    /// The simulator's replacements for the operating system's random generator and wall clock.
     pub(crate) struct Simulation {
         pub(crate) random: Box<dyn FnMut() -> u64>,
         pub(crate) wall_clock: Box<dyn Fn() -> Duration>,
     }
 
     impl Simulation {
-        /// Applies to this thread, until it ends.
+        /// Makes this thread use the simulator's replacements until it ends.
         pub(crate) fn install(self) {
             CURRENT.set(Some(self));
         }

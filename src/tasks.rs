@@ -42,7 +42,7 @@ const TASKS_PER_ROUND: usize = 64;
 /// How long blocking work takes in the simulator.
 const SIMULATED_DISK: Duration = Duration::from_millis(2);
 
-// The bits of `State::due`.
+// Flags in `State::due`: whether the task set is being polled, and which work is waiting.
 const POLLING: u8 = 1;
 const SPAWNED: u8 = 2;
 const OTHERS: u8 = 4;
@@ -129,7 +129,7 @@ pub(crate) fn blocking<T: Send + 'static>(
     };
     async move {
         ended.await.map_err(|error| error.to_string())?;
-        lock(&result).take().ok_or_else(|| "the work has left no result".to_owned())
+        lock(&result).take().ok_or_else(|| "the blocking task returned no result".to_owned())
     }
 }
 
@@ -167,7 +167,7 @@ impl fmt::Debug for Spawner {
 }
 
 impl Spawner {
-    /// If the set has ended, the task is dropped.
+    /// Adds a task to the set. If the set has ended, the task is dropped.
     pub(crate) fn spawn(&self, task: Task) {
         match lock(&self.0.spawned).as_mut() {
             Some(spawned) => spawned.push(task),
@@ -176,7 +176,7 @@ impl Spawner {
         self.mark(SPAWNED);
     }
 
-    /// During this call, [`spawn`] adds to this set.
+    /// Runs `call` with this set as the current one, so that [`spawn`] adds tasks to it.
     pub(crate) fn enter<T>(&self, call: impl FnOnce() -> T) -> T {
         let _outer = Outer(CURRENT.replace(Some(self.clone())));
         call()
@@ -292,7 +292,8 @@ impl TaskSet {
 
     fn poll_tasks(&mut self) {
         for _ in (0..TASKS_PER_ROUND).take_while(|_| has_budget_remaining()) {
-            // tokio's `watch` wakes its receivers in a random order, which no seed controls.
+            // Sort the woken tasks to keep simulations deterministic: tokio's `watch` wakes its
+            // receivers in a random order, which no seed controls.
             if system::is_simulated() {
                 lock(&self.spawner.0.woken).make_contiguous().sort_unstable();
             }

@@ -92,7 +92,8 @@ impl Applier {
         Arc::new(Self { group, snapshots, disk, queue: StoreQueue::default(), slow_calls, slot })
     }
 
-    /// Starts the task in the current runtime. `holds` is dropped after the Store.
+    /// Starts the task in the current runtime. `holds` is dropped after the Store, which tells its
+    /// receiver that the Store is gone.
     ///
     /// The task returns the Store after [`Applier::finish`], or None after a failure, which it
     /// reports to the fatal sink. A blocking Store is dropped on its own thread and never returned.
@@ -179,7 +180,7 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     if ran.is_ok() {
         task.drain_queries().await;
     }
-    // The writes must not outlive the directory lock.
+    // Background file writes must end before the data directory is unlocked.
     task.shared.slot.cancel("the node ends");
     while task.writes.join_next().await.is_some() {}
     exit.finished = true;
@@ -188,7 +189,7 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
 }
 
 struct Task<S> {
-    /// Shared with running queries. The only reference once they are drained.
+    /// The Store, shared with running queries. Once they have finished, this is the only reference.
     store: Arc<S>,
     blocks: bool,
     is_durable: bool,
@@ -199,7 +200,7 @@ struct Task<S> {
     unrecorded: BTreeSet<Index>,
     suspects: Suspects,
     notes: Notes,
-    /// Limits the warnings about notes that cannot be written.
+    /// Rate-limits the warning that a note (a marker file for later runs) cannot be written.
     note_warnings: Throttle,
     /// Queries that did not complete on their first poll.
     queries: JoinSet<()>,
@@ -208,7 +209,7 @@ struct Task<S> {
     /// Proposals and queries since the task last yielded.
     work: usize,
     shared: Arc<Applier>,
-    /// The last field, so that it is dropped after the Store.
+    /// Dropping it tells the host that the Store is gone, so it must be the last field.
     _holds: mpsc::Sender<()>,
 }
 

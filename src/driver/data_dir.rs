@@ -27,7 +27,7 @@ use crate::types::{
     ClusterId, HardState, Identity, Incarnation, Index, Membership, NodeId, Position, RaftId,
 };
 
-/// Where a cluster begins: before its first entry.
+/// The log position of a newly bootstrapped cluster. Its first entry follows this position.
 pub(crate) const BOOTSTRAP: Position = Position { index: 1, term: 1 };
 
 /// The durable storage of a node.
@@ -40,25 +40,26 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// The error of a start that cannot use this directory.
+    /// Builds the error with which a start refuses to use this data directory.
     pub(crate) fn refuse(&self, reason: impl Into<String>) -> Error {
         Error::DataDir { dir: self.dir.clone(), reason: reason.into() }
     }
 }
 
-/// A directory that was read.
+/// A data directory, with the state that was loaded from it at startup.
 #[derive(Debug)]
 pub(crate) struct Opened {
     pub(crate) storage: Storage,
     pub(crate) recovered: Recovered,
     /// The identity of the directory. Its boot counter includes this start.
     pub(crate) identity: Identity,
-    /// The incarnation that the directory had before it first came back as a new member (R25).
+    /// If this node was removed and has rejoined as a new member: the incarnation (the random id of
+    /// the directory) that it had originally (R25).
     pub(crate) first: Option<Incarnation>,
-    /// The recovery point that [`Opened::check`] found for the Store.
+    /// The snapshot, if any, from which the Store recovers, as found by [`Opened::check`].
     reach: Option<RecoveryPoint>,
-    /// The node has not ended while the log holds the lock of the directory. NB: dropped after
-    /// `storage`.
+    /// Keeps the node from counting as ended while the log still locks the directory. NB: must be
+    /// dropped after `storage`.
     pub(crate) lifetime: Option<Arc<Lifetime>>,
 }
 
@@ -84,7 +85,7 @@ impl Opened {
             Some(identity) => identity,
             None if holds_data(&recovered) => {
                 let reason =
-                    "the log has entries but no identity; it is not a directory of this program";
+                    "the log has entries but no identity; check that this is a raftline directory";
                 return Err(storage.refuse(reason));
             }
             None => Identity {
@@ -144,7 +145,8 @@ impl Opened {
         Ok(found.lost.as_ref().map(|damage| (damage, found.fallback(held))))
     }
 
-    /// The incarnation by which a durable Store knows this directory.
+    /// The incarnation (the random id of this directory) that a durable Store knows: the original
+    /// one, even if the node has since rejoined as a new member.
     pub(crate) fn known_as(&self) -> Incarnation {
         self.first.unwrap_or(self.identity.incarnation)
     }
@@ -157,8 +159,8 @@ impl Opened {
         Ok(self.storage.log.identify(&self.identity)?)
     }
 
-    /// A recovery that was interrupted before its identity was written is finished by the start:
-    /// the log decides which cluster it is.
+    /// Completes an offline recovery that was interrupted before it wrote the identity file: takes
+    /// the cluster id and raft id from the membership in the log.
     fn finish_recovery(&mut self) -> Result<()> {
         let membership = self.membership()?;
         let found = offline::unfinished(&self.identity, membership.as_ref());
@@ -208,7 +210,8 @@ impl Opened {
         self.membership()
     }
 
-    /// The bootstrap record that this directory has agreed to, if it is not in effect here.
+    /// The initial membership that this node has agreed to bootstrap with, if it has not taken
+    /// effect here yet.
     ///
     /// # Errors
     /// `DataDir` when the record does not decode.
@@ -217,7 +220,8 @@ impl Opened {
         Ok(agreed.map(|m| Membership { index: BOOTSTRAP.index, ..m }))
     }
 
-    /// Durably agrees to a bootstrap record. None withdraws the agreement.
+    /// Durably records that this node agrees to bootstrap with this initial membership. None
+    /// withdraws the agreement.
     ///
     /// # Errors
     /// Those of the log.
@@ -247,13 +251,13 @@ impl Opened {
         Ok(self.record()?.filter(|m| m.index >= BOOTSTRAP.index))
     }
 
-    /// The effective applied index of a Store. If it misses no command before the start of the log,
-    /// that is the start of the log.
+    /// The effective applied index of a Store. If the Store is behind the start of the log but no
+    /// entry in that gap holds a command, it counts as having reached the start of the log.
     fn held(&self, store_applied: Option<Index>) -> Result<Option<Index>> {
         let Some(applied) = store_applied else { return Ok(None) };
         let begin = self.recovered.compacted.index;
-        // The Store holds what the removed member applied. The first snapshot of the new member
-        // replaces it.
+        // This node has rejoined after a removal, and its Store still holds the old state. Treat
+        // the Store as empty: the first snapshot replaces that state.
         if self.first.is_some() && begin == 0 {
             return Ok(Some(0));
         }
@@ -261,11 +265,11 @@ impl Opened {
         Ok(Some(if is_whole { begin } else { applied }))
     }
 
-    /// The sessions at the entry where the log begins.
+    /// The sessions, which deduplicate proposals, as of the entry where the log begins.
     fn sessions(&self) -> Result<Sessions> {
         let record = self.recovered.membership.clone().unwrap_or_default();
         sessions::recorded(record, self.recovered.compacted.index)
-            .map_err(|reason| self.storage.refuse(format!("its membership record: {reason}")))
+            .map_err(|reason| self.storage.refuse(format!("invalid membership record: {reason}")))
     }
 
     fn record(&self) -> Result<Option<Membership>> {
@@ -279,7 +283,7 @@ impl Opened {
         })
     }
 
-    /// The boot record, and the storage for the driver.
+    /// Splits this into the state that the node starts from, and the storage for the driver.
     ///
     /// # Errors
     /// Those of [`Opened::check`].
@@ -325,22 +329,22 @@ fn ahead(held: Index, last: Index, in_store: bool) -> String {
         ),
         last if in_store => (
             format!("its log ends at index {last}"),
-            "they do not belong together. The directory holds no state of its own, so put back a \
-             directory and a Store of the same moment",
+            "the data directory and the Store do not belong together. Only the Store holds the \
+             state, so restore both from copies that were taken at the same time",
         ),
         last => (
             format!("its log ends at index {last}"),
-            "they do not belong together, or an older copy of the directory was put back. Put the \
-             directory back that belongs to this Store. If the directory is the right one, \
-             because it was restored from a backup or belongs to a newer cluster, empty the Store \
-             alone",
+            "the data directory and the Store do not belong together, or the directory is an older \
+             copy. Put the directory back that belongs to this Store. If the directory is the \
+             right one, because it was restored from a backup or belongs to a newer cluster, \
+             empty the Store alone",
         ),
     };
     format!(
         "{what}, but the Store has applied entries up to index {held} (Store::applied): {back}. \
-         If it is permanently lost and other members run, empty both the directory and the Store: \
-         then this node takes the state from them. If there are no others, the Store is the last \
-         copy: keep it. Nothing was changed"
+         If the right directory is permanently lost and other members run, empty both the \
+         directory and the Store: then this node takes the state from those members. If there are \
+         no others, the Store is the last copy: keep it. Nothing was changed"
     )
 }
 

@@ -51,7 +51,7 @@ impl Drop for Ports {
 /// Owns the replica.
 pub(crate) struct EventLoop {
     replica: Replica,
-    /// The origin of the replica's uptime.
+    /// When the replica started. Its uptime is measured from here.
     started: Instant,
     group: Arc<Group>,
     ports: Ports,
@@ -110,7 +110,8 @@ impl EventLoop {
             if self.replica.node().has_replayed() {
                 self.group.inbox.end_replay();
             }
-            // A reply frees its permit without waking the loop. The replica's deadline does that.
+            // Answering a request does not wake the loop, so a graceful stop notices that the last
+            // one has finished only at the replica's next deadline.
             let has_requests = self.group.admission.in_flight().0 > 0;
             if self.replica.is_drained(self.started.elapsed(), has_requests) {
                 return Ok(Stop::Drain);
@@ -143,8 +144,8 @@ impl EventLoop {
     /// Waits until there is something to do.
     async fn wait(&mut self, timer: &mut Timer) {
         let until = self.started + self.replica.deadline();
-        // If a tick is due already, the loop first yields, so that the transport reads its sockets
-        // (H15).
+        // If a tick is due already, the loop first yields, so that the transport can read waiting
+        // messages before the tick triggers an election (H15).
         let now = Instant::now();
         let busy = until <= now;
         // After an inline write, skip the wait to acknowledge it immediately. Never skip twice in a

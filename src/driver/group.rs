@@ -153,7 +153,8 @@ impl Group {
         self.host.fatal.report(Error::Removed { node });
     }
 
-    /// Posts a read. Without a query, it is only a barrier.
+    /// Submits a read to the event loop. Without a query, it only waits until the local Store is up
+    /// to date.
     ///
     /// # Errors
     /// `Overloaded` if an admission limit is reached; `NotReady` while the node refuses calls.

@@ -26,7 +26,7 @@ use crate::transport::{Handler, Transport};
 /// How long the transport may take to close its connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the host takes over once the node exists.
+/// The parts of a started node that are handed to the host, the thread or task that runs them.
 pub(crate) struct Launch {
     /// Creates and runs the event loop.
     pub(crate) main: BoxFuture<'static, Result<()>>,
@@ -96,7 +96,7 @@ struct HostState {
     host: Arc<Host>,
     transport: Arc<dyn Transport>,
     launches: oneshot::Receiver<Launch>,
-    /// `log_thread` and `store_gone` of the [`Launch`].
+    /// What the shutdown waits for: `log_thread` and `store_gone` of the [`Launch`].
     parts: Option<(JoinHandle<()>, mpsc::Receiver<()>)>,
     end: oneshot::Sender<()>,
     lifetime: Arc<Lifetime>,
@@ -205,9 +205,10 @@ impl Drop for HostGuard {
         let host = state.host.clone();
         if host.caller().is_some() {
             host.set_caller(None);
-            host.fatal.report(needs_runtime("it was shut down"));
+            host.fatal.report(needs_runtime("the runtime was shut down"));
         }
-        // The simulator would wait in vain, because the Store's task needs this thread.
+        // In the simulator, do not wait for the Store to be dropped: its task runs on this thread,
+        // so it could not finish meanwhile.
         let limit =
             if system::is_simulated() { Duration::ZERO } else { super::shutdown_timeout(&host) };
         if let Err(error) = tasks::thread("raftline-end", move || state.wait_for_parts(limit)) {

@@ -40,7 +40,7 @@ struct State {
 }
 
 impl Inbox {
-    /// Posts a completion.
+    /// Posts an event that reports finished work, such as a log write, to the event loop.
     pub(crate) fn complete(&self, event: Event) {
         self.post(|c| c.input.completions.push(event));
     }
@@ -74,14 +74,15 @@ impl Inbox {
         self.post(|c| c.input.requests.extend(event.take_if(|_| !c.refuses_requests)));
     }
 
-    /// Posts requests that were forwarded without effect. After [`Inbox::close`] they are dropped.
+    /// Posts requests to be retried, because forwarding them to the leader had no effect. After
+    /// [`Inbox::close`] they are dropped.
     pub(crate) fn retry(&self, retry: Retry) {
         let mut retry = Some(retry);
         self.post(|c| c.input.retries.extend(retry.take_if(|_| !c.refuses_retries)));
     }
 
-    /// Refuses further requests, and drops those that wait. Retries still reach the node, which
-    /// holds a second reply for some of them.
+    /// Refuses further requests, and drops those that wait. Retries are still accepted: the node
+    /// holds a second reply handle for some of them, so dropping one would not answer its caller.
     pub(crate) fn refuse_requests(&self) {
         drop(self.post(|c| {
             c.refuses_requests = true;

@@ -57,7 +57,8 @@ pub(crate) enum Close {
     Abandon,
 }
 
-/// After a write that took longer than this, inline writes are suspended.
+/// After a log write that took longer than this, the event loop stops writing inline for a while,
+/// and leaves the writes to the log thread.
 const SLOW: Duration = Duration::from_millis(10);
 /// How long inline writes are suspended. The time doubles with each further slow write, up to
 /// [`MAX_BACKOFF`].
@@ -142,7 +143,8 @@ pub(crate) struct LogQueue {
 }
 
 impl LogQueue {
-    /// `monitor` measures the other resources together with the log.
+    /// Creates the queue. Whenever the log's free space is polled, `monitor` also checks the other
+    /// disks and the file descriptors.
     pub(crate) fn new(
         mut log: Box<dyn LogStorage>,
         group: Arc<Group>,
@@ -178,12 +180,12 @@ impl LogQueue {
         self.push(Job::UseProtocol(version), MAX_INLINE_BYTES);
     }
 
-    /// Queues a compaction, which waits for [`LogQueue::wake`], too.
+    /// Queues a compaction. Like an append, it starts only after [`LogQueue::wake`].
     pub(crate) fn compact(&self, through: Position) {
         self.push(Job::Compact(through), MAX_INLINE_BYTES);
     }
 
-    /// Queues a read of entries; `LogRead` follows.
+    /// Queues a read of the entries from this index on. The result is posted as a `LogRead` event.
     pub(crate) fn read(&self, from: Index) {
         self.push(Job::Read(from), MAX_INLINE_BYTES);
     }
@@ -403,7 +405,8 @@ fn run(queue: &LogQueue) -> Result<(), Error> {
         }
         queue.write(jobs)?;
         if close == Some(Close::Seal) {
-            // A seal needs no new file. What could not be written was never acknowledged.
+            // Sealing (marking the log as cleanly closed) needs no new file descriptor. Batches
+            // that are still unwritten were never acknowledged, so they may be lost.
             let mut writer = queue.writer();
             return contained(|| writer.as_mut().map_or(Ok(()), |writer| writer.log.close()));
         }

@@ -68,11 +68,11 @@ impl Metrics {
         let l = Labels::default().and("node", node);
         let proposals = ["applied", "not_applied", "unknown"].map(|outcome| {
             l.and("outcome", outcome)
-                .counter("raftline_proposals_total", "Proposals of this node's callers")
+                .counter("raftline_proposals_total", "Proposals made on this node, by outcome")
         });
         let reads = ["answered", "failed"].map(|outcome| {
             l.and("outcome", outcome)
-                .counter("raftline_reads_total", "Reads of this node's callers")
+                .counter("raftline_reads_total", "Reads made on this node, by outcome")
         });
         let snapshots =
             ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
@@ -84,16 +84,16 @@ impl Metrics {
             proposals,
             reads,
             health,
-            commit: l.seconds("raftline_commit_seconds", "From the leader's append to the commit"),
-            round_trip: l.seconds("raftline_round_trip_seconds", "From a heartbeat to its answer"),
+            commit: l.seconds("raftline_commit_seconds", "Time from leader append to commit"),
+            round_trip: l.seconds("raftline_round_trip_seconds", "Heartbeat round-trip time"),
             snapshots,
             elections: l.counter("raftline_elections_total", "New terms that this node has seen"),
             leader_changes: l.counter("raftline_leader_changes_total", "Changes of the leader"),
             refused: l.counter("raftline_refused_messages_total", "Invalid messages from peers"),
             log_bytes: l.gauge("raftline_log_bytes", "Size of the entries in the log"),
             apply_lag: l.gauge("raftline_apply_lag_bytes", "Size of the unapplied entries"),
-            log_write: l.seconds("raftline_log_write_seconds", "One write and sync of the log"),
-            apply: l.seconds("raftline_apply_seconds", "One batch of commands in the Store"),
+            log_write: l.seconds("raftline_log_write_seconds", "Time to write and sync the log"),
+            apply: l.seconds("raftline_apply_seconds", "Time the Store takes to apply a batch"),
             history: Arc::default(),
             labels: l,
         }

@@ -146,11 +146,11 @@ impl Driver {
         if timeout(shutdown_timeout(host), ended).await.is_err() {
             warn!(
                 host.logger,
-                "shutting down without the node's threads, which are blocked on the disk"
+                "shutting down without waiting for the node's threads: they are blocked on the disk"
             );
         }
         if timeout(shutdown_timeout(host), applying).await.is_err() {
-            warn!(host.logger, "shutting down without the Store, which is blocked");
+            warn!(host.logger, "shutting down without waiting for the Store, which is blocked");
         }
         // Also report a failure during the shutdown.
         match result.and_then(|()| host.fatal.wait().now_or_never().map_or(Ok(()), Err)) {
@@ -233,7 +233,8 @@ impl Driver {
                 reported = hangs;
                 group.set_status(|status| status.disk_stalled = hangs);
             }
-            // Copy the status, so that the event loop never waits for the recorder.
+            // Copy the status, so that its lock is not held while the metrics recorder runs, which
+            // could block the event loop.
             let status = group.status.borrow().clone();
             gauges.show(&status, group.admission.in_flight(), oldest_key.age(SystemTime::now()));
         }

@@ -67,7 +67,8 @@ async fn probe(group: &Group) {
         }
     };
     let reads = async {
-        // A read would make a starting node restore a snapshot that is about to be replaced.
+        // Probe reads only if the Store is current. A read would make a starting node restore a
+        // snapshot that is about to be replaced.
         if group.status.borrow().store == StoreState::Current {
             try_path(group, Path::Read, read(group)).await;
         } else {

@@ -41,7 +41,8 @@ struct Watched {
 }
 
 impl StoreDisk {
-    /// With a reserve of 0, nothing is measured.
+    /// Watches the disk of a durable Store. Nothing is measured for a Store in memory, or if
+    /// `reserve` is 0.
     pub(crate) fn of(store: &impl Store, snapshots: &SnapshotDir, reserve: u64) -> Self {
         let watched = (reserve > 0 && store.applied().is_some()).then(|| {
             let (path, snapshots) = (store.disk_path(), snapshots.clone());

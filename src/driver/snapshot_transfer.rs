@@ -74,7 +74,7 @@ impl Snapshotter {
     /// blocks; must be called in the node's runtime.
     pub(crate) fn send(self: &Arc<Self>, to: RaftId, message: Message) {
         let Some(meta) = message.snapshot.as_deref() else {
-            warn!(self.group.host.logger, "a snapshot message without a snapshot is not sent");
+            warn!(self.group.host.logger, "dropped a snapshot message that names no snapshot");
             return self.group.inbox.complete(Event::SnapshotSent { to, how: Transferred::Broken });
         };
         lock(&self.in_use).push(meta.position.index);
@@ -83,7 +83,8 @@ impl Snapshotter {
         self.tasks().spawn(sending.run(message).boxed());
     }
 
-    /// What this node has kept of a peer's file.
+    /// How much of a peer's snapshot file this node has kept from an interrupted transfer, so that
+    /// the peer can resume it.
     ///
     /// # Errors
     /// `Busy` while a transfer from this peer is open.
@@ -128,7 +129,7 @@ impl Snapshotter {
         if self.group.inbox.deliver(from, vec![message]) {
             Ok(())
         } else {
-            Err(Refusal::Busy("too many messages are waiting".to_owned()))
+            Err(Refusal::Busy("the receiver's message queue is full".to_owned()))
         }
     }
 

@@ -26,12 +26,13 @@ use trial::Trial;
 
 const SILENCE: Duration = Duration::from_secs(60);
 
-const LATE: &str = "the members have changed meanwhile: restore it again";
+const LATE: &str = "the members have changed while the backup was sent: restore it again";
 
 /// The backup that this member is receiving, or has received.
 #[derive(Debug, Default)]
 pub(crate) struct Staging {
-    /// [`Store::restores_at_any_index`](crate::Store::restores_at_any_index) at the start.
+    /// Whether the Store can restore a backup into a running cluster: the value of
+    /// [`Store::restores_at_any_index`](crate::Store::restores_at_any_index) at startup.
     pub(crate) store_takes_it: bool,
     state: Mutex<State>,
 }
@@ -45,7 +46,7 @@ pub(crate) struct State {
     pub(crate) finished: Option<Finished>,
 }
 
-/// A complete backup, and its check.
+/// A completely received backup, and the check that the Store can read it.
 #[derive(Clone, Debug)]
 pub(crate) struct Finished {
     pub(crate) backup: BackupId,
@@ -62,7 +63,8 @@ impl State {
         match &self.partial {
             Some((other, ..)) if *other == backup => {}
             Some((.., last)) if last.elapsed() < silence => {
-                let what = "another backup is being restored, so the number of restores";
+                let what =
+                    "another backup is being restored, and the number of concurrent restores";
                 return Err(Error::Overloaded { what, bound: 1 });
             }
             _ => self.partial = None,
@@ -79,7 +81,8 @@ impl State {
         backup: BackupId,
         step: Step,
     ) -> Result<(), BoxError> {
-        // If the members have changed, no entry can name the backup any more.
+        // A backup is valid only for the membership that it was sent to. After a membership change,
+        // no log entry can restore it.
         let is_late =
             || host.view().membership.as_ref().is_some_and(|m| m.index > backup.membership);
         let is_finished = self.finished.as_ref().is_some_and(|f| f.backup == backup);
@@ -106,7 +109,7 @@ impl State {
             }
             (Step::Finish(_), None) if is_finished => return Ok(()),
             (Step::Piece(_) | Step::Finish(_), None) => {
-                return Err("it has lost the beginning of the backup: restore it again".into());
+                return Err("the node lost the beginning of the backup: retry the restore".into());
             }
             (Step::Cancel(_) | Step::Commit(_), _) => return Ok(()),
         };

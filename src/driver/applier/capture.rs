@@ -29,7 +29,8 @@ use crate::zoo::{self, Bug};
 
 /// Size of the write buffer, in bytes.
 const BUFFER: usize = 256 << 10;
-/// Maximum size of one write, so that a view that writes everything in one call shows progress.
+/// Maximum size of one file write, in bytes. Larger writes of the Store's snapshot view are split,
+/// so that their progress is visible.
 const PIECE: usize = 4 << 20;
 /// A snapshot fails if it makes no progress for this long, because the log grows meanwhile.
 const STALL: Duration = Duration::from_secs(600);
@@ -74,7 +75,7 @@ pub(crate) struct SnapshotSlot {
 struct State {
     /// Whether a [`SlotGuard`] exists.
     taken: bool,
-    /// None once the snapshot is cancelled.
+    /// The snapshot that is being written. None once it is cancelled.
     pending: Option<Pending>,
     /// When the writer last made progress.
     last_progress: Option<Instant>,
@@ -153,7 +154,8 @@ impl SnapshotSlot {
 pub(crate) struct SlotGuard(Arc<SnapshotSlot>);
 
 impl SlotGuard {
-    /// Writes the view to a file and reports the result. Blocks on the disk and on the view.
+    /// Writes the Store's view of its state to a snapshot file, and reports the result. Blocks on
+    /// the disk and on the view.
     pub(crate) fn write(
         self,
         dir: &SnapshotDir,
@@ -189,7 +191,7 @@ impl SlotGuard {
         let SnapshotMeta { position, size, .. } = *reader.meta();
         let body = Watched { body: reader.into_body(), slot: self.0.clone() };
         (group.check_snapshot)(&mut Snapshot::new(position.index, size, body)).map_err(|error| {
-            Error::fatal(format!("the Store cannot read it back: {}", reason_of(error)))
+            Error::fatal(format!("the Store cannot read its own snapshot: {}", reason_of(error)))
         })
     }
 }
@@ -208,7 +210,7 @@ impl<R: Read> Read for Watched<R> {
     }
 }
 
-/// Fails if the snapshot is cancelled.
+/// Records that the snapshot has made progress. Fails if it is cancelled.
 fn record_progress(state: &mut State) -> io::Result<()> {
     if state.pending.is_none() {
         return Err(io::Error::other("the snapshot was cancelled"));
@@ -270,7 +272,7 @@ fn write_view(
     Ok(file.writer)
 }
 
-/// The writer that a view gets. Remembers the first error of the disk.
+/// The writer into which the Store's view writes a snapshot. Remembers the first disk error.
 struct File<F> {
     writer: SnapshotWriter,
     failure: Option<StorageError>,

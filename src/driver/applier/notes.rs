@@ -38,7 +38,8 @@ impl Note {
     }
 }
 
-/// The notes of one data directory.
+/// The notes of one data directory: empty marker files that tell later runs which entries were
+/// skipped, and where the Store failed.
 #[derive(Clone, Debug)]
 pub(crate) struct Notes {
     vfs: Arc<dyn Vfs>,
@@ -78,6 +79,8 @@ impl Notes {
         unless(created, ErrorKind::AlreadyExists).map_err(StorageError::io("create", &path))
     }
 
+    /// Removes a note's marker file.
+    ///
     /// # Errors
     /// `Io`.
     pub(super) fn remove(&self, note: Note) -> Result<(), StorageError> {
@@ -86,6 +89,8 @@ impl Notes {
             .map_err(StorageError::io("remove", &path))
     }
 
+    /// Makes the added and removed notes durable.
+    ///
     /// # Errors
     /// `Io`.
     pub(super) fn sync(&self) -> Result<(), StorageError> {

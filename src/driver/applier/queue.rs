@@ -29,7 +29,8 @@ struct State {
 }
 
 impl StoreQueue {
-    /// See [`JobQueue::push`].
+    /// Queues jobs, unless the queue is closed. Returns the jobs that a snapshot has made obsolete
+    /// (see [`JobQueue::push`]).
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Superseded {
         let mut state = lock(&self.state);
         if state.closed {
@@ -45,7 +46,7 @@ impl StoreQueue {
         superseded
     }
 
-    /// See [`JobQueue::covers`].
+    /// Whether a snapshot above this index was queued, so that the entry need not be applied.
     pub(crate) fn covers(&self, index: Index) -> bool {
         lock(&self.state).jobs.covers(index)
     }

@@ -20,14 +20,15 @@ impl<S: Store> Task<S> {
     pub(super) fn report_interrupted(&self) {
         for note in &self.suspects.notes {
             if let Note::Applying { first, last } = *note {
-                warn!(self.shared.group.host.logger, "the last run ended while the Store applied these entries; they are applied \
-                    one at a time. If the process aborts at the same entry at each start, fix the Store";
+                warn!(self.shared.group.host.logger, "the process last exited while the Store was applying these entries, so they \
+                    are now applied one at a time. If the process aborts at the same entry at each start, fix the Store";
                     "first" => first, "last" => last);
             }
         }
     }
 
-    /// Records the notes that must exist before the Store is called with these entries.
+    /// Before the Store is called with these entries, records in the data directory which of them
+    /// are skipped and, if needed, that they are being applied.
     ///
     /// # Errors
     /// `Storage` if a skip cannot be made durable. The entry is not skipped then.
@@ -53,7 +54,8 @@ impl<S: Store> Task<S> {
         }
     }
 
-    /// Records a failure for the next run. Returns the remedy, or None if the entry may be skipped.
+    /// Records a failure of the Store for the next run. Returns the advice for the error message,
+    /// or None if the operator may skip the entry (`Config::skip_apply`).
     pub(super) async fn note_failure(&mut self, mut failure: Failure) -> Option<&'static str> {
         let (notes, low) =
             (self.notes.clone(), self.shared.group.host.config.disk_reserve.max(LOW_SPACE));
@@ -83,7 +85,8 @@ impl<S: Store> Task<S> {
         if let Err(error) = written.await
             && self.note_warnings.admit().is_some()
         {
-            warn!(self.shared.group.host.logger, "cannot record which entries the Store applies"; "error" => %error);
+            warn!(self.shared.group.host.logger, "cannot record in the data directory which entries the Store is applying. The \
+                node continues, but if the Store fails, the next start may not be able to name the entry"; "error" => %error);
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::lock::lock;
 use crate::logger::Throttle;
 
-/// The lowest threshold. Below it, nearly every call would cause a warning.
+/// The lowest threshold for slow-call warnings. Below it, nearly every call would cause one.
 const MIN_THRESHOLD: Duration = Duration::from_millis(1);
 
 /// A call of the Store.

@@ -69,8 +69,8 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
     let lent = async move {
         let (holds, mut store) = (holds, store);
         let result = calls(&mut store).await;
-        // If the caller has gone away, the tuple is dropped in this order: the Store before
-        // `holds`.
+        // If the caller has gone away, the tuple is dropped in order: first the Store, then
+        // `holds`, which signals that the Store is gone.
         (store, result, holds)
     }
     .boxed();

@@ -114,8 +114,8 @@ impl<S: Store> Task<S> {
         self.note_call(index, index).await?;
         if self.skip.contains(&index) {
             warn!(self.shared.group.host.logger, "Config::skip_apply skips the restore of a backup, so the \
-                old state stays. If another node has restored the backup, its state differs: \
-                delete its data directory and its Store"; "index" => index);
+                old state stays. Any node that has already restored the backup now has a different \
+                state: delete that node's data directory and Store"; "index" => index);
         } else {
             let open = move |dir: &SnapshotDir| dir.open_backup(backup);
             let size = match self.restore(index, open).await? {

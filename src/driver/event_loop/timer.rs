@@ -10,7 +10,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 /// A timer for one deadline at a time.
 #[derive(Debug)]
 pub(super) struct Timer {
-    /// None: use tokio's timer.
+    /// The Linux timerfd. None: tokio's timer is used instead.
     #[cfg(all(target_os = "linux", not(test)))]
     kernel: Option<kernel::Timer>,
     /// Reused, because most turns have the same deadline as the previous one.
@@ -34,7 +34,7 @@ impl Timer {
 
     /// Waits until this time. Cancel safe.
     pub(super) async fn sleep_until(&mut self, deadline: Instant) {
-        // The unit tests pause tokio's clock.
+        // Unit tests do not use the timerfd, because it ignores their paused tokio clock.
         #[cfg(all(target_os = "linux", not(test)))]
         if let Some(timer) = &mut self.kernel
             && timer.sleep_until(deadline).await.is_ok()
@@ -71,7 +71,7 @@ mod kernel {
     impl Timer {
         #[allow(
             deprecated,
-            reason = "it is sound for an `OwnedFd`, and older versions of tokio have no other"
+            reason = "this constructor is sound for an `OwnedFd`, and older tokio has no other"
         )]
         pub(super) fn new() -> io::Result<Self> {
             let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;

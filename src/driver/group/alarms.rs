@@ -51,7 +51,7 @@ impl Group {
                 warn!(self.host.logger, "this node is unavailable"; "reason" => reason)
             }
             (Some(reason), None) => {
-                info!(self.host.logger, "a problem has ended"; "problem" => reason)
+                info!(self.host.logger, "a health alarm has cleared"; "problem" => reason)
             }
             _ => {}
         }
@@ -63,6 +63,8 @@ impl Group {
         });
     }
 
+    /// Checks that this node may serve calls.
+    ///
     /// # Errors
     /// `NotReady` while this node must serve neither writes nor reads.
     pub(crate) fn check_serving(&self) -> Result<()> {

@@ -8,8 +8,8 @@ use crate::error::{Error, Result};
 /// Which component remembers the replies to commands with a key.
 #[derive(Clone, Debug)]
 pub(crate) enum KeyTracking {
-    /// The library remembers the replies, as long as the flag shows that the Store's state is in
-    /// memory.
+    /// The library remembers the replies. This works only while the flag is true, which means that
+    /// the Store keeps its state in memory.
     Library(Arc<AtomicBool>),
     /// The Store remembers the replies: it is durable, and `Store::remembers_answers` is true.
     Store,
@@ -17,6 +17,8 @@ pub(crate) enum KeyTracking {
 }
 
 impl KeyTracking {
+    /// Checks that commands with an idempotency key are supported.
+    ///
     /// # Errors
     /// `Invalid` if a command with a key would stop this node.
     pub(crate) fn check(&self) -> Result<()> {

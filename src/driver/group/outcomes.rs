@@ -14,7 +14,8 @@ use tokio::time::Instant;
 use crate::lock::lock;
 use crate::types::Term;
 
-/// How many real calls must fail in a row, so that one unlucky call raises no alarm.
+/// How many user calls (not probes) must fail in a row to raise an alarm. More than one, so that a
+/// single unlucky call raises none.
 const FAILED_CALLS: u32 = 3;
 
 /// The kind of call that is tracked.
@@ -45,7 +46,7 @@ struct Streaks {
 
 #[derive(Debug, Default)]
 struct Record {
-    /// A real call has succeeded since the last probe was due. Set without a lock.
+    /// A user's call has succeeded since the last health probe was due. Set without a lock.
     succeeded: AtomicBool,
     /// Whether there is a streak of failures, so that a success has to take the lock.
     failed: AtomicBool,
@@ -102,7 +103,8 @@ impl Outcomes {
         self.record(path).change(|streaks| extend(&mut streaks.calls, began, reason));
     }
 
-    /// Returns and clears the flag that a real call has succeeded.
+    /// Returns whether a user's call (not a probe) has succeeded on this path, and clears that
+    /// flag.
     pub(crate) fn take_success(&self, path: Path) -> bool {
         self.record(path).succeeded.swap(false, Relaxed)
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::log::{FreeSpace, MAX_WRITE_BYTES};
 
-/// The polling interval of a busy log.
+/// How often the free disk space is polled while the log is being written.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval of an idle log. Other programs can fill the disk, and the node's health
 /// must show that.
@@ -19,9 +19,9 @@ pub(super) struct Gauge {
     /// `Config::disk_reserve`; 0 disables polling.
     reserve: u64,
     polled_at: Option<Instant>,
-    /// The result of the last successful poll. None: unknown.
+    /// The free disk space at the last successful poll, in bytes. None: unknown.
     found: Option<u64>,
-    /// Queued bytes that `found` does not include.
+    /// Bytes queued for the log that the last measured free space (`found`) does not reflect yet.
     since: u64,
     /// The bytes of the write in progress, which the next poll will include.
     taken: u64,
@@ -47,7 +47,8 @@ impl Gauge {
         self.found.is_some()
     }
 
-    /// Counts queued bytes. Returns a report if a threshold of the reserve was crossed.
+    /// Subtracts newly queued bytes from the estimated free space. Returns the estimate if its
+    /// level (normal, low or critical) differs from the last report.
     pub(super) fn queued(&mut self, bytes: u64) -> Option<FreeSpace> {
         self.since = self.since.saturating_add(bytes);
         let room = self.room()?;
@@ -62,7 +63,8 @@ impl Gauge {
 
     /// Whether to measure the free space of the log after the current write.
     pub(super) fn is_due(&self) -> bool {
-        // Other programs may fill the disk, too, so the reserve must last for several polls.
+        // Poll again after writing at most a quarter of the disk reserve, because other programs
+        // may be filling the disk, too.
         let much = MAX_WRITE_BYTES.min(self.reserve / 4);
         let lately = |at: Instant| at.elapsed() < BUSY_INTERVAL && self.since < much;
         self.reserve > 0 && !self.polled_at.is_some_and(lately)
@@ -83,8 +85,8 @@ impl Gauge {
         self.polled_at = Some(Instant::now());
     }
 
-    /// Records a poll that followed the write of the taken bytes. Returns a report if the value
-    /// changed.
+    /// Records the free space that was measured after a write. Returns the new estimate if it
+    /// differs from the last report.
     pub(super) fn record_poll(&mut self, found: Option<u64>) -> Option<FreeSpace> {
         self.polled_at = Some(Instant::now());
         if found.is_some() {

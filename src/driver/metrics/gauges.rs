@@ -14,7 +14,7 @@ use crate::types::NodeId;
 
 pub(super) const UNAVAILABLE: u8 = 3;
 
-/// Name, help and value.
+/// A gauge's name, its help text, and the function that computes its value from the status.
 type Row = (&'static str, &'static str, fn(&Status) -> u64);
 
 const OF_STATUS: [Row; 11] = [
@@ -67,7 +67,7 @@ impl Gauges {
             requests: l.gauge("raftline_pending_requests", "Calls that wait for their answer"),
             bytes: l.gauge("raftline_pending_bytes", "Total size of the pending calls"),
             key_age: l
-                .gauge("raftline_oldest_key_age_seconds", "The age of the oldest remembered key"),
+                .gauge("raftline_oldest_key_age_seconds", "Age of the oldest idempotency key"),
             members: LiteMap::new(),
         }
     }
@@ -109,7 +109,8 @@ impl Gauges {
 
 impl Drop for Gauges {
     fn drop(&mut self) {
-        // If the recorder has panicked, a second panic would abort the program.
+        // Do not reset the gauges while unwinding: if the metrics recorder caused the panic, a
+        // second one would abort the program.
         if !std::thread::panicking() {
             self.show(&Status { role: Role::Stopped, ..Status::default() }, (0, 0), Duration::ZERO);
         }

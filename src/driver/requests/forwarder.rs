@@ -24,7 +24,8 @@ pub(crate) struct Forwarder {
 }
 
 impl Forwarder {
-    /// Must be called inside the node's runtime. Returns at once.
+    /// Starts forwarding requests to the leader, and returns at once. Must be called inside the
+    /// node's runtime.
     pub(crate) fn forward(&self, leader: &Leader, work: Forward) {
         for forwarding in Forwarding::plan(leader, work, self.group.host.config.message_size()) {
             tasks::spawn(self.clone().run(forwarding));
@@ -84,7 +85,8 @@ impl Forwarder {
 
     /// Waits until another node leads.
     async fn replaced(&self, leader: &Leader) {
-        // Nearly all responses come sooner, so their tasks need not wake at each new status.
+        // Sleep first: nearly all forwarded requests are answered within a heartbeat, so their
+        // tasks never have to wake for status changes.
         tokio::time::sleep(self.group.host.config.heartbeat).await;
         let mut status = self.group.status.subscribe();
         // The sender of the status lives in `group`, so the wait cannot fail.

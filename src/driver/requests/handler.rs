@@ -34,7 +34,8 @@ use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newe
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
 use crate::zoo::{self, Bug};
 
-/// The request of a member for [`Event::ResetTime`].
+/// The command with which a member asks the leader to reset the cluster's agreed time to the system
+/// clocks ([`Event::ResetTime`]).
 pub(crate) const RESET_TIME: &str = "reset-time";
 
 /// Serves the requests of the `admin` layer, which the driver cannot import.
@@ -201,7 +202,8 @@ impl PeerHandler {
         };
         match kind {
             Kind::Info(_) => Ok(Answer::Info(self.info())),
-            // Without a bootstrap in progress, respond as to `Info`.
+            // `Found` is a peer's request to bootstrap a cluster. If no bootstrap is in progress
+            // here, answer it like `Info`.
             Kind::Found(found) => {
                 let info = self.group.host.bootstrap.ask(*found).await;
                 Ok(Answer::Info(info.unwrap_or_else(|| self.info())))
@@ -261,15 +263,16 @@ impl Handler for PeerHandler {
         let node = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
         let Refusal::Removed(_) = refusal else {
             let news = self.group.host.reports().refused(&view, peer, &refusal);
-            // Do not warn if this node refused itself: its lost data directory is still a member at
-            // the same address.
+            // Do not warn if this node refused its own connection. That happens after it has lost
+            // its data directory, while its old identity is still a member at the same address.
             if news && node != view.identity.map(|own| own.node_id) {
                 warn!(self.group.host.logger, "a peer turns this node away";
                     "peer" => node.unwrap_or(0), "reason" => %refusal);
             }
             return self.unreachable(peer);
         };
-        // This is final: it comes from a member of our cluster, and raft ids are never reused.
+        // The peer says that this node was removed. That is final: the peer is a member of our
+        // cluster, and raft ids are never reused.
         if view.cluster().is_some() {
             info!(self.group.host.logger, "this node was removed from the cluster"; "told_by" => node);
             self.group.note_removal();
@@ -319,7 +322,7 @@ fn validate_hello(view: &View, hello: &pb::Hello) -> Result<pb::Hello, Refusal> 
         return Err(Refusal::Protocol { theirs: hello.protocol });
     }
     if hello.group != 0 {
-        return Err(Refusal::Receiver(format!("it has no raft group {}", hello.group)));
+        return Err(Refusal::Receiver(format!("that node has no raft group {}", hello.group)));
     }
     let malformed = |what: &str| Refusal::Malformed(format!("hello without {what}"));
     let theirs =
@@ -374,7 +377,7 @@ pub(crate) fn check_sender(
     from: &Peer,
 ) -> Result<(), Refusal> {
     if from.raft_id == me {
-        return Err(Refusal::Sender("its data directory is a copy of this node's own".to_owned()));
+        return Err(Refusal::Sender("its data directory is a copy of the receiver's".to_owned()));
     }
     // A node that is joining or lagging does not know every member, so accept unknown senders.
     let Some(membership) = membership else { return Ok(()) };
@@ -384,13 +387,13 @@ pub(crate) fn check_sender(
         }
         return Ok(());
     };
-    // A member that has not joined according to our membership has joined since, or it would not
-    // have this raft id. Its incarnation is not known here yet.
+    // If our membership lists the sender as not yet joined, it is out of date: the sender got its
+    // raft id by joining. We do not know its incarnation yet, so we cannot compare it.
     let joined = member.has_joined() || zoo::has(Bug::ExpectedRefused);
     if member.node_id != from.node_id || (joined && member.incarnation != from.incarnation) {
         return Err(Refusal::Sender(format!(
-            "this member is node {} with incarnation {} here: the sender has a different \
-             data directory. Let it join with an empty directory",
+            "the membership lists the sender as node {} with incarnation {}, but the sender has a \
+             different data directory. Let it join with an empty directory",
             member.node_id, member.incarnation
         )));
     }

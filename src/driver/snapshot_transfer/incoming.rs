@@ -98,7 +98,8 @@ impl Slot {
         while let Some(chunk) = timeout(STALL, body.next()).await.map_err(stalled)? {
             let chunk = match chunk {
                 Ok(chunk) => chunk,
-                // The file is deleted, which may block.
+                // The data is invalid, so the partial file is deleted. That may block, so it is
+                // done on a blocking thread.
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                     return self
                         .on_disk(move |mut this| Err(this.transfer.interrupt(&error)))

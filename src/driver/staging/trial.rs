@@ -16,11 +16,13 @@ use crate::store::stream::Snapshot;
 use crate::tasks;
 use crate::types::BackupId;
 
-/// A check that runs on a thread of its own, or its result.
+/// The check that the Store can read a backup. It runs on its own thread; this holds its result.
 #[derive(Clone, Debug)]
 pub(crate) struct Trial(watch::Receiver<Option<Result<(), String>>>);
 
 impl Trial {
+    /// Starts checking the backup on a new thread.
+    ///
     /// # Errors
     /// If no thread can be started.
     pub(crate) fn begin(
