@@ -13,7 +13,7 @@ use crate::types::Index;
 /// The observed progress of the local Store.
 #[derive(Debug, Default)]
 pub(super) struct ApplyProgress {
-    /// The commit index at the last multiple of the election timeout.
+    /// The commit index, sampled once per election timeout.
     sampled_commit: Index,
     /// The index that ends the replay after startup. None until a leader is known.
     replay_target: Option<Index>,
@@ -28,7 +28,7 @@ pub(super) struct ApplyProgress {
 impl ApplyProgress {
     /// The state of the Store, and for how many ticks it has been in that state.
     pub(super) fn state(&self, core: &Core) -> (StoreState, u64) {
-        // After startup, a leader may raise the commit index before the first tick.
+        // Right after startup, the commit index may grow before the first tick updates `state`.
         let is_behind = core.store.applied < core.commit();
         if self.state == StoreState::Current && !self.replayed && is_behind {
             let restores = core.store.installing.is_some();
@@ -37,7 +37,7 @@ impl ApplyProgress {
         (self.state, core.tick.saturating_sub(self.since))
     }
 
-    /// Whether the Store was not current at the last tick.
+    /// Whether the Store was behind (in any state but `StoreState::Current`) at the last tick.
     pub(super) fn lags(&self) -> bool {
         self.state != StoreState::Current
     }

@@ -21,8 +21,8 @@ use crate::status::span;
 use crate::types::{NodeId, RaftId};
 use crate::zoo::{self, Bug};
 
-/// How far a timestamp may be ahead of the quorum time, in milliseconds. This covers the age of a
-/// report: if the clocks agree within this bound, the leader uses its own.
+/// How far a command's timestamp may be ahead of the time that a quorum's clocks have reached, in
+/// milliseconds. It allows for the age of their reports. Within it, the leader uses its own clock.
 const SLACK: u64 = 250;
 
 /// A clock or an agreed time that is off by more than this raises an alarm, in milliseconds.
@@ -33,17 +33,19 @@ const MAX_SKEW: u64 = 5000;
 pub(super) struct Findings {
     #[prost(message, repeated, tag = "1")]
     skews: Vec<Skew>,
-    /// How far the agreed time is ahead of the quorum time, in milliseconds. 0 below [`MAX_SKEW`].
+    /// How far the replicated clock (the agreed time) is ahead of the quorum's clocks, in
+    /// milliseconds. 0 if that is below [`MAX_SKEW`].
     #[prost(uint64, tag = "2")]
     time_ahead: u64,
 }
 
-/// A clock that differs from the quorum time.
+/// A member whose clock differs from the time that a quorum's clocks have reached.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct Skew {
     #[prost(uint64, tag = "1")]
     node: NodeId,
-    /// The voter whose clock is the quorum time. With only two voters, it may be the wrong one.
+    /// The voter whose clock `node` was compared with. With only two voters, this clock may be the
+    /// one that is wrong.
     #[prost(uint64, tag = "2")]
     reference: NodeId,
     #[prost(uint64, tag = "3")]
@@ -81,8 +83,8 @@ pub(super) fn timestamp(core: &Core) -> Option<u64> {
     Some(core.clock.clamp(time, time.saturating_add(SLACK)))
 }
 
-/// The quorum time, and the voter whose clock shows it. During joint consensus, the earlier of the
-/// times of both configurations.
+/// The quorum time (the latest time that a quorum's clocks have reached), and the voter whose clock
+/// shows it. During joint consensus, the earlier of the times of both configurations.
 fn quorum_time(core: &Core) -> Option<(u64, RaftId)> {
     let conf = &core.membership.as_ref()?.conf_state;
     let incoming = majority_time(core, &conf.voters)?;

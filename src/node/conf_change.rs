@@ -17,7 +17,7 @@ use crate::pb;
 use crate::types::eraftpb::{self, ConfChangeSingle, ConfChangeTransition, ConfChangeType};
 use crate::types::{MAX_ADDR, RaftId};
 
-/// The maximum number of steps in one entry.
+/// The maximum number of single-member changes in one `ConfChangeV2` entry.
 pub(crate) const MAX_CHANGES: usize = 64;
 /// The largest data of a membership entry, in bytes.
 pub(crate) const MAX_DATA: usize = 64 << 10;
@@ -51,7 +51,7 @@ pub(crate) fn decode(data: &Bytes) -> Result<eraftpb::ConfChangeV2, String> {
         2 => ConfChangeTransition::Explicit,
         number => return Err(format!("membership change with unknown transition {number}")),
     };
-    // Without steps, only a plain change has a meaning: it leaves the joint configuration.
+    // A change without steps is valid only as `Auto`, which means "leave the joint configuration".
     if steps == 0 && transition != ConfChangeTransition::Auto {
         return Err(
             "membership change that enters a joint configuration and changes nothing".into()
@@ -101,20 +101,25 @@ pub(crate) fn canonicalize(entry: &mut eraftpb::Entry) -> Result<(), String> {
     }
 }
 
-/// Decodes the context of a membership entry: the change of the address book. Empty bytes change
-/// nothing; the entry that leaves a joint configuration has them.
+/// Decodes the context of a membership entry: the changed addresses and metadata of members. An
+/// empty context, as in the entry that leaves a joint configuration, changes nothing.
 ///
 /// # Errors
 /// A description of what is malformed.
 pub(crate) fn decode_context(context: &Bytes) -> Result<pb::MembershipChange, String> {
     if context.len() > MAX_CONTEXT {
-        return Err(format!("address change of {} bytes, above {MAX_CONTEXT}", context.len()));
+        return Err(format!(
+            "address change of {} bytes, above the limit {MAX_CONTEXT}",
+            context.len()
+        ));
     }
     // The members are counted before anything is allocated: two bytes here can become a hundred
     // when decoded.
-    let members = count_members(context).ok_or("address change ends early")?;
+    let members = count_members(context).ok_or("the encoded address change ends early")?;
     if members > MAX_MEMBERS {
-        return Err(format!("address change with {members} members, above {MAX_MEMBERS}"));
+        return Err(format!(
+            "address change with {members} members, above the limit {MAX_MEMBERS}"
+        ));
     }
     let change = pb::MembershipChange::decode(context.clone())
         .map_err(|e| format!("address change: {e}"))?;

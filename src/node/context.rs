@@ -17,9 +17,9 @@ use crate::types::RaftId;
 pub(crate) struct ReadContext {
     /// The raft id of the node that asks. Not 0.
     pub(crate) raft_id: RaftId,
-    /// Unique to each run, so that a restarted node never reuses a context.
+    /// Differs after every restart of the node, so that no context is ever reused.
     pub(crate) nonce: u64,
-    /// Grows with every attempt.
+    /// Grows with every ReadIndex request of this node.
     pub(crate) counter: u64,
 }
 

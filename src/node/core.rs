@@ -55,7 +55,7 @@ pub(super) struct Core {
     pub(super) logged_protocol: u32,
     pub(super) store: StoreQueue,
     pub(super) disk: DiskSpace,
-    /// The effects of this turn, except those for the Store.
+    /// The effects to return from the next poll, except those for the Store.
     pub(super) out: Vec<Effect>,
     pub(super) status_changed: bool,
     pub(super) stopping: bool,
@@ -75,7 +75,8 @@ pub(super) struct StoreQueue {
     pub(super) expected: Index,
     /// The index of the snapshot that the Store is restoring.
     pub(super) installing: Option<Index>,
-    /// Whether the Store is durable and has not declined a checkpoint (R26).
+    /// Whether the Store keeps its state on disk and has never declined a request to sync it, which
+    /// is called a checkpoint (R26).
     pub(super) syncs: bool,
     /// The number of the log batch that must be durable before the effects in `held` go to the
     /// Store (R7).
@@ -91,7 +92,7 @@ impl StoreQueue {
     }
 }
 
-/// The backup files that restore entries in the log refer to (R27).
+/// The backup files that are named by log entries which restore a backup on every member (R27).
 #[derive(Debug, Default)]
 pub(super) struct Replacements {
     /// The backup that each committed restore entry names, by the index of the entry.
@@ -168,8 +169,8 @@ impl Core {
         self.membership.as_ref().map_or(OLDEST, |m| m.protocol)
     }
 
-    /// Whether checkpoints replace periodic snapshots (R26). Under protocol version 1 they do not,
-    /// because that version needs the snapshot file.
+    /// Whether the Store is asked to sync its own state (a checkpoint) in place of periodic
+    /// snapshots (R26). Never under protocol version 1, which needs the snapshot file.
     pub(super) fn uses_checkpoints(&self) -> bool {
         self.store.syncs && self.protocol() >= V2
     }
@@ -311,7 +312,7 @@ impl Core {
     }
 }
 
-/// Commands to the engine, and effects.
+/// Methods that drive the raft-rs engine or queue effects for the driver.
 impl Core {
     /// Proposes these entries to the engine in one message.
     pub(super) fn propose(&mut self, entries: Vec<eraftpb::Entry>) -> Result<(), Error> {
@@ -360,7 +361,7 @@ impl Core {
         self.persist(LogBatch { hard_state: Some(self.hard_state()), ..LogBatch::default() }, None)
     }
 
-    /// Adds a batch to the pipeline. Returns the work that need not wait until it is durable.
+    /// Tracks a log batch until it is durable. Returns the work that need not wait for that.
     pub(super) fn track(&mut self, batch: &LogBatch, pending: Pending) -> Released {
         let first = batch.entries.first().map(|e| e.index);
         self.pipeline.push(Pending {
@@ -386,7 +387,8 @@ impl Core {
         self.out.push(Effect::Persist { number, batch });
     }
 
-    /// Queues an effect for the Store. It waits until the apply barrier is durable (R7).
+    /// Queues an effect for the Store. It is held back until the log batch numbered `apply_barrier`
+    /// is durable (R7).
     pub(super) fn queue_for_store(&mut self, effect: Effect) {
         let overtakes =
             zoo::has(Bug::ReadOvertakes) && matches!(effect, Effect::Store(Job::Query(_)));
@@ -397,8 +399,8 @@ impl Core {
         }
     }
 
-    /// Ends a turn. Effects for the Store come last, so that waking the Store does not delay the
-    /// network and the disk.
+    /// Moves all queued effects to `out`, at the end of a poll. Effects for the Store come last, so
+    /// that waking the Store does not delay the network and the disk.
     pub(super) fn take_effects(&mut self, out: &mut Vec<Effect>) {
         self.pipeline.end_turn();
         out.append(&mut self.out);

@@ -81,8 +81,8 @@ fn appended_replies(
         match refusal(refused, offset) {
             None => replies.push(p.reply),
             Some(Refusal::Repeated) => p.reply.leave_to_twin(),
-            // This copy had no effect. The outcome of an earlier copy stays unknown, unless its
-            // response is still in flight.
+            // This retry was too old to deduplicate, and was not applied. An earlier attempt may
+            // have been, so the caller gets "outcome unknown" unless that response still arrives.
             Some(Refusal::Late) if p.reply.is_in_doubt() => drop(p),
             Some(Refusal::Late) => proposals.retry(p, Error::Dropped),
         }

@@ -10,7 +10,7 @@ use crate::types::Index;
 /// pages, rounds sizes up, and may store the response.
 pub(crate) const GROWTH: u64 = 3;
 
-/// The driver's measurements of everything but the log's disk.
+/// The driver's measurements of file descriptors, and of the snapshots' and the Store's disks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Resources {
     /// The free bytes on the disk of the snapshots. None if unknown.
@@ -63,7 +63,8 @@ impl DiskSpace {
         self.resources.store.is_some_and(FreeSpace::is_exhausted)
     }
 
-    /// Whether a spare snapshot of this size may be kept: one of twice the size would still fit.
+    /// Whether the disk has room to keep an older snapshot of this size as a fallback: twice that
+    /// size must be free, on top of the reserve.
     pub(super) fn can_spare(&self, size: u64) -> bool {
         let needed = size.saturating_mul(2).saturating_add(self.space.reserve);
         !self.is_low() && self.resources.disk_free.is_none_or(|free| free > needed)

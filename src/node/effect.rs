@@ -57,7 +57,7 @@ pub(crate) enum Job {
     Sync { position: Position },
     /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
     Replace { index: Index, backup: BackupId },
-    /// Remove the backups that were sent to memberships below this index.
+    /// Delete the backup files whose `BackupId::membership` is below this index.
     DropBackups { below: Index },
 }
 
@@ -66,7 +66,7 @@ pub(crate) enum Job {
 pub(crate) struct Committed {
     pub(crate) index: Index,
     pub(crate) term: Term,
-    /// The agreed time, in milliseconds since 1970.
+    /// The replicated clock (the agreed time) at this entry, in milliseconds since 1970.
     pub(crate) time: u64,
     /// The protocol version that the entry was written with. The oldest one if it has no commands.
     pub(crate) protocol: u32,

@@ -27,7 +27,7 @@ const MEMBERSHIP: u8 = 2;
 const RAISE: u8 = 3;
 const REPLACE: u8 = 4;
 const TIME: u8 = 5;
-/// Version and kind.
+/// The size of an entry's header: one byte for the protocol version, and one for the kind.
 const HEADER: usize = 2;
 /// Protocol version 2, which adds sessions, idempotency keys and timestamps to commands.
 pub(crate) const V2: u32 = 2;
@@ -53,7 +53,7 @@ pub(crate) enum Envelope {
     Raise(u32),
     /// Every Store restores this backup.
     Replace(BackupId),
-    /// The agreed time is set back to this.
+    /// Sets the replicated clock (the agreed time) back to this value, in milliseconds since 1970.
     Time(u64),
 }
 
@@ -86,7 +86,8 @@ impl Packer {
         self.data.len()
     }
 
-    /// The payload. Notes are written from version 2 on.
+    /// Returns the finished payload. The leader's metadata, `notes`, is included from protocol
+    /// version 2 on.
     pub(crate) fn finish(mut self, notes: &pb::Notes) -> Bytes {
         if self.has_notes {
             let length = length_of(self.data.len() - HEADER - LENGTH).to_le_bytes();
@@ -163,7 +164,7 @@ pub(crate) fn replace(BackupId { membership, number }: BackupId) -> Bytes {
     payload(V2, REPLACE, [membership, number].map(u64::to_le_bytes).as_flattened())
 }
 
-/// The payload of the entry that sets the agreed time back.
+/// The payload of the entry that sets the replicated clock (the agreed time) back to `millis`.
 pub(crate) fn set_time(millis: u64) -> Bytes {
     payload(VITALS, TIME, &millis.to_le_bytes())
 }
@@ -193,7 +194,7 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
         return Ok(Envelope::Empty);
     }
     let Some(&[version, kind]) = data.get(..HEADER) else {
-        return Err("an entry of one byte".to_owned());
+        return Err("the entry has only one byte, too short for its header".to_owned());
     };
     let (version, body) = (u32::from(version), data.slice(HEADER..));
     match (version, kind) {
@@ -205,11 +206,11 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
         (protocol::OLDEST, MEMBERSHIP) => Ok(Envelope::Membership(body)),
         (V2.., RAISE) => Ok(Envelope::Raise(version)),
         (V2.., REPLACE) => {
-            let [membership, number] = numbers(&body).ok_or("the name of a backup is damaged")?;
+            let [membership, number] = numbers(&body).ok_or("the entry's backup id is damaged")?;
             Ok(Envelope::Replace(BackupId { membership, number }))
         }
         (VITALS.., TIME) => {
-            let [millis] = numbers(&body).ok_or("the agreed time is damaged")?;
+            let [millis] = numbers(&body).ok_or("the entry's timestamp is damaged")?;
             Ok(Envelope::Time(millis))
         }
         (protocol::OLDEST, COMMANDS) => {
@@ -217,19 +218,20 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
             Ok(Envelope::Commands(body, pb::Notes::default()))
         }
         (V2.., COMMANDS) => read_with_notes(&body),
-        _ => Err(format!("an entry of protocol version {version} has no kind {kind}")),
+        _ => Err(format!("unknown entry: protocol version {version} has no kind {kind}")),
     }
 }
 
-/// Decodes the commands and the notes of an entry of version 2 or later.
+/// Decodes the commands and the leader's metadata (`pb::Notes`) of an entry of version 2 or later.
 fn read_with_notes(body: &Bytes) -> Result<Envelope, String> {
-    let (commands, notes) = split(body).ok_or("packed commands end early")?;
-    let notes = pb::Notes::decode(notes).map_err(|e| format!("the notes of an entry: {e}"))?;
+    let (commands, notes) = split(body).ok_or("the entry's commands end early")?;
+    let notes = pb::Notes::decode(notes)
+        .map_err(|e| format!("cannot decode the entry's metadata (notes): {e}"))?;
     let count = count_commands(commands, true)?;
     let counts = notes.runs.iter().map(|r| u64::from(r.count));
     let possible = notes.runs.iter().all(sessions::is_possible);
     if !possible || (!notes.runs.is_empty() && counts.sum::<u64>() != count) {
-        return Err(format!("the notes of an entry do not fit its {count} commands"));
+        return Err(format!("the entry's sequence numbers do not fit its {count} commands"));
     }
     let commands = body.slice(LENGTH..LENGTH + commands.len());
     Ok(Envelope::Commands(commands, notes))
@@ -240,7 +242,7 @@ fn count_commands(body: &[u8], keys: bool) -> Result<u64, String> {
     let (mut rest, mut count) = (body, 0);
     while !rest.is_empty() {
         let next = if keys { split_command(rest) } else { split(rest).map(|(c, t)| (c, false, t)) };
-        let (command, keyed, tail) = next.ok_or("packed commands end early")?;
+        let (command, keyed, tail) = next.ok_or("the entry's commands end early")?;
         if keyed && split_key(command).is_none() {
             return Err("the key of a command is damaged".to_owned());
         }

@@ -16,7 +16,8 @@ use crate::types::{
 /// Something that happened, reported to a [`super::Node`].
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// One `Config::heartbeat` has passed. At most one per wake-up (H15).
+    /// One `Config::heartbeat` interval has passed. The driver sends at most one tick each time it
+    /// wakes up, even after a longer pause (H15).
     Tick,
     /// A peer sent a message. The handshake has verified who the peer is.
     Message { from: RaftId, message: Message },
@@ -34,9 +35,11 @@ pub(crate) enum Event {
     Transfer { to: Option<NodeId>, reply: Reply<()> },
     /// Hand leadership to the best voter. Does nothing on a node that does not lead.
     Resign { reply: Reply<()> },
-    /// As `Resign`, before a shutdown: any reachable voter is better than an election timeout.
+    /// Like `Resign`, but before a shutdown: any reachable voter may take over, even one that lags,
+    /// because that is faster than waiting for an election timeout.
     HandOver { reply: Reply<()> },
-    /// Set the agreed time back to the clocks of the quorum. Only a leader does it.
+    /// Set the replicated clock (the agreed time) back to the quorum's clocks, if it is ahead of
+    /// them. Only a leader does this.
     ResetTime { reply: Reply<Applied> },
     /// The connectivity problems of this node have changed.
     Links(Links),
@@ -56,8 +59,8 @@ pub(crate) enum Event {
     SyncDeclined,
     /// Replace the state of all members by a backup that each of them holds.
     ReplaceState { backup: BackupId, reply: Reply<Applied> },
-    /// Before a backup is restored: a leader below this term steps down into it, so that later
-    /// terms exceed those of the cluster that the backup came from.
+    /// Sent before a backup is restored. A leader whose term is lower steps down and adopts this
+    /// term, so that later terms exceed those of the cluster that the backup came from.
     RaiseTerm { term: Term },
     /// The entries that were read back from this index on, or why there are none.
     LogRead(Index, Result<Vec<Entry>, String>),

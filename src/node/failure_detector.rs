@@ -6,7 +6,7 @@ use super::core::Core;
 use crate::types::{Index, MemberRole, RaftId};
 use crate::zoo::{self, Bug};
 
-/// For how many election timeouts the report of a peer stays valid.
+/// For how many election timeouts a peer's report of its clock and connectivity stays valid.
 const REPORT_TIMEOUTS: u64 = 3;
 
 /// Drops old reports, and the records of removed peers. Called on each tick.
@@ -99,7 +99,8 @@ impl Core {
         (silent > campaigns).then_some(false)
     }
 
-    /// Whether a member has finished a fast catch-up round within the last election timeout.
+    /// Whether a member has caught up with the log: within the last election timeout, it finished a
+    /// catch-up round that itself took less than an election timeout.
     pub(super) fn has_caught_up(&self, id: RaftId) -> bool {
         let finished = self.peers[id].round.and_then(|round| round.caught_up);
         finished.is_some_and(|at| self.tick - at <= self.limits.election_tick)

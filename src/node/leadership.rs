@@ -25,7 +25,7 @@ const LAGGING_TIMEOUTS: u64 = 6;
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
     transfer: Option<Transfer>,
-    /// Requests whose target is not fit yet.
+    /// Transfer requests that wait because their target cannot take over yet.
     waiting: Vec<Request>,
     preference: Preference,
     /// An unhealthy leader makes no further attempt to step down before this tick.
@@ -35,7 +35,7 @@ pub(super) struct Leadership {
 #[derive(Debug)]
 struct Request {
     to: Target,
-    /// The tick at which the request is refused if the target is still unfit.
+    /// The tick at which the request is refused if its target still cannot take over.
     deadline: u64,
     reply: Reply<()>,
 }
@@ -44,7 +44,7 @@ struct Request {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Target {
     Voter(RaftId),
-    /// The best voter.
+    /// Whichever voter is best suited to lead, as chosen by `successor::best_voter`.
     Best,
     /// Any node but this one.
     Other,
@@ -101,7 +101,7 @@ impl Leadership {
         self.request(core, Target::Other, reply);
     }
 
-    /// Like [`Leadership::resign`], but does not wait for a fit voter.
+    /// Like [`Leadership::resign`], but does not wait for a voter to be healthy and caught up.
     pub(super) fn resign_now(&mut self, core: &mut Core, reply: Reply<()>) {
         if core.is_leader() && !self.is_transferring() {
             let voters = core.incoming_voters().to_vec();
@@ -112,8 +112,8 @@ impl Leadership {
         self.resign(core, reply);
     }
 
-    /// Begins a transfer to the best of these voters, even if none is fit, because this node is
-    /// about to stop or to lose its vote.
+    /// Begins a leadership transfer to the best of these voters, even if none is healthy and caught
+    /// up, because this node is about to stop or to lose its vote.
     pub(super) fn force_transfer(&mut self, core: &mut Core, to: &[RaftId]) -> Result<(), Error> {
         self.begin(core, best_voter(core, to)?);
         Ok(())
@@ -228,7 +228,8 @@ impl Leadership {
         self.try_request(core, Request { to, deadline: core.after_timeouts(1), reply });
     }
 
-    /// Begins the transfer if its target is fit. Otherwise the request waits or is refused.
+    /// Begins the transfer if its target can take over now. Otherwise the request waits or is
+    /// refused.
     fn try_request(&mut self, core: &mut Core, request: Request) {
         if !core.is_leader() {
             let done =

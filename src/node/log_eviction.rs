@@ -18,7 +18,8 @@ use super::snapshots::pins;
 use crate::types::{Entry, Index, RaftId};
 use crate::zoo::{self, Bug};
 
-/// How long a read may keep failing or hang before the peer gets a snapshot instead.
+/// How long reading entries back from disk may keep failing or hang before the peer that needs them
+/// gets a snapshot instead.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The outstanding read of evicted entries.
@@ -85,7 +86,7 @@ impl LogEviction {
             self.reading = Some(Reading { peer, from, since: core.tick, failure: None });
             core.out.push(Effect::ReadLog { from });
         }
-        // The engine pauses a probe only after it has sent entries.
+        // Pause the probe here: the engine does so only after sending entries, and it sent none.
         if probing && let Some(p) = core.raw.raft.mut_prs().get_mut(peer) {
             p.pause();
         }

@@ -65,7 +65,7 @@ struct Queued {
     reply: Reply<Changed>,
     /// The tick at which the change was requested.
     since: u64,
-    /// The change was planned and has to wait. It does not block other changes.
+    /// The change was examined and cannot be made yet. Later changes may go ahead of it.
     waits: bool,
     /// The leadership transfers that were tried for this change.
     transfers: u32,
@@ -88,13 +88,13 @@ struct Current {
 }
 
 impl Current {
-    /// The change in the last entry of the log, without a caller.
+    /// Tracks the change that was just appended as the last log entry. It has no reply handle yet.
     fn last(core: &Core) -> Self {
         Self { term: core.term(), index: core.last_index(), reply: None, voter: None }
     }
 
-    /// Whether the outcome of the change is known once the entry at this position is applied: the
-    /// entry has reached its index, or has a later term (R14).
+    /// Whether applying the entry at `at` settles the outcome of this change. It does if `at` is at
+    /// or beyond the change's index, or has a later term (R14).
     fn is_decided(&self, at: Position) -> bool {
         self.index <= at.index || self.term < at.term
     }
@@ -149,7 +149,7 @@ impl Changes {
         let Some(current) = self.current.take_if(|c| c.is_decided(at)) else { return };
         let Some(reply) = current.reply else { return };
         reply.send(Err(match current.index <= at.index {
-            true => Error::unknown("a snapshot covers the membership change"),
+            true => Error::unknown("a snapshot covers the membership change; check the members"),
             false => Error::Dropped,
         }));
     }
@@ -181,7 +181,7 @@ impl Changes {
                 let changed = Changed::applied(m, current.voter);
                 self.answers.after_quorum_knows(reply, changed, number, deadline);
             }
-            None if ours => reply.send(Err(Error::membership("the engine refused the change"))),
+            None if ours => reply.send(Err(Error::membership("raft-rs refused the change"))),
             Some(_) | None => reply.send(Err(Error::Dropped)),
         }
     }

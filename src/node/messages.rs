@@ -19,8 +19,8 @@ use crate::zoo::{self, Bug};
 pub(super) struct Inbound {
     /// The prefix of the log that this node knows to match the current leader's log.
     agreed: Agreed,
-    /// The prefix that the leader takes as acknowledged by this node, according to its heartbeats.
-    /// It is only recorded if this node cannot confirm that much (H10).
+    /// The log prefix that the leader's heartbeats show it believes this node has acknowledged.
+    /// Recorded only if this node cannot confirm that its log matches that far (H10).
     counted: Agreed,
     /// The commit index in the leader's last append.
     leader_commit: Index,
@@ -83,7 +83,8 @@ impl Inbound {
         self.snapshot.take().filter(|(meta, _)| meta.position.index == index)
     }
 
-    /// Extends the agreed prefix to `end`, if the log holds that entry and the term is current.
+    /// Records that the log matches the leader's up to `end`, if the log holds that entry and
+    /// `term` is the current term.
     fn agree(&mut self, core: &Core, term: Term, end: Position) {
         if term == core.term() && term_of(core, end.index) == Some(end.term) {
             let before = if self.agreed.term == term { self.agreed.index } else { 0 };
@@ -184,7 +185,8 @@ impl Node {
             // Backpressure: while the Store or the disk hangs, entries must not pile up (R19).
             MessageType::MsgAppend if !m.entries.is_empty() && is_backlogged(core) => return,
             MessageType::MsgAppend if exceeds_disk_space(core, &message) => {
-                // Heartbeats may still commit earlier entries, so that compaction can free space.
+                // The append is dropped, but record how far the logs match: heartbeats can then
+                // still commit earlier entries, so that compaction can free space.
                 inbound.agree(core, m.term, Position { index: m.index, term: m.log_term });
                 if !core.disk.is_low() {
                     let size = m.entries.iter().map(|e| e.data.len() as u64).sum();
@@ -252,8 +254,8 @@ impl Node {
     }
 }
 
-/// Rejects a snapshot whose protocol version this program cannot read, that lacks the sessions
-/// although the log before it has some (R23), or whose membership is out of date.
+/// Rejects a snapshot if this program cannot read its protocol version, if it lacks the
+/// deduplication sessions although this node has some (R23), or if its membership is out of date.
 fn check_snapshot(core: &Core, meta: &SnapshotMeta, has_sessions: bool) -> Result<(), Reject> {
     let (version, speaks) = (meta.membership.protocol, core.limits.speaks);
     if version > speaks {

@@ -107,7 +107,7 @@ impl Node {
         let Self { core, proposals, leadership, snapshots, .. } = self;
         match event {
             _ if core.failed => return,
-            // Dropping a request answers its caller.
+            // The node is stopping, so requests are dropped. That sends their callers an error.
             E::Read(_)
             | E::Change { .. }
             | E::Snapshot { .. }
@@ -270,8 +270,9 @@ impl Node {
         }
     }
 
-    /// Drains as soon as the new entries fill a batch. A backlog is thus written and sent in
-    /// pieces: disk and network work in parallel, and the disk shows progress (R12).
+    /// Processes the engine's Readys as soon as new entries fill a disk batch. A backlog is thus
+    /// written and sent in pieces: disk and network work in parallel, and the disk shows progress
+    /// (R12).
     fn drain_if_batch_full(&mut self) {
         if self.core.unstable_bytes() >= self.core.limits.max_batch {
             self.observe_role();

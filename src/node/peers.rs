@@ -42,8 +42,8 @@ pub(super) struct Peer {
     pub(super) admitted: Option<u64>,
     /// The peer's current catch-up round.
     pub(super) round: Option<Round>,
-    /// The tick since which the peer has been a fit successor with a higher weight than this
-    /// leader.
+    /// The tick since which the peer has been able to take over leadership and has had a higher
+    /// leadership weight than this leader.
     pub(super) preferred_since: Option<u64>,
     /// The last large probe that was sent to the peer.
     pub(super) probe: Option<Probe>,
@@ -114,7 +114,8 @@ pub(super) struct Backoff {
     pub(super) until: u64,
 }
 
-/// A snapshot that is pinned for a peer.
+/// A snapshot that the leader keeps, with the log above it, so that a peer can finish receiving it
+/// and catch up from there.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pin {
     pub(super) index: Index,
@@ -141,19 +142,20 @@ pub(super) struct Versions {
     pub(super) program: u32,
 }
 
-/// The maximum number of members in a report. Further ones are omitted.
+/// The maximum number of members that a list in a heartbeat or its response names. Further ones are
+/// omitted.
 pub(super) const MAX_LISTED: usize = 128;
 
-/// The report of a member, in its wire format.
+/// What a member reports about its clock and its connectivity, in wire format.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Report {
     /// The member's clock, in milliseconds since 1970.
     #[prost(uint64, tag = "1")]
     pub(super) clock: u64,
-    /// See `Links::calls_fail`.
+    /// Whether the member's requests to the leader keep failing (`Links::calls_fail`).
     #[prost(bool, tag = "2")]
     pub(super) calls_fail: bool,
-    /// See `Links::unreached`.
+    /// The members to which this member cannot connect (`Links::unreached`).
     #[prost(uint64, repeated, tag = "3")]
     pub(super) unreached: Vec<RaftId>,
     /// The member has recently stepped down because its followers could not call it.

@@ -17,7 +17,7 @@ use crate::zoo::{self, Bug};
 /// write may take longer.
 const AT_ONCE: u64 = 256 << 10;
 
-/// A Ready, or a batch of the node itself, that is not durable yet.
+/// A log write that is not durable yet. It comes from a raft-rs Ready, or from the node itself.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     /// The number of the batch; `Effect::Persist` and `Event::Persisted` carry it.
@@ -118,7 +118,7 @@ impl Pipeline {
         self.taken
     }
 
-    /// The effects of this turn go to the log now.
+    /// Resets `taken` at the end of a poll, when the driver hands the queued batches to the log.
     pub(super) fn end_turn(&mut self) {
         self.taken = 0;
     }
@@ -135,7 +135,7 @@ impl Pipeline {
         self.pending.iter().find(|p| p.writes).is_some_and(|p| {
             let age = now.saturating_sub(p.tick);
             let done = self.finished.saturating_sub(p.behind);
-            // The write that is in progress counts as completed.
+            // The `+ 1` counts the write in progress as if it had completed.
             age > limit && (done + 1).saturating_mul(each) < age
         })
     }

@@ -10,11 +10,13 @@ use super::snapshots::pins;
 use super::successor::{reaches_all, unfit};
 use crate::types::{Member, RaftId};
 
-/// The waiting period before the first attempt, in election timeouts.
+/// How long a voter with a higher weight must be able to take over before the leader first tries to
+/// transfer leadership to it, in election timeouts.
 const WAIT_TIMEOUTS: u64 = 5;
-/// How often the waiting period doubles at most.
+/// How many times the wait between attempts to transfer leadership by weight may double.
 const MAX_DOUBLINGS: u32 = 6;
-/// The waiting period is reset after this many election timeouts without an attempt.
+/// The wait between attempts to transfer leadership by weight is reset after this many election
+/// timeouts without an attempt.
 const RESET_TIMEOUTS: u64 = 1000;
 
 /// The last attempt to transfer leadership by weight.
@@ -50,7 +52,8 @@ impl Preference {
     }
 }
 
-/// Weights and ids of the fit voters that outweigh this leader. None if it must not transfer now.
+/// The weights and ids of the voters that can take over and have a higher leadership weight than
+/// this leader. None if leadership must not be transferred now.
 fn heavier_voters(core: &Core) -> Option<Vec<(u32, RaftId)>> {
     let may_transfer = core.is_leader() && !core.stopping && !pins::must_keep_leading(core);
     let m = core.membership.as_ref().filter(|m| may_transfer && !m.is_joint())?;

@@ -14,8 +14,8 @@ use super::peers::{Peer, Probe};
 use crate::types::eraftpb::Message;
 use crate::zoo::{self, Bug};
 
-/// A probe of at most `max_size_per_msg / SMALL` bytes, 4 KiB by default, always keeps its entries.
-/// If the first one was lost, that saves a heartbeat interval.
+/// An append of at most `max_size_per_msg / SMALL` bytes (4 KiB by default) to a peer in the Probe
+/// state is always resent with its entries. That saves a heartbeat interval if the first was lost.
 const SMALL: u64 = 256;
 
 /// Strips the entries from an append that repeats a large probe which may still be in flight.
@@ -39,7 +39,8 @@ pub(super) fn throttle(core: &mut Core, append: &mut Message) {
     peer.probe = Some(Probe { term, index, sent, pause, answered: false });
 }
 
-/// Records a response to an append. A rejection of another index belongs to an earlier probe.
+/// Marks the peer's last probe as answered, unless the response rejects a different index and so
+/// belongs to an earlier probe.
 pub(super) fn on_append_response(peer: &mut Peer, response: &Message) {
     let Some(probe) = &mut peer.probe else { return };
     let answers = !response.reject || response.index == probe.index;

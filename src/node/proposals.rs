@@ -33,12 +33,12 @@ use own::Own;
 
 /// Commands are packed into one entry until it holds this many bytes.
 const PACK_BYTES: usize = 64 << 10;
-/// The maximum size of an entry without its commands and their runs, in bytes.
+/// The maximum size of an entry without its commands and their sequence numbers, in bytes.
 const OVERHEAD: usize = 64;
-/// The maximum size of one run of sequence numbers in the notes, in bytes.
+/// The maximum encoded size of one `pb::Run`, a range of consecutive sequence numbers, in bytes.
 const RUN_BYTES: usize = 64;
 
-/// The proposals that are queued, or are appended and not decided yet.
+/// The proposals that are queued, or are in the log and not yet known to be applied or lost.
 #[derive(Debug)]
 pub(super) struct Proposals {
     queue: VecDeque<Proposal>,
@@ -57,7 +57,7 @@ pub(super) struct Proposals {
 #[derive(Debug)]
 struct Waiting {
     proposals: Vec<Proposal>,
-    /// See [`Own::append`].
+    /// The first sequence number of this node's own commands in the entry. See [`Own::append`].
     first: Option<u64>,
 }
 
@@ -220,8 +220,8 @@ impl Proposals {
         }
     }
 
-    /// This attempt certainly had no effect. Retries the proposal if this node numbered it, and
-    /// otherwise fails it with `error`.
+    /// Handles a proposal whose attempt certainly had no effect. Retries it if it has a sequence
+    /// number of this node's session, and otherwise fails it with `error`.
     pub(super) fn retry(&mut self, p: Proposal, error: Error) {
         if self.own.number_of(&p).is_some() {
             p.reply.retract();
@@ -273,7 +273,8 @@ impl Proposals {
     }
 }
 
-/// Appends the session and the sequence number of an entry's next command to its runs.
+/// Records the session and the sequence number of an entry's next command in `runs`, the ranges of
+/// consecutive numbers. Extends the last range if it can.
 fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
     let (sender, number) = match again {
         Again::Own(number) => (Some(own), *number),
@@ -296,14 +297,15 @@ fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
     runs.push(run);
 }
 
-/// Admission and appending.
+/// Methods that accept or refuse proposals, and append them to the log.
 impl Proposals {
     /// Queues a command of a local caller, or one that another member has forwarded.
     pub(super) fn propose(&mut self, core: &Core, proposal: Proposal) {
         if core.stopping {
             return self.own.close(&proposal);
         }
-        // A numbered command comes from a node that has already replayed its log.
+        // Proposals wait until the Store has replayed the log. One with a sequence number need not:
+        // the node that numbered it has finished its own replay.
         let is_numbered = matches!(proposal.again, Again::Own(_) | Again::Of(..));
         if !self.replay.is_done() && !is_numbered {
             return self.replay.held.push(proposal);
@@ -316,8 +318,8 @@ impl Proposals {
             let reason = "the proposing node was removed from the cluster".to_owned();
             return proposal.reply.send(Err(Error::Membership(reason)));
         }
-        // The sender has applied the entry that enables sessions and keys, and this node has not.
-        // Commands of local callers can always be retried, so they are parked instead.
+        // A command that needs protocol version 2 (sessions, keys) can arrive before this node has
+        // applied the upgrade, and is refused. Commands of local callers wait in `parked` instead.
         let needs_v2 = origin.is_some() || (proposal.keyed && proposal.again == Again::Never);
         if needs_v2 && core.protocol() < V2 {
             return proposal.reply.send(Err(Error::NotLeader { leader: None }));

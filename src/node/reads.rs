@@ -19,12 +19,12 @@ use crate::error::Error;
 use crate::types::{Index, RaftId};
 use crate::zoo::{self, Bug};
 
-/// The maximum number of rounds in flight. Each one broadcasts a heartbeat. Further reads wait for
-/// the next round.
+/// The maximum number of ReadIndex rounds in flight. Each one broadcasts a heartbeat. Further reads
+/// wait for the next round.
 const MAX_ROUNDS: usize = 4;
 
-/// The adaptive timeout of a round, in ticks. It doubles after each timeout, and is never shorter
-/// than the last round took. Otherwise reads would never succeed with long round trips.
+/// The adaptive timeout of a ReadIndex round, in ticks. It doubles after each timeout, and is never
+/// shorter than the last round took. Otherwise reads would never succeed with long round trips.
 #[derive(Debug)]
 pub(super) struct RoundTimeout {
     least: u64,
@@ -122,7 +122,8 @@ impl Reads {
         }
     }
 
-    /// Takes the reads that may be served now that everything up to `emitted` has been emitted.
+    /// Takes the reads that may be served now that all entries up to the index `emitted` are queued
+    /// for the Store.
     fn take_ready(&mut self, emitted: Index) -> Vec<Read> {
         let mut out = Vec::new();
         while let Some(slot) = self.ready.first_entry().filter(|s| *s.key() <= emitted) {
@@ -145,7 +146,7 @@ impl Reads {
         }
     }
 
-    /// Queues the reads for the Store whose read index has been emitted to it (R15).
+    /// Hands reads to the Store once all entries up to their read index are queued for it (R15).
     pub(super) fn serve(&mut self, core: &mut Core) {
         let emitted = if zoo::has(Bug::ReadAtCommit) { core.commit() } else { core.store.emitted };
         let reads = self.take_ready(emitted);
@@ -166,7 +167,7 @@ impl Reads {
         }
     }
 
-    /// Queues the reads of late rounds again. Returns whether there were any.
+    /// Requeues the reads of ReadIndex rounds that have timed out. Returns whether there were any.
     pub(super) fn retry_late(&mut self, now: u64) -> bool {
         let late = self.rounds.extract_if(.., |r| self.timeout.is_over(r.started, now)).collect();
         self.requeue(late)

@@ -51,7 +51,7 @@ impl Node {
         if !rd.snapshot().is_empty() {
             install = self.inbound.take_snapshot(rd.snapshot().get_metadata().index);
             let Some((meta, sessions)) = &install else {
-                return core.fail_internal("a Ready has a snapshot that no peer sent".to_owned());
+                return core.fail_internal("raft-rs has a snapshot that no peer sent".to_owned());
             };
             batch = install_batch(meta, sessions);
             core.raw.mut_store().reset(meta.position);
@@ -114,7 +114,8 @@ impl Node {
             notify_persisted(core, released.ready, installed.unwrap_or(0));
         }
         if let Some(index) = installed {
-            // This must happen in the same turn, or the engine panics at the next campaign (R11).
+            // Tell the engine at once that the snapshot is applied, or it panics at the next
+            // campaign (R11).
             core.raw.advance_apply_to(index);
         }
         if let Some(meta) = released.built {

@@ -14,7 +14,8 @@ pub(super) struct Replay {
     /// because until then the commit index may lag behind the log.
     target: Option<Index>,
     done: bool,
-    /// The proposals that wait for the replay. Bounded by the admission permits that they carry.
+    /// The proposals that wait until the Store has replayed the log. Each holds a permit of the
+    /// limit on pending requests, which bounds this list.
     pub(super) held: Vec<Proposal>,
 }
 

@@ -131,7 +131,8 @@ impl Node {
         let matched = progress.map(|p| p.matched).filter(is_known);
         let held = match matched {
             None => core.election.inherited,
-            // Count from the start of the log, which in a restored cluster is a very high index.
+            // A member that has acknowledged nothing lags from the start of the log, not from 0: in
+            // a cluster that was restored from a backup, the log starts at a very high index.
             Some(0) => core.compacted(),
             Some(matched) => matched,
         };

@@ -14,14 +14,15 @@ use crate::types::sessions::{self, Sessions};
 use crate::types::{Entry, EntryKind, Index, Membership, eraftpb::ConfChangeType};
 use crate::zoo::{self, Bug};
 
-/// How many copies of the sessions are saved between two snapshots.
+/// About how many copies of the deduplication sessions are saved over the length of the retained
+/// log. The log can be compacted only up to an index that has a copy.
 const COPIES: u64 = 64;
 
-/// The sessions after the last committed entry, and copies from earlier indices.
+/// The deduplication sessions as of the last committed entry, and copies from earlier indices.
 #[derive(Debug)]
 pub(super) struct SessionLog {
     pub(super) current: Sessions,
-    /// The copies, by index. Before the first one, the sessions were blank.
+    /// Copies of the sessions, by log index. Before the first copy, the sessions held no data.
     saved: LiteMap<Index, Sessions>,
     /// The distance between two copies, in entries and in bytes.
     interval: (u64, u64),
@@ -42,8 +43,8 @@ impl SessionLog {
         log
     }
 
-    /// Saves the sessions at an entry that replaces the state, because the log will be compacted up
-    /// to it.
+    /// Saves a copy of the sessions at an entry that restores a backup, because the log will be
+    /// compacted up to that entry.
     pub(super) fn on_replacement(&mut self, index: Index) {
         self.current.record_command(index);
         self.save(index);
@@ -56,7 +57,8 @@ impl SessionLog {
         self.save_for_snapshot(index);
     }
 
-    /// A snapshot is taken at this index, which is the last one that was applied to the sessions.
+    /// Saves a copy of the sessions for a snapshot at this index, which must be the last one that
+    /// was applied to them.
     pub(super) fn save_for_snapshot(&mut self, index: Index) {
         self.snapshot = index;
         self.save(index);
@@ -89,21 +91,23 @@ impl SessionLog {
         sessions::record(membership, saved)
     }
 
-    /// The sessions to send with the snapshot at this index. None if they were blank.
+    /// The deduplication sessions to send with the snapshot at this index. None if they held no
+    /// data then, as under protocol version 1.
     ///
     /// # Errors
     /// If no copy was saved at that index, which is a bug.
     pub(super) fn at_snapshot(&self, index: Index) -> Result<Option<Box<Sessions>>, String> {
         if self.last_saved(index) != index {
-            return Err(format!("the sessions of the snapshot at index {index} are unknown"));
+            return Err(format!("no deduplication sessions were saved for snapshot {index}"));
         }
         let saved = self.saved.get(&index).filter(|_| !zoo::has(Bug::SessionsLeftOut));
         Ok(saved.cloned().map(Box::new))
     }
 
-    /// Updates the sessions for a committed entry, after its commands have been deduplicated: takes
-    /// over its notes, ends the sessions of removed members, and saves a copy if one is due.
-    /// `commands` are those that remain. Returns whether the status is affected.
+    /// Updates the sessions for a committed entry, after its commands have been deduplicated:
+    /// records the leader's metadata (`notes`), ends the sessions of removed members, and saves a
+    /// copy if one is due. `commands` are those that remain. Returns whether the status is
+    /// affected.
     pub(super) fn finish_entry(
         &mut self,
         entry: &Entry,

@@ -32,15 +32,16 @@ pub(super) use transfer::on_send_progress;
 /// longest backoff between two transfers to a peer.
 const RETRY_TIMEOUTS: u64 = 5;
 
-/// The snapshots of this node. A checkpoint counts as a snapshot without a file.
+/// The snapshots of this node. A checkpoint, in which the Store syncs its own state to disk, counts
+/// as a snapshot without a file.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
     /// The index of the newest snapshot.
     newest: Index,
     /// The size of the newest snapshot, in bytes.
     newest_size: u64,
-    /// Counts the snapshots that have been the newest. The position does not identify a snapshot,
-    /// because the replacement for a lost one may have the same position.
+    /// Incremented whenever another snapshot becomes the newest. The position does not identify a
+    /// snapshot, because the replacement for a lost one may have the same position.
     generation: u64,
     /// Whether a snapshot is being taken, or its record is not durable yet.
     capturing: bool,
@@ -99,8 +100,9 @@ impl Snapshots {
         if transfer::indices(core).next().is_some() {
             self.checkpoint.keep_file(core);
         } else if !core.cache().snapshot_is_lost() && core.store.installing.is_none() {
-            // A crash or a transfer may have delayed the compaction that drops a skipped entry, or
-            // one that names a backup.
+            // Compact again if the log still holds an entry that must go soon (one in
+            // `Config::skip_apply`, or a backup restore). A crash or a transfer may have delayed
+            // that.
             self.compaction_due |= retention::last_to_drop(core, self.newest) > 0;
         }
         transfer::fail_abandoned(core);

@@ -40,7 +40,7 @@ pub(crate) struct Boot {
     /// The result of `Store::applied`.
     pub(crate) store_applied: Option<Index>,
     pub(crate) dropped_tail: Option<String>,
-    /// The sessions at `compacted`.
+    /// The deduplication sessions as of `compacted`, the last entry dropped from the log.
     pub(crate) sessions: Sessions,
     /// The newest protocol version that this program reads. It differs only in tests from
     /// [`protocol::NEWEST`].
@@ -101,7 +101,7 @@ impl Boot {
     }
 
     fn raft_id(&self) -> Result<RaftId, Error> {
-        let reason = || "a node was started without a cluster".to_owned();
+        let reason = || "the node was started before it had created or joined a cluster".to_owned();
         let raft_id = self.identity.cluster.map(|(_, raft_id)| raft_id);
         raft_id.ok_or_else(|| Error::Internal { part: "node", reason: reason() })
     }
@@ -271,8 +271,8 @@ fn engine_config(c: &Config, id: u64, applied: Index) -> raft_rs::Config {
         },
         // Followers learn the commit index from the next append or heartbeat.
         skip_bcast_commit: true,
-        // The engine's limit would refuse whole batches. Instead, admission permits limit how much
-        // is queued.
+        // No limit in the engine, which would refuse whole batches. The node's own limit on pending
+        // requests bounds how much is queued.
         max_uncommitted_size: raft_rs::NO_LIMIT,
         max_committed_size_per_ready: c.max_committed_size_per_ready,
         ..raft_rs::Config::default()

@@ -16,8 +16,8 @@ pub(super) struct Unfit {
     pub(super) reason: String,
 }
 
-/// The best successor among the active ones of these voters. A fit voter is preferred, then one
-/// that reaches every member, then the one with the longest log.
+/// The best next leader among the active ones of these voters. One that can take over now is
+/// preferred, then one that reaches every member, then the one with the longest log.
 pub(super) fn best_voter(core: &Core, voters: &[RaftId]) -> Result<RaftId, Error> {
     let reason = "no other voter is reachable to take over leadership; start one, or add one with \
         add_voter";

@@ -19,8 +19,9 @@ use crate::status::Level;
 use crate::status::alarm::{Alarm, Kind};
 use crate::types::{HeartbeatExtra, Message, MessageType, RaftId, Term};
 
-/// For how many election timeouts a node reports that followers could not call it while it led.
-/// Only leading again can show that this is fixed, so the period ends. It doubles each time.
+/// For how many election timeouts a former leader reports that its followers could not forward
+/// calls to it. The report expires, because only leading again can show that the problem is fixed.
+/// The period doubles each time the problem recurs.
 const UNCALLABLE_TIMEOUTS: u64 = 300;
 const MAX_DOUBLINGS: u32 = 8;
 
@@ -74,7 +75,7 @@ impl Vitals {
         }
         let sent = (core.tick, message.to());
         let responds = matches!(kind, T::MsgHeartbeatResponse | T::MsgAppendResponse);
-        // Each ReadIndex round causes heartbeats too. Those have a context.
+        // Only periodic heartbeats lack a context. Those of ReadIndex rounds have one.
         let is_periodic = kind == T::MsgHeartbeatResponse && message.inner.context.is_empty();
         if kind == T::MsgRequestVoteResponse || is_periodic || (responds && self.sent != sent) {
             self.sent = sent;

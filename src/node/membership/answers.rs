@@ -22,7 +22,8 @@ use crate::types::{ConfState, Membership, RaftId};
 /// The maximum number of ReadIndex rounds in flight. Each one broadcasts a heartbeat.
 const MAX_ROUNDS: usize = 2;
 
-/// The answers that are known but may not be sent yet.
+/// Replies to membership requests that are held back until a quorum has confirmed this leader or
+/// has learned of the change.
 #[derive(Debug, Default)]
 pub(in crate::node) struct Answers {
     /// The answers that wait for the next ReadIndex round.

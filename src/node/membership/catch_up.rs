@@ -10,13 +10,14 @@ use crate::node::core::Core;
 use crate::node::peers::Round;
 use crate::types::Member;
 
-/// Starts a new round for every member that has finished its round.
+/// Starts a new catch-up round for every member that has reached the target index of its last one.
 pub(super) fn advance_rounds(core: &mut Core) {
     let Some(membership) = &core.membership else { return };
     let (own, last, tick) = (core.raft_id(), core.last_index(), core.tick);
     for id in membership.members.iter().map(|m| m.raft_id).filter(|id| *id != own) {
         let Some(progress) = core.raw.raft.prs().get(id) else { continue };
-        // A voter may be silent for longer: its acknowledgements stay valid if a heartbeat is late.
+        // A voter gets a longer limit than a learner, so that one late heartbeat does not make it
+        // count as lagging.
         let max_silence = match core.is_learner(id) {
             true => core.limits.heartbeat_tick * 2,
             false => core.limits.election_tick,

@@ -152,8 +152,8 @@ impl<'a> Planner<'a> {
         known.map_or(Ok(DONE), |known| self.plan_with(|target| target.remove(known.raft_id)))
     }
 
-    /// An earlier request has added the node. By now it may vote, still be a learner, or have been
-    /// removed or demoted.
+    /// Plans a repeated `AddVoter` whose first request has already added the node. By now the node
+    /// may vote, still be a learner, or have been removed or demoted.
     fn plan_added(&self, node_id: NodeId) -> Result<Verdict, Error> {
         let what = match self.membership.by_node(node_id) {
             Some(known) if self.votes(known) => return Ok(DONE),
@@ -229,7 +229,8 @@ impl<'a> Planner<'a> {
         }
         let new = member(self.membership, new)?;
         let Some(old) = self.membership.by_node(old) else {
-            // This is probably a retry of a replacement that has succeeded. It promotes no learner.
+            // `old` is gone already, so this is probably a retry of a replacement that has
+            // succeeded. Report success if `new` votes, but never promote it here.
             if self.votes(new) {
                 return Ok(DONE);
             }

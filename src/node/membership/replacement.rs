@@ -11,7 +11,7 @@ use crate::node::effect::{Effect, Job};
 use crate::types::{BackupId, Index};
 use crate::zoo::{self, Bug};
 
-/// Applies the committed entry. Returns whether the membership changed.
+/// Applies a committed entry that restores a backup. Returns whether the membership changed.
 pub(in crate::node) fn apply(core: &mut Core, index: Index, backup: BackupId) -> bool {
     if backup.names_a_file() {
         core.replacements.entries.insert(index, backup);

@@ -17,14 +17,16 @@ use crate::reply::Reply;
 use crate::types::RaftId;
 use crate::types::sessions::{Sender, SessionId, Sessions};
 
-/// The session of this run of the node.
+/// This node's deduplication session, which numbers its retryable commands. Each restart begins a
+/// new session.
 #[derive(Debug)]
 pub(in crate::node) struct Own {
     session: SessionId,
     next: u64,
     /// The replies for commands that were forwarded or whose outcome is unknown, by number.
     open: BTreeMap<u64, Reply<Applied>>,
-    /// The first sequence number of each undecided entry that this node has appended.
+    /// The first sequence number of each entry that this node has appended and that is not yet
+    /// known to be applied or lost.
     appended: BTreeSet<u64>,
     /// The cluster has seen a newer session of this node, because the data directory was restored
     /// from a copy. No command is retried until the next restart.
@@ -71,7 +73,8 @@ impl Own {
         }
     }
 
-    /// Numbers the commands that are forwarded to the leader, and keeps a second reply for each.
+    /// Assigns sequence numbers to the commands that are forwarded to the leader. Keeps a second
+    /// reply handle for each, so that the local Store can answer if the leader's response is lost.
     pub(super) fn forward(&mut self, proposals: &mut [Proposal]) {
         let sender = Arc::new(self.sender());
         for proposal in proposals {
@@ -99,8 +102,8 @@ impl Own {
             return Some(proposal);
         }
         if self.ended {
-            let why =
-                "the cluster has seen a newer run of this node, so the command is not retried";
+            let why = "the cluster has seen a later start of this node (was its data directory \
+                restored from a copy?), so commands are not retried until this node restarts";
             proposal.reply.send(Err(Error::unknown(why)));
             return None;
         }
@@ -146,8 +149,9 @@ impl Own {
         }
     }
 
-    /// This node has appended an entry with these commands. Their numbers stay unsettled until the
-    /// entry is decided. Returns the first one, to be passed to [`Own::forget`] then.
+    /// Records that this node has appended an entry with these commands, which may need a retry
+    /// until the entry is applied or lost. Returns their first sequence number, to be passed to
+    /// [`Own::forget`] then.
     pub(super) fn append(&mut self, proposals: &[Proposal]) -> Option<u64> {
         let mut numbers = proposals.iter().filter_map(|p| self.number_of(p));
         let first = numbers.find(|number| !self.open.contains_key(number))?;
@@ -155,8 +159,8 @@ impl Own {
         Some(first)
     }
 
-    /// Stops tracking an appended entry, because it is decided. `first` is its first sequence
-    /// number.
+    /// Stops tracking an appended entry, because it was applied or lost. `first` is its first
+    /// sequence number.
     pub(super) fn forget(&mut self, first: Option<u64>) {
         if let Some(first) = first {
             self.appended.remove(&first);

@@ -13,7 +13,8 @@ use crate::types::{Index, Position};
 /// backoff between two transfers.
 const KEEP_TIMEOUTS: u64 = 6;
 
-/// The state of the latest checkpoint.
+/// The state of the latest checkpoint, in which the Store syncs its own state to disk in place of
+/// writing a snapshot.
 #[derive(Debug, Default)]
 pub(super) struct Checkpoint {
     /// Whether the last request to the Store was for a checkpoint rather than a snapshot.
@@ -42,7 +43,8 @@ impl Checkpoint {
 }
 
 impl Snapshots {
-    /// The Store cannot sync, so it gets snapshots from now on. The declined one is still due.
+    /// The Store cannot sync its state on demand, so it is asked for snapshots from now on,
+    /// starting with one in place of the declined checkpoint.
     pub(in crate::node) fn on_checkpoint_declined(&mut self, core: &mut Core) {
         core.store.syncs = false;
         (self.capturing, self.schedule.pressure_after) = (false, 0);
@@ -51,7 +53,7 @@ impl Snapshots {
     /// The Store has made everything up to this position durable.
     pub(in crate::node) fn on_checkpoint(&mut self, core: &mut Core, position: Position) {
         if position.index < self.newest {
-            // The record of a snapshot from the leader must remain the newest one.
+            // A newer snapshot has arrived from the leader, so this checkpoint is not recorded.
             self.capturing = false;
         } else {
             self.checkpoint.recording =

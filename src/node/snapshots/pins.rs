@@ -22,10 +22,13 @@ use crate::types::{Index, RaftId};
 /// How long both ends wait for an interrupted transfer to resume. After that it starts over.
 pub(crate) const RESUME_WITHIN: Duration = Duration::from_secs(300);
 
-/// An evicted log is still limited, because all of it is read into memory at startup.
+/// With log eviction (old entries are only on disk), the log that is kept for a peer may reach this
+/// multiple of `Config::max_apply_lag`. It needs a limit because startup reads all of it into
+/// memory.
 const EVICTED_FACTOR: u64 = 4;
 
-/// How long a pin may delay a leadership transfer by weight.
+/// How long a peer that catches up from a snapshot may delay the transfer of leadership to a voter
+/// with a higher weight.
 const MAX_TRANSFER_DELAY: Duration = Duration::from_secs(3600);
 
 impl Pin {
@@ -46,7 +49,7 @@ impl Pin {
         let kept = core.bytes_emitted_after(self.index);
         let is_cheaper =
             kept <= self.max_log_bytes(core) && self.index >= core.cache().gone_through();
-        // If the log took the space for the next snapshot, it could never be compacted.
+        // Leave room for the next snapshot: without one, the log could never be compacted.
         let next = if core.uses_checkpoints() { 0 } else { self.size };
         let needed = next.saturating_add(kept).saturating_add(core.disk.space.reserve);
         let fits = core.disk.free().is_none_or(|free| free > needed);
@@ -63,7 +66,7 @@ pub(in crate::node) fn files(core: &Core) -> impl Iterator<Item = Index> {
     all(core).filter(|(_, pin)| !pin.restored).map(|(_, pin)| pin.index)
 }
 
-/// The index above which the pins keep the log.
+/// The index above which the log is kept for peers that catch up from a pinned snapshot.
 pub(in crate::node) fn log_start(core: &Core) -> Option<Index> {
     all(core).map(|(_, pin)| pin.index).min()
 }

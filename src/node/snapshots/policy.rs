@@ -13,7 +13,8 @@ use crate::zoo::{self, Bug};
 /// last one failed, in election timeouts.
 const PRESSURE_TIMEOUTS: u64 = 60;
 
-/// Members lower the thresholds for a periodic snapshot by less than `1 / STAGGER`.
+/// Each member lowers its snapshot thresholds by a different fraction, below `1 / STAGGER`, so that
+/// members rarely take snapshots at the same time.
 const STAGGER: u64 = 5;
 
 /// The earliest tick for each reason to take a snapshot.
@@ -44,7 +45,7 @@ impl Snapshots {
         if self.capturing || (paused && !checkpoints_between) {
             return;
         }
-        // A database may write to its disk even to capture a view.
+        // Ask nothing of a Store whose disk is full: a database may write even to begin a snapshot.
         if core.disk.is_store_full() {
             return self.refuse_requests("the disk of the Store is full: free some space");
         }
@@ -54,7 +55,8 @@ impl Snapshots {
         let (Some(membership), Some(position)) = (&core.membership, position(core)) else { return };
         let lost = core.cache().snapshot_is_lost();
         let replaces = lost && !paused && tick >= self.schedule.replace_after && emitted >= newest;
-        // Another snapshot at the same index would not suit the peer either (H13).
+        // If the newest snapshot is up to date, take no other for a peer: at the same index, it
+        // would be just as unusable for that peer (H13).
         let current = core.cache().snapshot_meta().is_some_and(|m| m.position.index >= emitted);
         let wanted = !paused && core.cache().take_wanted() && core.is_leader() && !lost && !current;
         let needs_file = wanted || replaces || requested;
@@ -107,7 +109,7 @@ impl Snapshots {
     fn has_grown_enough(&self, core: &Core, newest: Index) -> bool {
         let config = &core.config;
         let bytes = match core.uses_checkpoints() {
-            // A checkpoint is cheap.
+            // A checkpoint costs less than a snapshot, so it is taken after a quarter of the bytes.
             true => config.snapshot_bytes / 4,
             // A large state is captured again only after the log has grown by as much.
             false => config.snapshot_bytes.max(self.newest_size),

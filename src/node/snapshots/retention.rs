@@ -35,7 +35,8 @@ impl Snapshots {
             && core.sessions.is_saved(through)
             && let Some(membership) = &core.membership
         {
-            // After a crash, the log may start at either index.
+            // Record the sessions at both the old and the new start of the log, because a crash may
+            // leave either one.
             let membership = Some(core.sessions.record(membership, &[start, through]));
             core.persist(LogBatch { membership, ..LogBatch::default() }, None);
         }

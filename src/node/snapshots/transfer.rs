@@ -59,7 +59,7 @@ impl Snapshots {
             }
             Transferred::Unreadable(position) => {
                 self.unpin(core, to);
-                // A late report may be about an older snapshot at the same position.
+                // Ignore a late report about an older snapshot, which may have the same position.
                 if transfer.generation == self.generation {
                     on_unreadable(core, position);
                 }

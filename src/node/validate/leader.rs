@@ -163,7 +163,7 @@ pub(super) fn check_conf_state(conf: &ConfState, id: RaftId) -> Result<(), Strin
     ];
     let total: usize = lists.iter().map(|(_, list)| list.len()).sum();
     if total > MAX_CONF_STATE {
-        return Err(format!("{total} members, above {MAX_CONF_STATE}"));
+        return Err(format!("{total} members, above the limit of {MAX_CONF_STATE}"));
     }
     for (name, list) in lists {
         let mut sorted = list.clone();
@@ -179,20 +179,20 @@ pub(super) fn check_conf_state(conf: &ConfState, id: RaftId) -> Result<(), Strin
         return Err("no voters".into());
     }
     if *auto_leave {
-        return Err("a joint configuration that leaves itself, which no release writes".into());
+        return Err("auto_leave is set, which no release of raftline does".into());
     }
     let both = |a: &[RaftId], b: &[RaftId]| a.iter().find(|id| b.contains(id)).copied();
     if let Some(id) = both(learners, voters).or(both(learners, voters_outgoing)) {
-        return Err(format!("raft id {id} is voter and learner"));
+        return Err(format!("raft id {id} is both a voter and a learner"));
     }
     if let Some(id) = both(learners_next, voters) {
-        return Err(format!("raft id {id} is voter and to become a learner"));
+        return Err(format!("raft id {id} is in both voters and learners_next"));
     }
     if let Some(id) = learners_next.iter().find(|id| !voters_outgoing.contains(id)) {
-        return Err(format!("raft id {id} is to become a learner, but was no voter"));
+        return Err(format!("raft id {id} is in learners_next, but not in voters_outgoing"));
     }
     if !(voters.contains(&id) || learners.contains(&id) || voters_outgoing.contains(&id)) {
-        return Err(format!("this node, raft id {id}, is not in it"));
+        return Err(format!("this node, raft id {id}, is not in the configuration"));
     }
     Ok(())
 }

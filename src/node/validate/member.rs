@@ -88,8 +88,8 @@ fn read_context(m: &Message) -> Result<ReadContext, Reject> {
     ReadContext::decode(&entry.data).ok_or_else(malformed)
 }
 
-/// Rule 7: a member asks only for itself, and only a leader. A follower would forward the request
-/// on behalf of the member that asks, and two followers would forward it in circles.
+/// Rule 7: a ReadIndex request must carry its sender's own context, and must go to a leader. A
+/// follower would forward it on the sender's behalf, and two followers would do so in circles.
 pub(super) fn read_request(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     let named = read_context(m)?.raft_id;
     ensure(named == m.from, || Reject::ForeignRead { named, expected: m.from })?;
@@ -98,7 +98,7 @@ pub(super) fn read_request(m: &Message, view: &GateView<'_>) -> Result<(), Rejec
     ensure(pending < MAX_PENDING_READS, || Reject::TooManyReads { pending })
 }
 
-/// Rule 7: the response names this node and its current run.
+/// Rule 7: a ReadIndex response must answer a request that this node made since its last restart.
 pub(super) fn read_answer(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     let context = read_context(m)?;
     let named = context.raft_id;

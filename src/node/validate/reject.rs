@@ -18,41 +18,41 @@ pub(crate) enum Severity {
 /// The reason why a message must not be stepped.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Reject {
-    /// Rule 1.
+    /// The message type is local to a node, and peers never send it (rule 1).
     #[error("{kind:?} never comes from a peer")]
     LocalType { kind: MessageType },
-    /// Rule 1.
-    #[error("{kind:?} carries {field}, which it never has")]
+    /// The message sets a field that its type never uses (rule 1).
+    #[error("{kind:?} sets the field {field}, which this message type never uses")]
     ForeignField { kind: MessageType, field: &'static str },
-    /// Rule 2.
-    #[error("addressed to raft id {to}, this is {id}")]
+    /// The message is addressed to another node (rule 2).
+    #[error("the message is addressed to raft id {to}, but this node is raft id {id}")]
     NotForUs { to: RaftId, id: RaftId },
-    /// Rule 2.
+    /// The `from` field does not name the authenticated sender (rule 2).
     #[error("claims to be from raft id {from} but was sent by {sender}")]
     NotFromSender { from: RaftId, sender: RaftId },
-    /// Rule 2.
+    /// The sender's raft id is 0, or is this node's own (rule 2).
     #[error("sent by raft id 0 or by this node's own id")]
     ImpossibleSender,
-    /// Rule 2.
+    /// The sender was removed from the cluster (rule 2).
     #[error("sent by raft id {from}, which was removed from the cluster")]
     RemovedSender { from: RaftId },
-    /// Rule 3.
+    /// The term is 0 or implausibly far ahead, or a ReadIndex request has a term (rule 3).
     #[error("term {term} is impossible while this node is at term {current}")]
     Term { term: Term, current: Term },
-    /// Rule 3.
+    /// An index or a term is so large that arithmetic on it could overflow (rule 3).
     #[error("{field} {value} is out of range")]
     OutOfRange { field: &'static str, value: u64 },
-    /// Rules 4 and 6.
+    /// Index 0 comes with a non-zero term, or another index with term 0 (rules 4 and 6).
     #[error("index {index} with term {log_term}: only index 0 has term 0")]
     Position { index: Index, log_term: Term },
-    /// Rule 4.
-    #[error("entry at index {found} where {expected} must follow")]
+    /// The entries of an append do not have consecutive indices (rule 4).
+    #[error("the entries are not consecutive: found index {found}, expected {expected}")]
     Gap { found: Index, expected: Index },
-    /// Rule 4.
+    /// An entry's term is below the previous entry's, or above the term of the message (rule 4).
     #[error("entry {index} has term {term}, outside {low}..={high}")]
     EntryTerm { index: Index, term: Term, low: Term, high: Term },
-    /// Rule 4.
-    #[error("{what} of {size}, above {limit}")]
+    /// An append has too many entries or too many bytes (rule 4).
+    #[error("the append is too large: {what} is {size}, above the limit of {limit}")]
     TooLarge { what: &'static str, size: usize, limit: usize },
     /// Rule 4: the sender's log contradicts an entry that is committed here.
     #[error(
@@ -62,76 +62,78 @@ pub(crate) enum Reject {
     )]
     ContradictsCommitted { index: Index, term: Term, ours: Term },
     /// Rule 4: a leader replaces an entry of its own term.
-    #[error("entry {index} of term {term} is replaced in the same term")]
+    #[error("the leader tries to overwrite entry {index} of term {term} within its own term")]
     RewritesOwnTerm { index: Index, term: Term },
-    /// Rule 5.
+    /// A heartbeat commits beyond the local log: this node has lost acknowledged entries (rule 5).
     #[error(
         "the leader has seen this node acknowledge index {commit}, but its log ends at \
          {last_index}: acknowledged entries are lost, for example because the data directory was \
          restored from an older copy; empty the directory and start this node again"
     )]
     LostLog { from: RaftId, commit: Index, last_index: Index },
-    /// Rule 5.
+    /// The sender acts as leader of a term that has a different leader (rule 5).
     #[error("raft id {from} acts as leader of term {term}, whose leader is {leader}")]
     SecondLeader { from: RaftId, term: Term, leader: RaftId },
-    /// Rule 5.
+    /// `MsgTimeoutNow` comes from a node that is not the current leader (rule 5).
     #[error("asked to campaign by raft id {from} in term {term}, which is not the current leader")]
     CampaignNotWanted { from: RaftId, term: Term },
-    /// Rule 5.
+    /// `MsgTimeoutNow` arrives while the log or a snapshot is still being written (rule 5).
     #[error("asked to campaign while the log is still being written")]
     CampaignTooEarly,
-    /// Rule 6.
-    #[error("granted a vote that was not asked for yet")]
+    /// A vote response arrives before this candidate has sent its requests (rule 6).
+    #[error("a vote response arrived before this node had asked for votes")]
     VoteNotAsked,
-    /// Rule 6.
-    #[error("last entry or commit of term {log_term} in a message of term {term}")]
+    /// The message refers to an entry whose term is too high for the term of the message (rule 6).
+    #[error("the message refers to an entry of term {log_term}, too high for its own term {term}")]
     FutureTerm { log_term: Term, term: Term },
-    /// Rule 6.
-    #[error("{field} {value}, above {limit}")]
+    /// An index in a vote request or in a response is higher than it can be (rule 6).
+    #[error("the message has {field} {value}, but at most {limit} is possible")]
     Beyond { field: &'static str, value: u64, limit: u64 },
-    /// Rule 6.
-    #[error("rejects index {index}, although {matched} was acknowledged since")]
+    /// A follower's rejection of an append is older than its last acknowledgement (rule 6).
+    #[error("outdated rejection of index {index}: the follower has since acknowledged {matched}")]
     StaleRejection { index: Index, matched: Index },
-    /// Rule 7.
+    /// A heartbeat, its response or a vote request has a malformed context (rule 7).
     #[error("the context of {kind:?} is not valid in this protocol")]
     Context { kind: MessageType },
-    /// Rule 7.
+    /// A ReadIndex request or response does not carry exactly one valid context (rule 7).
     #[error("{kind:?} must carry exactly one read context")]
     ReadContext { kind: MessageType },
-    /// Rule 7.
-    #[error("read context of raft id {named}, expected {expected}")]
+    /// The context of a ReadIndex request or response names the wrong node (rule 7).
+    #[error("the ReadIndex context names raft id {named}, expected {expected}")]
     ForeignRead { named: RaftId, expected: RaftId },
-    /// Rule 7.
-    #[error("response to a read of an earlier run of this node")]
+    /// A ReadIndex response answers a request from before this node restarted (rule 7).
+    #[error("response to a ReadIndex request from before this node restarted")]
     EarlierStart,
-    /// Rule 7.
+    /// A ReadIndex request arrives at a node that is not the leader (rule 7).
     #[error("ReadIndex request to a node that is not the leader")]
     ReadNotLeader,
-    /// Rule 7.
-    #[error("{pending} reads are waiting for their index already")]
+    /// Too many ReadIndex requests are already pending on this leader (rule 7).
+    #[error("too many ReadIndex requests: {pending} are already pending")]
     TooManyReads { pending: usize },
-    /// Rule 7.
+    /// The message sets `request_snapshot`, a raft-rs feature that this crate does not use (rule
+    /// 7).
     #[error("asks for a snapshot by request_snapshot, which this protocol does not use")]
     RequestsSnapshot,
-    /// Rule 7.
+    /// The message sets an election priority, a raft-rs feature that this crate does not use (rule
+    /// 7).
     #[error("carries an election priority, which this protocol does not use")]
     Priority,
-    /// Rule 8.
+    /// A membership entry is malformed (rule 8), or a snapshot is too new or lacks its sessions.
     #[error("{reason}")]
     Membership { reason: String },
-    /// Rule 9.
-    #[error("snapshot at index {index}, term {term}, from a leader of term {leader_term}")]
+    /// A snapshot has index 0, term 0, or a term above its sender's (rule 9).
+    #[error("impossible snapshot: index {index}, term {term}, from a leader of term {leader_term}")]
     SnapshotPosition { index: Index, term: Term, leader_term: Term },
-    /// Rule 9.
+    /// A snapshot message carries its data inline instead of in a file (rule 9).
     #[error("snapshot with {size} bytes of data in its header; the data must be sent as a file")]
     SnapshotData { size: usize },
-    /// Rule 9.
+    /// A snapshot's membership is older than this node's, or is from another cluster (rule 9).
     #[error(
-        "snapshot with the membership of index {theirs}, which does not succeed the local one of \
-         index {ours}"
+        "the snapshot's membership (index {theirs}) is older than this node's (index {ours}), or \
+         is from another cluster"
     )]
     OlderMembership { theirs: Index, ours: Index },
-    /// Rule 9.
+    /// A snapshot's configuration is malformed, or does not include this node (rule 9).
     #[error("snapshot with a malformed configuration: {reason}")]
     ConfState { reason: String },
 }
