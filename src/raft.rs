@@ -128,7 +128,8 @@ impl<S: Store> Raft<S> {
         self
     }
 
-    /// For the simulator: the default log on this disk, at an address that is the same at each start.
+    /// For the simulator: keeps the default log on this file system, and treats the node's address
+    /// as stable across restarts.
     #[cfg(any(test, feature = "internal"))]
     pub(crate) fn on_disk(mut self, vfs: Arc<dyn Vfs>) -> Self {
         (self.node.vfs, self.node.is_known) = (vfs, true);

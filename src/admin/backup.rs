@@ -12,7 +12,8 @@ use crate::offline::Backup;
 use crate::snapshot::SnapshotReader;
 use crate::types::{Index, SnapshotMeta};
 
-/// How many snapshots a backup tries to read. One may be damaged, or replaced in that moment.
+/// How many times a backup tries to read a snapshot. A snapshot may be damaged, or be replaced by a
+/// newer one just as it is opened.
 const MAX_ATTEMPTS: usize = 5;
 
 impl Mailbox {
@@ -84,13 +85,14 @@ impl Mailbox {
                 Err(e) if attempts < MAX_ATTEMPTS && !e.is_out_of_files() => attempts += 1,
                 end => return Ok(end?),
             }
-            // NB: the node ignores it if it has a newer snapshot by now.
+            // NB: the node ignores this event if it has a newer snapshot by now.
             self.group.inbox.complete(Event::SnapshotUnreadable { position });
         }
     }
 }
 
-/// Stops writing when the caller has gone: a second backup may write to the same file by then.
+/// A writer that fails once the caller has dropped the backup future, because a second backup may
+/// be writing to the same file by then.
 struct Waited<W> {
     writer: W,
     caller: Weak<()>,
@@ -99,7 +101,7 @@ struct Waited<W> {
 impl<W: Write> Write for Waited<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.caller.strong_count() == 0 {
-            return Err(io::Error::other("the caller has given up"));
+            return Err(io::Error::other("the backup was cancelled by its caller"));
         }
         self.writer.write(bytes)
     }

@@ -24,8 +24,8 @@ const READ_AHEAD: usize = 4;
 pub(super) struct Chunks(pub(super) mpsc::Receiver<Result<Bytes>>);
 
 impl Chunks {
-    /// Reads the chunks on a thread of its own. It ends after an error, or after its current read
-    /// if the result is dropped.
+    /// Reads the chunks on a new thread. The thread ends after an error, or after its current read
+    /// if the returned `Chunks` is dropped.
     pub(super) fn read_ahead(
         chunks: impl Iterator<Item = Result<Bytes>> + Send + 'static,
     ) -> Result<Self> {

@@ -14,11 +14,12 @@ use crate::status::Audience;
 
 const NULL: &str = "null";
 
-/// How long a node waits for the view of another one.
+/// How long a node waits for a peer's status, which it requests for the status page.
 const PEER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 impl Mailbox {
-    /// The published status, which is available even while the disk blocks the event loop.
+    /// This node's view for the status page: its status, health, the leader weights and, with
+    /// `charts`, the metric history, as JSON. It works even while the disk blocks the event loop.
     fn own_view(&self, charts: bool) -> String {
         let status = self.group.status.borrow().clone();
         let health = status.health_for(Audience::Operator, &status.alarms());
@@ -33,25 +34,26 @@ impl Mailbox {
         )
     }
 
-    /// This node's view as JSON if it is the leader, otherwise null.
+    /// This node's status and health as JSON if it is the leader, otherwise `null`.
     pub(super) fn view_as_leader(&self) -> String {
         if self.group.leads() { self.own_view(true) } else { NULL.to_owned() }
     }
 
-    /// This node's view as JSON if it has a problem that its leader may not know of, otherwise
-    /// null.
+    /// This node's status and health as JSON if it has a health problem, which the leader may not
+    /// know of. Otherwise `null`.
     pub(super) fn trouble(&self) -> String {
         let is_well = self.group.status.borrow().health().problems.is_empty();
         if is_well { NULL.to_owned() } else { self.own_view(false) }
     }
 
-    /// Asks the other members for their views, and returns them as JSON with the view of this node.
-    /// If no leader answers, the field `leader` is null. The status page replaces the first text of
-    /// each pair in `words` by the second.
+    /// The JSON for the status page: the status of this node, of the leader (null if none answers),
+    /// and of each other member that has a problem. `words` are (text, replacement) pairs that the
+    /// page applies to what it displays.
     pub(crate) async fn overview(&self, words: &[(String, String)]) -> String {
         let (view, leader) = (self.group.host.view(), self.group.leader());
         let own = view.identity.map_or(0, |identity| identity.node_id);
-        // Without a leader, every member would report the same problem.
+        // Ask the other followers only if there is a leader. Without one, every member would report
+        // the same problem.
         let is_other = |id| id != own && leader.as_ref().is_some_and(|leader| leader.id != id);
         let members = view.membership.iter().flat_map(|m| &m.members);
         let others = members.filter(|m| m.has_joined() && is_other(m.node_id));
@@ -80,7 +82,7 @@ fn json(value: &impl Serialize) -> String {
     loop {
         match serde_json_core::to_slice(value, &mut buffer) {
             Ok(length) => return String::from_utf8_lossy(&buffer[..length]).into_owned(),
-            // Its only error: the buffer is full.
+            // Serialization fails only if the buffer is too small.
             Err(_) => buffer.resize(buffer.len() * 4, 0),
         }
     }

@@ -22,8 +22,8 @@ use transfer::{Transfer, download, upload};
 
 /// The maximum length of the text of a request, in bytes.
 const MAX_ORDER: usize = 4096;
-/// The prefix of a request that carries a chunk of an upload. Its text ends with the first line,
-/// and the bytes follow.
+/// The prefix of a request that carries a chunk of an uploaded backup. The first line of such a
+/// request is the command, and the rest is the chunk.
 const UPLOAD: &[u8] = b"upload ";
 
 /// The handler of `raftctl` requests on one node.

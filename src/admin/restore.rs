@@ -100,7 +100,8 @@ impl Mailbox {
         let reader = on_thread("read", open).await?.map_err(unreadable)?;
         let meta = reader.meta().clone();
         let body = Chunks::read_ahead(reader.chunks().map(move |chunk| chunk.map_err(unreadable)))?;
-        // A member of an earlier release would take a newer file, and stop at it.
+        // Wait until every member supports the backup's protocol version. A member on an older
+        // release would accept the file, and then stop when it has to restore it.
         self.await_versions(V2.max(meta.membership.protocol), 0).await?;
         let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
         let theirs = meta.membership.cluster_id;
@@ -117,7 +118,7 @@ impl Mailbox {
         let watched = Arc::downgrade(&waits);
         let restore = Restore::new(self.group.clone())?;
         let ended = caller.run(restore.run(meta, body, move || watched.strong_count() == 0)).await;
-        let index = ended.ok_or_else(|| Error::unknown("this node has ended"))??;
+        let index = ended.ok_or_else(|| Error::unknown("this node has stopped"))??;
         let restored = async {
             self.wait_for(|status| status.commit >= index).await?;
             self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await

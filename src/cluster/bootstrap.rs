@@ -69,7 +69,8 @@ use round::{Round, peer_from_pb, to_pb};
 const MAX_LEARNED: usize = 64;
 /// The interval at which a waiting node repeats its log line.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// The pause between rounds once this node has agreed to a record.
+/// The pause between rounds of asking the peers, once this node has agreed to a bootstrap record (a
+/// proposed initial membership).
 const AGREED_PAUSE: Duration = Duration::from_millis(50);
 
 /// The result of a bootstrap.
@@ -91,7 +92,8 @@ struct Bootstrap<'a> {
     present: BTreeSet<Incarnation>,
     /// A configuration conflict that a peer's request has revealed.
     conflict: Option<Error>,
-    /// Whether the common name has ever resolved to a bootstrapping node.
+    /// Whether the DNS name that all nodes share as their seed has ever resolved to a bootstrapping
+    /// node.
     name_resolves: bool,
     began: Instant,
     reported: Option<(String, Instant)>,
@@ -188,7 +190,7 @@ impl Bootstrap<'_> {
         match step {
             Step::Propose(_) | Step::Commit(_) => Step::Refuse(too_few(count, min)),
             Step::Wait(text) => Step::Wait(format!(
-                "{text}; unless one of them belongs to a cluster, this node ends: {}",
+                "{text}; unless one of those nodes belongs to a cluster, this node fails: {}",
                 too_few(count, min)
             )),
             step @ (Step::Adopt(_) | Step::Join(_) | Step::Withdraw | Step::Refuse(_)) => step,
@@ -216,14 +218,14 @@ impl Bootstrap<'_> {
         }
     }
 
-    /// The reason not to bootstrap behind a common name yet. Unlike a fixed list, DNS can omit
-    /// members that still have a cluster.
+    /// The reason not to bootstrap yet, if the only seed is a DNS name for all nodes. Unlike a
+    /// fixed list, DNS can omit the members of a cluster that still exists.
     fn reason_to_wait(&self) -> Option<String> {
         let (name, view) = (self.me.config.common_name(&self.me.addr)?, self.cx.host().view());
         if let Some(foreign) = self.cx.host().reports().callers(&view) {
             return Some(format!(
-                "{foreign}. This node joins when {name} leads to a member; to create another \
-                 cluster, stop that one"
+                "{foreign}. This node joins that cluster once {name} resolves to one of its \
+                 members; to create a new cluster instead, stop the existing one"
             ));
         }
         if !self.name_resolves {
@@ -312,14 +314,14 @@ impl Bootstrap<'_> {
         }
         let node_id = self.me.node_id;
         let founder = Some(to_pb(&self.me));
-        // NB: a peer that no longer waits for the answer asks again.
+        // NB: a failed send is harmless. A peer that has stopped waiting for the answer asks again.
         let _ =
             reply.send(pb::InfoAnswer { node_id, founder, reason, ..pb::InfoAnswer::default() });
         Ok(self)
     }
 
-    /// The configuration conflict with a peer that sent a request, if any. That peer may stop for
-    /// the same reason before this node can ask it.
+    /// The configuration conflict with the peer that sent a request, if any. It is checked on
+    /// receipt, because the conflict may stop that peer before this node can query it.
     fn conflict_with(&self, from: &BootstrapPeer) -> Option<Error> {
         let me = &self.me;
         let listed = me.config.addrs.contains(&from.addr);
@@ -389,8 +391,8 @@ pub(crate) fn too_few(count: usize, min: usize) -> Error {
     let members = if count == 1 { "member" } else { "members" };
     let reason = format!(
         "a cluster bootstrapped with {count} {members} could never elect a leader: the first \
-         election waits for {min}; give start the addresses of at least {min} nodes, the same \
-         list on each, or lower it"
+         election waits for {min}; give start the addresses of at least {min} nodes, the same list \
+         on each, or lower Config::min_members"
     );
     Error::Config { field: "min_members", reason }
 }

@@ -7,7 +7,8 @@ use crate::host::Host;
 use crate::host::caller::Caller;
 use crate::types::{Identity, Membership};
 
-/// A node that serves peers, and the client for its requests. Cheap to clone.
+/// What a starting node needs to bootstrap or join: the node itself, which already answers peers,
+/// and the client for its own requests. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) group: Arc<Group>,

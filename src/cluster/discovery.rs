@@ -32,7 +32,8 @@ use crate::zoo::{self, Bug};
 
 /// The maximum number of new addresses from one answer that are probed in a round.
 const MAX_NAMED: usize = 32;
-/// A leader searches only once in this many election timeouts, because it still has a quorum.
+/// A leader searches for unreachable members only once in this many election timeouts. It still has
+/// a quorum, so the search is not urgent.
 const LEADER_INTERVAL: u32 = 8;
 
 /// The answers, each with the address that gave it.
@@ -52,7 +53,8 @@ impl Search {
             return false;
         }
         self.rounds = self.rounds.saturating_add(1);
-        // Skip the first round: it may be an ordinary election.
+        // Do not search in the first election timeout without contact: the cause may be an ordinary
+        // election.
         match status.role {
             Role::Leader => self.rounds % LEADER_INTERVAL == 2,
             _ => self.rounds > 1,
@@ -168,7 +170,8 @@ async fn probe_addresses(group: &Arc<Group>, view: &View, addr: &str) -> Answers
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut news = false;
     group.host.update_view(|View { membership, addresses, generation, .. }| {
-        // A hello that arrived meanwhile may be newer than the answers.
+        // Discard the answers if the view has changed meanwhile: a peer's handshake may have
+        // reported a newer address.
         let same = *generation == view.generation;
         let Some(m) = membership.as_ref().filter(|_| same) else { return };
         news = addresses.found(m, &there);
@@ -241,7 +244,8 @@ fn moved(view: &View, addr: &str) -> Option<Identity> {
     view.identity.filter(|_| member.addr != addr)
 }
 
-/// Asks the leader to record this address. Succeeds once the change is committed, or waits for that.
+/// Asks the leader to record `addr` as this node's address in the membership. Succeeds once the
+/// leader reports the change as committed or as pending.
 async fn announce(
     group: &Arc<Group>,
     Identity { node_id, incarnation, cluster, boot }: Identity,

@@ -26,7 +26,7 @@ use crate::retry::Retry;
 use crate::tasks;
 use crate::types::{self, ClusterId, Membership};
 
-/// The interval of the check for another cluster at a given address.
+/// How often a node checks again whether a configured address belongs to another cluster.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How a node starts when its directory is empty.
@@ -59,7 +59,8 @@ impl StartMode {
     }
 }
 
-/// Makes sure that the directory belongs to a cluster; `known` are further addresses.
+/// Resumes, joins or bootstraps a cluster, so that the data directory belongs to one afterwards.
+/// `known` are peer addresses in addition to those in `mode`.
 pub(crate) async fn enter(
     cx: &Context,
     opened: Opened,
@@ -90,8 +91,8 @@ pub(crate) async fn enter(
             lead(cx, opened, all, interrupted).await?
         }
         (StartMode::Join { .. }, Some(_)) => {
-            let reason = "it holds an interrupted bootstrap of its own cluster, and no data; empty \
-                it, then join";
+            let reason = "the directory holds an interrupted bootstrap of its own cluster, and no \
+                data; empty it, then join";
             return Err(Error::DataDir { dir: opened.storage.dir, reason: reason.to_owned() });
         }
         (StartMode::Join { .. }, None) => {
@@ -107,7 +108,7 @@ fn check_addr(caller: &Caller, addr: &str) -> std::result::Result<(), String> {
     types::check_addr(addr).and_then(|()| caller.check_addr(addr).map(drop))
 }
 
-/// Checks an entry of a list. Unlike the address of a member, it may name SRV records.
+/// Validates a configured peer address. Unlike the address of a member, it may name SRV records.
 fn check_seed(caller: &Caller, seed: &str) -> std::result::Result<(), String> {
     match types::srv_name(seed) {
         Some(_) => types::check_addr(seed),
@@ -125,8 +126,8 @@ async fn check_alone(cx: &Context) -> Result<()> {
     }
     let reason = format!(
         "{addr} also leads to other machines ({}), and each of them would bootstrap a cluster of \
-         its own. Advertise an address of this node alone. Then list the nodes by theirs, or keep \
-         the common name in the list and set Config::bootstrap_expect",
+         its own. Advertise an address of this node alone. Then list each node's own address as a \
+         peer, or keep the shared name in the list and set Config::bootstrap_expect",
         places.join(", ")
     );
     Err(Error::Config { field: "advertise_addr", reason })
@@ -163,8 +164,8 @@ async fn resume(
     known: Vec<String>,
 ) -> Result<Opened> {
     for reason in known.iter().filter_map(|addr| check_seed(&cx.caller, addr).err()) {
-        warn!(cx.host().logger, "an address that was given can never be reached, and would be \
-            missed if this node lost its disk"; "reason" => reason);
+        warn!(cx.host().logger, "a configured peer address can never be reached; correct it, \
+            because this node needs it to join again if it loses its disk"; "reason" => reason);
     }
     if opened.membership()?.is_none() {
         cx.announce_peers(opened.identity, join::find_membership(cx, &known, own).await);
@@ -199,13 +200,14 @@ async fn lead(
     commit_record(opened, interrupted.unwrap_or(fresh)).await
 }
 
-/// Warns about addresses that may end up in a second cluster.
+/// Before this node bootstraps alone, warns about peers that did not answer or are still starting,
+/// because they may end up in a second cluster.
 fn warn_of_unseen(host: &Host, probe: &Probe) {
     let Probe { cluster: _, empty, silent } = probe;
     if !silent.is_empty() {
-        warn!(host.logger, "bootstrapping a cluster of one although not every address answered: \
-            if one of them belongs to a cluster, also one of another library, there are two now. \
-            Raft::start waits for them instead";
+        warn!(host.logger, "bootstrapping a cluster of one although not every address answered: if \
+            one of them belongs to a cluster, even of another library, there are now two clusters. \
+            Raft::start waits for those addresses instead";
             "silent" => silent.join(" "));
     }
     if !empty.is_empty() {
@@ -252,7 +254,7 @@ async fn start(
                 "called_by" => &addr, "cluster" => %cluster);
             return join(cx, opened, &[addr]).await;
         }
-        // DNS may have more records by now.
+        // Check again, because this node's name may resolve to more machines by now.
         check_alone(cx).await?;
     }
     let mut requests = cx.host().bootstrap.open();
@@ -270,14 +272,15 @@ async fn start(
     }
 }
 
-/// A directory that has agreed to a bootstrap may be a member of that cluster already.
+/// Fails if the data directory has agreed to bootstrap a cluster with other nodes, because it may
+/// be a member of that cluster already.
 fn check_no_agreement(opened: &Opened) -> Result<()> {
     let Some(agreed) = opened.agreed()? else { return Ok(()) };
     let others = agreed.members.iter().filter(|m| m.incarnation != opened.identity.incarnation);
     let others: Vec<&str> = others.map(|m| m.addr.as_str()).collect();
     let reason = format!(
-        "it has agreed to bootstrap a cluster with {}, which may exist by now; continue with \
-         Raft::start, or empty it first",
+        "this node has agreed to bootstrap a cluster with {}, which may exist by now; continue \
+         with Raft::start, or empty the data directory first",
         others.join(", ")
     );
     Err(Error::DataDir { dir: opened.storage.dir.clone(), reason })
@@ -311,8 +314,8 @@ async fn warn_of_other_cluster(cx: Context, addrs: Vec<String>, own: ClusterId) 
             return group.refresh_status();
         };
         if known.replace(theirs) != Some(theirs) {
-            warn!(group.host.logger, "the data directory belongs to another cluster than an address \
-                that was given; it resumes its own. To join the other, start with an empty data \
+            warn!(group.host.logger, "a configured peer belongs to another cluster than the data \
+                directory; this node resumes its own. To join the other, start with an empty data \
                 directory";
                 "addr" => &addr, "own" => %own, "other" => %theirs);
             group.host.set_foreign_cluster(format!(

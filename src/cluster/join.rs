@@ -151,7 +151,7 @@ enum Attempt {
     NoLeader(String),
 }
 
-/// The cluster that a node wants to join, if it has to be a certain one, and the request.
+/// A join request, with the id of the cluster that must answer it. None: any cluster may.
 type Request = (Option<ClusterId>, Kind);
 
 /// The address that was asked first, the one that was asked last after following hints, and the
@@ -212,7 +212,7 @@ async fn follow(cx: &Context, first: String, request: Request) -> Finished {
         match attempt(cx, &target, request.clone()).await {
             Ok(Attempt::Hint(next)) if next == cx.addr() => {
                 let reason =
-                    "its leader ran at the address of this node: wait until it has elected another";
+                    "the cluster's last leader had this node's address: waiting for a new leader";
                 return (first, target, Ok(Attempt::Later(reason.to_owned())));
             }
             Ok(Attempt::Hint(next)) if next != target => target = next,
@@ -267,7 +267,8 @@ impl Attempts {
         if self.reasons.insert(first, current.clone()).as_ref() != Some(&current) {
             warn!(group.host.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
         }
-        // A member without a leader explains more than an address that is down or empty.
+        // Prefer to report "no leader": it explains more than an address that is down or has no
+        // cluster.
         let shown = self.reasons.values().find(|(no_leader, _)| *no_leader).unwrap_or(&current);
         group.set_waiting(&shown.1);
         Ok(None)
@@ -283,19 +284,21 @@ async fn attempt(cx: &Context, target: &str, request: Request) -> Result<Attempt
             Ok(reason.unwrap_or_else(|| Attempt::Later("that node knows no leader".to_owned())))
         }
         Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
-            // Another cluster may have got the address of one member. The others can still answer.
+            // A node of another cluster may have taken over one member's address. Retry, because
+            // the other members can still answer.
             Err(e @ Error::WrongCluster(_)) if cluster.is_some() => {
                 Ok(Attempt::Later(e.to_string()))
             }
             attempt => attempt,
         },
-        Ok(_) => Ok(Attempt::Later("it sent a response of the wrong kind".to_owned())),
+        Ok(_) => Ok(Attempt::Later("that node sent an unexpected response".to_owned())),
         Err(TransportError::Refused(r @ (Refusal::Protocol { .. } | Refusal::Cluster { .. }))) => {
             Err(Error::WrongCluster(format!("{target}: {r}")))
         }
         Err(e @ TransportError::Refused(_)) => Ok(Attempt::Later(e.to_string())),
         Err(e) => {
-            // A leader that loses its quorum holds the request until it times out.
+            // A leader that loses its quorum holds the request until it times out, so after a lost
+            // response, check whether the cluster has a leader.
             let reason = match e {
                 TransportError::Lost { .. } => advice::no_leader(cx, target).await,
                 _ => None,
@@ -327,7 +330,7 @@ fn read(joined: pb::Joined) -> Result<Joined> {
     let membership = joined.membership.ok_or_else(|| malformed("no membership"))?;
     let membership = Membership::from_pb(membership).map_err(|e| malformed(&e))?;
     if joined.raft_id == 0 || joined.cluster_id[..] != membership.cluster_id.to_bytes() {
-        return Err(malformed("ids that do not fit"));
+        return Err(malformed("the raft id is 0, or the cluster ids differ"));
     }
     Ok((joined.raft_id, membership))
 }

@@ -31,7 +31,8 @@ pub(crate) async fn leave(group: &Arc<Group>, timeout: Duration) -> Result<()> {
     let deadline = Instant::now() + timeout;
     group.host.begin_leaving();
     if let Err(e) = remove_self(group, deadline).await {
-        // After an unknown outcome, a later removal must not be reported as a failure.
+        // If the outcome is unknown, stay in the leaving state: the removal may still take effect,
+        // and must then not be reported as a failure.
         if !e.outcome_unknown() {
             group.host.end_leaving();
         }
@@ -171,8 +172,8 @@ async fn linger(host: &Host) {
 pub(crate) struct Awareness {
     members: usize,
     of_members: usize,
-    /// For each half of a joint configuration: how many voters know, and how many there are.
-    /// Otherwise both are equal.
+    /// For each half of a joint configuration: how many voters know of the removal, and how many
+    /// voters there are. Outside a joint configuration, the two pairs are equal.
     voters: [(usize, usize); 2],
 }
 

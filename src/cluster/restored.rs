@@ -27,7 +27,7 @@ use crate::zoo::{self, Bug};
 const QUIET_ROUNDS: u32 = 3;
 
 const WAITING: &str =
-    "this node was restored, and does not start while another cluster is on its list";
+    "this node was restored, and does not start while another cluster is on its peer list";
 
 /// Blocks the start of a restored node while it is alone and one of `addrs` belongs to another
 /// cluster. Then keeps checking in the background until another member has joined. `term` is the
@@ -84,11 +84,11 @@ impl Guard {
             Some((addr, theirs)) => {
                 let served = match group.status.borrow().role {
                     Role::Starting => "",
-                    _ => "; this node served calls before it found that, so it may hold new writes",
+                    _ => "; this node has already served calls, so it may hold new writes",
                 };
                 let found = format!(
-                    "this node was restored as the only member of cluster {own}, and {addr}, \
-                     which is on its list, belongs to cluster {theirs}{served}"
+                    "this node was restored as the only member of cluster {own}, and {addr}, which \
+                     is on its peer list, belongs to cluster {theirs}{served}"
                 );
                 *rounds_left = QUIET_ROUNDS;
                 group.set_alarm(Kind::RestoredAlone, Some(found));

@@ -27,7 +27,8 @@ impl Mailbox {
         after: Index,
     ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<> {
         let (mut changes, mailbox) = (self.group.feed.follow(after).fuse(), self.clone());
-        // Posted now and not at the first poll, because the log may have passed `after` by then.
+        // Start the read barrier now, not at the first poll. It detects an `after` that the cluster
+        // has not reached, and by the first poll the log may have grown past `after`.
         let barrier = (after > self.group.status.borrow().commit).then(|| self.post_barrier());
         let checked = async move {
             let unreached =
@@ -48,8 +49,8 @@ impl Mailbox {
         self.group.read(None, Freshness::Linearizable)
     }
 
-    /// An index at or above all that the cluster had returned when `barrier` was posted. None: the
-    /// node has ended.
+    /// Waits for the read barrier, with retries, and returns its index. No index that the cluster
+    /// returned to a caller before the barrier is higher. None if the node has stopped.
     async fn reached(&self, mut barrier: Result<Waiter<Applied>>) -> Option<Index> {
         let mut retry = Retry::on_any_executor(self.group.host.config.heartbeat);
         loop {

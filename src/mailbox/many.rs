@@ -25,8 +25,8 @@ impl Mailbox {
         let mut outcomes = Vec::with_capacity(commands.len());
         let mut in_doubt = false;
         while let Some(rest) = commands.get(outcomes.len()..).filter(|rest| !rest.is_empty()) {
-            // A command with an unknown outcome may still be applied, and must not come after a
-            // later one.
+            // After an unknown outcome, send no more: that command may still be applied, and must
+            // not come after a later one.
             if in_doubt || (!outcomes.is_empty() && Time::now() >= deadline) {
                 let error = || if in_doubt { Error::Dropped } else { Error::Timeout };
                 outcomes.extend(rest.iter().map(|_| Err(error())));
@@ -42,7 +42,8 @@ impl Mailbox {
         outcomes
     }
 
-    /// Posts the first commands as one event, as many as the node admits and at least one.
+    /// Submits a prefix of `commands` to the node as one event: as many as its limits admit.
+    /// Returns a waiter or an error for each, and at least one.
     fn post_in_order(&self, commands: &[Bytes]) -> Vec<Result<Waiter<Applied>>> {
         let (mut proposals, mut waiters) = (Vec::new(), Vec::new());
         for data in commands {

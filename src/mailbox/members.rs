@@ -146,8 +146,8 @@ impl Mailbox {
             std::str::from_utf8(metadata).ok().filter(|text| text.lines().all(is_pair))
         else {
             return Err(Error::Membership(format!(
-                "a weight is a line of the metadata, and that of node {node_id} is not lines of \
-                 name=value"
+                "cannot store a leader weight in the metadata of node {node_id}, which is not \
+                 lines of name=value: convert the metadata with Mailbox::update_member first"
             )));
         };
         let own = format!("{}{weight}\n", Member::WEIGHT);
@@ -183,7 +183,7 @@ impl Mailbox {
     /// `Membership` when it is the last voter; otherwise the leader's error. The node then keeps
     /// running.
     pub async fn leave(&self) -> Result<()> {
-        // A stopped node learns nothing new, so it does not wait for the whole timeout.
+        // A node that is stopping cannot learn of its removal, so wait only one heartbeat interval.
         let stopped = self.group.host.phase() >= Phase::Stopping;
         let most = if stopped { self.group.host.config.heartbeat } else { self.timeout };
         clock::with_timers(leave::leave(&self.group, most.min(self.timeout))).await
@@ -231,8 +231,8 @@ impl Mailbox {
                 return false;
             }
         }
-        // A removed node runs until a quorum knows of the removal, so everything that it applied up
-        // to then is in effect.
+        // A removed node keeps running until a quorum knows of its removal, so every membership
+        // change that it has applied by then is in effect.
         let view = self.group.host.view();
         view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
             self.group.host.was_removed() && m.was_removed(me) && call.is_in_effect(m)

@@ -36,7 +36,7 @@ const REMEDY: &str = "Before it replays the log, the node resets the Store with 
 
 const MISSING_REMEDY: &str = "Restart the node when the Store can take snapshots";
 
-/// What a node is about to start from, as far as it concerns the Store.
+/// What the data directory holds at startup, as far as it is needed to check and reset the Store.
 #[derive(Debug)]
 pub(super) struct Start {
     dir: PathBuf,
@@ -125,7 +125,8 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         return Ok(());
     }
     if let Err(error) = restore(store, reader).await {
-        // The Store is unchanged: it is a newer program, in its own initial state.
+        // The failed restore left the Store unchanged. Assume that this is a newer version of the
+        // program, whose Store is in its own initial state.
         if fingerprint_of(store).await? == Some(now) {
             warn!(logger, "the Store cannot restore the snapshot of its initial state, perhaps \
                 because its format has changed, so the log is replayed without resetting it. If the \
@@ -146,7 +147,8 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     Ok(())
 }
 
-/// None if the capture fails. The failure is reported when a regular snapshot is due.
+/// Captures a snapshot of the Store. None if that fails; the failure is reported later, when a
+/// regular snapshot is due.
 async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
     let call = AssertUnwindSafe(async { store.capture().await }).catch_unwind();
     match call.await {
@@ -159,7 +161,7 @@ async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
     }
 }
 
-/// Identifies a state without holding it in memory.
+/// A hash of the Store's snapshot, to compare states without holding them in memory.
 async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<u64>> {
     let Some(capture) = capture(store).await? else { return Ok(None) };
     let hashed = blocking(move || {
@@ -170,7 +172,8 @@ async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<u64>> {
     Ok(hashed.await.ok())
 }
 
-/// NB: no CRC-32, which is the same for all states of a Store that ends its snapshots with one.
+/// Hashes a snapshot. NB: CRC-32 would not work. If a Store ends its snapshots with their own
+/// CRC-32, all of them have the same CRC-32.
 #[derive(Default)]
 struct Hashing(DefaultHasher);
 

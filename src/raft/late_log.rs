@@ -32,10 +32,11 @@ pub(super) struct LateLog {
     seen: Option<Identity>,
     /// The identity to store with the first write.
     identity: Option<Identity>,
-    /// Held while the directory is only read, if a node has ever run there.
+    /// The directory lock, held until the log is opened for writing. None if no node has ever run
+    /// in the directory.
     lock: Option<Box<dyn VfsLock>>,
-    /// The log of a directory that was empty, opened and locked, so that no other process joins
-    /// with it.
+    /// If the directory was empty: its log, kept open only to hold the lock, so that no other
+    /// process joins a cluster with the same directory.
     empty: Option<Wal>,
     wal: Option<Wal>,
     /// The protocol version that the log is to use once it is opened.
@@ -79,7 +80,8 @@ impl LogStorage for LateLog {
         match self.vfs.list(&self.dir) {
             Ok(names) if !names.is_empty() => {}
             Err(e) if e.kind() != ErrorKind::NotFound => {
-                // Opening the log gives an error with a remedy.
+                // The directory cannot be listed. Try to open the log, whose error includes a
+                // remedy.
                 Wal::open(self.vfs.clone(), &self.dir, self.options)?;
             }
             _ => {
@@ -176,7 +178,7 @@ fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) 
     }
 }
 
-/// The error for a lost identity, if the other members cannot replace this node.
+/// The error for a missing or damaged identity file, if the other members cannot replace this node.
 fn lost_identity(dir: &Path, node_id: NodeId) -> StorageError {
     StorageError::Foreign {
         path: dir.join("identity"),

@@ -51,7 +51,7 @@ pub(super) async fn own_addr(
     }
     let reason = match addr.or(listen) {
         Some(addr) if addr.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_unspecified()) => {
-            format!("{addr} cannot be reached by peers; name one of this machine's")
+            format!("{addr} cannot be reached by peers; use an address of this machine")
         }
         Some(addr) => return Ok(canonical(transport, addr)),
         None => "the node listens on every interface; set the address at which its peers reach it"
@@ -106,8 +106,8 @@ pub(super) fn open(
     let (config, id) = (&host.config, given.id);
     let dir = config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("raftline-{id}")));
     if config.rejoin && log.is_some() {
-        let reason = "only the default log can be handed to a new member: turn it off, or do not \
-            call Raft::with_log";
+        let reason = "rejoining works only with the default log: turn off Config::rejoin, or do \
+            not call Raft::with_log";
         return Err(invalid("rejoin", reason));
     }
     let log: Box<dyn LogStorage> = match (log, config.durability) {
@@ -135,10 +135,11 @@ pub(super) fn open(
     if let Some((cluster, _)) = opened.identity.cluster.filter(|_| membership.is_none())
         && !given.others
     {
-        // It was stopped before its first snapshot came, and needs an address to get it from.
+        // The node was stopped after it joined but before its first snapshot arrived. It needs a
+        // member's address to get that snapshot.
         return Err(opened.storage.refuse(format!(
-            "it has joined cluster {cluster} but has received no data from it yet; start it with \
-             start or join and the address of a member, or name members in Config::peers"
+            "this node has joined cluster {cluster} but has received no data from it yet; start it \
+             with start or join and the address of a member, or name members in Config::peers"
         )));
     }
     offline::check_addresses(&*vfs, &dir)?;
@@ -151,8 +152,8 @@ pub(super) fn open(
     Ok(opened)
 }
 
-/// Returns a function that hands the directory of a removed member to its new identity, and opens
-/// it again (R25).
+/// Returns a function that gives the data directory of a removed member a new identity, so that it
+/// can join again, and reopens it (R25).
 pub(super) fn reopen(
     group: Arc<Group>,
     vfs: Arc<dyn Vfs>,
@@ -189,7 +190,7 @@ pub(super) fn require_runtime() -> Result<()> {
         return Err(fault("there is no runtime here"));
     }
     let timer = catch_unwind(|| drop(tokio::time::sleep(Duration::ZERO)));
-    timer.map_err(|_| fault("this one has none"))
+    timer.map_err(|_| fault("this runtime has no timers"))
 }
 
 pub(super) fn invalid(field: &'static str, reason: impl Into<String>) -> Error {
@@ -208,12 +209,13 @@ pub(super) fn listen(
                machine has, or 0.0.0.0 and set advertise_addr",
         source,
     };
-    let nothing = || unresolved(io::Error::new(io::ErrorKind::NotFound, "it resolves to nothing"));
+    let nothing = || unresolved(io::Error::new(io::ErrorKind::NotFound, "no IP address found"));
     let mut failure = None;
     for addr in at.map_err(unresolved)? {
         match GrpcTransport::bind(addr, options.clone()) {
             Ok(transport) => return Ok((transport, addr.port() != 0)),
-            // Prefer the error for a local address to "address not available".
+            // If several addresses fail, report the error of one that this machine has, rather than
+            // "address not available".
             Err(e) if failure.is_none() || !is_elsewhere(&e) => failure = Some(e),
             Err(_) => {}
         }

@@ -262,8 +262,8 @@ async fn make_ready(
         let notes = Notes::new(vfs, storage.dir.clone());
         let (applied, found) = (boot.store_applied.unwrap_or(0), notes.read()?);
         let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
-        // NB: if the start was dropped, the directory lock must be released before the lifetime
-        // ends.
+        // NB: `lifetime` comes last, so that if the start is cancelled, `storage` releases the
+        // directory lock before the node counts as stopped.
         Ok((boot, storage, Origin { applied, last, notes, found }, lifetime))
     };
     let (boot, storage, origin, lifetime) = blocking(ready).await?;

@@ -78,7 +78,8 @@ pub(crate) type Panic = Box<dyn Any + Send>;
 /// The Store's results for a batch, one for each proposal.
 pub(crate) type Answers = Vec<Result<Vec<u8>>>;
 
-/// A batch that ends the node. Nothing counts as applied from the entry `failure.first` on.
+/// A failure of the Store in a batch, which stops the node. The entries from `failure.first` on do
+/// not count as applied.
 pub(crate) struct Failed {
     pub(crate) failure: Failure,
     reason: String,
@@ -87,7 +88,8 @@ pub(crate) struct Failed {
 }
 
 impl Failed {
-    /// The error that ends the node. Without a remedy, it advises to skip the entry.
+    /// The error that stops the node. If neither the Store nor `remedy` gives a remedy, the error
+    /// advises the operator to skip the entry.
     pub(crate) fn into_error(self, remedy: Option<&'static str>) -> Error {
         let Self { failure: Failure { first, last, .. }, mut reason, remedy: own } = self;
         if first < last {
@@ -120,9 +122,9 @@ pub(crate) fn examine(
         && let Some(Err(error)) = answers.split_off(at).into_iter().next()
     {
         let cause = cause_of(&error);
-        // A transactional Store returns one error for the whole batch. The failing entry is known
-        // only if results precede the error. Results for keyed commands prove nothing, because they
-        // may come from the library's cache.
+        // A transactional Store returns one error for the whole batch, so the failing entry is
+        // known only if results precede the error. Results of commands with an idempotency key do
+        // not count, because they may come from the library's cache and not from the Store.
         let is_exact = cause == Cause::Bug || proposals.iter().take(at).any(|p| p.key.is_none());
         let failure = Failure { first: index, last: if is_exact { index } else { last }, cause };
         let failed = match error {
@@ -163,8 +165,8 @@ fn is_of_resource(error: &(dyn StdError + 'static)) -> bool {
         || matches!(error.downcast_ref(), Some(Error::Storage(_)))
 }
 
-/// Answers the proposers of a batch, up to the entry that failed. The rest stays undecided: an
-/// entry is applied whole or not at all.
+/// Answers the proposers of a batch, up to the entry that failed. The proposers of that entry and
+/// of later ones get no result here, because an entry is applied whole or not at all.
 pub(crate) fn answer(
     entries: &mut [Committed],
     counts: &[usize],

@@ -22,7 +22,8 @@ pub(crate) fn to_request(change: &Change) -> request::Kind {
             let incarnation = Bytes::copy_from_slice(&incarnation.to_bytes());
             let learner_only = !voter;
             let protocol = protocol::NEWEST;
-            // The node that was asked has checked both versions.
+            // The member that received the join has already checked the new node's protocol and
+            // program versions, so send values that pass the leader's check.
             let program = u32::MAX;
             let join = pb::Join { node_id, incarnation, addr, learner_only, protocol, program };
             return request::Kind::Join(join);
@@ -94,7 +95,7 @@ pub(crate) fn from_join(join: pb::Join) -> Result<Change> {
 }
 
 fn decode_incarnation(bytes: &[u8]) -> Result<Incarnation> {
-    // 0 is reserved for a member that has not joined yet.
+    // An all-zero incarnation is reserved for a member that has not joined yet.
     Incarnation::from_slice(bytes)
         .filter(|i| *i != Incarnation::from_u128(0))
         .ok_or_else(|| Error::membership("the incarnation is not 16 random bytes"))
@@ -165,7 +166,8 @@ pub(crate) fn check_addr(addr: &str) -> Result<()> {
     types::check_addr(addr).map_err(Error::Membership)
 }
 
-/// The answer to a change that took effect, or waits for its node.
+/// The response to a membership change that took effect, or that is waiting for the new member to
+/// join or catch up.
 pub(crate) fn done(changed: &Changed) -> pb::Done {
     let waits = match changed.progress {
         Progress::Done => None,

@@ -32,7 +32,8 @@ pub(crate) struct Forwarding {
     pub(crate) leader: Leader,
     /// The next request.
     work: Forward,
-    /// For commands that must stay in order: those of the requests after `work`. Otherwise None.
+    /// For commands that must stay in order: the batches to send after `work`, one request each.
+    /// None for all other work.
     later: Option<VecDeque<Vec<Proposal>>>,
 }
 
@@ -47,7 +48,7 @@ pub(crate) enum Next {
     Retry(Retry),
 }
 
-/// Requests that the node routes again.
+/// Forwarded requests that had no effect, and that the node handles again to find the leader.
 #[derive(Debug)]
 pub(crate) struct Retry {
     /// The leader that did not accept them.
@@ -92,15 +93,16 @@ impl Forwarding {
         }
     }
 
-    /// Whether the host stops waiting for a response once another node leads. A leader that hangs
-    /// or has lost power closes no connection. Only numbered commands can be sent again (R23).
+    /// Whether the request can be sent again, so that the host may stop waiting for the response
+    /// once another node leads. That matters because a leader that hangs or loses power closes no
+    /// connection. Only commands with a sequence number can be sent again safely (R23).
     pub(crate) fn is_repeatable(&self) -> bool {
         let Forward::Propose(proposals) = &self.work else { return false };
         self.later.is_none() && proposals.iter().all(is_numbered)
     }
 
-    /// Takes the response, or the reason why there is none, and answers the callers that it
-    /// decides. `membership` is the local one.
+    /// Handles the leader's response, or the reason why there is none, and answers each caller
+    /// whose outcome is now final. `membership` is this node's.
     pub(crate) fn finish(
         self,
         response: Result<Answer>,
@@ -207,7 +209,7 @@ fn changed(answer: Answer, local: Option<&Membership>) -> Result<Changed> {
         // The answer holds only the index. The local membership may lag behind it.
         Answer::Done(done) => {
             let mut membership = local.cloned().ok_or_else(|| {
-                Error::unknown("the change took effect, but this node has no membership")
+                Error::unknown("the change took effect, but the members are not known yet")
             })?;
             membership.index = membership.index.max(done.index);
             Ok(Changed { membership, progress: changes::progress(&done) })

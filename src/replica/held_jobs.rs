@@ -12,20 +12,22 @@ use crate::node::Node;
 use crate::node::effect::{Committed, Job};
 use crate::reply::Reply;
 
-/// How long a follower holds jobs for which no caller waits.
+/// How long a follower may delay Store jobs that no caller waits for, in order to batch them.
 const MAX_DELAY: Duration = Duration::from_millis(2);
-/// Jobs are released once their entries reach this many bytes. The Store then applies them while
-/// the leader replies to its callers. A larger backlog would delay the next acknowledgement.
+/// A follower passes its held jobs to the Store once their entries reach this many bytes. The Store
+/// then applies them while the leader replies to its callers. A larger backlog would delay the
+/// follower's next acknowledgement.
 const MAX_BYTES: usize = 4 << 10;
 
-/// Jobs that the Store does not have yet.
+/// Jobs that the node has emitted and that are held back from the Store, to be passed on together.
 #[derive(Debug)]
 pub(super) struct HeldJobs {
     jobs: Vec<Job>,
     /// The total weight of the held jobs, in bytes.
     weight: usize,
     deadline: Option<Uptime>,
-    /// Whether the restore after startup may still be held back. Once false, it stays false.
+    /// Whether the restore of the local snapshot at startup may still be delayed, in case the
+    /// leader sends a newer one. Once false, it stays false.
     is_first: bool,
 }
 
@@ -57,7 +59,8 @@ impl HeldJobs {
             || now >= *self.deadline.get_or_insert(now + MAX_DELAY)
     }
 
-    /// Whether the first restore is held because a newer snapshot may arrive. A read ends the wait.
+    /// Whether the restore of the local snapshot at startup is delayed because the leader may send
+    /// a newer one. A query ends the delay.
     pub(super) fn awaits_snapshot(&mut self, node: &Node) -> bool {
         self.is_first = self.is_first
             && self.jobs.iter().filter(|job| matches!(job, Job::Install { .. })).count() == 1
@@ -81,8 +84,9 @@ impl HeldJobs {
     }
 }
 
-/// The size of an entry, or [`MAX_BYTES`] if a caller waits for it. A caller whose command was
-/// forwarded usually gets its reply from the leader.
+/// How much an entry counts towards releasing the held jobs: its size, or [`MAX_BYTES`] (release at
+/// once) if a caller waits for it. A caller whose command was forwarded does not count as waiting,
+/// because it usually gets its reply from the leader.
 fn weight(entry: &Committed) -> usize {
     if entry.replies.iter().all(Reply::is_twin) { entry.data.len() } else { MAX_BYTES }
 }

@@ -7,7 +7,7 @@ use super::forward::Retry;
 use crate::node::event::Event;
 use crate::types::{Message, RaftId};
 
-/// How a replica stops. The more urgent way is the greater one.
+/// How a replica stops. The variants are ordered by urgency: the most urgent compares greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stop {
     /// Stop once no request is in flight, or after `Config::request_timeout`.

@@ -22,8 +22,8 @@ pub(crate) struct JobQueue {
     covered: Index,
 }
 
-/// The jobs that a snapshot has replaced. [`Superseded::finish`] wakes callers, so it must not be
-/// called under a lock.
+/// Queued jobs that a newer snapshot has made unnecessary. [`Superseded::finish`] wakes their
+/// callers, so it must not be called under a lock.
 #[derive(Debug, Default)]
 #[must_use]
 pub(crate) struct Superseded {
@@ -32,7 +32,8 @@ pub(crate) struct Superseded {
 }
 
 impl JobQueue {
-    /// Adds jobs all at once, so that the Store begins none that a later one replaces.
+    /// Adds all jobs in one call, so that the Store does not start a job that a snapshot later in
+    /// `jobs` makes unnecessary. Returns the superseded jobs.
     pub(crate) fn push(&mut self, jobs: impl IntoIterator<Item = Job>) -> Superseded {
         let mut superseded = Vec::new();
         for job in jobs {
@@ -87,9 +88,9 @@ impl JobQueue {
 }
 
 impl Superseded {
-    /// Answers the proposers, and reports each snapshot that will not be taken. If a restore was
-    /// replaced, returns the index below which snapshot files can be deleted: the record of the
-    /// newer snapshot is durable.
+    /// Answers the proposers of the superseded entries, and reports each snapshot that will not be
+    /// taken. If a snapshot restore was superseded, returns the index below which snapshot files
+    /// can be deleted. That is safe because the newer snapshot is already durably recorded.
     pub(crate) fn finish(self, mut report: impl FnMut(Event)) -> Option<Index> {
         let mut keep_from = None;
         for job in self.jobs {

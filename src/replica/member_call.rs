@@ -132,10 +132,10 @@ impl ChangeCall {
     fn final_error(&self, node: NodeId, error: Error) -> Error {
         match self.change {
             _ if self.lost.is_some() => {
-                Error::unknown(format!("an answer was lost; then: {error}"))
+                Error::unknown(format!("an attempt got no answer, and a retry failed: {error}"))
             }
             Change::AddVoter { added: true, .. } => {
-                Error::unknown(format!("node {node} was made a learner; then: {error}"))
+                Error::unknown(format!("node {node} was made a learner; promotion failed: {error}"))
             }
             _ => error,
         }

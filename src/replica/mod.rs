@@ -65,7 +65,7 @@ pub(crate) struct Replica {
     request_timeout: Duration,
     /// When a graceful stop gives up on the requests in flight.
     drain_deadline: Option<Uptime>,
-    /// The effects of one poll. Kept for its capacity.
+    /// A buffer for the effects of one poll of the node, reused to avoid allocations.
     polled: Vec<Effect>,
     failed: bool,
 }
@@ -137,7 +137,8 @@ impl Replica {
         self.held.deadline().into_iter().chain(self.drain_deadline).fold(tick, Uptime::min)
     }
 
-    /// Whether a graceful stop is complete: no request is in flight, or they have had their time.
+    /// Whether a graceful stop is complete: no request is in flight, or the drain deadline has
+    /// passed.
     pub(crate) fn is_drained(&self, now: Uptime, has_requests: bool) -> bool {
         self.drain_deadline.is_some_and(|deadline| !has_requests || now >= deadline)
     }
@@ -163,8 +164,8 @@ impl Replica {
         self.poll(out);
     }
 
-    /// Retries without waiting for a tick if another node leads, or if this one is stopping and
-    /// answers them.
+    /// Retries forwarded requests without waiting for a tick: if the leader has changed, or if this
+    /// node is stopping and must answer their callers.
     fn retry_early(&mut self) {
         if self.retries.is_empty() {
             return;

@@ -140,7 +140,8 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
     match outcome.kind {
         Some(Kind::Reply(data)) => Ok(Applied { index: outcome.index, data: data.into() }),
         Some(Kind::Rejected(reason)) => Err(Error::Rejected(reason)),
-        // The leader has removed the forwarding node. Any member can take the command.
+        // The leader has removed this node from the cluster. The caller can send the command
+        // through any remaining member.
         Some(Kind::Refused(r)) if r.code() == Code::Membership => {
             Err(Error::NotReady { reason: format!("{}: ask another node", r.message) })
         }
@@ -162,7 +163,8 @@ pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Pro
             return None;
         }
         Err(e) if is_numbered && e.outcome_unknown() => reply.doubt(),
-        // This copy of the command had no effect, but an earlier one may have.
+        // This attempt had no effect, but an earlier attempt of the same command may have been
+        // applied, so do not report "not applied".
         Err(e) if reply.is_in_doubt() && e.outcome() == Outcome::NotApplied => {}
         _ => {
             proposal.reply.send(answer);

@@ -29,12 +29,14 @@ const REPLAY_REMEDY: &str = "This node may have applied the entry in an earlier 
 const DATABASE_REMEDY: &str =
     "Check the database and its disk, then restart: the log still holds the entry";
 
-/// What a run records in the data directory for later runs.
+/// A note that a node writes to its data directory, so that after a restart it knows which entries
+/// were skipped, or made the Store fail or crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Note {
     /// This entry was skipped. The note is never removed.
     Skipped(Index),
-    /// The Store was given these entries at a replay, and the call has not returned.
+    /// The Store is applying these entries during log replay. If a later run finds this note, the
+    /// process ended during that call.
     Applying { first: Index, last: Index },
     /// The Store failed at one of these entries. This node has never applied an entry from
     /// `unapplied` on; 0: unknown.
@@ -62,7 +64,8 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    /// The remedy, if this failure alone rules out skipping.
+    /// The remedy, if the failure itself shows that skipping an entry is wrong: a resource failed,
+    /// or the failing entry of the batch is unknown.
     fn own_remedy(self) -> Option<&'static str> {
         match self.cause {
             Cause::Resource => Some(RESOURCE_REMEDY),
@@ -121,8 +124,8 @@ impl Suspects {
         self.earlier.as_ref().map_or(Index::MAX, end).min(end(&tail))
     }
 
-    /// The notes that the directory must hold while the Store works on these entries. None: they
-    /// stay as they are.
+    /// The notes to write to the data directory before the Store applies these entries, so that a
+    /// crash can be traced to them. None: leave the notes unchanged.
     pub(crate) fn during(&self, first: Index, last: Index) -> Option<Vec<Note>> {
         if self.is_ahead(last) {
             return None;
@@ -141,9 +144,10 @@ impl Suspects {
         self.earlier.as_ref().is_some_and(|earlier| index < *earlier.start())
     }
 
-    /// Returns the note for the next run, and the remedy, or None if the entry may be skipped. The
-    /// errors of a database (`is_durable`) often hide that its disk is the cause, so they are
-    /// blamed on an entry only if they recur in a second run.
+    /// Handles a failure of the Store. Returns the note for the next run, and the remedy for the
+    /// operator (None: the entry may be skipped). The errors of a database (`is_durable`) often
+    /// hide that its disk is the cause, so an entry is blamed only if the error recurs in a second
+    /// run.
     pub(crate) fn failed(
         &self,
         failure: Failure,
@@ -157,7 +161,7 @@ impl Suspects {
             Cause::Resource | Cause::Bug | Cause::Other => None,
         });
         // After a disk error, a database may fail at the next start with an error that hides this
-        // cause.
+        // cause. Record 0 (unknown), so that the next run does not advise skipping the entry.
         let unapplied = if cause == Cause::Resource { 0 } else { self.unapplied.max(first) };
         (Note::Failed { first, last, unapplied }, remedy)
     }

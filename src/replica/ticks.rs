@@ -10,10 +10,10 @@ use super::Uptime;
 
 /// The tick schedule of one node.
 ///
-/// A leader ticks on time, because its heartbeats depend on it. Any other node handles an overdue
-/// tick with the next message, before that message, and its timer waits one and a half periods
-/// longer for one. So an idle follower wakes up once per heartbeat, and counts the same ticks. Once
-/// the timer fires, the leader is silent: the skipped tick follows at once, and later ones are on
+/// A leader ticks on time, because its heartbeats depend on it. Any other node delays its timer by
+/// one and a half periods, and normally runs a due tick just before the next message that it
+/// receives. So an idle follower wakes up only once per heartbeat, and still counts every tick. If
+/// the timer does fire, the leader is silent: the delayed ticks run at once, and later ones run on
 /// time.
 #[derive(Debug)]
 pub(super) struct Ticks {
@@ -33,8 +33,9 @@ impl Ticks {
         if leads || self.silence { self.next } else { self.next + self.period * 3 / 2 }
     }
 
-    /// How many ticks come before the messages of this step, two at most. Called once for each step
-    /// with messages. After a pause it is 0, so that the leader's messages count first.
+    /// How many overdue ticks to run before the messages of this step, two at most. Called once for
+    /// each step with messages. Returns 0 after the process was paused, so that the leader's
+    /// messages are handled before an election can time out.
     pub(super) fn overdue(&mut self, now: Uptime, leads: bool) -> u32 {
         let mut count = 0;
         if !leads && !self.silence && now < self.next + self.period * 2 {

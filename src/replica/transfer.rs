@@ -22,8 +22,9 @@ use crate::types::{Message, Position, RaftId, Resume, SnapshotMeta};
 /// Maximum number of concurrent incoming transfers. Further ones are refused.
 const MAX_RECEIVING: usize = 2;
 
-/// Makes `message` describe the opened file, which has the number `file`: since the message was
-/// created, a snapshot with the same position but different bytes may have replaced it.
+/// Updates a snapshot `message` to describe the file that was actually opened, whose id is `file`.
+/// Since the message was created, a snapshot with the same position but different bytes may have
+/// replaced the original.
 ///
 /// Returns whether to ask the peer how much of the file it holds. Up to `resend_up_to` bytes,
 /// resending is faster than asking. If the request fails, the transfer must fail too, because its
@@ -39,8 +40,8 @@ pub(crate) fn offer(
     message.resume.file != 0
 }
 
-/// Makes an offer start after the bytes that the peer holds. Returns false if there are none, or
-/// more than the file has: then the whole file is sent.
+/// Makes the snapshot message `offer` resume after the bytes that the peer already holds. Returns
+/// false if the peer holds none, or more than the file has: then the whole file is sent.
 pub(crate) fn resume(offer: &mut Message, held: Held) -> bool {
     let resumes = offer.snapshot.as_ref().is_some_and(|meta| (1..=meta.size).contains(&held.bytes));
     offer.resume.offset = if resumes { held.bytes } else { 0 };
@@ -73,8 +74,8 @@ pub(crate) trait PartialFile {
     fn held(&self) -> Held;
 }
 
-/// The incoming transfers of a node, and the partial file that can be resumed. It never drops a
-/// file, so none of its methods blocks.
+/// The incoming snapshot transfers of a node, and the partial file that can be resumed. Deleting a
+/// file may block, so its methods return files to the caller instead of dropping them.
 #[derive(Debug)]
 pub(crate) struct Receiver<F> {
     /// The peers with an open transfer.
@@ -93,21 +94,22 @@ impl<F> Default for Receiver<F> {
 }
 
 impl<F: PartialFile> Receiver<F> {
-    /// What is kept of a peer's file.
+    /// How much of this snapshot file of peer `from` is left here from an interrupted transfer.
     ///
     /// # Errors
     /// `Busy` while a transfer from this peer is open. The peer may notice a broken connection
     /// first, and then the file can still grow here.
     pub(crate) fn held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
         if self.senders.contains(&from) {
-            return Err(Refusal::Busy("a snapshot of this sender is being received".to_owned()));
+            return Err(Refusal::Busy("already receiving a snapshot from this peer".to_owned()));
         }
         let kept = self.kept.as_ref().filter(|(number, ..)| (self.last, *number) == (from, file));
         Ok(kept.map(|(.., partial)| partial.held()).unwrap_or_default())
     }
 
-    /// Gives an offer one of the [`MAX_RECEIVING`] slots, until [`Receiver::release`]. Also returns
-    /// the partial file that it displaces. Delete that first: the new file may need its space.
+    /// Accepts an incoming snapshot, which takes one of the [`MAX_RECEIVING`] slots until
+    /// [`Receiver::release`]. Also returns the older partial file that is no longer needed. Delete
+    /// that first: the new file may need its space.
     ///
     /// # Errors
     /// `Busy` if this peer has an open transfer, or no slot is free; `Malformed`.
@@ -122,7 +124,7 @@ impl<F: PartialFile> Receiver<F> {
         let resume = std::mem::take(&mut message.resume);
         let fits = self.held(from, resume.file)?.bytes == resume.offset && resume.offset > 0;
         if self.senders.len() >= MAX_RECEIVING {
-            return Err(Refusal::Busy(format!("{MAX_RECEIVING} snapshots are being received")));
+            return Err(Refusal::Busy(format!("already receiving {MAX_RECEIVING} snapshots")));
         }
         self.senders.insert(from);
         self.last = from;
@@ -145,7 +147,7 @@ impl<F: PartialFile> Receiver<F> {
         self.kept.take().map(|(.., file)| file)
     }
 
-    /// The node stops: no further file is kept.
+    /// Called when the node stops: from now on, partial files are not kept for resuming.
     pub(crate) fn close(&mut self) {
         self.closed = true;
     }

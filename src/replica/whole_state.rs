@@ -48,13 +48,14 @@ pub(crate) struct RestoreFailed {
 }
 
 impl RestoreFailed {
-    /// The error that stops the node, for a snapshot.
+    /// The error that stops the node, if the Store failed to restore a snapshot.
     pub(crate) fn of_snapshot(self) -> Error {
         let is_resource = self.cause == Cause::Resource;
         self.with_remedy(if is_resource { RESTORE_RESOURCE_REMEDY } else { INSTALL_REMEDY })
     }
 
-    /// The error that stops the node, for a backup. Without a remedy, it advises to skip the entry.
+    /// The error that stops the node, if the Store failed to restore a backup. Without a `remedy`,
+    /// the error advises the operator to skip the entry.
     pub(crate) fn of_backup(self, remedy: Option<&'static str>) -> Error {
         self.with_remedy(remedy.unwrap_or(REPLACE_REMEDY))
     }

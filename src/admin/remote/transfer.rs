@@ -24,7 +24,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// What `raftctl` has sent, and the channel for the reply.
 type Request = (Bytes, oneshot::Sender<Result<Bytes>>);
 
-/// The id of the running transfer, and the channel to its task.
+/// The backup download or upload in progress, if any: its id, and the channel to its task.
 #[derive(Debug, Default)]
 pub(super) struct Transfer(Mutex<Option<(u64, mpsc::Sender<Request>)>>);
 
@@ -74,8 +74,8 @@ pub(super) async fn download(mailbox: Mailbox, mut requests: mpsc::Receiver<Requ
     }
 }
 
-/// Restores the chunks of the requests. Replies with 0, and to the last one with the log index of
-/// the restore.
+/// Restores a backup that `raftctl` uploads, one chunk per request. Replies to each request with 0,
+/// and to the last one with the log index of the restore.
 pub(super) async fn upload(mailbox: Mailbox, mut requests: mpsc::Receiver<Request>, foreign: bool) {
     let (sender, receiver) = mpsc::channel(1);
     let mut restore = mailbox.restore_stream(Chunks(receiver).into_reader(), foreign).boxed();

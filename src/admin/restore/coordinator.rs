@@ -23,8 +23,8 @@ use crate::replica::outcomes;
 use crate::retry::Retry;
 use crate::types::{Index, Member, Membership, SnapshotMeta};
 
-/// Election timeouts that the leader gets beyond `Config::request_timeout`. Before it appends the
-/// entry for a backup of another cluster, it raises the term, which takes an election.
+/// How many election timeouts the leader gets, beyond `Config::request_timeout`, to commit a
+/// restore. For a backup of another cluster it first raises the term, which takes an election.
 const ELECTIONS: u32 = 10;
 
 /// One attempt to restore a backup. It runs in the node's runtime.
@@ -75,7 +75,8 @@ impl Restore {
         if replaced.is_err() {
             // A member that misses the cancellation removes its part of the file later.
             join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
-            // The file of an earlier attempt may be what fills the disk.
+            // A backup file left by an earlier attempt may be what fills the disk, so delete it
+            // too.
             if finishes || self.lacks_space.load(Ordering::Relaxed) {
                 self.drop_files().await;
             }
@@ -83,14 +84,14 @@ impl Restore {
         replaced
     }
 
-    /// Appends an entry without a file, which makes the members delete theirs. After a membership
-    /// change they do that anyway.
+    /// Makes the members delete their backup files, by appending a restore entry that names no
+    /// file. A membership change makes them delete the files too.
     async fn drop_files(&self) {
         match self.ask_leader(0, || false).await {
             Ok(_) | Err(Error::Membership(_)) => {}
             Err(error) => {
-                warn!(self.group.host.logger, "the members keep their copy of the backup until the \
-                    next restore or change of the members"; "reason" => %error)
+                warn!(self.group.host.logger, "could not make the members delete the backup file: \
+                    it stays until the next restore or membership change"; "reason" => %error)
             }
         }
     }
@@ -119,7 +120,8 @@ impl Restore {
                 let Err(error) = self.ask(member, step.clone()).await else { return Ok(()) };
                 let limit = match error {
                     Error::Unreachable { .. } => timeout,
-                    // A lost answer has used up one deadline already.
+                    // A lost response has already used up one timeout, so allow a second for the
+                    // retry.
                     Error::Unknown { .. } => timeout * 2,
                     Error::Overloaded { .. } if given_up() => return Err(Error::Timeout),
                     // The member is still checking the backup, which takes as long as a restore.
@@ -200,7 +202,7 @@ fn refused(member: &Member, error: Error) -> Error {
         Error::Overloaded { .. } => "another backup is being restored".to_owned(),
         Error::Membership(why) => why,
         Error::Unknown { reason } | Error::Unreachable { reason, .. } => {
-            format!("it does not answer ({reason}): start it or remove it")
+            format!("that node does not answer ({reason}): start it or remove it")
         }
         other => other.to_string(),
     };

@@ -18,7 +18,8 @@ use crate::replica::outcomes;
 use crate::snapshot::dir::SnapshotDir;
 use crate::types::{BackupId, Index};
 
-/// How long the sender of a partial backup must be silent before another backup takes its place.
+/// How long the sender of a partly received backup must be silent before a member discards that
+/// part and accepts another backup.
 pub(crate) fn takeover(config: &Config) -> Duration {
     config.election_timeout() * 2
 }
@@ -28,7 +29,8 @@ pub(crate) async fn respond(group: &Arc<Group>, request: pb::Restore) -> Answer 
     let begins = matches!(request.step, Some(Step::Begin(_)));
     match serve(group, request).await {
         Ok(index) => Answer::Done(pb::Done { index, waits: None }),
-        // Release 0.2 expects this code and this text, and ignores `disk`.
+        // A coordinator on release 0.2 recognizes a full disk by the code and text of `no_space`,
+        // and ignores the field `disk`.
         Err(Error::DiskFull { node, free, reserve }) if begins => {
             let disk = Some(pb::DiskFull { node, free, reserve });
             Answer::Refused(pb::Refused { disk, ..outcomes::refuse(&no_space(reserve), None) })
@@ -51,15 +53,16 @@ pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<In
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
     if group.host.view().cluster().is_none_or(|(_, me)| me != to) {
-        return refuse("another member answers at its address");
+        return refuse("a different member answers at that node's address");
     }
     let Some(step) = step else {
-        return refuse("it does not know this step of a restore: upgrade it");
+        return refuse("that node does not support this step of a restore: upgrade it");
     };
     if let Step::Commit(number) = step {
         return commit(group, BackupId { membership, number }).await;
     }
-    // Some durable Stores report that they are in memory while they are empty.
+    // Check again whether the Store is durable: some durable Stores look like in-memory ones at
+    // startup, while they are still empty.
     let has_turned = matches!(group.key_tracking, KeyTracking::Library(_))
         && group.key_tracking.check().is_err();
     if !group.staging.store_takes_it || has_turned {
@@ -69,14 +72,14 @@ pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<In
         );
     }
     let Some(dir) = group.snapshots.get().cloned() else {
-        return refuse("it has not started yet");
+        return refuse("that node has not started yet");
     };
     let (backup, held) = (BackupId { membership, number }, group.clone());
     let finishes = matches!(step, Step::Finish(_));
     let finished = blocking(move || {
         let mut state = held.staging.lock();
         if held.host.phase() >= Phase::Stopping {
-            return Err(Error::Membership("it is shutting down".to_owned()));
+            return Err(Error::Membership("that node is shutting down".to_owned()));
         }
         if let Step::Begin(header) = &step
             && state.make_way(backup, takeover(&held.host.config))?
@@ -88,7 +91,8 @@ pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<In
         Ok(state.finished.clone())
     });
     match finished.await?.filter(|_| finishes) {
-        // The answer must leave before the sender's request times out.
+        // Wait for the Store's check of the backup for only half the request timeout, so that the
+        // response arrives before the coordinator gives up.
         Some(Finished { trial, .. }) => {
             trial.passed(group.host.config.request_timeout / 2).await.map(|()| 0)
         }
@@ -96,8 +100,8 @@ pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<In
     }
 }
 
-/// A backup needs twice its size: its file stays until the new state has a snapshot, or is in the
-/// database beside the old state.
+/// Checks that twice the backup's size is free. The backup file is kept until the restored state is
+/// on disk too: as a snapshot, or in the Store's database beside the old state.
 fn check_space(group: &Group, dir: &SnapshotDir, size: u64) -> Result<()> {
     let (node, reserve) = (group.status.borrow().id, size.saturating_mul(2));
     match dir.free_space() {

@@ -66,16 +66,18 @@ impl BootstrapConfig {
         self.expect.unwrap_or(self.addrs.len())
     }
 
-    /// The only seed, if it may be a name for all nodes. A cluster of one has no such name: its
-    /// node would bootstrap again whenever it has lost its disk and DNS is late.
+    /// The only seed, if it may be a DNS name that resolves to all nodes. None for a cluster of
+    /// one: its node would bootstrap again whenever it has lost its disk and the DNS records are
+    /// late.
     pub(crate) fn common_name(&self, own: &str) -> Option<&str> {
         let only = self.addrs.first().filter(|_| self.addrs.len() == 1 && self.expect > Some(1))?;
         (only != own && only.parse::<SocketAddr>().is_err()).then_some(only)
     }
 
-    /// Whether these nodes, sorted by id, may bootstrap behind a common name. All of them must have
-    /// exactly this configuration. That never holds if the seeds are single machines: a node that
-    /// lists only one of two seeds is the other seed.
+    /// Whether these nodes, sorted by id, may bootstrap with one shared DNS name as their only
+    /// seed: their ids must be 1 to `count`, and the name must not be the address of any of them.
+    /// The caller checks that all have exactly this configuration. Seeds that are single machines
+    /// never pass, because a node that lists only one of two seeds is itself the other seed.
     pub(crate) fn allow_numbered(&self, nodes: &[(NodeId, &str)]) -> bool {
         nodes.iter().map(|(id, _)| *id).eq(1..=self.count() as NodeId)
             && nodes.iter().all(|(_, addr)| self.common_name(addr).is_some())
@@ -104,16 +106,17 @@ impl BootstrapConfig {
         let seeds = addrs.iter().filter(|a| self.addrs.contains(**a)).count();
         let own_counts = usize::from(!self.addrs.contains(own));
         let all = self.addrs.len();
-        // NB: a seed that omits its own address must decide like one that lists it. For a node that
-        // is not a seed, the second condition is too lax, but the seeds in the group apply the
-        // strict one.
+        // NB: the second condition counts this node as a seed, so that a seed that omits its own
+        // address decides like one that lists it. That is too lax for a node that is not a seed,
+        // but the real seeds in the group still apply the strict condition.
         let enough =
             seeds >= needed(all, expect) || seeds + own_counts >= needed(all + own_counts, expect);
         addrs.len() == expect && enough
     }
 }
 
-/// How many seeds a group needs, so that any two groups share a quorum of `expect`.
+/// How many seeds a group of `expect` initial members must include, so that any two such groups
+/// have a majority of their members in common.
 fn needed(seeds: usize, expect: usize) -> usize {
     (seeds + expect / 2 + 2) / 2
 }

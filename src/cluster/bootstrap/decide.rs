@@ -29,7 +29,7 @@ pub(crate) enum Step {
     Adopt(Membership),
     /// A cluster exists behind this address: join it.
     Join(String),
-    /// Agree to this node's own record, then ask the other initial members to agree to it.
+    /// Propose this initial membership: agree to it, then ask the other initial members to agree.
     Propose(Membership),
     /// All initial members have agreed to this record. The cluster exists once this node has
     /// written it.
@@ -122,18 +122,18 @@ pub(crate) fn may_agree(
     let addrs: BTreeSet<&str> = proposed.members.iter().map(|m| m.addr.as_str()).collect();
     let count = proposed.members.len();
     if !is_record(proposed) {
-        return Err("the record is malformed".to_owned());
+        return Err("the proposed initial membership is malformed".to_owned());
     }
     if proposer(proposed).is_none_or(|p| p.incarnation != from.incarnation) {
-        return Err("the sender is not the proposer of the record".to_owned());
+        return Err("the sender is not the proposer (the member with the lowest id)".to_owned());
     }
     if names(proposed, me).is_none_or(|m| m.addr != me.addr) {
-        return Err("the record names another data directory or address for this node".to_owned());
+        return Err("the proposal names another data directory or address for this node".to_owned());
     }
     let nodes: Vec<_> = proposed.members.iter().map(|m| (m.node_id, m.addr.as_str())).collect();
     let numbered = me.config == from.config && me.config.allow_numbered(&nodes);
     if addrs.len() != count || !(numbered || me.config.allow(&me.addr, &addrs)) {
-        return Err("the record names other initial members".to_owned());
+        return Err("the proposal names other initial members than this node expects".to_owned());
     }
     match &me.agreed {
         Some(agreed) if !same_places(agreed, proposed) => Err(messages::agreed_elsewhere(agreed)),
@@ -141,7 +141,8 @@ pub(crate) fn may_agree(
     }
 }
 
-/// Whether this membership is a valid bootstrap record. No other may begin a log.
+/// Whether this is a valid bootstrap record, that is, the initial membership of a cluster. A log
+/// may begin only with such a membership.
 fn is_record(m: &Membership) -> bool {
     let members = m.members.iter().map(|m| (m.node_id, m.incarnation, m.addr.as_str()));
     let ids: BTreeSet<NodeId> = m.members.iter().map(|m| m.node_id).collect();
@@ -172,8 +173,8 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
     let mut first: Option<(&String, ClusterId)> = None;
     for (addr, answer) in answers {
         let Answer::Member { cluster, membership, .. } = answer else { continue };
-        // A later membership does not show where the log begins, so the node must join through the
-        // leader.
+        // A node may adopt only the initial membership. A later one does not show where the log
+        // begins, so the node must then join through the leader.
         let initial = membership.as_ref().filter(|m| is_record(m));
         if let Some(initial) = initial.filter(|m| names(m, me).is_some()) {
             return Some(Step::Adopt(initial.clone()));
@@ -190,16 +191,16 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
     let free = me.agreed.as_ref().is_none_or(|agreed| {
         agreed.cluster_id == cluster || is_own(agreed, me) || is_dead(agreed, me, answers)
     });
-    // NB: the agreement stays on the disk until the node belongs to the cluster: it must not
-    // bootstrap if it restarts while the cluster is unreachable.
+    // NB: the agreed bootstrap record stays on disk until the node has joined, so that the node
+    // does not bootstrap if it restarts while the cluster is unreachable.
     match &me.agreed {
         Some(agreed) if !free => Some(Step::Wait(messages::may_be_founded(agreed, addr))),
         Some(_) | None => Some(Step::Join(addr.clone())),
     }
 }
 
-/// Whether the proposer of a record has withdrawn it. None if that is unknown, because it has lost
-/// its disk.
+/// Whether the node that proposed this bootstrap record has withdrawn it. None if that is unknown,
+/// because the proposer has lost its disk.
 fn is_withdrawn(agreed: &Membership, answers: &Answers) -> Option<bool> {
     let proposer = proposer(agreed)?;
     // The proposer may have been restarted at another address.
@@ -219,9 +220,9 @@ fn is_withdrawn(agreed: &Membership, answers: &Answers) -> Option<bool> {
     }
 }
 
-/// Whether no node that answers has this record in effect, so that a node that agreed to it may
-/// join an existing cluster. That is not enough to bootstrap another one: a node that asked before
-/// the proposer lost its disk may be about to adopt the record.
+/// Whether the answers show that no node runs a cluster from this bootstrap record. If so, a node
+/// that agreed to it may join an existing cluster. It must still not bootstrap another one: a node
+/// that queried the proposer before the proposer lost its disk may be about to adopt the record.
 fn is_dead(agreed: &Membership, me: &BootstrapPeer, answers: &Answers) -> bool {
     is_withdrawn(agreed, answers).unwrap_or_else(|| {
         let mut others = agreed.members.iter().filter(|m| m.incarnation != me.incarnation);
@@ -266,7 +267,8 @@ pub(crate) fn check(me: &BootstrapPeer, answers: &Answers) -> Result<(), Error> 
     Ok(())
 }
 
-/// The step to take if the agreed record must be withdrawn first.
+/// Checks whether the bootstrap record that this node agreed to is obsolete. Returns the step that
+/// withdraws the agreement, or waits if that is not safe. None: continue with the bootstrap.
 fn leave_agreement(me: &BootstrapPeer, agreed: &Membership, answers: &Answers) -> Option<Step> {
     let chosen = me.config.expect.is_some();
     let dead = if is_own(agreed, me) {
@@ -277,7 +279,8 @@ fn leave_agreement(me: &BootstrapPeer, agreed: &Membership, answers: &Answers) -
         is_withdrawn(agreed, answers) == Some(true)
     };
     let others = !chosen && !me.config.allow(&me.addr, &places(agreed));
-    // A new bootstrap record of the same members takes the place of the old one.
+    // With an unchanged, fixed list of members, nothing needs to be withdrawn: a new bootstrap
+    // record of the same members replaces the old one.
     match (dead, others) {
         (true, _) if chosen || others => Some(Step::Withdraw),
         (false, true) if is_own(agreed, me) => Some(Step::Withdraw),
@@ -293,7 +296,8 @@ fn has_moved(agreed: &Membership, me: &BootstrapPeer, answers: &Answers) -> bool
     all.any(|c| agreed.by_node(c.node_id).is_some_and(|m| m.addr != c.addr))
 }
 
-/// Whether this peer proposes a record with some of the same initial members, and has priority.
+/// Whether this peer proposes a competing bootstrap record that shares members with `agreed`, and
+/// has priority because its node id is lower.
 fn is_ahead(answer: &Answer, me: &BootstrapPeer, agreed: &Membership) -> bool {
     let Answer::Empty(c) = answer else { return false };
     let Some(theirs) = c.agreed.as_ref().filter(|r| is_own(r, c)) else { return false };
@@ -301,8 +305,8 @@ fn is_ahead(answer: &Answer, me: &BootstrapPeer, agreed: &Membership) -> bool {
     theirs.cluster_id != agreed.cluster_id && overlap && c.node_id < me.node_id
 }
 
-/// Whether an initial member has agreed to another record whose proposer has lost its disk. Only a
-/// new agreement of all members of that record releases it.
+/// Whether this peer, a member of `agreed`, is stuck on another bootstrap record whose proposer has
+/// lost its disk. The peer is released only when all members of that record agree on a new one.
 fn is_stranded(
     answer: &Answer,
     me: &BootstrapPeer,
@@ -353,7 +357,8 @@ fn group<'a>(
     Ok(group)
 }
 
-/// The record that binds this node to its initial members: its own, or that of one of them.
+/// The bootstrap record that already fixes this node's group of initial members: the one that this
+/// node agreed to, or else one that a peer agreed to and that includes this node.
 fn bound<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> Option<&'a Membership> {
     if me.agreed.is_some() {
         return me.agreed.as_ref();
@@ -395,7 +400,8 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     Err(messages::missing(count, chosen.len(), absent, answers))
 }
 
-/// The seeds, as all together know them: each may leave its own address out.
+/// The union of the seed lists of this node and of its peers with an equivalent configuration. One
+/// list is not enough, because each node may omit its own address.
 fn all_seeds<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> BTreeSet<&'a str> {
     let theirs = peers(answers).filter(|c| me.config.fit(&me.addr, &c.config, &c.addr));
     theirs.chain([me]).flat_map(|c| c.config.addrs.iter().map(String::as_str)).collect()

@@ -11,7 +11,7 @@ use crate::types::{ClusterId, Membership, NodeId};
 /// Why a request failed, by address.
 pub(super) type Failures = LiteMap<String, String>;
 
-/// The cause for an address that resolves to several machines.
+/// The explanation shown for a listed address that resolves to several machines.
 pub(super) const COMMON: &str = "this name leads to several machines, which is enough to join a \
     cluster; to bootstrap one, set Config::bootstrap_expect and list this name alone, or list \
     every node by an address of its own";
@@ -82,8 +82,8 @@ pub(super) fn itself(me: &BootstrapPeer, addr: &str) -> Error {
     Error::Config {
         field: "advertise_addr",
         reason: format!(
-            "{addr} is this node itself, which advertises {}; set advertise_addr \
-             to {addr}, or write the other one into the list of every node",
+            "{addr} is this node itself, which advertises {}; set advertise_addr to {addr}, or put \
+             the advertised address into the peer list of every node",
             me.addr
         ),
     }
@@ -98,8 +98,8 @@ pub(super) fn twice(a: &str, b: &str) -> Error {
 
 pub(super) fn two_clusters(a: (&String, ClusterId), b: (&String, ClusterId)) -> Error {
     Error::WrongCluster(format!(
-        "{} belongs to cluster {}, but {} to cluster {}; leave the one that this node must not \
-         join out of its list",
+        "{} belongs to cluster {}, but {} to cluster {}; remove the address of the wrong cluster \
+         from this node's peer list",
         a.0, a.1, b.0, b.1
     ))
 }
@@ -114,8 +114,8 @@ pub(super) fn agreed_elsewhere(agreed: &Membership) -> String {
 pub(super) fn agreed_before(agreed: &Membership) -> String {
     let elsewhere = agreed_elsewhere(agreed);
     format!(
-        "{elsewhere}, not with those that it is given now; waiting for them, unless its data \
-        directory is emptied"
+        "this node's peer list has changed, but {elsewhere}; it waits for those nodes, unless its \
+        data directory is emptied"
     )
 }
 
@@ -176,7 +176,7 @@ pub(super) fn missing_ids(me: &BootstrapPeer, answers: &Answers) -> String {
     let others = (1..=count as NodeId).filter(|id| *id != me.node_id);
     let mut awaited: Vec<String> = others.filter_map(awaited).take(MAX_LISTED).collect();
     if awaited.is_empty() {
-        awaited.push("each of them to have an id and an address of its own".to_owned());
+        awaited.push("each node to have a unique id and address".to_owned());
     }
     format!(
         "the only seed is {}; if it resolves to all nodes, the nodes 1 to {count} bootstrap the \

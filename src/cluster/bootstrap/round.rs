@@ -23,11 +23,12 @@ use crate::types::{ClusterId, Incarnation, Membership};
 pub(super) struct Round {
     pub(super) answers: Answers,
     pub(super) failures: Failures,
-    /// Whether the common name resolved to a bootstrapping node.
+    /// Whether the DNS name that all nodes share as their seed resolved to a bootstrapping node.
     pub(super) name_resolves: bool,
 }
 
-/// Asks these addresses for their state. If this node has a record of its own, it proposes that.
+/// Asks these addresses for their state. If this node is the proposer of a bootstrap record, the
+/// request also asks them to agree to it.
 pub(super) async fn ask(
     caller: Caller,
     me: BootstrapPeer,
@@ -60,7 +61,7 @@ pub(super) async fn ask(
         let by_common = common.is_some_and(is_behind);
         round.name_resolves |= by_common && matches!(answer, Ok(Answer::Empty(_)));
         match answer {
-            // One of the machines behind a common name is this one.
+            // Ignore this node's own answer: a DNS name for all nodes resolves to this one too.
             Ok(Answer::Empty(c))
                 if c.incarnation == me.incarnation && (by_common || !addrs.contains(&place)) => {}
             // If this is one of several IP addresses of a machine, use the machine's name.

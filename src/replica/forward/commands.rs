@@ -18,7 +18,7 @@ const REQUEST_OVERHEAD: u64 = 1 << 10;
 /// An upper bound for the bytes of a command in a request besides its data.
 const COMMAND_OVERHEAD: u64 = 16;
 
-/// Splits proposals into requests of at most this size. A single one is never too large.
+/// Splits proposals into requests of at most `message_size` bytes. A single proposal always fits.
 pub(super) fn split(proposals: Vec<Proposal>, message_size: u64) -> Vec<Vec<Proposal>> {
     let mut chunks: Vec<Vec<Proposal>> = Vec::new();
     let mut bytes = 0;
