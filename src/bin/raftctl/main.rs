@@ -64,10 +64,10 @@ enum Command {
         /// The data directory of the first node of a new cluster; it must be empty or missing.
         #[arg(requires_all = ["node", "addr"])]
         dir: Option<PathBuf>,
-        /// With DIR: the id of that node.
+        /// The id of the new cluster's first node. Only with DIR.
         #[arg(long, requires = "dir")]
         node: Option<NodeId>,
-        /// With DIR: the address of that node.
+        /// The address of the new cluster's first node. Only with DIR.
         #[arg(long, requires = "dir")]
         addr: Option<String>,
         /// Without DIR: accept a backup of another cluster that runs the same program.

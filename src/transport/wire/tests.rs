@@ -70,7 +70,7 @@ fn a_message_decodes_whole_or_not_at_all() {
 #[test]
 fn input_beyond_a_limit_is_refused() {
     let beyond = Message { resume: Resume { file: 9, offset: 11 }, ..snapshot(1, 2, 10) };
-    for (message, reason) in [(beyond, "its end"), (with_vitals(&[0; MAX_VITALS + 1]), "above")] {
+    for (message, reason) in [(beyond, "its end"), (with_vitals(&[0; MAX_VITALS + 1]), "larger")] {
         assert!(Message::decode(message.encode()).unwrap_err().to_string().contains(reason));
     }
     assert!(Frame::decode(bomb()).unwrap_err().to_string().contains("memory"));

@@ -134,7 +134,7 @@ fn a_cluster_that_exists_is_entered() {
     assert_joins(step(&wiped, &seen), 3);
     seen.insert(addr(1), member(6, None));
     let error = refused(step(&wiped, &seen));
-    assert!(error.contains("n1:1 belongs to cluster") && error.contains("leave"), "{error}");
+    assert!(error.contains("n1:1 belongs to cluster") && error.contains("remove"), "{error}");
 }
 
 #[test]

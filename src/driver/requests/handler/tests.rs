@@ -217,7 +217,7 @@ async fn whoever_is_turned_away_is_told_the_remedy() {
     assert!(text.contains("another node is at this address: node 1"), "{text}");
     assert!(text.contains("correct the address, or, if it has lost its disk"), "{text}");
     let text = told(pb::Hello { from_incarnation: id(7), ..hello() });
-    assert!(text.contains("this member is node 2"), "{text}");
+    assert!(text.contains("lists the sender as node 2"), "{text}");
     assert!(text.contains("join with an empty directory"), "{text}");
     handler.admit(&pb::Hello { from_boot: 5, ..hello() }).unwrap();
     let text = told(pb::Hello { from_boot: 4, ..hello() });
@@ -240,7 +240,7 @@ fn a_member_that_is_still_expected_here_is_let_in_and_spoken_to() {
     assert_eq!(handler.group.host.view().peers().unwrap().others, []);
     let other = pb::Hello { from_node: 3, ..hello() };
     let text = handler.admit(&other).unwrap_err().to_string();
-    assert!(text.contains("this member is node 2"), "{text}");
+    assert!(text.contains("lists the sender as node 2"), "{text}");
     handler.admit(&hello()).unwrap();
     let others = handler.group.host.view().peers().unwrap().others;
     assert_eq!(others[0].incarnation, Incarnation::from_u128(2));
