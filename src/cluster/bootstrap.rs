@@ -49,7 +49,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use slog::{debug, info, warn};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::context::Context;
 use super::join::{INFO_TIMEOUT, RECONNECT_INTERVAL};
@@ -72,6 +72,9 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The pause between rounds of asking the peers, once this node has agreed to a bootstrap record (a
 /// proposed initial membership).
 const AGREED_PAUSE: Duration = Duration::from_millis(50);
+/// The pause before the round that a new peer triggers. A peer that asks but never answers is new
+/// after every round, so without a pause several such nodes trigger each other in a busy loop.
+const NEW_PEER_PAUSE: Duration = Duration::from_millis(25);
 
 /// The result of a bootstrap.
 #[derive(Debug)]
@@ -210,7 +213,11 @@ impl Bootstrap<'_> {
                     let from = from.and_then(|f| Incarnation::from_slice(&f.incarnation));
                     let news = from.is_some_and(|from| self.present.insert(from));
                     self = self.answer(ask).await?;
-                    if news || self.agreed_since {
+                    if self.agreed_since {
+                        return Ok(self);
+                    }
+                    if news {
+                        sleep(NEW_PEER_PAUSE).await;
                         return Ok(self);
                     }
                 }
