@@ -18,7 +18,7 @@ use crate::types::Index;
 /// the process, it takes one more start to find it.
 const TAIL: u64 = 64;
 
-const RESOURCE_REMEDY: &str = "The disk or another resource has failed or is used up; the entry is not the cause. Free \
+pub(crate) const RESOURCE_REMEDY: &str = "The disk or another resource has failed or is used up; the entry is not the cause. Free \
     some space or fix the resource, then restart: the log still holds the entry";
 const BATCH_REMEDY: &str = "Any entry of the batch may be the cause. Restart: the node then applies them one at a \
     time, and names the entry if the Store fails again";

@@ -12,6 +12,7 @@ use crate::config::Config;
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
+use crate::replica::suspects::RESOURCE_REMEDY;
 use crate::replica::whole_state::RESTORE_RESOURCE_REMEDY;
 use crate::rng::Rng;
 use crate::status::{Role, Status};
@@ -343,7 +344,9 @@ fn is_disk_error(error: &Error) -> bool {
         Error::Storage(StorageError::Corrupt { path, offset: 0, .. }) => {
             path.extension().is_some_and(|extension| extension == "snap")
         }
-        _ => matches!(error, Error::StoreFailed { remedy: RESTORE_RESOURCE_REMEDY, .. }),
+        // The read of a snapshot or a backup has failed, and the remedy must not blame the Store.
+        Error::StoreFailed { remedy: RESTORE_RESOURCE_REMEDY | RESOURCE_REMEDY, .. } => true,
+        _ => false,
     }
 }
 
