@@ -1,5 +1,6 @@
 //! Every limit and timer, with meaning, unit, default and trade-off.
 
+mod checks;
 mod tls;
 mod units;
 mod validate;
@@ -11,6 +12,7 @@ use serde::Deserialize;
 
 use crate::protocol;
 use crate::types::Index;
+pub use checks::Checks;
 pub use tls::Tls;
 use units::{duration, maybe_duration, size};
 pub(crate) use validate::LONGEST_TIMEOUT;

@@ -48,6 +48,7 @@
 //! | keep your state in a database | [`DurableStore`], [`Durable`], [`Mark`] |
 //! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`], [`BoxError`] |
 //! | see how the cluster is | [`Status`], [`MemberStatus`], [`Health`], [`Level`], [`Problem`], [`Role`], [`StatusPage`] |
+//! | check that the replicas are equal | [`Mailbox::compare`], [`Comparison`], [`Difference`], [`Checks`], [`DigestView`] |
 //! | log through `tracing` or `log` | [`tracing_logger`] |
 //! | know who leads | [`Raft::election`], [`LeaderChange`] |
 //! | see who belongs to the cluster | [`Member`], [`Members`], [`Versions`], [`Progress`] |
@@ -93,17 +94,19 @@ pub mod vfs;
 mod zoo;
 
 pub use async_trait::async_trait;
-pub use config::{Config, Durability, Tls};
+pub use config::{Checks, Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
 pub use logger::to_tracing::tracing_logger;
 pub use mailbox::listing::{Members, Versions};
 pub use mailbox::{Answer, Consistency, Mailbox};
 pub use raft::Raft;
+pub use status::comparison::{Comparison, Difference, LeftOut};
 pub use status::{
     Health, LeaderChange, Level, MemberStatus, Problem, Replication, Role, Status, StoreState,
     VotingRole,
 };
 pub use status_page::StatusPage;
+pub use store::digest::{DigestView, StateHasher};
 pub use store::durable::{Durable, DurableStore, Mark};
 pub use store::feed::{Change, Missed};
 pub use store::stream::{BoxError, Capture, Snapshot};

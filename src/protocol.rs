@@ -26,6 +26,19 @@ const RELEASES: [Release; NEWEST as usize] =
 pub(crate) struct Release(pub(crate) u32);
 
 impl Release {
+    /// This release.
+    pub(crate) const OWN: Self = Self(
+        number(env!("CARGO_PKG_VERSION_MAJOR")) << 24
+            | number(env!("CARGO_PKG_VERSION_MINOR")) << 16
+            | number(env!("CARGO_PKG_VERSION_PATCH")),
+    );
+
+    /// The release as `major.minor.patch`.
+    pub(crate) fn number(self) -> String {
+        let [major, minor, high, low] = self.0.to_be_bytes();
+        format!("{major}.{minor}.{}", u16::from_be_bytes([high, low]))
+    }
+
     /// The first release that reads this version.
     pub(crate) fn of(version: u32) -> Self {
         let known = (version as usize).checked_sub(1).and_then(|at| RELEASES.get(at));
@@ -35,11 +48,17 @@ impl Release {
 
 impl std::fmt::Display for Release {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let [major, minor, high, low] = self.0.to_be_bytes();
         match self.0 {
             0 => f.write_str("a newer release of raftline"),
-            _ => write!(f, "raftline {major}.{minor}.{} or newer", u16::from_be_bytes([high, low])),
+            _ => write!(f, "raftline {} or newer", self.number()),
         }
+    }
+}
+
+const fn number(digits: &str) -> u32 {
+    match u32::from_str_radix(digits, 10) {
+        Ok(number) => number,
+        Err(_) => 0,
     }
 }
 

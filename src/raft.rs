@@ -20,8 +20,9 @@ use std::sync::Arc;
 use slog::Logger;
 
 use crate::cluster::enter::StartMode;
-use crate::config::Config;
+use crate::config::{Checks, Config};
 use crate::error::Result;
+use crate::lock::lock;
 use crate::log::LogStorage;
 use crate::mailbox::Mailbox;
 use crate::pb::raft_server::RaftServer;
@@ -125,6 +126,14 @@ impl<S: Store> Raft<S> {
     #[must_use]
     pub fn with_log(mut self, log: Box<dyn LogStorage>, vfs: Arc<dyn Vfs>) -> Self {
         (self.node.log, self.node.vfs) = (Some(log.into()), vfs);
+        self
+    }
+
+    /// Sets how often this node compares its state with the other replicas and verifies its files.
+    /// Without this call, it uses [`Checks::default`].
+    #[must_use]
+    pub fn with_checks(self, checks: Checks) -> Self {
+        *lock(&self.mailbox().group.checks) = checks;
         self
     }
 

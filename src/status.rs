@@ -1,6 +1,7 @@
 //! What a node knows about itself and its cluster, for people and programs.
 
 pub(crate) mod alarm;
+pub(crate) mod comparison;
 mod health;
 mod remedy;
 

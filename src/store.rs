@@ -5,7 +5,8 @@
 //!   its own thread if [`Store::blocks`] returns true.
 //! - Applies and restores run one at a time, in log order.
 //! - `query` runs between applies, concurrently with other queries.
-//! - `capture` runs between two log entries. Its view is written to a file while applies continue.
+//! - `capture` and `digest` run between two log entries. Their views are read while applies
+//!   continue.
 //! - `belongs_to` runs first. If the log has never been compacted, a Store without
 //!   [`Store::applied`] is then captured, to check that it holds the initial state of the cluster.
 //! - Within one run, no entry is applied twice. After a restart, the entries above the newest
@@ -14,6 +15,7 @@
 //!   run. The exception is a failed restore of the initial state: the Store is then captured, to
 //!   check that it is unchanged.
 
+pub(crate) mod digest;
 pub(crate) mod durable;
 pub(crate) mod feed;
 pub(crate) mod idempotency;
@@ -28,6 +30,7 @@ use futures::FutureExt;
 use crate::error::{Error, Result};
 use crate::protocol::NEWEST;
 use crate::types::{Incarnation, Index, Term};
+use digest::{DigestView, Internals};
 use stream::{Capture, Missing, Snapshot};
 
 /// A committed command, as [`Store::apply_batch`] receives it.
@@ -186,6 +189,34 @@ pub trait Store: Send + Sync + 'static {
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         let bytes = snapshot.read_all().await?;
         self.restore(&bytes).await
+    }
+
+    /// Returns a frozen view of the whole state for a comparison with the other replicas
+    /// ([`Mailbox::compare`](crate::Mailbox::compare)). It must be quick, because it blocks
+    /// applies. The default returns `None`, and this Store is left out.
+    ///
+    /// If equal states always write equal snapshots, this is
+    /// `Ok(Some(self.capture().await?.into()))`. When a new version of your program feeds other
+    /// bytes for the same state, raise [`Config::program_version`](crate::Config::program_version).
+    ///
+    /// # Errors
+    /// An error leaves this node out of the comparison, and shows in its health.
+    #[doc(alias = "checksum", alias = "hash")]
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        Ok(None)
+    }
+
+    /// Whether every replica gives the same reply to a command, byte for byte. If true, replicas
+    /// compare their replies as they go, and name the first entry at which they differ. The text of
+    /// a rejection is not compared. The default is false. Called once, at the start.
+    fn replies_are_comparable(&self) -> bool {
+        false
+    }
+
+    /// Only the library's own adapters implement this.
+    #[doc(hidden)]
+    fn internals(&self) -> Option<&dyn Internals> {
+        None
     }
 
     /// Applies a batch in order, and returns one reply for each command. It may return fewer only

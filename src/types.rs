@@ -6,6 +6,7 @@
 //! messages and votes use raft ids.
 
 mod addr;
+pub(crate) mod digest;
 mod membership;
 pub(crate) mod sessions;
 

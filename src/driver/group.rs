@@ -9,7 +9,7 @@ mod idempotency;
 pub(crate) mod outcomes;
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use super::inbox::Inbox;
 use super::metrics::Metrics;
 use super::staging::Staging;
-use crate::config::Durability;
+use crate::config::{Checks, Durability};
 use crate::error::{Error, Leader, Result};
 use crate::host::{Host, Phase};
 use crate::node::event::{Applied, Event, Freshness, Read};
@@ -26,6 +26,7 @@ use crate::replica::forward;
 use crate::replica::input::Stop;
 use crate::reply::{Admission, Reply, Waiter, reply};
 use crate::snapshot::dir::SnapshotDir;
+use crate::status::comparison::Replicas;
 use crate::status::{Role, Status};
 use crate::store::feed::Feed;
 use crate::store::stream::Snapshot;
@@ -55,6 +56,10 @@ pub(crate) struct Group {
     /// Which component remembers the replies to commands with an idempotency key.
     pub(crate) key_tracking: KeyTracking,
     pub(crate) status: watch::Sender<Status>,
+    /// What the node knows about the replicas, beyond its status.
+    pub(crate) replicas: Mutex<Replicas>,
+    /// The settings of the background checks. They do not change once the node is started.
+    pub(crate) checks: Mutex<Checks>,
     /// The snapshot directory. None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
     pub(crate) staging: Staging,
@@ -79,6 +84,8 @@ impl Group {
             feed: Arc::default(),
             key_tracking: KeyTracking::Library(Arc::new(true.into())),
             status: watch::Sender::new(status),
+            replicas: Mutex::default(),
+            checks: Mutex::default(),
             snapshots: OnceLock::new(),
             staging: Staging::default(),
             metrics: OnceLock::new(),

@@ -11,8 +11,11 @@
 //!   becomes an alarm.
 //! - Alarms are the last problems, and their remedies contain no parenthesis.
 
-use super::{Audience, Health, Level, Problem};
+mod wording;
+
+use super::{Audience, Health, Problem};
 use crate::types::NodeId;
+use wording::{WORDINGS, Wording};
 
 /// What precedes the code of an alarm in the text of a `Health`.
 const START: &str = "; [";
@@ -37,87 +40,25 @@ pub(crate) enum Kind {
     StoreDiskFull,
     /// A node with `Durability::Volatile` lacks a quorum.
     VolatileNoQuorum,
-}
-
-/// The code, level and texts with which the health report shows one kind of alarm.
-struct Wording {
-    code: &'static str,
-    level: Level,
-    summary: &'static str,
-    remedy: &'static str,
+    /// Some replicas differ from a quorum.
+    ReplicaDiffers,
+    /// Replicas differ, and no quorum of them agrees.
+    NoQuorumAgrees,
+    /// This node refuses reads, because it differs from a quorum.
+    Isolated,
+    /// The Store has failed to compute the digest of its state.
+    DigestFails,
+    /// The program has dropped fields of a snapshot.
+    FieldsDropped,
+    /// A file in the data directory is damaged, and is not replaced yet.
+    FileDamaged,
 }
 
 impl Kind {
-    const ALL: [Self; 8] = [
-        Self::CallsFail,
-        Self::MemberCallsFail,
-        Self::ClockSkew,
-        Self::TimeAhead,
-        Self::OutOfFiles,
-        Self::RestoredAlone,
-        Self::StoreDiskFull,
-        Self::VolatileNoQuorum,
-    ];
+    const COUNT: usize = Self::FileDamaged as usize + 1;
 
-    fn wording(self, audience: Audience) -> Wording {
-        match self {
-            Self::CallsFail => Wording {
-                code: "calls-fail",
-                level: Level::Unavailable,
-                summary: "calls through this node fail",
-                remedy: "send calls to another node; if no other problem explains it, check \
-                    firewalls, certificates and DNS between this node and the leader",
-            },
-            Self::MemberCallsFail => Wording {
-                code: "member-calls-fail",
-                level: Level::Degraded,
-                summary: "calls through a member fail",
-                remedy: "see the health of that node for the reason",
-            },
-            Self::ClockSkew => Wording {
-                code: "clock-skew",
-                level: Level::Degraded,
-                summary: "the clocks of the members differ",
-                remedy: "synchronize the clocks of all machines, for example with NTP",
-            },
-            Self::TimeAhead => Wording {
-                code: "time-ahead",
-                level: Level::Degraded,
-                summary: "the agreed time is ahead of the clocks, and does not advance",
-                remedy: match audience {
-                    Audience::Program => "if the clocks are correct, call Mailbox::reset_time",
-                    Audience::Operator => "if the clocks are correct, run raftctl reset-time",
-                },
-            },
-            Self::OutOfFiles => Wording {
-                code: "out-of-files",
-                level: Level::Unavailable,
-                summary: "this process has no free file descriptors",
-                remedy: "close connections, or raise the limit of open files, see ulimit -n; the \
-                    node recovers by itself",
-            },
-            Self::RestoredAlone => Wording {
-                code: "restored-alone",
-                level: Level::Unavailable,
-                summary: "this node was restored from a backup and has found another cluster",
-                remedy: "restore on one node only, and start the others with empty data \
-                    directories; keep the node that has taken writes, if there is one: \
-                    docs/recovery.md",
-            },
-            Self::StoreDiskFull => Wording {
-                code: "store-disk-full",
-                level: Level::Unavailable,
-                summary: "the disk of the Store is full",
-                remedy: "free some space on that disk, or enlarge it",
-            },
-            Self::VolatileNoQuorum => Wording {
-                code: "volatile-no-quorum",
-                level: Level::Unavailable,
-                summary: "no quorum is reachable",
-                remedy: "if the missing voters have stopped or restarted, stop all nodes, then \
-                    start them again; the new cluster is empty",
-            },
-        }
+    fn wording(self) -> &'static Wording {
+        &WORDINGS[self as usize]
     }
 }
 
@@ -135,8 +76,7 @@ pub(super) fn parse(health: &str) -> Vec<Alarm> {
     let alarm = |text: &str| {
         let (head, rest) = text.split_once("] ")?;
         let (code, node) = head.split_once(' ')?;
-        let kind =
-            Kind::ALL.into_iter().find(|kind| kind.wording(Audience::Program).code == code)?;
+        let kind = WORDINGS.iter().find(|wording| wording.code == code)?.kind;
         let (detail, _remedy) = rest.rsplit_once(" (")?;
         Some(Alarm { kind, node: node.parse().ok()?, detail: detail.to_owned() })
     };
@@ -151,7 +91,8 @@ pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut Health) {
         escape(&mut problem.remedy);
     }
     for Alarm { kind, node, detail } in alarms {
-        let Wording { code, level, summary, remedy } = kind.wording(audience);
+        let &Wording { code, level, summary, remedy, command, .. } = kind.wording();
+        let remedy = command.filter(|_| audience == Audience::Operator).unwrap_or(remedy);
         let mut detail = detail.clone();
         escape(&mut detail);
         let what = format!("[{code} {node}] {detail}");
@@ -172,7 +113,7 @@ fn escape(text: &mut String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::{Role, Status};
+    use crate::status::{Level, Role, Status};
 
     fn follower() -> Status {
         Status { id: 1, role: Role::Follower, leader_id: 2, ..Status::default() }
@@ -180,14 +121,15 @@ mod tests {
 
     #[test]
     fn an_alarm_sets_the_level_and_survives_other_changes() {
-        for kind in Kind::ALL {
+        for &Wording { kind, code, level, .. } in &WORDINGS {
+            assert_eq!(kind.wording().code, code, "the rows are in the order of the variants");
             let alarms = vec![Alarm { kind, node: 3, detail: "a (b); c".to_owned() }];
             let mut status = follower();
             status.set_alarms(&alarms);
             status.snapshot_failure = "no space".to_owned();
             status.update_health();
             assert_eq!(status.alarms(), alarms);
-            assert_eq!(status.health().level, kind.wording(Audience::Program).level);
+            assert_eq!(status.health().level, level);
             assert_eq!(status.health().to_string(), status.health);
             status.set_alarms(&[]);
             assert_eq!(status.alarms(), []);

@@ -3,7 +3,7 @@
 use crate::types::NodeId;
 
 /// The reader of a remedy.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
     /// The author of the program, who calls the library.
     Program,

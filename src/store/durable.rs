@@ -9,6 +9,7 @@
 
 use async_trait::async_trait;
 
+use super::digest::DigestView;
 use super::stream::{BoxError, Capture, Snapshot};
 use super::{Command, Store};
 use crate::error::{Error, Result};
@@ -135,6 +136,22 @@ pub trait DurableStore: Send + Sync + 'static {
         false
     }
 
+    /// Returns a frozen view of the current state, without its mark, for a comparison with the
+    /// other replicas. See [`Store::digest`]. If the snapshot lists the rows in the order of their
+    /// keys, this is `Ok(Some(self.capture()?.into()))`.
+    ///
+    /// # Errors
+    /// An error leaves this node out of the comparison, and shows in its health.
+    fn digest(&self) -> Result<Option<DigestView>, BoxError> {
+        Ok(None)
+    }
+
+    /// Whether every replica gives the same reply to a command, byte for byte. See
+    /// [`Store::replies_are_comparable`].
+    fn replies_are_comparable(&self) -> bool {
+        false
+    }
+
     /// A file or directory on the disk of the database. See [`Store::disk_path`].
     fn disk_path(&self) -> Option<std::path::PathBuf> {
         None
@@ -246,6 +263,14 @@ impl<D: DurableStore> Store for Durable<D> {
 
     async fn capture(&self) -> Result<Capture> {
         self.working()?.capture().map_err(failure)
+    }
+
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        self.working()?.digest().map_err(failure)
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        self.store.replies_are_comparable()
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {

@@ -5,236 +5,31 @@
 //! command is a duplicate depends only on the log, not on how entries are batched or on the Store's
 //! replies.
 
+mod cache;
 mod section;
 
-use std::collections::{HashMap, VecDeque};
-use std::hash::Hasher;
+use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
 
+use super::digest::{DigestView, Internals, ReplyDigests};
 use super::feed::Feed;
 use super::stream::{Capture, Snapshot};
 use super::{Command, SnapshotCheck, Store, panic_text};
-use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
-use crate::pb::{self, kept::Answer};
+use crate::types::digest::mix_bytes;
 use crate::types::{Incarnation, Index};
+use cache::{IdempotencyCache, Source, V3};
 use section::{EscapeMagic, read, scan, write};
 
-/// Lifetime of a key, in agreed time. Documented in docs/guarantees.md.
-const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
-/// Above this many keys, the oldest are evicted early. Documented in docs/guarantees.md.
-const MAX_KEYS: usize = 500_000;
-/// Above this total size, the oldest replies are evicted; their keys stay. Documented in
-/// docs/guarantees.md.
-const MAX_REPLY_BYTES: u64 = 64 << 20;
-/// From this protocol version on, large keys and replies no longer evict small ones. All replicas
-/// must evict alike, so entries of version 2 keep the old rules.
-const V3: u32 = 3;
-/// Longer keys are stored as hashes, and only longer replies are evicted. [`MAX_KEYS`] of this size
-/// take 61 MiB. Documented in docs/guarantees.md.
-const SMALL_BYTES: usize = 128;
-/// Below [`V3`], the oldest keys are evicted when all keys together exceed this size.
-const MAX_KEY_BYTES: u64 = 64 << 20;
-const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
-    If that command was yours, read the state; otherwise use a new key";
 const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempotency keys, which a \
     Store that persists its own state cannot take over. Run the previous version of the program, \
     wait until a day has passed since the last command with a key, apply another command, and call \
     Mailbox::snapshot_now on every node";
-
-/// The cached keys and their replies, oldest first. Records are numbered consecutively from
-/// `first`.
-#[derive(Debug, Default)]
-struct IdempotencyCache {
-    first: u64,
-    kept: VecDeque<Arc<pb::Kept>>,
-    by_key: HashMap<Bytes, u64>,
-    key_bytes: u64,
-    /// Total size of the cached replies.
-    bytes: u64,
-    /// Total size of the replies that are larger than [`SMALL_BYTES`].
-    large_bytes: u64,
-    /// Eviction cursor: the replies of records below this number are evicted or small.
-    dropped: u64,
-    /// Whether a retry may have other bytes than the first command with its key.
-    ignores_payload: bool,
-}
-
-impl IdempotencyCache {
-    fn new(ignores_payload: bool) -> Self {
-        Self { ignores_payload, ..Self::default() }
-    }
-
-    /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
-    /// once per batch: the agreed time can be set back, and replicas batch differently.
-    fn expire(&mut self, command: &Command<'_>) {
-        let Some(newest) = self.kept.back() else { return };
-        let now = millis(command);
-        if newest.time > now && command.context.protocol >= V3 {
-            for kept in self.kept.iter_mut().rev().take_while(|kept| kept.time > now) {
-                Arc::make_mut(kept).time = now;
-            }
-        }
-        let oldest = now.saturating_sub(KEY_TTL.as_millis() as u64);
-        while self.kept.front().is_some_and(|kept| kept.time < oldest) {
-            self.evict_oldest();
-        }
-    }
-
-    fn evict_oldest(&mut self) {
-        if let Some(kept) = self.kept.pop_front() {
-            self.release(reply_size(&kept));
-            self.key_bytes -= kept.key.len() as u64;
-            self.by_key.remove(&kept.key);
-            self.first += 1;
-        }
-    }
-
-    fn hold(&mut self, size: u64) {
-        self.bytes += size;
-        self.large_bytes += large(size);
-    }
-
-    fn release(&mut self, size: u64) {
-        self.bytes -= size;
-        self.large_bytes -= large(size);
-    }
-
-    fn push(&mut self, kept: pb::Kept, protocol: u32) -> u64 {
-        let number = self.first + self.kept.len() as u64;
-        self.hold(reply_size(&kept));
-        self.key_bytes += kept.key.len() as u64;
-        self.by_key.insert(kept.key.clone(), number);
-        self.kept.push_back(Arc::new(kept));
-        while self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES) {
-            self.evict_oldest();
-        }
-        number
-    }
-
-    fn at(&mut self, number: u64) -> Option<&mut Arc<pb::Kept>> {
-        self.kept.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
-    }
-
-    /// Stores the reply in the record that [`Self::classify`] created for its key.
-    fn record_reply(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
-        let answer = match reply {
-            Ok(reply) => Answer::Reply(reply.clone().into()),
-            Err(Error::Rejected(reason)) => Answer::Rejected(reason.clone()),
-            // A fatal error: the node is stopping.
-            Err(_) => return,
-        };
-        let Some(kept) = self.at(number) else { return };
-        let filled = pb::Kept { answer: Some(answer), ..pb::Kept::clone(kept) };
-        let size = reply_size(&filled);
-        *kept = Arc::new(filled);
-        self.hold(size);
-        self.evict_replies(number, protocol >= V3);
-    }
-
-    /// Evicts the oldest replies, but never that of `newest`, until the size limit is met.
-    fn evict_replies(&mut self, newest: u64, keeps_small: bool) {
-        self.dropped = self.dropped.max(self.first);
-        let counted = |all: &Self| if keeps_small { all.large_bytes } else { all.bytes };
-        while counted(self) > MAX_REPLY_BYTES && self.dropped < newest {
-            let number = self.dropped;
-            self.dropped += 1;
-            let Some(kept) = self.at(number) else { return };
-            let size = reply_size(kept);
-            if large(size) > 0 || !keeps_small {
-                *kept = Arc::new(pb::Kept { answer: None, ..pb::Kept::clone(kept) });
-                self.release(size);
-            }
-        }
-    }
-
-    /// Decides whether a command is new or a duplicate, and records its key if it is new.
-    /// `new_in_batch` maps the record numbers of keys first seen in this batch to their positions
-    /// in it.
-    fn classify(
-        &mut self,
-        command: &Command<'_>,
-        key: &[u8],
-        new_in_batch: &HashMap<u64, usize>,
-    ) -> Source {
-        let (time, check) = (millis(command), fingerprint(command.data));
-        let ignores_payload = self.ignores_payload;
-        // A long key may be cached as it is or as a hash, depending on the protocol version of the
-        // entry that first had it, so look up both.
-        let hashed = (key.len() > SMALL_BYTES).then(|| hashed(key));
-        let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
-        let Some(&number) = known else {
-            let protocol = command.context.protocol;
-            let key =
-                hashed.filter(|_| protocol >= V3).unwrap_or_else(|| Bytes::copy_from_slice(key));
-            let number = self.push(pb::Kept { key, time, check, answer: None }, protocol);
-            return Source::Store(Some(number));
-        };
-        if !self.at(number).is_some_and(|kept| ignores_payload || kept.check == check) {
-            return Source::Cached(Err(Error::rejected(KEY_REUSED)));
-        }
-        // Copy the reply now: a later command of the batch may evict the record.
-        let same = new_in_batch.get(&number).copied().map(Source::SameBatch);
-        same.unwrap_or_else(|| Source::Cached(self.answer(number)))
-    }
-
-    fn answer(&mut self, number: u64) -> Result<Vec<u8>> {
-        match self.at(number).and_then(|kept| kept.answer.as_ref()) {
-            Some(Answer::Reply(reply)) => Ok(reply.to_vec()),
-            Some(Answer::Rejected(reason)) => Err(Error::Rejected(reason.clone())),
-            None => Err(Error::rejected(ANSWER_DROPPED)),
-        }
-    }
-}
-
-fn reply_size(kept: &pb::Kept) -> u64 {
-    match &kept.answer {
-        Some(Answer::Reply(reply)) => reply.len() as u64,
-        Some(Answer::Rejected(reason)) => reason.len() as u64,
-        None => 0,
-    }
-}
-
-/// How much a reply of this size adds to [`IdempotencyCache::large_bytes`].
-fn large(size: u64) -> u64 {
-    if size > SMALL_BYTES as u64 { size } else { 0 }
-}
-
-/// The stored form of a long key. The prefix distinguishes it from a short key that is the caller's
-/// own hash.
-fn hashed(key: &[u8]) -> Bytes {
-    [&section::MAGIC[..], &Sha256::digest(key)[..]].concat().into()
-}
-
-/// Hashes a command, to detect a reused key. CRC-32 would give the same value for all commands that
-/// end with their own CRC-32.
-fn fingerprint(command: &[u8]) -> u64 {
-    let mut hasher = fnv::FnvHasher::default();
-    hasher.write(command);
-    hasher.finish()
-}
-
-fn millis(command: &Command<'_>) -> u64 {
-    let time = command.context.time.duration_since(SystemTime::UNIX_EPOCH);
-    time.unwrap_or_default().as_millis() as u64
-}
-
-/// Where the reply to a command comes from.
-enum Source {
-    /// A new command, which the Store applies. Holds the record number of its key, if it has one.
-    Store(Option<u64>),
-    /// The key is known: the cached reply, or a rejection if the key was reused.
-    Cached(Result<Vec<u8>>),
-    /// A duplicate of the command at this position in the same batch.
-    SameBatch(usize),
-}
 
 /// Wraps the user's Store: filters out duplicates by idempotency key, and publishes to the change
 /// feed.
@@ -243,6 +38,9 @@ pub(crate) struct IdempotentStore<S: ?Sized> {
     store: Box<S>,
     cache: IdempotencyCache,
     feed: FeedGuard,
+    /// The digests of the replies that the Store gave in the last batch. None if they are not
+    /// comparable. Cached replies are left out: they may be from another version of the program.
+    digests: Option<ReplyDigests>,
     /// Whether [`Store::applied`] has only returned `None` so far. Some durable Stores return
     /// `None` while they are empty.
     pub(crate) in_memory: Arc<AtomicBool>,
@@ -315,7 +113,24 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         feed.restored(applied.unwrap_or(0));
         let cache = IdempotencyCache::new(!store.repeats_are_equal());
         let in_memory = Arc::new(applied.is_none().into());
-        Self { store, cache, feed: FeedGuard(feed), in_memory, oldest: Arc::default() }
+        let digests = store.replies_are_comparable().then(ReplyDigests::default);
+        Self { store, cache, feed: FeedGuard(feed), digests, in_memory, oldest: Arc::default() }
+    }
+
+    /// Applies commands to the user's Store, and records the digests of its replies.
+    async fn apply_to_store(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        let replies = self.store.apply_commands(batch).await;
+        match (&mut self.digests, self.store.internals()) {
+            (None, _) => {}
+            (Some(digests), Some(typed)) => digests.extend(typed.reply_digests()),
+            (Some(digests), None) => {
+                for (command, reply) in batch.iter().zip(&replies) {
+                    let content = reply.as_ref().ok().map(|reply| mix_bytes(0, reply));
+                    digests.add(command.context.index, content);
+                }
+            }
+        }
+        replies
     }
 
     /// Publishes the time of the oldest key, and whether the Store has turned out to persist its
@@ -352,7 +167,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         }
         let given = match firsts.is_empty() {
             true => Vec::new(),
-            false => self.store.apply_commands(&firsts).await,
+            false => self.apply_to_store(&firsts).await,
         };
         let mut given = given.into_iter();
         let mut replies = Vec::with_capacity(batch.len());
@@ -386,12 +201,13 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
 impl<S: Store + ?Sized> Store for IdempotentStore<S> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut repeated = Vec::new();
+        self.digests.iter_mut().for_each(ReplyDigests::clear);
         let keyed = batch.iter().find(|c| c.key.is_some());
         let replies = match (keyed, keyed.and_then(|_| self.store.applied())) {
-            (None, _) => self.store.apply_commands(batch).await,
+            (None, _) => self.apply_to_store(batch).await,
             (Some(_), None) => self.apply_keyed(batch, &mut repeated).await,
             (Some(_), Some(_)) if self.store.remembers_answers() => {
-                self.store.apply_commands(batch).await
+                self.apply_to_store(batch).await
             }
             // This Store does not support keys. Other replicas may skip the command as a duplicate,
             // so stop rather than diverge.
@@ -432,6 +248,18 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             write(&kept, out)?;
             capture.write_to(out)
         }))
+    }
+
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        self.store.digest().await
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        self.digests.is_some()
+    }
+
+    fn internals(&self) -> Option<&dyn Internals> {
+        Some(self)
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
@@ -476,6 +304,20 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
 
     fn disk_path(&self) -> Option<std::path::PathBuf> {
         self.store.disk_path()
+    }
+}
+
+impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
+    fn schema(&self) -> u64 {
+        self.store.internals().map_or(0, Internals::schema)
+    }
+
+    fn reply_digests(&self) -> &ReplyDigests {
+        self.digests.as_ref().unwrap_or(ReplyDigests::NONE)
+    }
+
+    fn dropped_fields(&self) -> Option<String> {
+        self.store.internals()?.dropped_fields()
     }
 }
 

@@ -1,5 +1,6 @@
 use std::io::Cursor;
 
+use super::cache::*;
 use super::section::MAGIC;
 use super::*;
 use crate::rng::Rng;

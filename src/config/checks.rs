@@ -1,0 +1,97 @@
+//! The settings of the checks that run in the background.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::MIB;
+use super::units::{maybe_duration, size};
+
+/// The lowest rate, in bytes per second. A check at a lower rate would never end.
+const MIN_RATE: u64 = 64 << 10;
+
+/// How often a node compares its state with the other replicas and verifies its files. Pass it to
+/// [`Raft::with_checks`](crate::Raft::with_checks).
+///
+/// In a configuration file, the keys are the names of the methods.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// let checks = raftline::Checks::default()
+///     .compare_every(Duration::from_secs(600))
+///     .isolate_minority(true);
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[must_use]
+pub struct Checks {
+    #[serde(deserialize_with = "maybe_duration")]
+    pub(crate) compare_every: Option<Duration>,
+    #[serde(deserialize_with = "size")]
+    compare_rate: u64,
+    pub(crate) isolate_minority: bool,
+    #[serde(deserialize_with = "maybe_duration")]
+    pub(crate) scrub_every: Option<Duration>,
+    #[serde(deserialize_with = "size")]
+    scrub_rate: u64,
+}
+
+impl Default for Checks {
+    fn default() -> Self {
+        Self {
+            compare_every: Some(Duration::from_secs(3600)),
+            compare_rate: 64 * MIB,
+            isolate_minority: false,
+            scrub_every: Some(Duration::from_secs(24 * 3600)),
+            scrub_rate: 4 * MIB,
+        }
+    }
+}
+
+impl Checks {
+    /// The time between two comparisons of the whole state, while this node leads. With `None`,
+    /// only [`Mailbox::compare`](crate::Mailbox::compare) compares states; replies are still
+    /// compared. Default: one hour.
+    pub fn compare_every(self, period: impl Into<Option<Duration>>) -> Self {
+        Self { compare_every: period.into(), ..self }
+    }
+
+    /// How many bytes of its state this node hashes per second for a comparison. Values below 64
+    /// KiB count as 64 KiB, and 0 is no limit. Default: 64 MiB.
+    pub fn compare_rate(self, bytes_per_second: u64) -> Self {
+        Self { compare_rate: bytes_per_second, ..self }
+    }
+
+    /// Whether this node refuses reads and gives up leadership while its state differs from that
+    /// of a quorum. It still votes and stores the log. Default: false.
+    pub fn isolate_minority(self, isolate: bool) -> Self {
+        Self { isolate_minority: isolate, ..self }
+    }
+
+    /// The time between two verifications of this node's log and snapshot files. `None`: never.
+    /// Default: one day.
+    pub fn scrub_every(self, period: impl Into<Option<Duration>>) -> Self {
+        Self { scrub_every: period.into(), ..self }
+    }
+
+    /// How many bytes of its files this node verifies per second. Values below 64 KiB count as 64
+    /// KiB, and 0 is no limit. Default: 4 MiB.
+    pub fn scrub_rate(self, bytes_per_second: u64) -> Self {
+        Self { scrub_rate: bytes_per_second, ..self }
+    }
+
+    /// The rate of a comparison in bytes per second; 0: no limit.
+    pub(crate) fn compare_bytes_per_second(&self) -> u64 {
+        effective(self.compare_rate)
+    }
+
+    /// The rate of the verification of files in bytes per second; 0: no limit.
+    pub(crate) fn scrub_bytes_per_second(&self) -> u64 {
+        effective(self.scrub_rate)
+    }
+}
+
+fn effective(rate: u64) -> u64 {
+    if rate == 0 { 0 } else { rate.max(MIN_RATE) }
+}

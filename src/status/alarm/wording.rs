@@ -1,0 +1,146 @@
+//! The code, level and texts of each kind of alarm.
+
+use super::Kind;
+use crate::status::Level;
+
+/// How the health report shows one kind of alarm.
+pub(super) struct Wording {
+    pub(super) kind: Kind,
+    pub(super) code: &'static str,
+    pub(super) level: Level,
+    pub(super) summary: &'static str,
+    pub(super) remedy: &'static str,
+    /// The remedy for an operator, if it differs from that for a program.
+    pub(super) command: Option<&'static str>,
+}
+
+/// One row for each [`Kind`], in the order of its variants.
+pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
+    Wording {
+        kind: Kind::CallsFail,
+        code: "calls-fail",
+        level: Level::Unavailable,
+        summary: "calls through this node fail",
+        remedy: "send calls to another node; if no other problem explains it, check \
+            firewalls, certificates and DNS between this node and the leader",
+        command: None,
+    },
+    Wording {
+        kind: Kind::MemberCallsFail,
+        code: "member-calls-fail",
+        level: Level::Degraded,
+        summary: "calls through a member fail",
+        remedy: "see the health of that node for the reason",
+        command: None,
+    },
+    Wording {
+        kind: Kind::ClockSkew,
+        code: "clock-skew",
+        level: Level::Degraded,
+        summary: "the clocks of the members differ",
+        remedy: "synchronize the clocks of all machines, for example with NTP",
+        command: None,
+    },
+    Wording {
+        kind: Kind::TimeAhead,
+        code: "time-ahead",
+        level: Level::Degraded,
+        summary: "the agreed time is ahead of the clocks, and does not advance",
+        remedy: "if the clocks are correct, call Mailbox::reset_time",
+        command: Some("if the clocks are correct, run raftctl reset-time"),
+    },
+    Wording {
+        kind: Kind::OutOfFiles,
+        code: "out-of-files",
+        level: Level::Unavailable,
+        summary: "this process has no free file descriptors",
+        remedy: "close connections, or raise the limit of open files, see ulimit -n; the \
+            node recovers by itself",
+        command: None,
+    },
+    Wording {
+        kind: Kind::RestoredAlone,
+        code: "restored-alone",
+        level: Level::Unavailable,
+        summary: "this node was restored from a backup and has found another cluster",
+        remedy: "restore on one node only, and start the others with empty data \
+            directories; keep the node that has taken writes, if there is one: \
+            docs/recovery.md",
+        command: None,
+    },
+    Wording {
+        kind: Kind::StoreDiskFull,
+        code: "store-disk-full",
+        level: Level::Unavailable,
+        summary: "the disk of the Store is full",
+        remedy: "free some space on that disk, or enlarge it",
+        command: None,
+    },
+    Wording {
+        kind: Kind::VolatileNoQuorum,
+        code: "volatile-no-quorum",
+        level: Level::Unavailable,
+        summary: "no quorum is reachable",
+        remedy: "if the missing voters have stopped or restarted, stop all nodes, then \
+            start them again; the new cluster is empty",
+        command: None,
+    },
+    Wording {
+        kind: Kind::ReplicaDiffers,
+        code: "replica-differs",
+        level: Level::AtRisk,
+        summary: "the replicas differ",
+        remedy: "call Mailbox::resync for each node that differs, and find the cause: \
+            docs/comparing.md",
+        command: Some(
+            "run raftctl resync for each node that differs, and find the cause: \
+            docs/comparing.md",
+        ),
+    },
+    Wording {
+        kind: Kind::NoQuorumAgrees,
+        code: "no-quorum-agrees",
+        level: Level::AtRisk,
+        summary: "the replicas differ, and no quorum agrees",
+        remedy: "usually apply is not deterministic: fix it, choose the node whose state is right, \
+            and call Mailbox::resync_from for each other node: docs/comparing.md",
+        command: Some(
+            "usually apply is not deterministic: fix it, choose the node whose state is right, \
+            and run raftctl resync --from for each other node: docs/comparing.md",
+        ),
+    },
+    Wording {
+        kind: Kind::Isolated,
+        code: "isolated",
+        level: Level::Unavailable,
+        summary: "this node differs from the quorum, and refuses reads",
+        remedy: "send calls to another node, and call Mailbox::resync for this one",
+        command: Some("send calls to another node, and run raftctl resync for this one"),
+    },
+    Wording {
+        kind: Kind::DigestFails,
+        code: "digest-fails",
+        level: Level::Degraded,
+        summary: "this replica cannot be compared with the others",
+        remedy: "fix Store::digest or its database; the next comparison clears this",
+        command: None,
+    },
+    Wording {
+        kind: Kind::FieldsDropped,
+        code: "fields-dropped",
+        level: Level::Degraded,
+        summary: "this program has dropped fields of its snapshot",
+        remedy: "if a field was renamed, stop this node and give the field its old name; if it was \
+            removed on purpose, take a snapshot and restart: docs/changing.md",
+        command: None,
+    },
+    Wording {
+        kind: Kind::FileDamaged,
+        code: "file-damaged",
+        level: Level::Degraded,
+        summary: "a file in the data directory is damaged",
+        remedy: "the node replaces the file by itself, so do not restart it meanwhile; check the \
+            disk",
+        command: None,
+    },
+];

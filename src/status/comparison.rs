@@ -1,0 +1,128 @@
+//! The results of comparing replicas.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::protocol::Release;
+use crate::types::{Index, NodeId};
+
+/// The result of comparing the whole state of all members at one log index. See
+/// [`Mailbox::compare`](crate::Mailbox::compare).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Comparison {
+    /// The log index at which the states were compared.
+    pub index: Index,
+    /// The members that took part, grouped by equal state, the largest group first. More than one
+    /// group is a difference.
+    pub groups: Vec<Vec<NodeId>>,
+    /// The members that did not take part. Nothing is known about their state.
+    pub left_out: Vec<(NodeId, LeftOut)>,
+}
+
+impl Comparison {
+    /// Whether every member took part, and all have the same state.
+    pub fn all_agree(&self) -> bool {
+        self.groups.len() == 1 && self.left_out.is_empty()
+    }
+}
+
+/// Why a member did not take part in a [`Comparison`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum LeftOut {
+    /// It is down or cannot be reached.
+    Unreachable,
+    /// It runs a release of raftline that does not compare replicas.
+    OlderRelease,
+    /// Its digest differs, but it runs another version of the program, which may explain that.
+    OtherProgram,
+    /// Its Store does not implement [`Store::digest`](crate::Store::digest).
+    NoDigest,
+    /// Its Store did not stop at the index, for example because it restored a later snapshot.
+    Missed,
+    /// Its Store failed to compute the digest. Its log and its health give the reason.
+    Failed,
+    /// It took much longer than the others.
+    TooSlow,
+}
+
+impl fmt::Display for LeftOut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unreachable => "it is unreachable",
+            Self::OlderRelease => "it runs a release of raftline before 0.3",
+            Self::OtherProgram => "it runs another version of the program",
+            Self::NoDigest => "its Store does not implement digest",
+            Self::Missed => "its Store was already past that index",
+            Self::Failed => "its Store failed to compute the digest; see its log",
+            Self::TooSlow => "it did not finish in time",
+        })
+    }
+}
+
+/// Replicas that are known to differ. See [`Mailbox::difference`](crate::Mailbox::difference).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Difference {
+    /// The first log index at which the replicas are known to differ.
+    pub since: Index,
+    /// True if the replies to the entry at `since` differed. False if a [`Comparison`] found
+    /// different states at that index; the cause is then at or before it.
+    pub in_replies: bool,
+    /// The last index before `since` at which a [`Comparison`] found no difference; 0 if unknown.
+    pub equal_at: Index,
+    /// The members that agree with each other and form a quorum. Empty if there is no such group.
+    pub majority: Vec<NodeId>,
+    /// The other members that were compared, in groups that agree with each other.
+    pub others: Vec<Vec<NodeId>>,
+}
+
+impl Difference {
+    /// Whether this member differs from a quorum.
+    pub fn is_in_minority(&self, node: NodeId) -> bool {
+        !self.majority.is_empty() && self.others.iter().any(|group| group.contains(&node))
+    }
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.majority.is_empty() {
+            let groups: Vec<String> = self.others.iter().map(|group| nodes(group)).collect();
+            write!(f, "no quorum agrees: {} differ from each other", groups.join(" / "))?;
+        } else {
+            let (others, majority) = (self.others.concat(), nodes(&self.majority));
+            let verb = if others.len() == 1 { "differs" } else { "differ" };
+            write!(f, "{} {verb} from {majority}", nodes(&others))?;
+        }
+        match (self.in_replies, self.since, self.equal_at) {
+            (true, since, _) => write!(f, ", since the replies to entry {since}"),
+            (false, since, 0) => write!(f, " in the state at index {since}"),
+            (false, since, equal) => {
+                write!(f, " in the state at index {since}, and did not at index {equal}")
+            }
+        }
+    }
+}
+
+/// For example "node 3" or "nodes 1, 2".
+fn nodes(ids: &[NodeId]) -> String {
+    let list: Vec<String> = ids.iter().map(NodeId::to_string).collect();
+    format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, list.join(", "))
+}
+
+/// What a node knows about the replicas, and `Status` has no fields for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Replicas {
+    pub(crate) difference: Option<Difference>,
+    /// The index of the last comparison in which two or more members took part; 0 if this node
+    /// knows of none.
+    pub(crate) compared_at: Index,
+    /// Whether this node refuses reads, because it is in the minority (`Checks::isolate_minority`).
+    pub(crate) is_isolated: bool,
+    /// The release of this node and, on a leader, of each member that reports its release.
+    /// Releases before 0.3 do not; `MemberStatus::protocol` identifies those.
+    pub(crate) releases: Vec<(NodeId, Release)>,
+}

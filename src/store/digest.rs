@@ -1,0 +1,253 @@
+//! Digests of a Store's state and of its replies, which replicas compare (R33).
+//!
+//! Digests travel between nodes and are never stored. A change of how they are computed must
+//! change [`FORMAT`], so that releases do not take each other's digests for a difference.
+
+use std::fmt;
+use std::io::{self, Write};
+
+use sha2::{Digest as _, Sha256};
+
+use super::stream::{BoxError, Capture};
+use crate::types::Index;
+use crate::types::digest::{ReplyDigest, mix};
+
+/// The version of the digests of this release.
+const FORMAT: u64 = 1;
+/// The hasher checks the rate limit after this many bytes.
+const PIECE: usize = 64 << 10;
+
+type Feed = Box<dyn FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError> + Send>;
+
+/// A frozen view of a Store's state that feeds a hasher. [`Store::digest`](crate::Store::digest)
+/// returns it.
+///
+/// As with a [`Capture`], later commands must not change the view, and the library reads it on a
+/// thread that may block, while applies continue. Equal states must feed equal bytes on every
+/// replica. So leave out what is local, such as the [`Mark`](crate::Mark) or the layout of pages,
+/// and pass the items of a `HashMap` to [`StateHasher::unordered`].
+///
+/// ```
+/// use std::collections::HashMap;
+/// use std::sync::Arc;
+///
+/// use raftline::DigestView;
+///
+/// let values: Arc<HashMap<String, String>> = Arc::default(); // your state
+/// let view = DigestView::new(move |hasher| {
+///     for (key, value) in &*values {
+///         hasher.unordered(&[key.as_bytes(), value.as_bytes()])?;
+///     }
+///     Ok(())
+/// });
+/// # drop(view);
+/// ```
+pub struct DigestView(Feed);
+
+impl DigestView {
+    /// Creates a view from a function that feeds the whole state to the hasher. It is called at
+    /// most once. Propagate every error: a part of the state would look like a difference.
+    pub fn new(
+        feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError> + Send + 'static,
+    ) -> Self {
+        Self(Box::new(feed))
+    }
+
+    /// Computes the digest at full speed, for testing a Store.
+    ///
+    /// # Errors
+    /// If the view fails.
+    pub fn compute(self) -> Result<u64, BoxError> {
+        self.compute_paced(&|_| Ok(()))
+    }
+
+    /// Computes the digest. `pace` gets the size of each piece, and may block or cancel.
+    pub(crate) fn compute_paced(
+        self,
+        pace: &dyn Fn(usize) -> io::Result<()>,
+    ) -> Result<u64, BoxError> {
+        let mut hasher =
+            StateHasher { ordered: Sha256::new(), unordered: 0, unpaced: 0, pace, failed: false };
+        (self.0)(&mut hasher)?;
+        if hasher.failed {
+            return Err(CANCELLED.into());
+        }
+        Ok(first_word(hasher.ordered.chain_update(hasher.unordered.to_le_bytes())))
+    }
+}
+
+/// Hashes the bytes of a snapshot. Use it only if equal states always write equal snapshots.
+impl From<Capture> for DigestView {
+    fn from(capture: Capture) -> Self {
+        Self::new(|hasher| capture.write_to(hasher))
+    }
+}
+
+impl fmt::Debug for DigestView {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DigestView").finish_non_exhaustive()
+    }
+}
+
+const CANCELLED: &str = "the comparison was cancelled";
+
+/// Receives the state from a [`DigestView`]. Bytes that are written to it count in their order. It
+/// blocks to keep to [`Checks::compare_rate`](crate::Checks::compare_rate), and fails once the
+/// comparison is cancelled.
+pub struct StateHasher<'a> {
+    ordered: Sha256,
+    /// The sum of the hashes of the unordered items.
+    unordered: u64,
+    /// The bytes since the last call of `pace`.
+    unpaced: usize,
+    pace: &'a dyn Fn(usize) -> io::Result<()>,
+    /// Whether a call has failed, even if the view has ignored that.
+    failed: bool,
+}
+
+impl StateHasher<'_> {
+    /// Adds an item whose position among the other items does not matter, such as an entry of a
+    /// `HashMap` or a row of a table. The order and the boundaries of its `fields` do matter. If
+    /// the state has several collections, make the name of each the first field.
+    ///
+    /// # Errors
+    /// If the comparison was cancelled.
+    pub fn unordered(&mut self, fields: &[&[u8]]) -> io::Result<()> {
+        let mut item = Sha256::new();
+        for field in fields {
+            self.account(size_of::<u64>() + field.len())?;
+            item.update((field.len() as u64).to_le_bytes());
+            item.update(field);
+        }
+        self.unordered = self.unordered.wrapping_add(first_word(item));
+        Ok(())
+    }
+
+    /// Counts `bytes` of the state against the rate limit, without changing the digest.
+    pub(crate) fn account(&mut self, bytes: usize) -> io::Result<()> {
+        self.unpaced += bytes;
+        if self.unpaced < PIECE {
+            return Ok(());
+        }
+        (self.pace)(std::mem::take(&mut self.unpaced)).inspect_err(|_| self.failed = true)
+    }
+}
+
+impl Write for StateHasher<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let bytes = bytes.get(..PIECE).unwrap_or(bytes);
+        self.account(bytes.len())?;
+        self.ordered.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl fmt::Debug for StateHasher<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StateHasher").finish_non_exhaustive()
+    }
+}
+
+fn first_word(hasher: Sha256) -> u64 {
+    u64::from_le_bytes(hasher.finalize().first_chunk().copied().unwrap_or_default())
+}
+
+/// What the library's own adapters know about a Store, beyond what [`Store`](crate::Store) offers.
+/// Programs cannot name this trait.
+#[expect(unnameable_types, reason = "only this crate implements it")]
+pub trait Internals {
+    /// Identifies the types of the state and the replies. Digests of different schemas may differ
+    /// although the states mean the same.
+    fn schema(&self) -> u64;
+
+    /// The digests of the replies in the last call of `apply_commands`.
+    fn reply_digests(&self) -> &ReplyDigests;
+
+    /// The fields of the last restored snapshot that this program has dropped, as a text for the
+    /// log and the health. None if there are none.
+    fn dropped_fields(&self) -> Option<String>;
+}
+
+/// Identifies the programs whose digests must be equal.
+pub(crate) fn program_id(version: u32, store: Option<&dyn Internals>) -> u64 {
+    mix(mix(FORMAT, version.into()), store.map_or(0, Internals::schema))
+}
+
+/// The digest of the replies of each entry of a batch.
+#[derive(Clone, Debug, Default)]
+#[expect(unnameable_types, reason = "it is a part of `Internals`")]
+pub struct ReplyDigests(Vec<(Index, ReplyDigest)>);
+
+impl ReplyDigests {
+    pub(crate) const NONE: &Self = &Self(Vec::new());
+
+    pub(crate) fn clear(&mut self) {
+        self.0.clear();
+    }
+
+    /// Adds the next reply of the entry at `index`: the hash of its content, or None for a
+    /// rejection. The text of a rejection is for people, and may be local.
+    pub(crate) fn add(&mut self, index: Index, content: Option<u64>) {
+        match self.0.last_mut() {
+            Some((last, digest)) if *last == index => *digest = digest.then(content),
+            _ => self.0.push((index, ReplyDigest::start(index).then(content))),
+        }
+    }
+
+    pub(crate) fn extend(&mut self, other: &Self) {
+        self.0.extend_from_slice(&other.0);
+    }
+
+    pub(crate) fn entries(&self) -> &[(Index, ReplyDigest)] {
+        &self.0
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+
+    fn unordered(items: &'static [&[&str]]) -> u64 {
+        let view = DigestView::new(move |hasher| {
+            for item in items {
+                hasher.unordered(&item.iter().map(|f| f.as_bytes()).collect::<Vec<_>>())?;
+            }
+            Ok(())
+        });
+        view.compute().unwrap()
+    }
+
+    #[test]
+    fn only_the_order_of_unordered_items_is_ignored() {
+        let digest = unordered(&[&["a", "b"], &["c", "d"]]);
+        assert_eq!(digest, unordered(&[&["c", "d"], &["a", "b"]]));
+        assert_ne!(digest, unordered(&[&["a", "d"], &["c", "b"]]));
+        assert_ne!(digest, unordered(&[&["ab", ""], &["c", "d"]]));
+        assert_ne!(digest, unordered(&[&["a", "b"], &["c", "d"], &["c", "d"], &["c", "d"]]));
+    }
+
+    #[test]
+    fn written_bytes_count_in_order_however_they_are_split() {
+        let digest = |parts: [&'static [u8]; 2]| {
+            let view =
+                DigestView::new(move |h| Ok(parts.iter().try_for_each(|p| h.write_all(p))?));
+            view.compute().unwrap()
+        };
+        assert_eq!(digest([b"a", b"bc"]), digest([b"ab", b"c"]));
+        assert_ne!(digest([b"a", b"bc"]), digest([b"bc", b"a"]));
+    }
+
+    #[test]
+    fn a_view_that_ignores_a_cancellation_gives_no_digest() {
+        let view = DigestView::new(|hasher| {
+            let _ignored = hasher.write_all(&[0; PIECE]);
+            Ok(())
+        });
+        assert!(view.compute_paced(&|_| Err(io::Error::other("cancelled"))).is_err());
+    }
+}

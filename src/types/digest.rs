@@ -1,0 +1,69 @@
+//! The digest of the replies to a range of log entries, and the fast hash behind it.
+//!
+//! It detects accidents. It does not resist a member that forges collisions.
+
+use super::Index;
+
+/// Mixes one word into a hash.
+pub(crate) const fn mix(hash: u64, value: u64) -> u64 {
+    let mixed = (hash.rotate_left(23) ^ value).wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    (mixed ^ (mixed >> 29)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Mixes bytes and their length into a hash.
+pub(crate) fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
+    let (words, rest) = bytes.as_chunks();
+    let hash = words.iter().copied().map(u64::from_le_bytes).fold(hash, mix);
+    let last = rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
+    mix(hash.wrapping_add(bytes.len() as u64), last)
+}
+
+/// The replies to one entry, or the sum of such digests for a range of entries. A sum needs no
+/// common starting point, so a replica that began from a snapshot can take part.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ReplyDigest {
+    /// Which commands were applied, and which of them were rejected. Every version of a program
+    /// must agree on this.
+    pub(crate) outcomes: u32,
+    /// The content of the replies, which may change with the version of the program.
+    pub(crate) content: u32,
+}
+
+impl ReplyDigest {
+    /// The digest of the entry at `index`, before its first reply.
+    pub(crate) fn start(index: Index) -> Self {
+        let hash = high(mix(0, index));
+        Self { outcomes: hash, content: hash }
+    }
+
+    /// Adds the next reply of the entry: the hash of its content, or None for a rejection.
+    pub(crate) fn then(self, content: Option<u64>) -> Self {
+        let outcome = u32::from(content.is_some());
+        Self {
+            outcomes: (self.outcomes ^ outcome).wrapping_mul(0x9e37_79b9).rotate_left(13) ^ 2,
+            content: high(mix(self.content.into(), content.unwrap_or(0))),
+        }
+    }
+
+    pub(crate) fn plus(self, other: Self) -> Self {
+        let outcomes = self.outcomes.wrapping_add(other.outcomes);
+        Self { outcomes, content: self.content.wrapping_add(other.content) }
+    }
+
+    pub(crate) fn minus(self, other: Self) -> Self {
+        let outcomes = self.outcomes.wrapping_sub(other.outcomes);
+        Self { outcomes, content: self.content.wrapping_sub(other.content) }
+    }
+
+    pub(crate) fn to_bits(self) -> u64 {
+        u64::from(self.outcomes) << 32 | u64::from(self.content)
+    }
+
+    pub(crate) fn from_bits(bits: u64) -> Self {
+        Self { outcomes: high(bits), content: bits as u32 }
+    }
+}
+
+fn high(word: u64) -> u32 {
+    (word >> 32) as u32
+}
