@@ -64,12 +64,17 @@ impl Subject {
         mut query: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,
     ) -> Self {
         Self {
-            make: Box::new(move |id, wiped| Box::new(open(id, wiped))),
+            make: Box::new(move |id, wiped| as_on_a_node(open(id, wiped))),
             command: Box::new(move |rng, _| command(rng)),
             query: Box::new(move |rng, _| query(rng)),
             mixed: false,
         }
     }
+}
+
+/// Wraps a Store as a real node does, for idempotency keys and the digests of replies.
+fn as_on_a_node<S: Store>(store: S) -> Box<dyn Store> {
+    Box::new(IdempotentStore::new(Box::new(store), Arc::default()))
 }
 
 /// The simulator's own Store and workload for a plan.
@@ -80,15 +85,14 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
     let disks: Arc<Mutex<BTreeMap<NodeId, Image>>> = Arc::default();
     let make = move |id: NodeId, wiped: bool| -> Box<dyn Store> {
         if lag == 0 {
-            return Box::new(IdempotentStore::new(Box::new(Mixed::default()), Arc::default()));
+            return as_on_a_node(Mixed::default());
         }
         if wiped {
             lock(&disks).remove(&id);
         }
         let image = lock(&disks).get(&id).cloned().unwrap_or_default();
         let disk = Disk { image, disks: disks.clone(), id, lag, syncs, batches: 0 };
-        let durable = Durable::new(disk).expect("invariant: it is in memory");
-        Box::new(IdempotentStore::new(Box::new(durable), Arc::default()))
+        as_on_a_node(Durable::new(disk).expect("invariant: it is in memory"))
     };
     Subject {
         make: Box::new(make),
