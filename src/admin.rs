@@ -5,6 +5,7 @@
 
 mod backup;
 mod chunks;
+mod compare;
 mod overview;
 pub(crate) mod remote;
 mod restore;

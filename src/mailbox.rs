@@ -82,7 +82,7 @@ impl From<Applied> for Answer {
 #[derive(Clone, Debug)]
 pub struct Mailbox {
     pub(crate) group: Arc<Group>,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl Mailbox {
@@ -408,7 +408,7 @@ impl Mailbox {
     }
 
     /// Replaces `Timeout` by a more specific error, if the status shows the cause.
-    fn explain<T>(&self, result: Result<T>) -> Result<T> {
+    pub(crate) fn explain<T>(&self, result: Result<T>) -> Result<T> {
         let Err(Error::Timeout) = result else { return result };
         let status = self.group.status.borrow();
         let not_ready = |reason| Error::NotReady { reason };

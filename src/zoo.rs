@@ -53,6 +53,13 @@ bugs! {
 
     ClockUnchecked "clock-unchecked" "R29" Lean(200, "wrong_clock=1 old=0"), "a leader stamps its own clock, however wrong";
 
+    // Comparing replicas.
+    RepliesUncompared "replies-uncompared" "R33" Sim(100), "replicas compare which commands were rejected, but not the replies";
+    HistoryFromZero "history-from-zero" "R33" Sim(300), "a node answers for replies that its Store gave in an earlier run";
+    HistoryOutlivesRestore "history-outlives-restore" "R33" Sim(300), "a node answers for replies that a snapshot has replaced";
+    DigestLate "digest-late" "R33" Sim(1000), "a Store that is past the index of a comparison takes part in it";
+    ProgramsCompared "programs-compared" "R33" Sim(1000), "the digests of different programs are taken for a difference";
+
     // The life of a cluster.
     BootstrapWithoutAll "bootstrap-without-all" "L1" Lifecycle(300), "nodes bootstrap a cluster without those that do not answer";
     EndsAtRemoval "ends-at-removal" "R17" Lifecycle(3000), "a removed node ends before the others know of its removal";

@@ -22,6 +22,7 @@
 //!   node. That includes a shutdown of the user's runtime.
 
 pub(crate) mod capture;
+mod digest;
 pub(crate) mod notes;
 pub(crate) mod queue;
 mod recording;
@@ -52,6 +53,7 @@ use crate::replica::suspects::Suspects;
 use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;
+use crate::store::digest::of_last_batch;
 use crate::types::Index;
 use capture::SnapshotSlot;
 use notes::{Note, Notes};
@@ -122,6 +124,7 @@ impl Applier {
             note_warnings: Throttle::default(),
             queries: JoinSet::new(),
             writes: JoinSet::new(),
+            digests: digest::Latest::default(),
             work: 0,
             shared: self.clone(),
             _holds: holds.clone(),
@@ -182,6 +185,7 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     }
     // Background file writes must end before the data directory is unlocked.
     task.shared.slot.cancel("the node ends");
+    task.digests.cancel();
     while task.writes.join_next().await.is_some() {}
     exit.finished = true;
     ran.ok()?;
@@ -206,6 +210,7 @@ struct Task<S> {
     queries: JoinSet<()>,
     /// Background file operations, such as writing a snapshot.
     writes: JoinSet<()>,
+    digests: digest::Latest,
     /// Proposals and queries since the task last yielded.
     work: usize,
     shared: Arc<Applier>,
@@ -224,6 +229,7 @@ impl<S: Store> Task<S> {
                 Job::Install { meta } => self.install(meta).await?,
                 Job::Sync { position } => self.sync(position).await?,
                 Job::Replace { index, backup } => self.replace(index, backup).await?,
+                Job::Digest { round } => self.digest(round).await,
                 Job::DropBackups { below } => self.drop_backups(below),
             }
         }
@@ -269,6 +275,7 @@ impl<S: Store> Task<S> {
         };
         let (answers, failure) = examine(&proposals, answers);
         self.work += proposals.len();
+        let digests = if proposals.is_empty() { &[] } else { of_last_batch(&*self.store) };
         drop(proposals);
         let failed = failure.as_ref().map(|failed| failed.failure.first);
         answer(entries, &counts, answers, &self.skip, failed);
@@ -277,7 +284,7 @@ impl<S: Store> Task<S> {
             return Err(failed.into_error(remedy));
         }
         self.applied = last;
-        self.shared.group.inbox.applied(last);
+        self.shared.group.inbox.applied(last, digests);
         self.yield_if_busy().await;
         Ok(counts.len())
     }

@@ -20,6 +20,7 @@ use super::metrics::observer::Observer;
 use super::requests::forwarder::Forwarder;
 use super::snapshot_transfer::Snapshotter;
 use crate::error::Error;
+use crate::lock::lock;
 use crate::node::Node;
 use crate::node::effect::{Effect, Job};
 use crate::replica::input::{Input, Stop};
@@ -241,6 +242,8 @@ impl EventLoop {
                 *s = *status;
                 self.group.complete(s);
             }),
+            Effect::PublishReplicas(replicas) => *lock(&self.group.replicas) = *replicas,
+            Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
             Effect::Fatal(error) => return Err(error),
         }
         Ok(())

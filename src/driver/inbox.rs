@@ -13,6 +13,7 @@ use crate::lock::lock;
 use crate::node::event::Event;
 use crate::replica::forward::Retry;
 use crate::replica::input::{Input, Stop};
+use crate::types::digest::ReplyDigest;
 use crate::types::{Index, Message, RaftId};
 
 /// Maximum total size of the peer messages that wait for the loop, in bytes.
@@ -45,13 +46,19 @@ impl Inbox {
         self.post(|c| c.input.completions.push(event));
     }
 
-    /// Posts the applied index without waking the loop, because a wake-up per batch is too costly.
-    /// The loop sees it in its next turn, at the next tick at the latest. During the log replay
-    /// after a start it does wake the loop, because commands wait for the replay.
-    pub(crate) fn applied(&self, index: Index) {
+    /// Posts the applied index and the digests of the replies without waking the loop, because a
+    /// wake-up per batch is too costly. The loop sees them in its next turn, at the next tick at the
+    /// latest. During the log replay after a start it does wake the loop, because commands wait for
+    /// the replay.
+    pub(crate) fn applied(&self, index: Index, digests: &[(Index, ReplyDigest)]) {
+        let put = |state: &mut State| {
+            let replied = digests.iter().map(|&(index, digest)| Event::Replied { index, digest });
+            state.input.completions.extend(replied);
+            state.input.completions.push(Event::Applied { index });
+        };
         match self.replayed.load(Ordering::Relaxed) {
-            true => lock(&self.state).input.completions.push(Event::Applied { index }),
-            false => self.complete(Event::Applied { index }),
+            true => put(&mut lock(&self.state)),
+            false => self.post(put),
         }
     }
 

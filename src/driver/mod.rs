@@ -51,8 +51,8 @@ use crate::node::event::Event;
 use crate::node::{Boot, Node};
 use crate::replica::input::Stop;
 use crate::reply::reply;
-use crate::store::Store;
 use crate::store::idempotency::{IdempotentStore, OldestKey};
+use crate::store::{Store, digest};
 use crate::transport::Transport;
 use applier::{Applier, Origin};
 use data_dir::Storage;
@@ -166,6 +166,8 @@ impl Driver {
         let mut config = group.host.config.clone();
         config.skip_apply.extend(applier::notes::skipped(&origin.found));
         let seed = config.seed.map_or_else(data_dir::random_number, Ok)?;
+        let (checks, program) =
+            (*lock(&group.checks), digest::program(config.program_version, &store));
         let window = log.reads_back().then_some(WINDOW.max(config.snapshot_trailing_bytes));
         let disk = StoreDisk::of(&store, &snapshots, config.disk_reserve);
         let monitor = Monitor::new(group.clone(), snapshots.clone(), disk.clone());
@@ -184,7 +186,9 @@ impl Driver {
         let forwarder = Forwarder { group: group.clone(), transport: transport.clone() };
         let ports = Ports { transport, log: log.clone(), apply, forwarder, snapshotter };
         let main = Box::pin(async move {
-            let node = Node::new(&config, boot, seed, &group.host.logger)?.with_window(window);
+            let node = Node::new(&config, boot, seed, &group.host.logger)?
+                .with_window(window)
+                .with_checks(checks, program);
             EventLoop::new(node, group, ports).run().await;
             Ok(())
         });

@@ -16,7 +16,7 @@ use super::limits::Limits;
 use super::peers::Peers;
 use super::pipeline::{Pending, Pipeline, Released};
 use super::sessions::SessionLog;
-use crate::config::Config;
+use crate::config::{Checks, Config};
 use crate::error::{Error, Leader};
 use crate::log::LogBatch;
 use crate::log::cache::{ENTRY_OVERHEAD, LogCache};
@@ -36,6 +36,7 @@ pub(super) struct Core {
     pub(super) raw: RawNode<LogCache>,
     pub(super) logger: slog::Logger,
     pub(super) config: Config,
+    pub(super) checks: Checks,
     pub(super) limits: Limits,
     pub(super) identity: Identity,
     /// Ticks since startup.
@@ -48,6 +49,8 @@ pub(super) struct Core {
     pub(super) replacements: Replacements,
     pub(super) election: Election,
     pub(super) peers: Peers,
+    /// The members whose state differs from that of a quorum (R33).
+    pub(super) minority: Vec<RaftId>,
     pub(super) pipeline: Pipeline,
     /// The hard state that was last queued for the log.
     pub(super) logged: HardState,
@@ -191,6 +194,11 @@ impl Core {
 
     pub(super) fn is_learner(&self, id: RaftId) -> bool {
         self.membership.as_ref().is_some_and(|m| m.conf_state.learners.contains(&id))
+    }
+
+    /// Whether a member must neither answer reads nor lead, because its state is in the minority.
+    pub(super) fn is_isolated(&self, id: RaftId) -> bool {
+        self.checks.isolate_minority && self.minority.contains(&id)
     }
 
     pub(super) fn is_joint(&self) -> bool {

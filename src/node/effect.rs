@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 
+use super::comparison::wire::RoundId;
 use super::event::{Applied, Change, Changed, Proposal, Read};
 use crate::error::Leader;
 use crate::log::LogBatch;
 use crate::reply::Reply;
 use crate::status::Status;
+use crate::status::comparison::{Comparison, Replicas};
 use crate::types::{
     BackupId, Index, Membership, Message, NodeId, Position, RaftId, SnapshotMeta, Term,
 };
@@ -36,6 +38,10 @@ pub(crate) enum Effect {
     SetPeers(Membership),
     /// The status changed.
     Publish(Box<Status>),
+    /// What the node knows about the replicas has changed.
+    PublishReplicas(Box<Replicas>),
+    /// A comparison has ended. Its caller gets the result after the status that shows it.
+    Compared(Reply<Comparison>, Box<Comparison>),
     /// The node must stop.
     Fatal(crate::error::Error),
 }
@@ -57,6 +63,8 @@ pub(crate) enum Job {
     Sync { position: Position },
     /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
     Replace { index: Index, backup: BackupId },
+    /// Compute the digest of the Store after all earlier jobs. Then report `Digested`.
+    Digest { round: RoundId },
     /// Delete the backup files whose `BackupId::membership` is below this index.
     DropBackups { below: Index },
 }

@@ -4,9 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::comparison::wire::RoundId;
 use crate::log::FreeSpace;
 use crate::reply::Reply;
 use crate::status::Status;
+use crate::status::comparison::Comparison;
+use crate::types::digest::ReplyDigest;
 use crate::types::sessions::Sender;
 use crate::types::{
     BackupId, Entry, Incarnation, Index, MemberRole, Membership, Message, NodeId, Position,
@@ -47,6 +50,12 @@ pub(crate) enum Event {
     Persisted { number: u64 },
     /// The Store has applied everything up to this index.
     Applied { index: Index },
+    /// The digest of the Store's replies to this entry. It comes before the `Applied` of the entry.
+    Replied { index: Index, digest: ReplyDigest },
+    /// The result of a `Job::Digest`.
+    Digested { round: RoundId, digested: Digested },
+    /// Asks the leader to compare the states of all members.
+    Compare { reply: Reply<Comparison> },
     /// The Store has restored the snapshot at this index.
     Installed { index: Index },
     /// A snapshot of this node's Store is a durable file now.
@@ -86,6 +95,17 @@ pub(crate) enum Event {
     Status { reply: Reply<Status> },
     /// The node will stop: it takes no new requests.
     Stop,
+}
+
+/// How a `Job::Digest` ended.
+#[derive(Debug)]
+pub(crate) enum Digested {
+    Digest(u64),
+    /// The Store does not implement `digest`.
+    Unsupported,
+    /// A later snapshot or comparison came first.
+    Superseded,
+    Failed(String),
 }
 
 /// The connectivity problems of a node.

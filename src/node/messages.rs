@@ -216,7 +216,7 @@ impl Node {
         }
         let (extra, report) = (message.aside, message.vitals.take());
         inbound.step(core, message);
-        self.vitals.receive(core, from, kind, extra, report.as_deref());
+        self.vitals.receive(core, &mut self.comparer, from, kind, extra, report.as_deref());
     }
 
     /// Sends messages of the engine. Snapshots go on a stream of their own. A leader whose disk is
@@ -232,7 +232,7 @@ impl Node {
             if message.is_heartbeat() {
                 message.aside.health = vitals::encode_level(self.cluster_health());
             }
-            self.vitals.attach(&self.core, message);
+            self.vitals.attach(&self.core, &mut self.comparer, message);
             match message.inner.get_msg_type() {
                 T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
                 T::MsgAppend if pins::withholds_entries(&self.core, message.to()) => false,

@@ -14,6 +14,7 @@
 mod apply_progress;
 mod backpressure;
 mod clocks;
+pub(crate) mod comparison;
 pub(crate) mod conf_change;
 pub(crate) mod context;
 mod core;
@@ -55,7 +56,7 @@ use crate::error::Leader;
 use crate::reply::Reply;
 use crate::zoo::{self, Bug};
 use effect::{Effect, Forward, Job};
-use event::{Applied, Event};
+use event::{Applied, Event, Read};
 pub(crate) use membership::versions;
 pub(crate) use start::Boot;
 
@@ -74,6 +75,7 @@ pub(crate) struct Node {
     eviction: log_eviction::LogEviction,
     apply_progress: apply_progress::ApplyProgress,
     vitals: vitals::Vitals,
+    comparer: comparison::Comparer,
     published: report::Published,
     /// The values at the last check of the invariants.
     checked: invariants::Watermarks,
@@ -104,13 +106,14 @@ impl Node {
         if let E::Installed { .. } | E::SnapshotBuilt { .. } | E::Synced { .. } | E::Stop = event {
             self.drain();
         }
-        let Self { core, proposals, leadership, snapshots, .. } = self;
+        let Self { core, proposals, leadership, snapshots, comparer, .. } = self;
         match event {
             _ if core.failed => return,
             // The node is stopping, so requests are dropped. That sends their callers an error.
             E::Read(_)
             | E::Change { .. }
             | E::Snapshot { .. }
+            | E::Compare { .. }
             | E::ResetTime { .. }
             | E::ReplaceState { .. }
                 if core.stopping => {}
@@ -122,16 +125,20 @@ impl Node {
             E::Unreachable { peer } => core.raw.report_unreachable(peer),
             E::Links(links) => self.vitals.links = links,
             E::Persisted { number } => self.on_persisted(number),
-            E::Applied { index } => core.store.applied = core.store.applied.max(index),
+            E::Applied { index } => {
+                core.store.applied = core.store.applied.max(index);
+                comparer.on_applied(index);
+            }
+            E::Replied { index, digest } => comparer.on_replied(index, digest),
+            E::Digested { round, digested } => comparer.on_digested(core, round, digested),
+            E::Compare { reply } => comparer.request(core, reply),
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
             E::FreeSpace(space) => backpressure::on_log_measured(core, space),
-            E::Resources(resources) => {
-                if core.disk.out_of_files() && !resources.out_of_files {
-                    snapshots.retry_deletion();
-                }
-                backpressure::on_resources_measured(core, resources);
+            E::Resources(resources) => self.on_resources(resources),
+            E::Installed { index } => {
+                snapshots::on_installed(core, index);
+                comparer.on_installed(index);
             }
-            E::Installed { index } => snapshots::on_installed(core, index),
             E::SnapshotBuilt { meta } => snapshots.on_built(core, meta),
             E::SnapshotFailed { reason } => snapshots.on_failed(core, reason),
             E::CaptureReplaced => snapshots.on_capture_replaced(),
@@ -144,11 +151,7 @@ impl Node {
             E::Snapshot { reply } => snapshots.request(core, reply),
             E::Propose(proposal) => proposals.propose(core, proposal),
             E::ProposeAll(all) => all.into_iter().for_each(|p| proposals.propose(core, p)),
-            E::Read(read) => {
-                if let Some(now) = self.reads.push(read, core.store.emitted) {
-                    core.queue_for_store(Effect::Store(Job::Query(vec![now])));
-                }
-            }
+            E::Read(read) => self.on_read(read),
             E::Change { change, reply } => self.changes.push(change, reply, core.tick),
             E::ReplaceState { backup, reply } => {
                 self.changes.replace_state(core, leadership, proposals, backup, reply);
@@ -182,12 +185,30 @@ impl Node {
             self.changes.answers.answer_applied(core);
             self.reads.serve(core);
             self.snapshots.maybe_capture(core);
+            self.comparer.digest_at(core, core.store.emitted);
             if core.status_changed {
                 self.publish();
             }
+            self.core.out.append(&mut self.comparer.finished);
             self.checked.check(&mut self.core);
         }
         self.core.take_effects(out);
+    }
+
+    fn on_read(&mut self, read: Read) {
+        let core = &mut self.core;
+        if core.is_isolated(core.raft_id()) {
+            read.reply.send(Err(self.comparer.refusal(core)));
+        } else if let Some(now) = self.reads.push(read, core.store.emitted) {
+            core.queue_for_store(Effect::Store(Job::Query(vec![now])));
+        }
+    }
+
+    fn on_resources(&mut self, resources: disk_space::Resources) {
+        if self.core.disk.out_of_files() && !resources.out_of_files {
+            self.snapshots.retry_deletion();
+        }
+        backpressure::on_resources_measured(&mut self.core, resources);
     }
 
     fn reset_time(&mut self, reply: Reply<Applied>) {
@@ -234,6 +255,7 @@ impl Node {
         leadership.follow_weights(core);
         failure_detector::expire(core);
         vitals.tick(core);
+        self.comparer.tick(core);
         self.published.tick(core, self.inbound.refused);
     }
 
@@ -260,6 +282,7 @@ impl Node {
             self.proposals.decide(0, u64::MAX);
         }
         self.leadership.on_role_change(core);
+        self.comparer.on_role_change(core);
     }
 
     /// Takes every Ready that the engine has.
@@ -311,6 +334,7 @@ impl Node {
         self.proposals.stop();
         self.changes.stop();
         self.reads.clear();
+        self.comparer.stop(&self.core);
         self.snapshots.refuse_requests("this node is stopping");
         if self.core.hard_state() != self.core.logged {
             self.core.persist_hard_state();

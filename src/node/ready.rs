@@ -135,13 +135,17 @@ impl Node {
         number: u64,
         batch: &mut LogBatch,
     ) {
-        let Self { core, proposals, changes, .. } = self;
+        let Self { core, proposals, changes, comparer, .. } = self;
         let Some(last) = committed.last().map(|e| e.index) else { return };
         let mut items = Vec::with_capacity(committed.len());
         for entry in committed {
             let entry = Entry::from(&entry);
             let position @ Position { index, term } =
                 Position { index: entry.index, term: entry.term };
+            if comparer.is_due(index - 1) {
+                queue_commands(core, &mut items);
+                comparer.digest_at(core, index - 1);
+            }
             let appended = proposals.decide(term, index);
             let Content { membership_changed, commands, notes, backup, is_control } =
                 match apply_entry(core, &entry) {
@@ -176,6 +180,7 @@ impl Node {
             if let Some(backup) = backup.filter(|backup| backup.names_a_file() && !skipped) {
                 queue_commands(core, &mut items);
                 core.queue_for_store(Effect::Store(Job::Replace { index, backup }));
+                comparer.on_replaced(index);
             } else {
                 let time = core.sessions.current.time();
                 let protocol = if data.is_empty() { OLDEST } else { of_entry(&entry.data) };

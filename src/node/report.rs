@@ -5,6 +5,7 @@ use raft_rs::ProgressState;
 use super::core::Core;
 use super::effect::Effect;
 use super::{Node, versions};
+use crate::status::comparison::Replicas;
 use crate::status::{Audience, Level, MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::{Index, Member, MemberRole, Membership, RaftId};
 use crate::zoo::{self, Bug};
@@ -13,6 +14,7 @@ use crate::zoo::{self, Bug};
 #[derive(Debug, Default)]
 pub(super) struct Published {
     status: Status,
+    replicas: Replicas,
     /// Commit index, last index, applied index and rejected messages at the last tick.
     counters: (Index, Index, Index, u64),
     /// The health level in this leader's heartbeats, and the tick at which it was computed.
@@ -43,6 +45,11 @@ impl Node {
     /// Publishes the status if it differs from the last one.
     pub(super) fn publish(&mut self) {
         self.core.status_changed = false;
+        let replicas = self.comparer.replicas(&self.core);
+        if replicas != self.published.replicas {
+            self.published.replicas.clone_from(&replicas);
+            self.core.out.push(Effect::PublishReplicas(Box::new(replicas)));
+        }
         let mut status = self.status();
         let last = &mut self.published.status;
         if zoo::has(Bug::StaleHint) && last.leader_id != 0 {
@@ -60,7 +67,8 @@ impl Node {
     /// The current status.
     pub(crate) fn status(&self) -> Status {
         let mut status = self.facts();
-        status.set_alarms(&self.vitals.alarms(&self.core));
+        let alarms = [self.vitals.alarms(&self.core), self.comparer.alarms(&self.core)];
+        status.set_alarms(&alarms.concat());
         status
     }
 

@@ -3,6 +3,7 @@
 use raft_rs::{RawNode, ReadOnlyOption};
 
 use super::Node;
+use super::comparison::Comparer;
 use super::core::{Core, StoreQueue};
 use super::effect::{Effect, Job};
 use super::election::Election;
@@ -13,11 +14,12 @@ use super::report::Published;
 use super::sessions::SessionLog;
 use super::snapshots::Snapshots;
 use super::versions;
-use crate::config::Config;
+use crate::config::{Checks, Config};
 use crate::error::Error;
 use crate::log::SnapshotRecord;
 use crate::log::cache::LogCache;
 use crate::protocol;
+use crate::types::digest::Program;
 use crate::types::sessions::{SessionId, Sessions};
 use crate::types::{Entry, HardState, Identity, Index, Membership, Position, RaftId, SnapshotMeta};
 use crate::zoo::{self, Bug};
@@ -171,12 +173,14 @@ impl Node {
             eviction: Default::default(),
             apply_progress: Default::default(),
             vitals: Default::default(),
+            comparer: Comparer::new(nonce, install.as_ref().map(|meta| meta.position.index)),
             published: Published::new(boot.dropped_tail.unwrap_or_default()),
             checked: Default::default(),
             core: Core {
                 raw,
                 logger: logger.clone(),
                 config: config.clone(),
+                checks: Checks::default(),
                 identity: boot.identity,
                 tick: 0,
                 clock: 0,
@@ -185,6 +189,7 @@ impl Node {
                 replacements: Default::default(),
                 election: Election::new(seed),
                 peers: Default::default(),
+                minority: Vec::new(),
                 pipeline: Default::default(),
                 logged: hs,
                 logged_protocol: 0,
@@ -206,6 +211,13 @@ impl Node {
     /// entries stay in memory (R28).
     pub(crate) fn with_window(mut self, window: Option<u64>) -> Self {
         self.core.limits.eviction_window = window;
+        self
+    }
+
+    /// Sets how this node compares its replica with the others (R33).
+    pub(crate) fn with_checks(mut self, checks: Checks, program: Program) -> Self {
+        self.core.checks = checks;
+        self.comparer.set_program(&self.core, program);
         self
     }
 

@@ -55,6 +55,12 @@ pub(super) fn unfit(core: &Core, id: RaftId) -> Option<Unfit> {
             "node {node} is still receiving a snapshot: choose another node, or retry once it has \
              caught up"
         )
+    } else if core.is_isolated(id) {
+        transient = false;
+        format!(
+            "the state of node {node} differs from that of a quorum: resync it, or choose another \
+             node"
+        )
     } else if core.peers[id].disk_low {
         format!(
             "the disk of node {node} is nearly full, or its process has no free file descriptors: \

@@ -4,6 +4,7 @@
 //!   versions, and a heartbeat carries the leader's health level (`HeartbeatExtra`).
 //! - From protocol version 3 on, a member also sends a [`Report`] of its clock and its failing
 //!   links, and heartbeats carry the clock problems that the leader has found.
+//! - Members of release 0.3 or later compare their replicas in any version (`comparison`).
 //!
 //! A member reports with each vote, so that a new leader knows the clocks of a quorum at once.
 //! After that it reports with each response to a periodic heartbeat, and once per tick.
@@ -11,6 +12,8 @@
 use prost::Message as _;
 
 use super::clocks::{self, Findings};
+use super::comparison::Comparer;
+use super::comparison::wire::{Answer, Question};
 use super::core::Core;
 use super::event::Links;
 use super::peers::{MAX_LISTED, Received, Report, Versions};
@@ -31,6 +34,19 @@ const DISK_LOW: u32 = 4;
 /// `HeartbeatExtra::health` in a heartbeat, for each health level.
 const LEVELS: [(u32, Level); 4] =
     [(1, Level::Healthy), (2, Level::Degraded), (3, Level::AtRisk), (4, Level::Unavailable)];
+
+/// The bytes of `Message::vitals`. Earlier releases ignore them.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Attachment {
+    #[prost(message, optional, tag = "1")]
+    report: Option<Report>,
+    #[prost(message, optional, tag = "2")]
+    findings: Option<Findings>,
+    #[prost(message, optional, tag = "3")]
+    question: Option<Question>,
+    #[prost(message, optional, tag = "4")]
+    answer: Option<Answer>,
+}
 
 /// What this node reports about itself, and what its leader reports about the cluster.
 #[derive(Debug, Default)]
@@ -56,7 +72,7 @@ pub(super) fn encode_level(level: Level) -> u32 {
 
 impl Vitals {
     /// Attaches this node's health data to an outgoing message.
-    pub(super) fn attach(&mut self, core: &Core, message: &mut Message) {
+    pub(super) fn attach(&mut self, core: &Core, comparer: &mut Comparer, message: &mut Message) {
         use MessageType as T;
         let kind = message.inner.get_msg_type();
         if kind == T::MsgHeartbeatResponse {
@@ -67,43 +83,66 @@ impl Vitals {
                 program: core.limits.program,
             };
         }
-        if core.protocol() < VITALS {
-            return;
+        let has_findings = kind == T::MsgHeartbeat
+            && self.findings != Findings::default()
+            && core.protocol() >= VITALS;
+        let findings = has_findings.then(|| self.findings.clone());
+        let report = self.report(core, message);
+        let question = comparer.question(core, message.to(), kind);
+        let answer = if kind == T::MsgHeartbeatResponse { comparer.take_answer() } else { None };
+        if report.is_some() || findings.is_some() || question.is_some() || answer.is_some() {
+            let attachment = Attachment { report, findings, question, answer };
+            message.vitals = Some(attachment.encode_to_vec().into());
         }
-        if kind == T::MsgHeartbeat && self.findings != Findings::default() {
-            message.vitals = Some(self.findings.encode_to_vec().into());
-        }
-        let sent = (core.tick, message.to());
+    }
+
+    /// The report for an outgoing message, if one is due.
+    fn report(&mut self, core: &Core, message: &Message) -> Option<Report> {
+        use MessageType as T;
+        let (kind, sent) = (message.inner.get_msg_type(), (core.tick, message.to()));
         let responds = matches!(kind, T::MsgHeartbeatResponse | T::MsgAppendResponse);
         // Only periodic heartbeats lack a context. Those of ReadIndex rounds have one.
         let is_periodic = kind == T::MsgHeartbeatResponse && message.inner.context.is_empty();
-        if kind == T::MsgRequestVoteResponse || is_periodic || (responds && self.sent != sent) {
-            self.sent = sent;
-            let report = Report {
-                clock: core.clock,
-                calls_fail: self.links.calls_fail,
-                unreached: self.links.unreached.iter().copied().take(MAX_LISTED).collect(),
-                was_uncallable: core.tick < self.uncallable_until,
-            };
-            message.vitals = Some(report.encode_to_vec().into());
+        let is_due =
+            kind == T::MsgRequestVoteResponse || is_periodic || (responds && self.sent != sent);
+        if !is_due || core.protocol() < VITALS {
+            return None;
         }
+        self.sent = sent;
+        Some(Report {
+            clock: core.clock,
+            calls_fail: self.links.calls_fail,
+            unreached: self.links.unreached.iter().copied().take(MAX_LISTED).collect(),
+            was_uncallable: core.tick < self.uncallable_until,
+        })
     }
 
     /// Records the health data of an incoming message. Bytes that do not decode count as absent.
     pub(super) fn receive(
         &mut self,
         core: &mut Core,
+        comparer: &mut Comparer,
         from: RaftId,
         kind: MessageType,
         extra: HeartbeatExtra,
         bytes: Option<&[u8]>,
     ) {
+        let (mut report, mut findings) = (None, None);
+        if let Some(attachment) = bytes.and_then(|bytes| Attachment::decode(bytes).ok()) {
+            (report, findings) = (attachment.report, attachment.findings);
+            if let Some(question) = attachment.question.filter(|_| from == core.raw.raft.leader_id)
+            {
+                comparer.on_question(core, question, kind);
+            }
+            if let Some(answer) = &attachment.answer {
+                comparer.on_answer(core, from, answer);
+            }
+        }
         if kind == MessageType::MsgHeartbeat {
             if from == core.raw.raft.leader_id {
                 let level = LEVELS.iter().find(|(code, _)| *code == extra.health);
                 let health = level.map(|(_, level)| (core.term(), *level));
                 core.status_changed |= std::mem::replace(&mut self.leader_health, health) != health;
-                let findings = bytes.and_then(|bytes| Findings::decode(bytes).ok());
                 self.set_findings(core, findings.unwrap_or_default());
             }
             return;
@@ -117,7 +156,7 @@ impl Vitals {
             let versions = Versions { protocol: or_oldest(extra.protocol), program: extra.program };
             core.status_changed |= peer.versions.replace(versions) != Some(versions);
         }
-        if let Some(report) = bytes.and_then(|bytes| Report::decode(bytes).ok()) {
+        if let Some(report) = report {
             core.status_changed |= peer.calls_fail() != report.calls_fail;
             peer.report = Some(Received { report, tick: core.tick, clock: core.clock });
         }

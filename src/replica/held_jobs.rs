@@ -44,6 +44,7 @@ impl HeldJobs {
             | Job::Capture { .. }
             | Job::Install { .. }
             | Job::Sync { .. }
+            | Job::Digest { .. }
             | Job::Replace { .. } => MAX_BYTES,
         };
         self.jobs.push(job);

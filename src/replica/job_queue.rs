@@ -10,7 +10,7 @@ use std::mem;
 
 use super::batch::{MAX_BATCH, MAX_BATCH_BYTES};
 use crate::node::effect::{Committed, Job};
-use crate::node::event::Event;
+use crate::node::event::{Digested, Event};
 use crate::types::Index;
 use crate::zoo::{self, Bug};
 
@@ -97,6 +97,9 @@ impl Superseded {
             match job {
                 Job::Apply(entries) => skip_covered(entries),
                 Job::Capture { .. } | Job::Sync { .. } => report(Event::CaptureReplaced),
+                Job::Digest { round } => {
+                    report(Event::Digested { round, digested: Digested::Superseded });
+                }
                 Job::Install { .. } => keep_from = Some(self.by),
                 Job::Query(_) | Job::Replace { .. } | Job::DropBackups { .. } => {}
             }

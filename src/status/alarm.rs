@@ -13,7 +13,7 @@
 
 mod wording;
 
-use super::{Audience, Health, Problem};
+use super::{Audience, Health, Level, Problem};
 use crate::types::NodeId;
 use wording::{WORDINGS, Wording};
 
@@ -56,6 +56,10 @@ pub(crate) enum Kind {
 
 impl Kind {
     const COUNT: usize = Self::FileDamaged as usize + 1;
+
+    pub(crate) fn level(self) -> Level {
+        self.wording().level
+    }
 
     fn wording(self) -> &'static Wording {
         &WORDINGS[self as usize]
@@ -113,7 +117,7 @@ fn escape(text: &mut String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::{Level, Role, Status};
+    use crate::status::{Role, Status};
 
     fn follower() -> Status {
         Status { id: 1, role: Role::Follower, leader_id: 2, ..Status::default() }

@@ -120,6 +120,8 @@ pub(crate) struct Replicas {
     /// The index of the last comparison in which two or more members took part; 0 if this node
     /// knows of none.
     pub(crate) compared_at: Index,
+    /// The leader's clock at the end of that comparison, in milliseconds since 1970.
+    pub(crate) compared_millis: u64,
     /// Whether this node refuses reads, because it is in the minority (`Checks::isolate_minority`).
     pub(crate) is_isolated: bool,
     /// The release of this node and, on a leader, of each member that reports its release.

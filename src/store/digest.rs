@@ -8,9 +8,10 @@ use std::io::{self, Write};
 
 use sha2::{Digest as _, Sha256};
 
+use super::Store;
 use super::stream::{BoxError, Capture};
 use crate::types::Index;
-use crate::types::digest::{ReplyDigest, mix};
+use crate::types::digest::{Program, ReplyDigest, mix};
 
 /// The version of the digests of this release.
 const FORMAT: u64 = 1;
@@ -172,9 +173,15 @@ pub trait Internals {
     fn dropped_fields(&self) -> Option<String>;
 }
 
-/// Identifies the programs whose digests must be equal.
-pub(crate) fn program_id(version: u32, store: Option<&dyn Internals>) -> u64 {
-    mix(mix(FORMAT, version.into()), store.map_or(0, Internals::schema))
+/// Describes the program with this `Config::program_version` and this Store.
+pub(crate) fn program(version: u32, store: &dyn Store) -> Program {
+    let id = mix(mix(FORMAT, version.into()), store.internals().map_or(0, Internals::schema));
+    Program { id, compares_replies: store.replies_are_comparable() }
+}
+
+/// The digests of the replies in the last call of `apply_commands`, for each entry.
+pub(crate) fn of_last_batch(store: &dyn Store) -> &[(Index, ReplyDigest)] {
+    store.internals().map_or(&[], |internals| internals.reply_digests().entries())
 }
 
 /// The digest of the replies of each entry of a batch.

@@ -18,6 +18,15 @@ pub(crate) fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
     mix(hash.wrapping_add(bytes.len() as u64), last)
 }
 
+/// What a node must know about its program to compare its replica with the others.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Program {
+    /// Members with the same id run the same program, so their digests must be equal.
+    pub(crate) id: u64,
+    /// `Store::replies_are_comparable`.
+    pub(crate) compares_replies: bool,
+}
+
 /// The replies to one entry, or the sum of such digests for a range of entries. A sum needs no
 /// common starting point, so a replica that began from a snapshot can take part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -15,6 +15,7 @@ use crate::replica::suspects::Failure;
 use crate::replica::whole_state::{RestoreFailed, check_backup_index, check_restore, check_sync};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
+use crate::status::alarm::Kind;
 use crate::store::Store;
 use crate::store::stream::Snapshot;
 use crate::tasks;
@@ -89,7 +90,10 @@ impl<S: Store> Task<S> {
     }
 
     /// Runs a file operation on a blocking thread while the Store continues.
-    fn in_background(&mut self, work: impl FnOnce(&SnapshotDir, &Group) + Send + 'static) {
+    pub(super) fn in_background(
+        &mut self,
+        work: impl FnOnce(&SnapshotDir, &Group) + Send + 'static,
+    ) {
         while self.writes.try_join_next().is_some() {}
         let shared = self.shared.clone();
         tasks::spawn_blocking(&mut self.writes, move || work(&shared.snapshots, &shared.group));
@@ -130,7 +134,7 @@ impl<S: Store> Task<S> {
             info!(self.shared.group.host.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
         }
         self.applied = index;
-        self.shared.group.inbox.applied(index);
+        self.shared.group.inbox.applied(index, &[]);
         self.note_success().await;
         Ok(())
     }
@@ -159,6 +163,8 @@ impl<S: Store> Task<S> {
             return Ok(Restored::Failed(failed));
         }
         self.applied = index;
+        let dropped = self.store.internals().and_then(|internals| internals.dropped_fields());
+        self.shared.group.set_alarm(Kind::FieldsDropped, dropped);
         Ok(Restored::Whole(size))
     }
 }

@@ -9,8 +9,8 @@ use slog::{info, warn};
 use super::Group;
 use crate::error::{Error, Result};
 use crate::lock::lock;
-use crate::status::Status;
 use crate::status::alarm::{Alarm, Kind};
+use crate::status::{Level, Status};
 
 /// The detail of each alarm that is raised.
 #[derive(Debug, Default)]
@@ -47,6 +47,9 @@ impl Group {
         }
         match (&before, &detail) {
             _ if before == detail => return,
+            (None, Some(reason)) if kind.level() != Level::Unavailable => {
+                warn!(self.host.logger, "this node has a health problem"; "reason" => reason)
+            }
             (None, Some(reason)) => {
                 warn!(self.host.logger, "this node is unavailable"; "reason" => reason)
             }

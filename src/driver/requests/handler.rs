@@ -13,15 +13,18 @@
 mod propose;
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use slog::{info, warn};
 
+use crate::config::LONGEST_TIMEOUT;
 use crate::driver::group::Group;
 use crate::driver::snapshot_transfer::Snapshotter;
 use crate::error::{Error, Result};
 use crate::host::View;
+use crate::node::comparison::wire;
 use crate::node::event::{Applied, Change, Changed, Event};
 use crate::node::versions;
 use crate::pb;
@@ -37,6 +40,10 @@ use crate::zoo::{self, Bug};
 /// The command with which a member asks the leader to reset the cluster's agreed time to the system
 /// clocks ([`Event::ResetTime`]).
 pub(crate) const RESET_TIME: &str = "reset-time";
+
+/// The command with which a member asks the leader to compare the replicas. Its timeout follows, in
+/// milliseconds.
+pub(crate) const COMPARE: &str = "member-compare ";
 
 /// Serves the requests of the `admin` layer, which the driver cannot import.
 #[async_trait]
@@ -144,6 +151,14 @@ impl PeerHandler {
         Ok(Answer::Done(changes::done(&changed)))
     }
 
+    async fn compare(&self, millis: &[u8]) -> Result<Answer> {
+        let millis = std::str::from_utf8(millis).ok().and_then(|millis| millis.parse().ok());
+        let timeout = Duration::from_millis(millis.unwrap_or(0)).min(LONGEST_TIMEOUT);
+        let comparison = self.group.ask(timeout, |reply| Event::Compare { reply }).await?;
+        let report = Applied { index: comparison.index, data: wire::encode(comparison) };
+        Ok(Answer::Proposed(pb::Proposed { outcomes: vec![outcomes::outcome(Ok(report), None)] }))
+    }
+
     /// Refuses an address change from a copy of a data directory that runs alongside the original.
     fn check_boot(&self, change: &Change, boot: u64) -> Result<()> {
         let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
@@ -189,6 +204,11 @@ impl PeerHandler {
         if request.order == RESET_TIME && !request.cluster_id.is_empty() {
             let Applied { index, .. } = self.ask(|reply| Event::ResetTime { reply }).await?;
             return Ok(Answer::Done(pb::Done { index, waits: None }));
+        }
+        if let Some(millis) = request.order.strip_prefix(COMPARE.as_bytes())
+            && !request.cluster_id.is_empty()
+        {
+            return self.compare(millis).await;
         }
         let Some(kind) = request.kind else {
             let unknown = "this node does not know this kind of request: upgrade it";

@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::io::Cursor;
 
+use super::caller::Caller;
+use super::comparison;
 use super::machine::{Life, StoreFault};
 use super::marks::Mark;
 use super::plan::Knob;
@@ -76,6 +78,10 @@ impl World {
             Some(Job::Replace { index, backup }) => {
                 self.restore_backup(id, epoch, index, backup).map_err(Cause::of_backup)
             }
+            Some(Job::Digest { round }) => {
+                self.digest(id, epoch, round);
+                Ok(())
+            }
             Some(Job::DropBackups { below }) => {
                 // NB: if a file cannot be removed, the next start tries again.
                 let _ = r.snapshots.drop_backups(below);
@@ -116,15 +122,14 @@ impl World {
                 Some(StoreFault::Panic) => Err(Box::new("injected fault") as Box<_>),
                 Some(StoreFault::Fail) => Ok(vec![Err(Error::fatal("injected fault"))]),
                 None => {
-                    let commands = batch.proposals.iter().map(|p| p.data);
-                    let call = r.store.apply_commands(&batch.proposals);
-                    let called = self.caller.call(id, "apply_batch", commands, call);
-                    called.map_err(|panicked| Box::new(panicked.to_string()) as Panic)
+                    let wrong =
+                        self.divergence.as_mut().and_then(|d| d.spoil(id, &batch.proposals));
+                    call_store(&self.caller, id, &mut *r.store, &batch, wrong)
                 }
             };
             let blame = blame(&batch, &answers);
             let (answers, failure) = examine(&batch.proposals, answers);
-            if failure.is_none() {
+            if failure.is_none() && self.divergence.is_none() {
                 self.oracle.answered(id, &batch, &answers, &mut self.marks);
             }
             drop(batch);
@@ -143,6 +148,8 @@ impl World {
             if r.suspects.is_cleared_at(last) {
                 (m.notes, r.suspects.notes) = (Vec::new(), Vec::new());
             }
+            let replied = comparison::replied(m.speaks, &*r.store);
+            r.input.completions.extend(replied);
             self.complete(id, epoch, Event::Applied { index: last });
             rest = rest.get_mut(counts.len()..).unwrap_or_default();
         }
@@ -215,7 +222,7 @@ impl World {
         let data = self.caller.must(id, "the view that capture has returned", None, write);
         let capture = match data {
             Ok(data) => {
-                if self.subject.mixed {
+                if self.subject.mixed && self.divergence.is_none() {
                     self.oracle.captured_state(id, position.index, mix(DIGEST, &data));
                 }
                 match self.fails_snapshot_write(id) {
@@ -259,7 +266,7 @@ impl World {
         let restored = self.caller.must(id, "restore", Some(&data), call);
         check_restore(&snapshot, Ok(restored)).map_err(|e| Cause::Store(e.of_snapshot(), None))?;
         r.applied = index;
-        if self.subject.mixed {
+        if self.subject.mixed && self.divergence.is_none() {
             let restored = self.caller.must(id, "capture", None, state_of(&*r.store, |view| view));
             let states = [Some(&data), restored.as_ref().ok()];
             self.oracle.restored(id, index, states.map(|s| s.map_or(0, |s| mix(DIGEST, s))));
@@ -269,6 +276,23 @@ impl World {
         self.complete(id, epoch, Event::Installed { index });
         Ok(())
     }
+}
+
+/// Applies a batch. `wrong` is the position of a command to replace, and its replacement.
+fn call_store(
+    caller: &Caller,
+    id: NodeId,
+    store: &mut dyn Store,
+    batch: &Batch<'_>,
+    wrong: Option<(usize, Vec<u8>)>,
+) -> Result<Answers, Panic> {
+    let mut commands = batch.proposals.clone();
+    if let Some((at, data)) = &wrong {
+        commands[*at].data = data;
+    }
+    let call = store.apply_commands(&commands);
+    let called = caller.call(id, "apply_batch", commands.iter().map(|c| c.data), call);
+    called.map_err(|panicked| Box::new(panicked.to_string()) as Panic)
 }
 
 /// Captures a Store and writes the view, as `adapt` returns it, to memory.

@@ -1,6 +1,7 @@
 //! The life cycle of a node: bootstrap, starts from any disk, and crashes.
 
 use super::clocks::Clock;
+use super::comparison;
 use super::disk_model::Contents;
 use super::machine::{Life, LogJob, Machine, Running, addr, config_of, incarnation};
 use super::marks::Mark;
@@ -243,6 +244,8 @@ impl World {
         let unloads = self.plan.get(Knob::Syncs) > 0 && storage.log.reads_back();
         let node =
             node.with_window([None, Some(0), Some(500)][id as usize % 3].filter(|_| unloads));
+        let (checks, program) = comparison::checks(self.at(id).speaks, &*store);
+        let node = node.with_checks(checks, program);
         let seeds = self.churn.seeds(id);
         let (nominal, real) = (self.config.heartbeat.as_micros() as Time, self.at(id).tick);
         let clock =
@@ -276,6 +279,7 @@ impl World {
             next_discovery: 0,
             removed: None,
             status: crate::status::Status::default(),
+            replicas: Default::default(),
             stopping: false,
         })
     }

@@ -23,6 +23,7 @@ use crate::replica::job_queue::JobQueue;
 use crate::replica::suspects::{Cause, Note, Suspects};
 use crate::snapshot::dir::SnapshotDir;
 use crate::status::Status;
+use crate::status::comparison::Replicas;
 use crate::store::Store;
 use crate::testing::vfs::FaultyVfs;
 use crate::types::{Incarnation, Index, Membership, NodeId, Position, RaftId};
@@ -81,6 +82,7 @@ pub(super) struct Running {
     pub(super) removed: Option<Time>,
     /// The last status that the node has published.
     pub(super) status: Status,
+    pub(super) replicas: Replicas,
     /// Whether a clean shutdown has begun.
     pub(super) stopping: bool,
 }

@@ -143,6 +143,8 @@ marks! {
     JobsSuperseded "a snapshot from a peer replaces jobs that the Store has not begun";
     RestoreSuperseded "a snapshot from a peer replaces the restore of an older one";
     SkipAdvised "a failure of a Store names an entry that may be skipped";
+    StatesCompared "the states of two or more members are compared while faults go on";
+    DivergenceNamed "every member names the node and the entry at which a Store has gone wrong";
 }
 
 /// How often each situation occurred.

@@ -88,6 +88,7 @@ mod check;
 mod churn;
 mod clients;
 mod clocks;
+mod comparison;
 mod disk;
 mod disk_model;
 mod disk_space;

@@ -31,6 +31,7 @@ impl World {
         self.mark_releases(&self.members_up());
         self.demand_rest();
         self.verdict();
+        self.demand_detection();
     }
 
     /// Ends every fault for a random majority. All other machines are gone for good.
@@ -189,7 +190,7 @@ impl World {
     }
 
     /// The running nodes that the leader knows as members.
-    fn members_up(&self) -> Vec<NodeId> {
+    pub(super) fn members_up(&self) -> Vec<NodeId> {
         let leader = self.ready_leader().and_then(|id| self.machines[&id].node()?.members());
         let is_member = |raft_id| leader.is_some_and(|m| m.by_raft(raft_id).is_some());
         self.ids(|m| m.is_up() && m.raft_id.is_some_and(is_member))
@@ -201,7 +202,7 @@ impl World {
     }
 
     /// Requires that every running member holds and has applied the whole log of the leader.
-    fn demand_rest(&mut self) {
+    pub(super) fn demand_rest(&mut self) {
         let end = self.now() + REST;
         while self.calls.carry_commands() || !(self.is_answered() && self.has_converged()) {
             assert!(self.now() < end, "the healed cluster never converges: {self}");

@@ -16,6 +16,7 @@ use super::plan::{Knob, Plan};
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::rng::Rng;
+use crate::store::digest::DigestView;
 use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::idempotency::IdempotentStore;
 use crate::store::stream::{BoxError, Capture, Snapshot};
@@ -216,6 +217,14 @@ impl Store for Mixed {
         Ok(bincode::serialize(self)?)
     }
 
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        Ok(Some(self.capture().await?.into()))
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
+    }
+
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
         *self =
             bincode::deserialize(snapshot).map_err(|e| Error::fatal(std::io::Error::other(e)))?;
@@ -288,6 +297,14 @@ impl DurableStore for Disk {
     fn capture(&self) -> Result<Capture, BoxError> {
         let view = (self.image.state.clone(), self.image.answers.clone());
         Ok(Capture::new(move |out| Ok(bincode::serialize_into(out, &view)?)))
+    }
+
+    fn digest(&self) -> Result<Option<DigestView>, BoxError> {
+        Ok(Some(self.capture()?.into()))
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {

@@ -11,6 +11,7 @@ use super::caller::Caller;
 use super::calls::Calls;
 use super::churn::Churn;
 use super::clients::Clients;
+use super::comparison::Divergence;
 use super::machine::{Life, LogJob, Machine, Running, config};
 use super::marks::{Mark, Marks};
 use super::nemesis::Nemesis;
@@ -99,6 +100,8 @@ pub(super) struct World {
     pub(super) trace: Trace,
     pub(super) subject: Subject,
     pub(super) caller: Caller,
+    /// The Store that goes wrong at the end of the run. The oracle then compares no Stores.
+    pub(super) divergence: Option<Divergence>,
     /// Whether the second phase has begun, in which there are no faults.
     pub(super) healed: bool,
     /// Whether all machines take part in the second phase.
@@ -126,6 +129,7 @@ impl World {
             trace,
             subject,
             caller: Caller::new(watched),
+            divergence: None,
             healed: false,
             whole: false,
             plan: plan.clone(),
@@ -349,6 +353,8 @@ impl World {
             Effect::Forward { leader, work } => self.forward(id, leader, work),
             Effect::SetPeers(membership) => self.set_peers(id, epoch, membership),
             Effect::Publish(status) => self.publish(id, *status),
+            Effect::PublishReplicas(replicas) => self.publish_replicas(id, *replicas),
+            Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
             Effect::Fatal(error) => self.stopped(id, &Cause::Node(error)),
         }
     }

@@ -206,7 +206,8 @@ impl Machine {
                 // The files of superseded snapshots stay until the next compaction.
                 self.jobs.push([job]).finish(|event| self.push(event));
             }
-            Effect::Publish(_) | Effect::UseProtocol(_) => {}
+            Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
+            Effect::Publish(_) | Effect::PublishReplicas(_) | Effect::UseProtocol(_) => {}
             Effect::Fatal(error) => self.fatal = Some(error),
         }
         None

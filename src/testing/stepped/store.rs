@@ -6,8 +6,9 @@ use super::Machine;
 use super::disk::File;
 use crate::node::effect::{Committed, Job};
 use crate::node::envelope::{self, Envelope};
-use crate::node::event::{Applied, Event, Freshness, Read};
+use crate::node::event::{Applied, Digested, Event, Freshness, Read};
 use crate::replica::batch::{self, Batch};
+use crate::types::digest::mix_bytes;
 use crate::types::{EntryKind, Index, Membership, Position, SnapshotMeta};
 
 #[derive(Debug, Default)]
@@ -69,6 +70,10 @@ impl Machine {
             Job::Replace { index, .. } => {
                 self.store.applied = index;
                 Event::Applied { index }
+            }
+            Job::Digest { round } => {
+                let digest = mix_bytes(0, self.store.state.join(" ").as_bytes());
+                Event::Digested { round, digested: Digested::Digest(digest) }
             }
             Job::DropBackups { .. } => return,
         };

@@ -182,7 +182,7 @@ async fn a_refusal_names_the_leader_where_it_is_reached() {
 async fn peers_take_permits_like_everybody() {
     let config = Config {
         max_pending_requests: 1,
-        request_timeout: std::time::Duration::from_millis(1),
+        request_timeout: Duration::from_millis(1),
         ..Config::default()
     };
     let handler = handler_with(config);

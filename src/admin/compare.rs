@@ -1,0 +1,81 @@
+//! Compares the replicas on request, and reports the known differences.
+
+use std::time::Duration;
+
+use crate::driver::requests::handler::COMPARE;
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::mailbox::Mailbox;
+use crate::node::comparison::wire;
+use crate::node::event::Event;
+use crate::pb::{self, refused::Code, response::Kind as Answer};
+use crate::replica::outcomes;
+use crate::retry::Retry;
+use crate::status::comparison::{Comparison, Difference};
+
+impl Mailbox {
+    /// Compares the whole state of all members at one log index, which is not older than this call.
+    /// It appends nothing to the log, and a difference stops nothing. The leader also does this
+    /// periodically: see [`Checks`](crate::Checks).
+    ///
+    /// A [`StateMachine`](crate::StateMachine) takes part by itself, a `Store` if it implements
+    /// [`Store::digest`](crate::Store::digest). Each member reads its whole state, so for a large
+    /// one, give this call more time with [`Mailbox::with_timeout`].
+    ///
+    /// # Errors
+    /// `Timeout` if the deadline passes first; the comparison continues, and a difference then
+    /// shows in [`Mailbox::difference`]. `NoLeader` if there was none until then, and `NotReady`
+    /// if the leader runs an earlier release. It is safe to repeat.
+    #[doc(alias = "verify", alias = "consistency_check")]
+    pub async fn compare(&self) -> Result<Comparison> {
+        self.check_caller()?;
+        let mut retry =
+            Retry::on_any_executor(self.group.host.config.heartbeat).within(self.timeout);
+        loop {
+            match self.compare_on_leader(retry.remaining()).await {
+                Err(Error::NotLeader { .. } | Error::NoLeader | Error::Unreachable { .. }) => {
+                    if !retry.wait().await {
+                        return self.explain(Err(Error::Timeout));
+                    }
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn compare_on_leader(&self, timeout: Duration) -> Result<Comparison> {
+        let leader = self.group.leader().filter(|_| !self.group.leads());
+        let Some(leader) = leader else {
+            return self.group.ask(timeout, |reply| Event::Compare { reply }).await;
+        };
+        let order = format!("{COMPARE}{}", timeout.as_millis()).into();
+        let request = pb::Request { order, ..pb::Request::default() };
+        let answer = match self.group.send(&leader, request, timeout).await {
+            // A comparison changes nothing, so a lost request is repeated.
+            Err(Error::Unknown { .. }) => return Err(Error::NotLeader { leader: None }),
+            answer => answer?,
+        };
+        let outcome = match answer {
+            Answer::Refused(refused) if refused.code == i32::from(Code::Invalid) => None,
+            Answer::Refused(refused) => return Err(outcomes::error(&refused, 0, 0)),
+            Answer::Proposed(mut proposed) => proposed.outcomes.pop(),
+            _ => None,
+        };
+        let report = outcome.and_then(|outcome| outcomes::applied(outcome, 0, 0).ok());
+        report.and_then(|report| wire::decode(&report.data)).ok_or_else(|| Error::NotReady {
+            reason: format!(
+                "the leader, node {}, runs a release that cannot compare replicas: upgrade it, or \
+                 transfer leadership",
+                leader.id
+            ),
+        })
+    }
+
+    /// The members whose replies or states are known to differ, if any. Every member learns of a
+    /// difference from the leader, and reports it in its health until a comparison finds that it
+    /// is gone.
+    #[doc(alias = "divergence")]
+    pub fn difference(&self) -> Option<Difference> {
+        lock(&self.group.replicas).difference.clone()
+    }
+}
