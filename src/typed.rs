@@ -5,19 +5,26 @@
 //! - If a replica cannot decode a committed command, it stops. It never skips the command, because
 //!   its state would then differ from that of the others.
 //! - A command or a snapshot is only used after its bytes have been decoded again as a check.
+//! - Equal states and equal replies have equal digests, in whatever order their hashed collections
+//!   iterate.
 
 mod codec;
 mod depth;
+mod digest;
+mod dropped;
 mod handle;
 mod narrow;
+mod scalar;
+mod schema;
 mod shape;
+mod stored;
 
 use std::fmt;
-use std::io::Read as _;
+use std::io::{Read as _, Write};
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use async_trait::async_trait;
 use serde::Serialize;
@@ -28,15 +35,19 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
-use crate::store::stream::{Capture, Snapshot};
+use crate::store::digest::{DigestView, Internals, ReplyDigests};
+use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::{self, Context, Store};
 use crate::types::Index;
+use crate::types::digest::mix;
 pub use codec::MessagePack;
-use codec::{Subject, Unchecked, decode_as, decode_stored};
+use codec::{Subject, Unchecked, decode_as, decode_noting, decode_stored};
 pub use handle::Handle;
 
 const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or by an older or newer \
-    version of this one. Run the program that proposed it on this node";
+    version of this one. Run a program that can read it on this node: if a field or variant was \
+    renamed, keep its stored name with #[serde(rename = \"old name\")]. Do not skip the entry, \
+    because the command may have been acknowledged. See docs/changing.md";
 
 /// Your replicated state, and how a command changes it.
 ///
@@ -74,15 +85,22 @@ const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or b
 /// ```
 ///
 /// `apply` must be deterministic: it must not depend on the system clock, random numbers, or the
-/// iteration order of a `HashMap`. No command is applied while a snapshot is encoded. The snapshot
-/// is then decoded on another thread as a check, which takes the memory of a second state. For a
-/// state above a few hundred megabytes, implement [`Store`].
+/// iteration order of a `HashMap`. Replicas compare digests of their replies and states, and report
+/// a [`Difference`](crate::Difference) in their health.
+///
+/// No command is applied while the state is encoded for a snapshot or hashed for a comparison,
+/// unless you implement [`StateMachine::view`]. A snapshot is decoded again on another thread as a
+/// check, which takes the memory of a second state. For a state above a few hundred megabytes,
+/// implement [`Store`].
 ///
 /// # New versions of your types
-/// Fields and variants are stored by name.
-/// - A new field needs `#[serde(default)]`.
-/// - A renamed field or variant needs `#[serde(rename = "old name")]`. With a default alone, its
-///   stored value is silently lost.
+/// Fields and variants are stored by name. `docs/changing.md` has the steps for each change.
+/// - To rename a field or variant, keep its stored name with `#[serde(rename = "old name")]`. Do
+///   not use `default`, which loses the stored value, or `alias`, which writes a name that nodes
+///   with the old program cannot read.
+/// - A field that is really new needs `#[serde(default)]`.
+/// - A node that restores a snapshot with a field that it does not know drops that field, and
+///   reports it in its log and its health.
 /// - A field with `#[serde(skip)]` is reset whenever a snapshot is restored, so `apply` must not
 ///   depend on it.
 /// - Propose a command with a new variant or field only when every node runs a program that knows
@@ -112,6 +130,17 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
         let _ = command;
         0
     }
+
+    /// Returns a copy of the state, if that is cheap: `Some(self.clone())` for a state made of
+    /// persistent collections, or of `Arc`s that `apply` changes with `Arc::make_mut`. Snapshots
+    /// and comparisons then read the copy while commands are applied. Default: `None`, and applies
+    /// wait for them.
+    ///
+    /// Later commands must not change the copy, so it must not share a `Mutex` or an atomic with
+    /// the state.
+    fn view(&self) -> Option<Self> {
+        None
+    }
 }
 
 /// Encodes values for the log and for snapshots. All nodes of a cluster must use the same codec.
@@ -138,12 +167,27 @@ struct Applied<M> {
 /// Adapts a [`StateMachine`] to [`Store`]. Clones share the state.
 pub struct Machine<M, C = MessagePack> {
     state: Arc<RwLock<Applied<M>>>,
+    /// The digests of the replies in the last batch that this clone has applied.
+    replies: ReplyDigests,
+    /// The fields that this clone has dropped in its last restore.
+    dropped: dropped::Fields,
     codec: PhantomData<C>,
+}
+
+impl<M, C> Machine<M, C> {
+    fn sharing(state: Arc<RwLock<Applied<M>>>) -> Self {
+        let (replies, dropped) = Default::default();
+        Self { state, replies, dropped, codec: PhantomData }
+    }
+
+    fn read(&self) -> Result<RwLockReadGuard<'_, Applied<M>>> {
+        self.state.read().map_err(|_| Error::fatal("apply has panicked"))
+    }
 }
 
 impl<M, C> Clone for Machine<M, C> {
     fn clone(&self) -> Self {
-        Self { state: self.state.clone(), codec: PhantomData }
+        Self::sharing(self.state.clone())
     }
 }
 
@@ -151,8 +195,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// Wraps a state machine. [`Raft::typed`] does this for you. With another constructor of
     /// [`Raft`], pass a clone, and keep the original for [`Machine::handle`].
     pub fn new(state: M) -> Self {
-        let state = Arc::new(RwLock::new(Applied { machine: state, index: 0 }));
-        Self { state, codec: PhantomData }
+        Self::sharing(Arc::new(RwLock::new(Applied { machine: state, index: 0 })))
     }
 
     /// Returns a handle to this state machine. `mailbox` must belong to the node that runs it.
@@ -185,35 +228,50 @@ fn decode_entry<M: StateMachine, C: Codec>(
     entry.iter().map(decode).collect()
 }
 
-/// Encodes a reply in whichever format preserves it. There is no need to wait for a protocol
-/// version: a caller that cannot read that format could not have read this value in the older one.
-fn encode_reply<M: StateMachine, C: Codec>(reply: &M::Reply) -> Result<Vec<u8>> {
-    // A lost reply affects only the caller, so the node keeps running.
-    codec::encode_reply::<_, C>(reply).map_err(|reason| lost_reply("encoded", &reason))
-}
-
 fn lost_reply(step: &str, reason: &str) -> Error {
     Error::rejected(format!("the command was applied, and its reply cannot be {step}: {reason}"))
 }
 
-fn decode_state<M: StateMachine, C: Codec>(snapshot: &[u8]) -> Result<M> {
-    decode_stored::<M, C>(snapshot).map_err(|reason| {
-        Error::fatal(format!(
-            "this program cannot decode the snapshot ({reason}). If the types of the state have changed, start the \
-             version that wrote it, or give each new field #[serde(default)] and each renamed field or variant \
-             #[serde(alias = \"old name\")]: a renamed field with only a default loses its stored value"
-        ))
-    })
+fn undecodable(reason: String) -> Error {
+    Error::fatal(format!(
+        "this program cannot decode the snapshot ({reason}). If the types of the state have \
+         changed, start the version that wrote it, or fix this one. A renamed field or variant \
+         needs #[serde(rename = \"old name\")]: with a default it would lose its stored value. \
+         Only a field that is really new takes #[serde(default)]. See docs/changing.md"
+    ))
 }
 
 fn unencodable(reason: &str) -> String {
     format!("the state cannot be encoded: {reason}")
 }
 
+fn encode_state<M: StateMachine, C: Codec>(state: &M) -> Result<Unchecked, String> {
+    Unchecked::new::<M, C>(Subject::State, state).map_err(|reason| unencodable(&reason))
+}
+
+/// Checks an encoded state, and writes it in a format that the cluster's `protocol` allows.
+fn write_state<M: StateMachine, C: Codec>(
+    encoded: Unchecked,
+    out: &mut dyn Write,
+    protocol: u32,
+) -> Result<(), BoxError> {
+    let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
+    if checked.protocol > protocol {
+        return Err(unencodable(&format!(
+            "its encoding needs protocol version {}, and the cluster uses {protocol}: \
+             upgrade every member, and do not hold the version back with Config::max_protocol",
+            checked.protocol
+        ))
+        .into());
+    }
+    Ok(out.write_all(&checked.bytes)?)
+}
+
 #[async_trait]
 impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     async fn apply_commands(&mut self, batch: &[store::Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());
+        self.replies.clear();
         // Hold the lock for a whole entry, so that an index identifies exactly what a reader saw.
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let index = entry.first().map_or(0, |first| first.context.index);
@@ -223,7 +281,13 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
                 for (decoded, command) in commands.into_iter().zip(entry) {
                     let reply = state.machine.apply(decoded, &command.context);
-                    replies.push(encode_reply::<M, C>(&reply));
+                    // A reply need not wait for a protocol version: a caller that cannot read its
+                    // format could not have read this value in the older one.
+                    let (encoded, digest) = codec::encode_reply::<_, C>(&reply);
+                    // A lost reply affects only the caller: the command counts as applied, and the
+                    // node keeps running.
+                    self.replies.add(index, Some(digest));
+                    replies.push(encoded.map_err(|reason| lost_reply("encoded", &reason)));
                 }
                 state.index = index;
                 Ok(())
@@ -243,21 +307,30 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn capture(&self) -> Result<Capture> {
-        let state = self.state.read().map_err(|_| Error::fatal("apply has panicked"))?;
-        let encoded = Unchecked::new::<M, C>(Subject::State, &state.machine);
-        let encoded = encoded.map_err(|reason| Error::fatal(unencodable(&reason)))?;
-        Ok(Capture::checked(encoded.size(), move |out, protocol| {
-            let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
-            if checked.protocol > protocol {
-                return Err(unencodable(&format!(
-                    "its encoding needs protocol version {}, and the cluster uses {protocol}: \
-                     upgrade every member, and do not hold the version back with Config::max_protocol",
-                    checked.protocol
-                ))
-                .into());
-            }
-            Ok(out.write_all(&checked.bytes)?)
+        let state = self.read()?;
+        if let Some(view) = state.machine.view() {
+            return Ok(Capture::checked(None, move |out, protocol| {
+                let encoded = encode_state::<M, C>(&view)?;
+                drop(view);
+                write_state::<M, C>(encoded, out, protocol)
+            }));
+        }
+        let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
+        Ok(Capture::checked(Some(encoded.size()), move |out, protocol| {
+            write_state::<M, C>(encoded, out, protocol)
         }))
+    }
+
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        digest::view_of(&self.read()?.machine).map(Some)
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
+    }
+
+    fn internals(&self) -> Option<&dyn Internals> {
+        Some(self)
     }
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
@@ -267,16 +340,26 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        let state = decode_state::<M, C>(snapshot)?;
+        let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
         self.state.write().unwrap_or_else(PoisonError::into_inner).machine = state;
         self.state.clear_poison();
+        if !dropped.is_empty() {
+            // A field that this program writes too is not lost. If the state cannot be encoded,
+            // the next snapshot reports that.
+            let unread =
+                || encode_state::<M, C>(&self.read().ok()?.machine).ok()?.unread_fields::<M, C>();
+            if let Ok(Some(unread)) = catch_unwind(AssertUnwindSafe(unread)) {
+                dropped.remove(&unread);
+            }
+        }
+        self.dropped = dropped;
         Ok(())
     }
 
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
         let mut bytes = Vec::new();
         snapshot.read_to_end(&mut bytes)?;
-        decode_state::<M, C>(&bytes).map(drop)
+        decode_stored::<M, C>(&bytes).map(drop).map_err(undecodable)
     }
 
     fn repeats_are_equal(&self) -> bool {
@@ -286,6 +369,20 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     fn check(message: &[u8]) -> Result<()> {
         let decoded = decode_as::<M::Command, C>(Subject::Message, message);
         decoded.map(drop).map_err(|reason| Error::Rejected(format!("not a command: {reason}")))
+    }
+}
+
+impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
+    fn schema(&self) -> u64 {
+        mix(schema::of::<M>(), schema::of::<M::Reply>())
+    }
+
+    fn reply_digests(&self) -> &ReplyDigests {
+        &self.replies
+    }
+
+    fn dropped_fields(&self) -> Option<String> {
+        (!self.dropped.is_empty()).then(|| self.dropped.to_string())
     }
 }
 

@@ -69,10 +69,10 @@ impl Capture {
     /// cluster.
     #[cfg(feature = "typed")]
     pub(crate) fn checked(
-        size: u64,
+        size: Option<u64>,
         write: impl FnOnce(&mut dyn Write, u32) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
-        Self { write: Box::new(write), size: Some(size), protocol: NEWEST, is_checked: true }
+        Self { write: Box::new(write), size, protocol: NEWEST, is_checked: true }
     }
 
     pub(crate) fn is_checked(&self) -> bool {

@@ -16,8 +16,9 @@ use serde::de::DeserializeOwned;
 
 use super::Codec;
 use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stack};
+use super::dropped;
 use super::narrow::Narrow;
-use super::shape::Shape;
+use super::shape::{Shape, reply_digest};
 
 /// Data in any format after format 1 begins with this byte, followed by the format number. No
 /// MessagePack value begins with this byte.
@@ -43,6 +44,8 @@ pub struct MessagePack;
 struct Call {
     formats: Formats,
     subject: Subject,
+    /// Whether decoding notes the fields that the type does not know.
+    notes_dropped: bool,
     /// The depth and digest of the last value encoded.
     shape: Option<Shape>,
 }
@@ -124,7 +127,7 @@ impl Codec for MessagePack {
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-        let subject = CALL.get().subject;
+        let Call { subject, notes_dropped, .. } = CALL.get();
         let limit = subject.max_depth();
         let (depth, rest) = match bytes {
             [LATER_FORMAT, format, ..] if *format != READABLE => {
@@ -142,12 +145,14 @@ impl Codec for MessagePack {
             {
                 let mut reader = Deserializer::from_read_ref(readable).with_human_readable();
                 reader.set_max_depth(MAX_STORED_DEPTH);
-                with_stack(depth::of_bytes(readable, limit)?.0, || T::deserialize(&mut reader))
+                with_stack(depth::of_bytes(readable, limit)?.0, || {
+                    dropped::deserialize(&mut reader, notes_dropped)
+                })
             }
             _ => {
                 let mut reader = Deserializer::from_read_ref(bytes);
                 reader.set_max_depth(MAX_STORED_DEPTH);
-                with_stack(depth, || T::deserialize(&mut reader))
+                with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped))
             }
         };
         value.map_err(|e| e.to_string())
@@ -158,6 +163,16 @@ impl Codec for MessagePack {
 /// written.
 pub(super) fn decode_stored<T: DeserializeOwned, C: Codec>(bytes: &[u8]) -> Result<T, String> {
     decode_as::<T, C>(Subject::Stored, bytes)
+}
+
+/// Like [`decode_stored`], and also returns the fields that `T` does not know. There are none
+/// unless `C` is or calls the default codec.
+pub(super) fn decode_noting<T: DeserializeOwned, C: Codec>(
+    bytes: &[u8],
+) -> Result<(T, dropped::Fields), String> {
+    let call = Call { subject: Subject::Stored, notes_dropped: true, ..Call::default() };
+    let (value, fields) = dropped::Fields::collect(|| call.run(|| C::decode(bytes)).0);
+    Ok((value?, fields))
 }
 
 pub(super) fn decode_as<T: DeserializeOwned, C: Codec>(
@@ -173,9 +188,9 @@ pub(super) struct Unchecked {
     subject: Subject,
     compact: Vec<u8>,
     readable: Option<Vec<u8>>,
-    /// Digest of the original value. `None` for other codecs, which need not preserve a value
+    /// The shape of the original value. `None` for other codecs, which need not preserve a value
     /// exactly.
-    digest: Option<u64>,
+    shape: Option<Shape>,
 }
 
 /// An encoding that has passed the round-trip check.
@@ -189,19 +204,25 @@ impl Unchecked {
     /// # Errors
     /// If the codec fails.
     pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
-        let encode = |formats| Call { formats, subject, shape: None }.run(|| C::encode(value));
+        let encode =
+            |formats| Call { formats, subject, ..Call::default() }.run(|| C::encode(value));
         let (compact, shape) = encode(Formats::Compact);
         let compact = compact?;
         let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
         let readable = has_two_forms.then(|| encode(Formats::Readable).0).transpose()?;
         let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
-        let digest = shape.filter(|_| is_default).map(|shape| shape.digest);
-        Ok(Self { subject, compact, readable, digest })
+        Ok(Self { subject, compact, readable, shape: shape.filter(|_| is_default) })
     }
 
     /// The size in the first format, in bytes.
     pub(super) fn size(&self) -> u64 {
         self.compact.len() as u64
+    }
+
+    /// The fields that `T` writes but does not read, such as the tag of a struct.
+    pub(super) fn unread_fields<T: DeserializeOwned, C: Codec>(&self) -> Option<dropped::Fields> {
+        let mut formats = [Some(&self.compact), self.readable.as_ref()].into_iter().flatten();
+        formats.find_map(|bytes| Some(decode_noting::<T, C>(bytes).ok()?.1))
     }
 
     /// Chooses the oldest format that preserves the value.
@@ -214,8 +235,8 @@ impl Unchecked {
         let checked = |bytes: Vec<u8>, protocol| {
             let back = decode_as::<T, C>(self.subject, &bytes)
                 .map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
-            match self.digest {
-                Some(digest) if Shape::of(&back, self.subject.max_depth())?.digest != digest => {
+            match self.shape {
+                Some(shape) if !Shape::of(&back, self.subject.max_depth())?.matches(shape) => {
                     Err(CHANGED.to_owned())
                 }
                 _ => Ok(Checked { bytes, protocol }),
@@ -235,16 +256,22 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
     Unchecked::new::<T, C>(Subject::Message, value)?.check::<T, C>()
 }
 
-/// Encodes a reply. The round-trip check runs only to choose between two formats: every replica
-/// encodes every reply, and a failed check could not undo the command anyway.
+/// Encodes a reply, and returns its digest, which does not depend on the codec or on its success.
+///
+/// The round-trip check runs only to choose between two formats: every replica encodes every reply,
+/// and a failed check could not undo the command anyway.
 pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     reply: &T,
-) -> Result<Vec<u8>, String> {
-    let encoded = Unchecked::new::<T, C>(Subject::Message, reply)?;
-    let Some(compact) = encoded.readable.as_ref().map(|_| encoded.compact.clone()) else {
-        return Ok(encoded.compact);
+) -> (Result<Vec<u8>, String>, u64) {
+    let encoded = match Unchecked::new::<T, C>(Subject::Message, reply) {
+        Ok(encoded) => encoded,
+        Err(reason) => return (Err(reason), reply_digest(reply)),
     };
-    Ok(encoded.check::<T, C>().map_or(compact, |checked| checked.bytes))
+    let digest = encoded.shape.map_or_else(|| reply_digest(reply), |shape| shape.digest);
+    let Some(compact) = encoded.readable.as_ref().map(|_| encoded.compact.clone()) else {
+        return (Ok(encoded.compact), digest);
+    };
+    (Ok(encoded.check::<T, C>().map_or(compact, |checked| checked.bytes)), digest)
 }
 
 #[cfg(test)]

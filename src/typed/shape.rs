@@ -1,15 +1,25 @@
-//! Walks a value before it is encoded: refuses what MessagePack cannot represent, and computes its
-//! depth and digest.
+//! Walks a value through serde: computes its depth and digest, and refuses what MessagePack cannot
+//! represent.
 //!
 //! MessagePack writes `None` and `()` as nil, and `Some(x)` as `x`. So `Some(None)` and `Some(())`
 //! would come back as `None`, and a replica that restores a snapshot would differ from the others.
+//!
+//! Invariants:
+//! - Replicas compare digests, so these depend on neither the architecture nor the compiler. A
+//!   change of how they are computed needs a new format in `crate::store::digest`.
+//! - The walk owns no heap memory: a compound value is folded into one word as it is visited.
 
+use std::any::type_name;
 use std::cell::Cell;
+use std::io;
 
 use rmp_serde::encode::Error;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 
-use super::depth::{SHALLOW, too_deep};
+use super::depth::{MAX_STORED_DEPTH, SHALLOW, too_deep};
+use super::scalar::{KINDS, float, named, number, unordered_bytes, wide_number};
+use super::stored::{StateWalk, is_list, is_reference};
+use crate::types::digest::{mix, mix_bytes};
 
 /// How many nested serializer calls are allowed for each level of the depth limit. Options and
 /// newtypes nest a call without adding a level.
@@ -27,7 +37,12 @@ pub(super) struct Shape {
     pub(super) has_two_forms: bool,
     /// A hash of types, names and values. It ignores the order in maps and sequences, which hashed
     /// collections do not keep. It is never stored.
+    ///
+    /// It also leaves out blank fields, so a program that adds such a field or a
+    /// `skip_serializing_if` still computes the same digest.
     pub(super) digest: u64,
+    /// A hash of the fields that `digest` leaves out.
+    blanks: u64,
 }
 
 impl Shape {
@@ -35,27 +50,65 @@ impl Shape {
     /// The value has more levels than `limit`, holds a `Some` that would be read as `None`, or
     /// fails to serialize.
     pub(super) fn of<T: Serialize + ?Sized>(value: &T, limit: usize) -> Result<Self, String> {
-        let found = Found { limit, ..Found::default() };
-        let walk = Walk { found: &found, depth: 0, calls: 0, in_some: false };
-        let digest = value.serialize(walk).map_err(|e| e.to_string())?;
-        Ok(Self { depth: found.depth.get(), has_two_forms: found.has_two_forms.get(), digest })
+        let found = Found { limit, refuses_nil_in_some: true, ..Found::default() };
+        let digest = value.serialize(found.walk()).map_err(|e| e.to_string())?;
+        let (depth, has_two_forms) = (found.depth.get(), found.has_two_forms.get());
+        Ok(Self { depth, has_two_forms, digest, blanks: found.blanks.get() })
+    }
+
+    /// Whether both values are the same, including their blank fields.
+    pub(super) fn matches(self, other: Self) -> bool {
+        (self.digest, self.blanks) == (other.digest, other.blanks)
     }
 }
 
+/// Returns [`Shape::digest`] of a reply, even if MessagePack cannot represent it. All replies that
+/// fail to serialize have one digest, because the error may depend on the order of a map.
+pub(super) fn reply_digest<T: Serialize>(reply: &T) -> u64 {
+    let found = Found { limit: MAX_STORED_DEPTH, ..Found::default() };
+    reply.serialize(found.walk()).unwrap_or(0)
+}
+
+/// Returns the digest of a state. Unlike in a reply, the order of the lists that it stores counts.
+/// `pace` gets the approximate size of each piece, and may block.
+///
+/// # Errors
+/// If the state fails to serialize, or `pace` fails.
+pub(super) fn state_digest<T: Serialize + ?Sized>(
+    state: &T,
+    pace: &dyn Fn(usize) -> io::Result<()>,
+) -> Result<u64, String> {
+    let walk = StateWalk::new(pace);
+    let found = Found { limit: MAX_STORED_DEPTH, state: Some(&walk), ..Found::default() };
+    walk.mark_stack(|| found.walk().part(state, true)).map_err(|e| e.to_string())
+}
+
 #[derive(Default)]
-struct Found {
+struct Found<'a> {
     limit: usize,
+    refuses_nil_in_some: bool,
+    /// Present only in [`state_digest`].
+    state: Option<&'a StateWalk<'a>>,
     depth: Cell<usize>,
     has_two_forms: Cell<bool>,
+    blanks: Cell<u64>,
+}
+
+impl Found<'_> {
+    fn walk(&self) -> Walk<'_> {
+        Walk { found: self, depth: 0, calls: 0, in_some: false, is_stored: false }
+    }
 }
 
 #[derive(Clone, Copy)]
 struct Walk<'a> {
-    found: &'a Found,
+    found: &'a Found<'a>,
     depth: usize,
     calls: usize,
     /// Whether the value is directly inside a `Some`.
     in_some: bool,
+    /// Whether the value is known to be a part of a state, and not a temporary.
+    is_stored: bool,
 }
 
 impl<'a> Walk<'a> {
@@ -69,21 +122,56 @@ impl<'a> Walk<'a> {
         Ok(Parts { walk: Self { depth, in_some: false, ..self }, digest, key: 0 })
     }
 
-    fn part<T: Serialize + ?Sized>(self, part: &T) -> Result<u64, Error> {
-        let walk = Self { calls: self.calls + 1, ..self };
+    fn part<T: Serialize + ?Sized>(self, part: &T, is_stored: bool) -> Result<u64, Error> {
+        let walk = Self { calls: self.calls + 1, is_stored, ..self };
+        if let Some(state) = self.found.state {
+            state.enter(type_name::<T>()).map_err(Error::custom)?;
+        }
         match walk.calls {
             ..=SHALLOW => part.serialize(walk),
             calls if calls > CALLS_PER_LEVEL * self.found.limit => {
                 Err(Error::custom(too_deep(self.found.limit)))
             }
-            _ => stacker::maybe_grow(RED_ZONE, NEW_STACK, || part.serialize(walk)),
+            _ => stacker::maybe_grow(RED_ZONE, NEW_STACK, || match self.found.state {
+                Some(state) => state.mark_stack(|| part.serialize(walk)),
+                None => part.serialize(walk),
+            }),
         }
+    }
+
+    /// Walks a field of a struct, a tuple or a variant.
+    fn field<T: Serialize + ?Sized>(self, field: &T) -> Result<u64, Error> {
+        self.part(field, self.stored().is_some_and(|state| state.stores(field)))
+    }
+
+    /// The walk of the state, if this value is stored in it.
+    fn stored(self) -> Option<&'a StateWalk<'a>> {
+        self.found.state.filter(|_| self.is_stored)
+    }
+
+    /// Whether this value is a stored collection, and `I` a reference to it.
+    fn is_collection<I>(self) -> bool {
+        self.stored().is_some_and(|state| state.is_current(type_name::<I>()))
+    }
+
+    fn text(self, kind: u64, bytes: &[u8]) -> Result<u64, Error> {
+        if bytes.is_empty() {
+            return Ok(kind);
+        }
+        let Some(state) = self.found.state else { return Ok(mix_bytes(kind, bytes)) };
+        state.account(bytes.len()).map_err(Error::custom)?;
+        if self.is_stored && state.is_at_text() {
+            return Ok(mix_bytes(kind, bytes));
+        }
+        // The text may list the items of a `HashSet`, so only its bytes count, not their order.
+        Ok(unordered_bytes(kind, bytes))
     }
 
     fn nil(self, digest: u64) -> Result<u64, Error> {
         let reason = "MessagePack would turn Some(None) or Some(()) into None: use an enum or a bool \
                       in its place, or another typed::Codec";
-        if self.in_some { Err(Error::custom(reason)) } else { Ok(digest) }
+        let is_refused = self.in_some && self.found.refuses_nil_in_some;
+        if is_refused { Err(Error::custom(reason)) } else { Ok(digest) }
     }
 }
 
@@ -95,37 +183,51 @@ struct Parts<'a> {
     key: u64,
 }
 
-const fn mix(digest: u64, value: u64) -> u64 {
-    let mixed =
-        (digest.rotate_left(23) ^ value).wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    (mixed ^ (mixed >> 29)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-}
+// A type without a destructor owns no heap memory, so the walk cannot keep any per element.
+const _: () = assert!(!std::mem::needs_drop::<(Found<'_>, StateWalk<'_>, Parts<'_>)>());
 
-fn mix_bytes(digest: u64, bytes: &[u8]) -> u64 {
-    let word = |chunk: &[u8]| chunk.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
-    bytes.chunks(8).map(word).fold(mix(digest, bytes.len() as u64), mix)
-}
-
-fn named(kind: u64, names: &[Name]) -> u64 {
-    names.iter().fold(kind, |digest, name| mix_bytes(digest, name.as_bytes()))
+impl Parts<'_> {
+    /// Adds an item whose position does not count. `key` is 0 in a sequence.
+    fn add(&mut self, key: u64, item: u64) {
+        self.digest = self.digest.wrapping_add(mix(key, item));
+    }
 }
 
 // The constant in each method below tags the kind of value in the digest.
 
 macro_rules! numbers {
-    ($($kind:literal $name:ident($type:ty))*) => {$(
-        fn $name(self, value: $type) -> Result<u64, Error> { Ok(mix_bytes($kind, &value.to_le_bytes())) }
-    )*};
+    ($($digest:ident as $wide:ty { $($kind:literal $name:ident($type:ty))* })*) => {$($(
+        fn $name(self, value: $type) -> Result<u64, Error> { Ok($digest($kind, value as $wide)) }
+    )*)*};
 }
 
-/// Implements the compound serializers whose elements have a fixed order.
-macro_rules! ordered {
-    ($($kind:ident $name:ident($($field:ident)?))*) => {$(
+/// Implements the compound serializers whose fields have positions.
+macro_rules! tuples {
+    ($($kind:ident $name:ident)*) => {$(
         impl ser::$kind for Parts<'_> {
             type Ok = u64;
             type Error = Error;
-            fn $name<T: Serialize + ?Sized>(&mut self, $($field: Name,)? part: &T) -> Result<(), Error> {
-                self.digest = mix(named(self.digest, &[$($field)?]), self.walk.part(part)?);
+            fn $name<T: Serialize + ?Sized>(&mut self, field: &T) -> Result<(), Error> {
+                self.digest = mix(self.digest, self.walk.field(field)?);
+                Ok(())
+            }
+            fn end(self) -> Result<u64, Error> { Ok(self.digest) }
+        }
+    )*};
+}
+
+/// Implements the compound serializers whose fields have names.
+macro_rules! structs {
+    ($($kind:ident)*) => {$(
+        impl ser::$kind for Parts<'_> {
+            type Ok = u64;
+            type Error = Error;
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: Name, field: &T) -> Result<(), Error> {
+                let (name, blanks) = (named(0, &[name]), &self.walk.found.blanks);
+                match self.walk.field(field)? {
+                    blank @ ..KINDS => blanks.set(blanks.get().wrapping_add(mix(name, blank))),
+                    digest => self.add(name, digest),
+                }
                 Ok(())
             }
             fn end(self) -> Result<u64, Error> { Ok(self.digest) }
@@ -147,25 +249,21 @@ impl<'a> Serializer for Walk<'a> {
     type SerializeStructVariant = Parts<'a>;
 
     numbers! {
-        1 serialize_i8(i8) 2 serialize_i16(i16) 3 serialize_i32(i32) 4 serialize_i64(i64) 5 serialize_i128(i128)
-        6 serialize_u8(u8) 7 serialize_u16(u16) 8 serialize_u32(u32) 9 serialize_u64(u64) 10 serialize_u128(u128)
-        11 serialize_f32(f32) 12 serialize_f64(f64)
-    }
-
-    fn serialize_bool(self, value: bool) -> Result<u64, Error> {
-        Ok(mix(13, value.into()))
-    }
-
-    fn serialize_char(self, value: char) -> Result<u64, Error> {
-        Ok(mix(14, value.into()))
+        number as u64 {
+            1 serialize_i8(i8) 2 serialize_i16(i16) 3 serialize_i32(i32) 4 serialize_i64(i64)
+            6 serialize_u8(u8) 7 serialize_u16(u16) 8 serialize_u32(u32) 9 serialize_u64(u64)
+            13 serialize_bool(bool) 14 serialize_char(char)
+        }
+        wide_number as u128 { 5 serialize_i128(i128) 10 serialize_u128(u128) }
+        float as f64 { 11 serialize_f32(f32) 12 serialize_f64(f64) }
     }
 
     fn serialize_str(self, value: &str) -> Result<u64, Error> {
-        Ok(mix_bytes(15, value.as_bytes()))
+        self.text(15, value.as_bytes())
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Result<u64, Error> {
-        Ok(mix_bytes(16, value))
+        self.text(16, value)
     }
 
     fn serialize_none(self) -> Result<u64, Error> {
@@ -177,7 +275,7 @@ impl<'a> Serializer for Walk<'a> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
-        Ok(mix(19, Self { in_some: true, ..self }.part(value)?))
+        Ok(mix(19, Self { in_some: true, ..self }.field(value)?))
     }
 
     fn serialize_unit_struct(self, name: Name) -> Result<u64, Error> {
@@ -193,7 +291,7 @@ impl<'a> Serializer for Walk<'a> {
         name: Name,
         value: &T,
     ) -> Result<u64, Error> {
-        Ok(mix(named(22, &[name]), self.part(value)?))
+        Ok(mix(named(22, &[name]), self.field(value)?))
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -204,7 +302,7 @@ impl<'a> Serializer for Walk<'a> {
         value: &T,
     ) -> Result<u64, Error> {
         let parts = self.begin(1, named(23, &[name, variant]))?;
-        Ok(mix(parts.digest, parts.walk.part(value)?))
+        Ok(mix(parts.digest, parts.walk.field(value)?))
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'a>, Error> {
@@ -247,26 +345,53 @@ impl<'a> Serializer for Walk<'a> {
         self.begin(2, named(30, &[name, variant]))
     }
 
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<u64, Error> {
+        let is_stored = self.is_collection::<I>();
+        let is_ordered = is_stored && is_list(type_name::<I>());
+        let stores_items = is_stored && is_reference::<I::Item>();
+        let mut parts = self.serialize_seq(None)?;
+        for item in items {
+            match parts.walk.part(&item, stores_items)? {
+                item if is_ordered => parts.digest = mix(parts.digest, item),
+                item => parts.add(0, item),
+            }
+        }
+        Ok(parts.digest)
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(
+        self,
+        entries: I,
+    ) -> Result<u64, Error> {
+        let is_stored = self.is_collection::<I>() && is_reference::<K>() && is_reference::<V>();
+        let mut parts = self.serialize_map(None)?;
+        for (key, value) in entries {
+            let key = parts.walk.part(&key, is_stored)?;
+            parts.add(key, parts.walk.part(&value, is_stored)?);
+        }
+        Ok(parts.digest)
+    }
+
     fn is_human_readable(&self) -> bool {
         self.found.has_two_forms.set(true);
         false
     }
 }
 
-ordered! {
-    SerializeTuple serialize_element()
-    SerializeTupleStruct serialize_field()
-    SerializeTupleVariant serialize_field()
-    SerializeStruct serialize_field(field)
-    SerializeStructVariant serialize_field(field)
+tuples! {
+    SerializeTuple serialize_element
+    SerializeTupleStruct serialize_field
+    SerializeTupleVariant serialize_field
 }
+
+structs! { SerializeStruct SerializeStructVariant }
 
 impl ser::SerializeSeq for Parts<'_> {
     type Ok = u64;
     type Error = Error;
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, part: &T) -> Result<(), Error> {
-        self.digest = self.digest.wrapping_add(mix(0, self.walk.part(part)?));
+        self.add(0, self.walk.part(part, false)?);
         Ok(())
     }
 
@@ -280,12 +405,12 @@ impl ser::SerializeMap for Parts<'_> {
     type Error = Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        self.key = self.walk.part(key)?;
+        self.key = self.walk.part(key, false)?;
         Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.digest = self.digest.wrapping_add(mix(self.key, self.walk.part(value)?));
+        self.add(self.key, self.walk.part(value, false)?);
         Ok(())
     }
 

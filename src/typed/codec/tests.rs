@@ -63,6 +63,7 @@ fn a_value_that_would_not_come_back_is_refused() {
     assert!(refusal(Sparse { list: Vec::new() }).contains("missing field `list`"));
     assert!(refusal(Tagged::One { value: 1_u128 }).contains("u128 is not supported"));
     assert_eq!(refusal(Either::<f64, i64>::B(1)), CHANGED);
+    assert_eq!(refusal(Either::<Field<f64>, Field<i64>>::B(Field { value: 0 })), CHANGED);
     assert_eq!(refusal(Either::<u128, String>::A(1 << 64)), CHANGED);
     assert_eq!(refusal(Either::<Field<u8>, Vec<u8>>::B(vec![1])), CHANGED);
     let bytes = MessagePack::encode(&Either::<u128, String>::A(1)).unwrap();
@@ -119,10 +120,10 @@ fn a_state_machine_reads_bytes_of_the_bare_codec_as_release_0_2_does() {
 
 #[test]
 fn replies_and_deep_states_that_release_0_2_carried_still_pass() {
-    let reply = encode_reply::<_, MessagePack>(&Either::<f64, i64>::B(1));
+    let reply = encode_reply::<_, MessagePack>(&Either::<f64, i64>::B(1)).0;
     assert_eq!(reply, Ok(vec![1]));
     let tagged = Tagged::One { value: IpAddr::from(IP) };
-    let reply = encode_reply::<_, MessagePack>(&tagged).unwrap();
+    let reply = encode_reply::<_, MessagePack>(&tagged).0.unwrap();
     assert_eq!(decode_stored::<_, MessagePack>(&reply), Ok(tagged));
     let state = Unchecked::new::<_, MessagePack>(Subject::State, &nested(2 * MAX_DEPTH)).unwrap();
     assert!(state.check::<Filter, MessagePack>().is_ok());

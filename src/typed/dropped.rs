@@ -1,0 +1,289 @@
+//! Notes the fields of a snapshot that the program's structs do not know, while it is decoded.
+//!
+//! serde skips such a field with `deserialize_ignored_any`. Under `flatten`, `tag` and `untagged` it
+//! decodes from a buffer of its own, so those fields are not seen. The crate serde_ignored works in
+//! the same way, but allocates for every key, and cannot tell a field from the key of a map.
+//!
+//! Invariants:
+//! - The decoded value and any error are the same as without the notes.
+//! - Only names of structs, variants and fields are noted, never keys of maps or values.
+
+use std::cell::{Cell, RefCell};
+use std::fmt;
+
+use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Visitor};
+
+/// Further fields are not noted.
+const MAX_NOTED: usize = 64;
+/// Further fields are shown as "and more".
+const MAX_SHOWN: usize = 8;
+/// A longer name is cut off after this many characters.
+const MAX_NAME: usize = 40;
+
+type Name = &'static str;
+type Names = &'static [Name];
+
+thread_local! {
+    /// It cannot be a result of [`deserialize`], because a user's codec may wrap the default one.
+    static NOTED: RefCell<Fields> = RefCell::default();
+}
+
+/// Dropped fields, as `Struct.field`, in the order in which they were first seen.
+#[derive(Debug, Default)]
+pub(super) struct Fields(Vec<String>);
+
+impl Fields {
+    /// Runs `decode`, and returns the fields that it has noted.
+    pub(super) fn collect<R>(decode: impl FnOnce() -> R) -> (R, Self) {
+        NOTED.take();
+        (decode(), NOTED.take())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn remove(&mut self, other: &Self) {
+        self.0.retain(|field| !other.0.contains(field));
+    }
+
+    fn note(&mut self, owner: &str, field: &str) {
+        let path = || printable(owner).chain(['.']).chain(printable(field));
+        if self.0.len() < MAX_NOTED && !self.0.iter().any(|noted| noted.chars().eq(path())) {
+            self.0.push(path().collect());
+        }
+    }
+}
+
+/// A name comes from a file, and goes into a line of the log and of the health report.
+fn printable(name: &str) -> impl Iterator<Item = char> {
+    let is_plain = |c: char| c.is_alphanumeric() || c == '_' || c == '-';
+    name.chars().take(MAX_NAME).map(move |c| if is_plain(c) { c } else { '?' })
+}
+
+impl fmt::Display for Fields {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.split_at_checked(MAX_SHOWN) {
+            Some((shown, [_, ..])) => write!(f, "{} and more", shown.join(", ")),
+            _ => f.write_str(&self.0.join(", ")),
+        }
+    }
+}
+
+/// Decodes a value. If `notes_dropped`, [`Fields::collect`] gets the fields that it skips.
+pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    deserializer: D,
+    notes_dropped: bool,
+) -> Result<T, D::Error> {
+    if !notes_dropped {
+        return T::deserialize(deserializer);
+    }
+    T::deserialize(Noting(deserializer, Place { text: &Cell::new(""), owner: None }))
+}
+
+/// A struct or a struct variant that is being decoded.
+struct Owner<'a> {
+    name: &'a str,
+    fields: Names,
+}
+
+#[derive(Clone, Copy)]
+struct Place<'a, 'de> {
+    /// The last string that was read. At the start of a field or variant, that is its name.
+    text: &'a Cell<&'de str>,
+    /// The struct that directly contains the current value.
+    owner: Option<&'a Owner<'a>>,
+}
+
+impl<'a, 'de> Place<'a, 'de> {
+    fn wrap<T>(self, wrapped: T) -> Noting<'a, 'de, T> {
+        Noting(wrapped, self)
+    }
+
+    fn within<'b>(self, owner: Option<&'b Owner<'b>>) -> Place<'b, 'de>
+    where
+        'a: 'b,
+    {
+        Place { text: self.text, owner }
+    }
+}
+
+/// Wraps a deserializer, a visitor, a seed or an accessor, and all that it passes on.
+struct Noting<'a, 'de, T>(T, Place<'a, 'de>);
+
+macro_rules! requests {
+    ($($name:ident $(($($arg:ident: $type:ty),*))?)*) => {$(
+        fn $name<V: Visitor<'de>>(self, $($($arg: $type,)*)? visitor: V) -> Result<V::Value, D::Error> {
+            self.0.$name($($($arg,)*)? self.1.within(None).wrap(visitor))
+        }
+    )*};
+}
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
+    type Error = D::Error;
+
+    requests! {
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
+        deserialize_f32 deserialize_f64 deserialize_bool deserialize_char deserialize_unit
+        deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf
+        deserialize_any deserialize_option deserialize_seq deserialize_map deserialize_identifier
+        deserialize_unit_struct(name: Name) deserialize_newtype_struct(name: Name)
+        deserialize_tuple(len: usize) deserialize_tuple_struct(name: Name, len: usize)
+        deserialize_enum(name: Name, variants: Names)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: Name,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        let owner = Owner { name, fields };
+        self.0.deserialize_struct(name, fields, self.1.within(Some(&owner)).wrap(visitor))
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        let field = self.1.text.get();
+        // A field that is declared as `IgnoredAny` is dropped on purpose.
+        if let Some(owner) = self.1.owner.filter(|owner| !owner.fields.contains(&field)) {
+            NOTED.with_borrow_mut(|noted| noted.note(owner.name, field));
+        }
+        self.0.deserialize_ignored_any(visitor)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        self.0.is_human_readable()
+    }
+}
+
+macro_rules! scalars {
+    ($($name:ident($($value:ident: $type:ty)?))*) => {$(
+        fn $name<E: de::Error>(self, $($value: $type)?) -> Result<V::Value, E> { self.0.$name($($value)?) }
+    )*};
+}
+
+macro_rules! compounds {
+    ($($name:ident($kind:path))*) => {$(
+        fn $name<A: $kind>(self, access: A) -> Result<V::Value, A::Error> {
+            self.0.$name(self.1.within(None).wrap(access))
+        }
+    )*};
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
+    type Value = V::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.expecting(f)
+    }
+
+    scalars! {
+        visit_i8(v: i8) visit_i16(v: i16) visit_i32(v: i32) visit_i64(v: i64) visit_i128(v: i128)
+        visit_u8(v: u8) visit_u16(v: u16) visit_u32(v: u32) visit_u64(v: u64) visit_u128(v: u128)
+        visit_f32(v: f32) visit_f64(v: f64) visit_bool(v: bool) visit_char(v: char)
+        visit_str(v: &str) visit_string(v: String) visit_none() visit_unit()
+        visit_bytes(v: &[u8]) visit_borrowed_bytes(v: &'de [u8]) visit_byte_buf(v: Vec<u8>)
+    }
+
+    compounds! {
+        visit_some(Deserializer<'de>) visit_newtype_struct(Deserializer<'de>)
+        visit_seq(de::SeqAccess<'de>) visit_enum(de::EnumAccess<'de>)
+    }
+
+    fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<V::Value, E> {
+        self.1.text.set(text);
+        self.0.visit_borrowed_str(text)
+    }
+
+    fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<V::Value, A::Error> {
+        self.0.visit_map(self.1.wrap(map))
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Noting<'_, 'de, S> {
+    type Value = S::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
+        self.0.deserialize(self.1.wrap(deserializer))
+    }
+}
+
+impl<'de, A: de::SeqAccess<'de>> de::SeqAccess<'de> for Noting<'_, 'de, A> {
+    type Error = A::Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
+        self.0.next_element_seed(self.1.wrap(seed))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.0.size_hint()
+    }
+}
+
+impl<'de, A: de::MapAccess<'de>> de::MapAccess<'de> for Noting<'_, 'de, A> {
+    type Error = A::Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
+        // If the key is not a string, the previous value must not be taken for it.
+        self.1.text.set("?");
+        self.0.next_key_seed(self.1.within(None).wrap(seed))
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
+        self.0.next_value_seed(self.1.wrap(seed))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.0.size_hint()
+    }
+}
+
+impl<'a, 'de, A: de::EnumAccess<'de>> de::EnumAccess<'de> for Noting<'a, 'de, A> {
+    type Error = A::Error;
+    type Variant = Noting<'a, 'de, A::Variant>;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<(S::Value, Self::Variant), A::Error> {
+        self.1.text.set("?");
+        let (value, variant) = self.0.variant_seed(self.1.wrap(seed))?;
+        Ok((value, self.1.wrap(variant)))
+    }
+}
+
+impl<'de, A: de::VariantAccess<'de>> de::VariantAccess<'de> for Noting<'_, 'de, A> {
+    type Error = A::Error;
+
+    fn unit_variant(self) -> Result<(), A::Error> {
+        self.0.unit_variant()
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
+        self.0.newtype_variant_seed(self.1.wrap(seed))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
+        self.0.tuple_variant(len, self.1.wrap(visitor))
+    }
+
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, A::Error> {
+        let owner = Owner { name: self.1.text.get(), fields };
+        self.0.struct_variant(fields, self.1.within(Some(&owner)).wrap(visitor))
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;

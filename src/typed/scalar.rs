@@ -1,0 +1,43 @@
+//! The digests of numbers, names and bytes. `kind` distinguishes equal bits of different types.
+
+use crate::types::digest::{mix, mix_bytes};
+
+/// The digest of a blank value, such as `None`, zero, false or an empty collection, is the number
+/// of its kind, which is below this.
+pub(super) const KINDS: u64 = 32;
+/// A hash of each byte value.
+static BYTE_HASHES: [u64; 256] = {
+    let (mut hashes, mut byte) = ([0; 256], 0);
+    while byte < hashes.len() {
+        hashes[byte] = mix(0, byte as u64);
+        byte += 1;
+    }
+    hashes
+};
+
+pub(super) fn number(kind: u64, bits: u64) -> u64 {
+    if bits == 0 { kind } else { mix(kind, bits) }
+}
+
+pub(super) fn wide_number(kind: u64, bits: u128) -> u64 {
+    if bits == 0 { kind } else { mix(mix(kind, (bits >> 64) as u64), bits as u64) }
+}
+
+/// The sign and payload of a NaN, and the sign of some zeros, depend on the processor.
+pub(super) fn float(kind: u64, value: f64) -> u64 {
+    match value {
+        0.0 => kind,
+        _ if value.is_nan() => mix(kind, u64::MAX),
+        _ => mix(kind, value.to_bits()),
+    }
+}
+
+pub(super) fn named(kind: u64, names: &[&str]) -> u64 {
+    names.iter().fold(kind, |digest, name| mix_bytes(digest, name.as_bytes()))
+}
+
+/// Hashes how often each byte occurs.
+pub(super) fn unordered_bytes(kind: u64, bytes: &[u8]) -> u64 {
+    let hashes = bytes.iter().map(|byte| BYTE_HASHES[usize::from(*byte)]);
+    mix(kind, hashes.fold(0, u64::wrapping_add))
+}

@@ -1,0 +1,139 @@
+//! Decides which values a state stores, and which a `Serialize` impl builds while it runs.
+//!
+//! The order of a stored `Vec` is a part of the state. The order of a `Vec` that was just collected
+//! from a `HashMap` differs between equal replicas. serde passes both in the same way, so the walk
+//! looks at type names and addresses. The state itself is stored, and so are:
+//! - a field of a stored value, unless it lies in the stack frames of the walk, as a temporary does;
+//! - the items of a stored collection that iterates over itself and yields references.
+//!
+//! Invariants:
+//! - A value in doubt is not stored. The digest then ignores its order, which can hide a difference
+//!   but never invent one.
+//! - The decision depends only on the program's types and code. It never depends on capacities or
+//!   on where a value was allocated, which differ after a restore.
+
+use std::any::type_name;
+use std::cell::Cell;
+use std::collections::{LinkedList, VecDeque};
+use std::hint::black_box;
+use std::io;
+use std::path::PathBuf;
+use std::ptr;
+use std::rc::Rc;
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+
+/// Each value counts as this many bytes against the rate limit, besides its text.
+const VALUE_BYTES: usize = 4;
+/// The walk checks the rate limit after this many bytes.
+const PIECE: usize = 64 << 10;
+
+// Type names may change with the compiler, so they are taken from it.
+static POINTERS: LazyLock<[&str; 3]> =
+    LazyLock::new(|| [prefix::<Box<()>>(), prefix::<Arc<()>>(), prefix::<Rc<()>>()]);
+static LISTS: LazyLock<[&str; 4]> = LazyLock::new(|| {
+    [prefix::<Vec<()>>(), prefix::<VecDeque<()>>(), prefix::<LinkedList<()>>(), "["]
+});
+
+/// The name of a generic type, up to and including its `<`.
+fn prefix<T>() -> &'static str {
+    type_name::<T>().split_inclusive('<').next().unwrap_or(type_name::<T>())
+}
+
+/// The name of the type behind any references and smart pointers, without closing brackets.
+fn pointee(name: &str) -> &str {
+    let name = name.trim_start_matches('&');
+    match POINTERS.iter().find_map(|pointer| name.strip_prefix(pointer)) {
+        Some(rest) => pointee(rest),
+        None => name.trim_end_matches('>'),
+    }
+}
+
+/// Whether the type with this name is, or points to, a sequence whose order the program chooses.
+pub(super) fn is_list(name: &str) -> bool {
+    let name = pointee(name);
+    LISTS.iter().any(|list| name.starts_with(list))
+}
+
+/// Whether the type with this name is, or points to, text or bytes that serialize as they are.
+pub(super) fn is_text(name: &str) -> bool {
+    [type_name::<String>(), type_name::<str>(), type_name::<Bytes>(), type_name::<PathBuf>()]
+        .contains(&pointee(name))
+}
+
+pub(super) fn is_reference<T>() -> bool {
+    type_name::<T>().starts_with('&')
+}
+
+/// The position and the pace of a walk through a state.
+pub(super) struct StateWalk<'a> {
+    /// An address on the current stack, from before the frames that serialize the current value.
+    mark: Cell<usize>,
+    /// The type name of the value that was entered last.
+    current: Cell<&'static str>,
+    /// The bytes since the last call of `pace`.
+    unpaced: Cell<usize>,
+    pace: &'a dyn Fn(usize) -> io::Result<()>,
+}
+
+impl<'a> StateWalk<'a> {
+    pub(super) fn new(pace: &'a dyn Fn(usize) -> io::Result<()>) -> Self {
+        Self { mark: Cell::new(0), current: Cell::new(""), unpaced: Cell::new(0), pace }
+    }
+
+    /// Runs `walk` in frames of its own. Call it at the start, and on each new stack.
+    #[inline(never)]
+    pub(super) fn mark_stack<R>(&self, walk: impl FnOnce() -> R) -> R {
+        #[inline(never)]
+        fn in_new_frame<R>(walk: impl FnOnce() -> R) -> R {
+            walk()
+        }
+        let local = 0_u8;
+        let outer = self.mark.replace(address(black_box(&local)));
+        let result = in_new_frame(walk);
+        self.mark.set(outer);
+        result
+    }
+
+    /// Notes that a value of the type with this name is serialized next.
+    #[inline]
+    pub(super) fn enter(&self, name: &'static str) -> io::Result<()> {
+        self.current.set(name);
+        self.account(VALUE_BYTES)
+    }
+
+    #[inline]
+    pub(super) fn account(&self, bytes: usize) -> io::Result<()> {
+        self.unpaced.set(self.unpaced.get() + bytes);
+        if self.unpaced.get() < PIECE { Ok(()) } else { (self.pace)(self.unpaced.take()) }
+    }
+
+    /// Whether a field of a stored value is stored too.
+    pub(super) fn stores<T: ?Sized>(&self, field: &T) -> bool {
+        // A slice or a `str` lies on the heap even if its owner is a temporary, and the address of
+        // an empty value means nothing.
+        let is_sized = size_of::<&T>() == size_of::<usize>();
+        is_sized && size_of_val(field) > 0 && !self.is_on_stack(address(field))
+    }
+
+    #[inline(never)]
+    fn is_on_stack(&self, field: usize) -> bool {
+        let local = 0_u8;
+        let (here, mark) = (address(black_box(&local)), self.mark.get());
+        (here.min(mark)..here.max(mark)).contains(&field)
+    }
+
+    /// Whether the type with this name refers to the type of the current value.
+    pub(super) fn is_current(&self, name: &str) -> bool {
+        pointee(name) == pointee(self.current.get())
+    }
+
+    pub(super) fn is_at_text(&self) -> bool {
+        is_text(self.current.get())
+    }
+}
+
+fn address<T: ?Sized>(value: &T) -> usize {
+    ptr::from_ref(value).addr()
+}
