@@ -147,6 +147,8 @@ mod manual {
     struct Upgrading;
     #[doc = include_str!("../docs/recovery.md")]
     struct Recovery;
+    #[doc = include_str!("../docs/comparing.md")]
+    struct Comparing;
     #[doc = include_str!("../docs/tls.md")]
     struct Certificates;
     #[doc = include_str!("../docs/testing.md")]

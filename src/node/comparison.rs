@@ -299,7 +299,8 @@ impl Comparer {
     }
 
     fn adopt(&mut self, core: &mut Core, verdict: &Verdict) {
-        if verdict.term > core.term() || !verdict.is_newer_than(Some(&self.verdict)) {
+        let is_valid = verdict.term <= core.term() && verdict.is_within_limit();
+        if !is_valid || !verdict.is_newer_than(Some(&self.verdict)) {
             return;
         }
         let before = std::mem::replace(&mut self.verdict, verdict.clone()).difference(core);

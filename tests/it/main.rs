@@ -7,6 +7,7 @@ mod bootstrap;
 mod calls;
 mod certificates;
 mod common_name;
+mod compare;
 mod durable;
 mod election;
 mod ends;

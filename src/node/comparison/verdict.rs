@@ -109,6 +109,11 @@ impl Verdict {
         (self.term, self.serial) > other.map_or((0, 0), |other| (other.term, other.serial))
     }
 
+    /// Whether it fits into a heartbeat.
+    pub(super) fn is_within_limit(&self) -> bool {
+        self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>() <= MAX_LISTED
+    }
+
     pub(super) fn has_difference(&self) -> bool {
         !self.classes.is_empty()
     }
@@ -198,13 +203,13 @@ impl Verdict {
 
     /// Drops former members, and forgets the difference if one class is left.
     pub(super) fn prune(&mut self, is_member: impl Fn(RaftId) -> bool) {
-        let mut room = MAX_LISTED;
+        let mut left = MAX_LISTED;
         // The smallest classes come first, so that the limit never hides a difference.
         self.classes.sort_by_key(|class| class.members.len());
         for class in &mut self.classes {
             class.members.retain(|member| is_member(member.id));
-            class.members.truncate(room);
-            room -= class.members.len();
+            class.members.truncate(left);
+            left -= class.members.len();
         }
         self.classes.retain(|class| !class.members.is_empty());
         if self.classes.len() < 2 {

@@ -20,6 +20,7 @@
 mod calls;
 mod clocks;
 mod cluster;
+mod comparison;
 mod copies;
 mod forwards;
 mod invariants;
