@@ -1,4 +1,5 @@
-//! Operations for operators: backup, restore, the requests of `raftctl`, and the cluster overview.
+//! Operations for operators: backup, restore, resync, the requests of `raftctl`, and the cluster
+//! overview.
 //!
 //! They are built on the calls of the `Mailbox`, to which they add methods. No lower layer imports
 //! them.
@@ -9,3 +10,4 @@ mod compare;
 mod overview;
 pub(crate) mod remote;
 mod restore;
+pub(crate) mod resync;

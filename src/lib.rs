@@ -93,6 +93,7 @@ pub mod typed;
 pub mod vfs;
 mod zoo;
 
+pub use admin::resync::Resynced;
 pub use async_trait::async_trait;
 pub use config::{Checks, Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
@@ -149,6 +150,8 @@ mod manual {
     struct Recovery;
     #[doc = include_str!("../docs/comparing.md")]
     struct Comparing;
+    #[doc = include_str!("../docs/resync.md")]
+    struct Resync;
     #[doc = include_str!("../docs/tls.md")]
     struct Certificates;
     #[doc = include_str!("../docs/testing.md")]

@@ -332,6 +332,11 @@ impl Mailbox {
         Ok(())
     }
 
+    /// The deadline of each call.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     /// Fails if the caller is this node's Store, and the call would wait for it.
     pub(crate) fn check_caller(&self) -> Result<()> {
         if reentry::is_store(&self.group.inbox) { Err(Error::Reentrant) } else { Ok(()) }

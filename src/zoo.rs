@@ -63,6 +63,8 @@ bugs! {
     // The life of a cluster.
     BootstrapWithoutAll "bootstrap-without-all" "L1" Lifecycle(300), "nodes bootstrap a cluster without those that do not answer";
     EndsAtRemoval "ends-at-removal" "R17" Lifecycle(3000), "a removed node ends before the others know of its removal";
+    ResyncCoversLater "resync-covers-later" "R34" Lean(200, "nodes=3 resync=2000"), "the snapshot of a resync also replaces the entries above it";
+    ResyncDropsJobs "resync-drops-jobs" "R34" Lean(200, "nodes=3 resync=2000"), "an abandoned resync never gives the Store the entries that it has held back";
     MoveUnannounced "move-unannounced" "L3" Lifecycle(100), "a node does not announce its new address";
     CopyAnnounces "copy-announces" "R18" Lifecycle(300), "an old copy of a directory may change the address of its member";
     LeaderCopyAnnounces "leader-copy-announces" "R18" Lifecycle(1000), "a copy of the leader's directory may change the address of the leader";

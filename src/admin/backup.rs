@@ -76,6 +76,11 @@ impl Mailbox {
     /// gone, the node takes another one.
     pub(super) async fn open_backup(&self) -> Result<SnapshotReader> {
         self.read_index().await?;
+        self.open_newest_snapshot().await
+    }
+
+    /// As [`Mailbox::open_backup`], for everything that the Store has been given so far.
+    pub(super) async fn open_newest_snapshot(&self) -> Result<SnapshotReader> {
         let patient = self.with_timeout(LONGEST_TIMEOUT);
         let mut attempts = 1;
         loop {

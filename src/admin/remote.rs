@@ -33,6 +33,7 @@ pub(crate) struct Remote {
     may_act: bool,
     download: Transfer,
     upload: Transfer,
+    resyncs: super::resync::Service,
 }
 
 impl Remote {
@@ -42,7 +43,8 @@ impl Remote {
         let config = &mailbox.group.host.config;
         let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
         let may_act = certified || config.admin_without_tls;
-        Self { mailbox, may_act, download: Transfer::default(), upload: Transfer::default() }
+        let (download, upload, resyncs) = Default::default();
+        Self { mailbox, may_act, download, upload, resyncs }
     }
 
     async fn execute(&self, order: &[u8]) -> Result<Bytes> {
@@ -126,6 +128,10 @@ impl Orders for Remote {
     }
 
     async fn carry_out(&self, order: &[u8]) -> response::Kind {
+        // These come from members, like the steps of a restore, and must name the cluster.
+        if order.starts_with(super::resync::ORDER) {
+            return self.resyncs.respond(&self.mailbox, order).await;
+        }
         match self.execute(order).await {
             Ok(reply) => {
                 let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply)) };

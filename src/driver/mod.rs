@@ -22,7 +22,7 @@ mod host_thread;
 pub(crate) mod inbox;
 mod log_writer;
 pub(crate) mod metrics;
-mod pace;
+pub(crate) mod pace;
 pub(crate) mod reachability;
 pub(crate) mod requests;
 pub(crate) mod resources;

@@ -21,7 +21,7 @@ const SLACK: Duration = Duration::from_millis(20);
 
 /// A rate limiter. Clones share the limit.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     /// In bytes per second. 0: unlimited.
     rate: u64,
     /// When the most recently scheduled chunk may be sent.
@@ -29,12 +29,12 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) fn new(rate: u64) -> Self {
+    pub(crate) fn new(rate: u64) -> Self {
         Self { rate, booked: Arc::default() }
     }
 
     /// The size of a chunk in bytes, up to `largest`.
-    pub(super) fn chunk(&self, largest: usize) -> usize {
+    pub(crate) fn chunk(&self, largest: usize) -> usize {
         match self.rate {
             0 => largest,
             rate => (rate / CHUNKS_PER_SECOND).clamp(1, largest as u64) as usize,
@@ -42,7 +42,7 @@ impl Pace {
     }
 
     /// Delays the chunks of `body` to keep to the rate.
-    pub(super) fn limit(&self, body: SnapshotStream) -> SnapshotStream {
+    pub(crate) fn limit(&self, body: SnapshotStream) -> SnapshotStream {
         if self.rate == 0 {
             return body;
         }

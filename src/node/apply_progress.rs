@@ -66,7 +66,8 @@ impl ApplyProgress {
     fn classify(&self, core: &Core) -> StoreState {
         let store = &core.store;
         let late = store.applied < store.expected.min(store.emitted);
-        if store.installing.is_some() || core.replacements.last(store.emitted) > store.applied {
+        let restores = store.installing.is_some() || store.is_paused;
+        if restores || core.replacements.last(store.emitted) > store.applied {
             StoreState::Restoring
         } else if late && core.tick - self.moved.0 > core.limits.election_tick {
             StoreState::Hanging

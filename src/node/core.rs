@@ -78,6 +78,8 @@ pub(super) struct StoreQueue {
     pub(super) expected: Index,
     /// The index of the snapshot that the Store is restoring.
     pub(super) installing: Option<Index>,
+    /// Whether a resync keeps the jobs from the Store (R34).
+    pub(super) is_paused: bool,
     /// Whether the Store keeps its state on disk and has never declined a request to sync it, which
     /// is called a checkpoint (R26).
     pub(super) syncs: bool,

@@ -10,7 +10,7 @@ use crate::reply::Reply;
 use crate::status::Status;
 use crate::status::comparison::Comparison;
 use crate::types::digest::ReplyDigest;
-use crate::types::sessions::Sender;
+use crate::types::sessions::{Sender, Sessions};
 use crate::types::{
     BackupId, Entry, Incarnation, Index, MemberRole, Membership, Message, NodeId, Position,
     Progress, RaftId, SnapshotMeta, Term,
@@ -68,6 +68,8 @@ pub(crate) enum Event {
     SyncDeclined,
     /// Replace the state of all members by a backup that each of them holds.
     ReplaceState { backup: BackupId, reply: Reply<Applied> },
+    /// A step of replacing one member's state by that of another.
+    Resync(ResyncStep),
     /// Sent before a backup is restored. A leader whose term is lower steps down and adopts this
     /// term, so that later terms exceed those of the cluster that the backup came from.
     RaiseTerm { term: Term },
@@ -106,6 +108,22 @@ pub(crate) enum Digested {
     /// A later snapshot or comparison came first.
     Superseded,
     Failed(String),
+}
+
+/// A step of a resync (R34). `ticket` is a random number that identifies one attempt.
+#[derive(Debug)]
+pub(crate) enum ResyncStep {
+    /// Give the Store no further job. `reply` gets the last index that it was given. `outcome` is
+    /// answered when the pause ends: Ok if the snapshot is being installed.
+    Pause { ticket: u64, outcome: Reply<()>, reply: Reply<Index> },
+    /// On a leader: return an index of the log above this committed one.
+    Advance { above: Index, reply: Reply<Index> },
+    /// Succeed only if this node is paused under this ticket.
+    Confirm { ticket: u64, reply: Reply<()> },
+    /// On the source: return the sessions that belong to its snapshot at this index.
+    Sessions { index: Index, reply: Reply<Sessions> },
+    /// The file of the source's snapshot is durable here.
+    Install { ticket: u64, meta: Box<SnapshotMeta>, sessions: Box<Sessions> },
 }
 
 /// The connectivity problems of a node.

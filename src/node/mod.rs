@@ -42,6 +42,7 @@ mod reads;
 mod ready;
 mod replay;
 mod report;
+pub(crate) mod resync;
 pub(crate) mod sessions;
 pub(crate) mod snapshots;
 mod start;
@@ -73,6 +74,7 @@ pub(crate) struct Node {
     leadership: leadership::Leadership,
     snapshots: snapshots::Snapshots,
     eviction: log_eviction::LogEviction,
+    resync: resync::Resync,
     apply_progress: apply_progress::ApplyProgress,
     vitals: vitals::Vitals,
     comparer: comparison::Comparer,
@@ -159,6 +161,7 @@ impl Node {
             E::Transfer { to, reply } => leadership.transfer(core, to, reply),
             E::Resign { reply } => leadership.resign(core, reply),
             E::HandOver { reply } => leadership.resign_now(core, reply),
+            E::Resync(step) => self.resync.handle(core, step),
             E::RaiseTerm { term } => core.raise_term(term),
             E::ResetTime { reply } => self.reset_time(reply),
             E::Status { reply } => reply.send(Ok(self.status())),
@@ -186,6 +189,7 @@ impl Node {
             self.reads.serve(core);
             self.snapshots.maybe_capture(core);
             self.comparer.digest_at(core, core.store.emitted);
+            self.resync.poll(core, &mut self.snapshots);
             if core.status_changed {
                 self.publish();
             }

@@ -64,6 +64,13 @@ impl SessionLog {
         self.save(index);
     }
 
+    /// Saves the sessions that another member had at an earlier index, for its snapshot (R34).
+    pub(super) fn insert(&mut self, index: Index, sessions: Sessions) {
+        if !sessions.is_blank() {
+            self.saved.insert(index, sessions);
+        }
+    }
+
     fn save(&mut self, index: Index) {
         if !self.current.is_blank() {
             self.bytes = 0;

@@ -151,6 +151,7 @@ impl Node {
         // The engine replays the whole log, because the sessions are rebuilt from it (R23).
         let applied = boot.compacted.index;
         let conf_state = boot.membership.as_ref().map(|m| m.conf_state.clone()).unwrap_or_default();
+        let installing = boot.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
         let meta = boot.snapshot.map(|(_, meta)| meta);
         let snapshots = Snapshots::new(meta.as_ref());
         let mut cache = LogCache::new(boot.compacted, boot.entries, hs, &conf_state, meta);
@@ -171,6 +172,7 @@ impl Node {
             changes: Default::default(),
             leadership: Default::default(),
             eviction: Default::default(),
+            resync: Default::default(),
             apply_progress: Default::default(),
             vitals: Default::default(),
             comparer: Comparer::new(nonce, install.as_ref().map(|meta| meta.position.index)),
@@ -203,7 +205,7 @@ impl Node {
             },
             snapshots,
         };
-        node.first_steps(install);
+        node.first_steps(install, installing);
         Ok(node)
     }
 
@@ -221,7 +223,8 @@ impl Node {
         self
     }
 
-    fn first_steps(&mut self, install: Option<SnapshotMeta>) {
+    /// `unfinished`: the log records `install` as being installed.
+    fn first_steps(&mut self, install: Option<SnapshotMeta>, unfinished: bool) {
         let core = &mut self.core;
         self.proposals.own.detect_newer_start(&core.sessions.current);
         core.out.extend(core.membership.clone().map(Effect::SetPeers));
@@ -235,6 +238,9 @@ impl Node {
             self.take_ready();
         }
         let core = &mut self.core;
+        if let Some(index) = core.store.installing.filter(|_| unfinished) {
+            super::resync::finish_compaction(core, index);
+        }
         // No other node can lead, so waiting for the election timeout would only delay startup.
         if core.is_sole_voter()
             && core.raw.raft.promotable()

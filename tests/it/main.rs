@@ -30,6 +30,7 @@ mod released;
 mod restart;
 mod restore;
 mod resume;
+mod resync;
 mod slow_store;
 mod status;
 mod strangers;

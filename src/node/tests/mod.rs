@@ -28,6 +28,7 @@ mod log_eviction;
 pub(super) mod messages;
 mod probe_throttle;
 mod replay;
+mod resync;
 mod retries;
 mod script;
 mod snapshots;

@@ -1,8 +1,8 @@
 //! Backups that are staged in the snapshot directory until the entry that restores them is applied
-//! (R27).
+//! (R27), and those that keep the state which a resync has replaced (R34).
 
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::{SUFFIX, SnapshotDir, SnapshotWriter, recovery_point};
 use crate::error::StorageError;
@@ -10,6 +10,8 @@ use crate::snapshot::SnapshotReader;
 use crate::types::{BackupId, Index, SnapshotMeta};
 
 const PREFIX: &str = "backup-";
+/// No cleanup matches this prefix.
+const REPLACED_PREFIX: &str = "before-resync-";
 
 const REMEDY: &str = "Copy the backup that was restored to this path, and start the node again. \
                       If other members run, the node can also join again with an empty data \
@@ -30,6 +32,29 @@ impl SnapshotDir {
         writer: SnapshotWriter,
     ) -> Result<SnapshotMeta, StorageError> {
         writer.finish_as(Some(self.backup_path(backup)))
+    }
+
+    /// Makes a copy of a snapshot durable as the backup of a state that a resync replaces. Returns
+    /// its path. `number` distinguishes concurrent resyncs.
+    ///
+    /// # Errors
+    /// As [`SnapshotWriter::finish`].
+    pub(crate) fn keep_replaced_state(
+        &self,
+        writer: SnapshotWriter,
+        number: u32,
+    ) -> Result<PathBuf, StorageError> {
+        let index = writer.meta.position.index;
+        let path = self.shared.dir.join(format!("{REPLACED_PREFIX}{index}-{number:08x}{SUFFIX}"));
+        writer.finish_as(Some(path.clone())).map(|_| path)
+    }
+
+    /// Removes a file of [`SnapshotDir::keep_replaced_state`].
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn drop_replaced_state(&self, path: &Path) -> Result<(), StorageError> {
+        self.shared.remove(path)
     }
 
     /// Opens a backup, and checks all of it.

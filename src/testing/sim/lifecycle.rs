@@ -1,5 +1,5 @@
 //! Deterministic simulation of whole nodes, through the life of a cluster: bootstrap, joining,
-//! leaving, new addresses, restores, a recovery, and an operator's mistakes.
+//! leaving, new addresses, restores, resyncs, a recovery, and an operator's mistakes.
 //!
 //! The main simulator steps replicas and models their driver. This one calls `Raft::start` and the
 //! `Mailbox`, so everything except threads, sockets and real files is the code that users run. All
@@ -15,11 +15,13 @@
 //! | L3 | after the faults, each operation completes, and all members vote at their current addresses |
 //! | L4 | every member holds each acknowledged write once and no refused one, in the same order |
 //! | L5 | a mistake of the operator is refused, and leaves the cluster as it was |
+//! | L6 | a resync keeps the old state as a backup, and that state never comes back |
 
 mod machine;
 mod mistakes;
 mod network;
 mod operations;
+mod resync;
 mod world;
 
 use std::ops::Range;

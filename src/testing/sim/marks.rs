@@ -142,6 +142,8 @@ marks! {
     OrderedInParts "ordered commands are forwarded in several requests";
     JobsSuperseded "a snapshot from a peer replaces jobs that the Store has not begun";
     RestoreSuperseded "a snapshot from a peer replaces the restore of an older one";
+    Resynced "a node installs the snapshot of a resync";
+    ResyncAbandoned "a resync ends after its pause, without a snapshot";
     SkipAdvised "a failure of a Store names an entry that may be skipped";
     StatesCompared "the states of two or more members are compared while faults go on";
     DivergenceNamed "every member names the node and the entry at which a Store has gone wrong";

@@ -108,6 +108,7 @@ mod plan;
 mod refusals;
 mod releases;
 mod report;
+mod resync;
 mod schedule;
 mod stopping;
 mod subject;

@@ -106,6 +106,7 @@ impl World {
             Knob::Shutdown => self.shut_down(),
             Knob::Upgrade => self.change_release(),
             Knob::Restore => self.send_backup(number),
+            Knob::Resync => self.begin_resync(number),
             Knob::Burst => {
                 let count = 20 + self.chance.fault.below(200);
                 if let Some(id) = self.any_up() {

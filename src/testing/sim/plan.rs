@@ -107,6 +107,7 @@ knobs! {
     StayMixed "stay_mixed" 0 "1: every second machine is never upgraded; 0: all are, at the latest when the faults end.";
     WrongClock "wrong_clock" 0 "0: all clocks are right; n: the clock of node n jumps an hour ahead and behind.";
     Weights "weights" 0 "1: the founding members have different leader weights; 0: none has one.";
+    Resync "resync" 0 "Mean milliseconds between resyncs, in which a node takes the state of another one.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -151,6 +152,7 @@ pub const FAULTS: &[Knob] = &[
     Knob::LittleRoom,
     Knob::Upgrade,
     Knob::Restore,
+    Knob::Resync,
 ];
 
 /// The knobs that change the members.
@@ -206,6 +208,9 @@ impl Plan {
             plan.set(Knob::WrongClock, 1 + rng.below(plan.get(Knob::Nodes)));
         }
         plan.set(Knob::Weights, (!plan.faults().is_empty() && rng.one_in(4)).into());
+        if !plan.faults().is_empty() && rng.one_in(3) {
+            plan.set(Knob::Resync, 2000 + rng.below(10_000));
+        }
         plan
     }
 
@@ -234,7 +239,8 @@ impl Plan {
 
     fn draw_faults(&mut self, rng: &mut Rng) {
         let level = rng.below(10);
-        for &knob in FAULTS.iter().filter(|knob| !CHURN.contains(knob) && **knob != Knob::Restore) {
+        let drawn_later = [Knob::Restore, Knob::Resync];
+        for &knob in FAULTS.iter().filter(|k| !CHURN.contains(k) && !drawn_later.contains(k)) {
             // A tenth of the runs have no faults, some have a few kinds, and some have most of
             // them.
             let on = match level {

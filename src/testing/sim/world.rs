@@ -54,6 +54,8 @@ pub(super) enum What {
     Retain(NodeId, u64, Index),
     /// The leader is asked for the entry of a backup.
     Replace(BackupId),
+    /// The next step of a resync.
+    Resync(Box<super::resync::Resync>),
     Packet(Packet),
     /// The next chunk of a snapshot.
     Chunk(u64),
@@ -182,6 +184,7 @@ impl World {
             What::Read(id, epoch, from) => self.read_back(id, epoch, from),
             What::Retain(id, epoch, keep) => self.retain(id, epoch, keep),
             What::Replace(backup) => self.ask_to_replace(backup),
+            What::Resync(resync) => self.continue_resync(resync),
             What::Packet(packet) => self.arrive(packet),
             What::Chunk(transfer) => self.chunk(transfer),
             What::CallDeadline(call) => self.call_is_lost(call, "no answer in time"),

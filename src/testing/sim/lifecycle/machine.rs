@@ -1,6 +1,7 @@
 //! One machine: its disk, its settings, and the node that runs on it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use futures::FutureExt;
@@ -41,6 +42,8 @@ pub(super) struct Machine {
     pub(super) disk_fault: Option<(u64, Fault)>,
     /// An earlier fault since the last start, which has happened.
     pub(super) earlier_fault: Option<Fault>,
+    /// If set, the Store adds its [`stray`] write to its state with the next command, and clears this.
+    pub(super) strays: Arc<AtomicBool>,
 }
 
 pub(super) struct Process {
@@ -64,13 +67,15 @@ impl Machine {
             is_leaving: false,
             disk_fault: None,
             earlier_fault: None,
+            strays: Arc::default(),
         }
     }
 
     pub(super) fn start(&mut self, network: &Network, logger: Logger) {
         let (id, addr, call) = (self.id, self.addr.clone(), self.call.clone());
         let (transport, config) = (network.endpoint(&addr), self.config.clone());
-        let raft = Raft::with_transport(transport, &addr, Writes::default(), logger, config);
+        let store = Writes { id, state: Vec::new(), strays: self.strays.clone() };
+        let raft = Raft::with_transport(transport, &addr, store, logger, config);
         let raft = raft.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
         let mailbox = raft.mailbox();
         let (task, result) = tasks::with_result(async move {
@@ -116,27 +121,47 @@ impl Machine {
     }
 }
 
+/// A write that no client has made, by which the state of a node differs from the others.
+pub(super) fn stray(id: NodeId) -> u64 {
+    u64::MAX - id
+}
+
+pub(super) fn is_stray(write: u64) -> bool {
+    write > u64::MAX / 2
+}
+
 /// A Store that keeps its commands, one after the other.
-#[derive(Default)]
-struct Writes(Vec<u8>);
+struct Writes {
+    id: NodeId,
+    state: Vec<u8>,
+    /// See [`Machine::strays`].
+    strays: Arc<AtomicBool>,
+}
 
 #[async_trait]
 impl Store for Writes {
     async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
-        self.0.extend(command);
+        self.state.extend(command);
+        if self.strays.swap(false, Ordering::Relaxed) {
+            self.state.extend(stray(self.id).to_be_bytes());
+        }
         Ok(Vec::new())
     }
 
     async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
-        Ok(self.0.clone())
+        Ok(self.state.clone())
     }
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
-        Ok(self.0.clone())
+        Ok(self.state.clone())
     }
 
+    /// Leaves out the stray writes of other nodes. A leader that differs passes its state on with
+    /// any snapshot, and then no member might be left as the source of a resync.
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        self.0 = snapshot.to_vec();
+        let writes = snapshot.as_chunks().0.iter().copied().map(u64::from_be_bytes);
+        let kept = writes.filter(|write| !is_stray(*write) || *write == stray(self.id));
+        self.state = kept.flat_map(u64::to_be_bytes).collect();
         Ok(())
     }
 }

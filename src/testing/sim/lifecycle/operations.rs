@@ -16,7 +16,7 @@ use crate::vfs::Vfs;
 /// The number of operations after the bootstrap.
 const OPERATIONS: usize = 4;
 /// The longest time with faults in one operation.
-const FAULT_SECONDS: u64 = 6;
+pub(super) const FAULT_SECONDS: u64 = 6;
 
 impl World {
     /// Panics if a rule is broken.
@@ -29,7 +29,7 @@ impl World {
             self.converge().await;
             self.update_lists();
             let (id, size) = (self.any(), self.machines.len());
-            match self.rng.below(12) {
+            match self.rng.below(14) {
                 0 if size > 1 => self.leave(id).await,
                 1 | 2 if size > 1 => self.remove(id).await,
                 3 if size > 1 => self.rejoin(id).await,
@@ -39,6 +39,7 @@ impl World {
                 7 => self.recover(id).await,
                 8 => self.mistype_node_id(id).await,
                 9 if size > 1 => self.start_old_copy(id).await,
+                10 | 11 if size > 1 => self.resync(id).await,
                 _ => self.join(),
             }
         }

@@ -1,0 +1,70 @@
+//! The part of a resync that runs on the source: takes a snapshot, and serves it in chunks.
+//!
+//! The file stays open, so a newer snapshot may replace it meanwhile. The target has the log above
+//! the snapshot itself, so nothing is pinned here.
+
+use bytes::Bytes;
+use futures::StreamExt;
+
+use super::files;
+use super::wire::{Open, Polls, Response};
+use crate::driver::pace::Pace;
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::mailbox::Mailbox;
+use crate::node::event::{Event, ResyncStep};
+use crate::snapshot::{CHUNK, SnapshotReader};
+use crate::types::sessions;
+
+/// Serves one download, until the target stops polling.
+pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
+    let (reader, header) = match polls.during(prepare(&mailbox, open)).await {
+        None => return,
+        Some(Err(error)) => return polls.finish(Err(error)).await,
+        Some(Ok(prepared)) => prepared,
+    };
+    let pace = Pace::new(mailbox.group.host.config.snapshot_rate);
+    let mut body = pace.limit(files::chunks(reader, pace.chunk(CHUNK))).fuse();
+    // The last chunk is kept, because its response may get lost.
+    let (mut end, mut last) = (0, Bytes::new());
+    while let Some((offset, reply)) = polls.next().await {
+        if offset == Some(end) {
+            last = match body.next().await.transpose() {
+                Ok(chunk) => chunk.unwrap_or_default(),
+                Err(error) => {
+                    let reason = format!("the source cannot read its snapshot: {error}");
+                    drop(reply);
+                    return polls.finish(Err(Error::NotReady { reason })).await;
+                }
+            };
+            end += last.len() as u64;
+        }
+        drop(reply.send(match offset {
+            None => Ok(header.clone()),
+            Some(offset) if offset == end - last.len() as u64 => {
+                Ok(Response { data: last.clone(), ..Response::default() })
+            }
+            Some(offset) => Err(Error::NotReady {
+                reason: format!("the source has no chunk at offset {offset}"),
+            }),
+        }));
+    }
+}
+
+/// Opens a snapshot that covers the requested index. Also returns the response that describes it.
+async fn prepare(mailbox: &Mailbox, open: Open) -> Result<(SnapshotReader, Response)> {
+    super::await_applied(mailbox, open.index).await?;
+    let reader = mailbox.open_newest_snapshot().await?;
+    // The target may not know of the latest comparison yet.
+    let own = mailbox.watch().borrow().id;
+    let difference = lock(&mailbox.group.replicas).difference.clone();
+    if let Some(difference) = difference.filter(|d| !open.is_named && !d.majority.contains(&own)) {
+        let reason = format!("the source is not in the majority: {difference}");
+        return Err(Error::NotReady { reason });
+    }
+    let (meta, index) = (reader.meta(), reader.meta().position.index);
+    let known = mailbox.ask(|reply| Event::Resync(ResyncStep::Sessions { index, reply })).await?;
+    let data = sessions::record(&meta.membership, [(index, &known)]);
+    let header = Response { header: Some(meta.to_pb()), data, ..Response::default() };
+    Ok((reader, header))
+}

@@ -1,0 +1,253 @@
+//! The part of a resync that runs on the node whose state is replaced.
+//!
+//! Invariants:
+//! - The backup of the old state is durable before the Store is paused.
+//! - The node gets a snapshot only after its file is durable and has passed
+//!   `Store::check_snapshot`.
+//! - If the future is dropped, the pause ends.
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+
+use futures::TryStreamExt;
+use slog::{info, warn};
+use tokio::time::sleep;
+
+use super::files::{self, Partial};
+use super::wire::{self, Open, Step};
+use super::{Resynced, await_applied};
+use crate::admin::chunks::on_thread;
+use crate::config::{Durability, LONGEST_TIMEOUT};
+use crate::driver::data_dir::random_number;
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::logger::ALWAYS;
+use crate::mailbox::Mailbox;
+use crate::node::event::{Event, ResyncStep};
+use crate::node::resync::sources;
+use crate::replica::batch::reason_of;
+use crate::reply::reply;
+use crate::retry::Retry;
+use crate::snapshot::CHUNK;
+use crate::store::stream::Snapshot;
+use crate::types::{Index, NodeId, SnapshotMeta, sessions};
+
+/// How often a resync is attempted before it fails. Each attempt uses the next possible source.
+const MAX_ATTEMPTS: usize = 4;
+
+struct Target {
+    /// Its deadline limits each wait for a peer or for the log.
+    mailbox: Mailbox,
+    id: NodeId,
+    /// The source that the operator has named.
+    named: Option<NodeId>,
+    backup: Option<PathBuf>,
+}
+
+/// Replaces the state of this node. It must run in the node's runtime.
+///
+/// # Errors
+/// `Unknown` if the state may have been replaced; otherwise `Invalid` or `NotReady`.
+pub(super) async fn run(mailbox: Mailbox, named: Option<NodeId>) -> Result<Resynced> {
+    let (id, logger) = (mailbox.watch().borrow().id, mailbox.group.host.logger.clone());
+    let mailbox = Mailbox::new(mailbox.group);
+    let mut target = Target { mailbox, id, named, backup: None };
+    let (index, source) = match target.retry().await {
+        Ok(installing) => installing,
+        Err(error) => {
+            target.remove_backup().await;
+            let (is_final, why) = (matches!(error, Error::Invalid(_)), wire::reason(error));
+            warn!(logger, "a resync has failed, and the state is unchanged"; "reason" => &why);
+            let reason = format!("the state of node {id} was not replaced: {why}");
+            return Err(if is_final { Error::Invalid(reason) } else { Error::NotReady { reason } });
+        }
+    };
+    let Target { mailbox, backup, .. } = target;
+    await_applied(&mailbox.with_timeout(LONGEST_TIMEOUT), index).await.map_err(|error| {
+        Error::unknown(format!(
+            "node {id} has not finished restoring the state of node {source} ({error}): see its \
+             log"
+        ))
+    })?;
+    info!(logger, #ALWAYS, "a resync has replaced the state"; "index" => index, "source" => source,
+        "backup" => backup.as_ref().map(|path| path.display().to_string()));
+    Ok(Resynced { index, source, backup })
+}
+
+impl Target {
+    /// Returns the index and the source of the snapshot, once its installation is irrevocable.
+    async fn retry(&mut self) -> Result<(Index, NodeId)> {
+        let mut attempts = 0;
+        loop {
+            let error = match self.attempt(attempts).await {
+                Ok(installing) => return Ok(installing),
+                Err(error) => error,
+            };
+            attempts += 1;
+            let is_final =
+                matches!(error, Error::Invalid(_) | Error::Overloaded { .. } | Error::ShuttingDown);
+            if is_final || attempts == MAX_ATTEMPTS {
+                return Err(error);
+            }
+            let host = &self.mailbox.group.host;
+            info!(host.logger, "a resync will be tried again"; "reason" => %error);
+            sleep(host.config.election_timeout()).await;
+        }
+    }
+
+    async fn attempt(&mut self, attempts: usize) -> Result<(Index, NodeId)> {
+        // A refusal should not move leadership.
+        self.sources()?;
+        files::require_space(&self.mailbox.group, 0).await?;
+        self.mailbox.resign().await?;
+        // A former leader must answer its proposers before its Store is paused. The new entry also
+        // makes the backup a new snapshot, not an old file of the same index.
+        let commit = self.mailbox.status().await?.commit;
+        await_applied(&self.mailbox, self.advance(commit).await?).await?;
+        if self.backup.is_none() && self.mailbox.group.host.config.durability == Durability::Fsync {
+            self.backup = Some(self.back_up().await.map_err(|error| Error::NotReady {
+                reason: format!(
+                    "its old state cannot be kept as a backup: {}. If that cannot be fixed, stop \
+                     the node, move its data directory and its Store aside, and start it again",
+                    wire::reason(error)
+                ),
+            })?);
+        }
+        let source = self.sources()?.into_iter().cycle().nth(attempts).ok_or(Error::NoLeader)?;
+        let (ticket, (outcome, decided)) = (random_number()?, reply(None));
+        let pause = |reply| Event::Resync(ResyncStep::Pause { ticket, outcome, reply });
+        let paused = self.mailbox.ask(pause).await?;
+        let mut index = 0;
+        let transfer = async {
+            let above = self.advance(paused).await?;
+            index = self.download(source, ticket, above).await.map_err(|error| match error {
+                Error::Invalid(_) | Error::ShuttingDown => error,
+                error => Error::NotReady {
+                    reason: format!("no snapshot from node {source}: {}", wire::reason(error)),
+                },
+            })?;
+            std::future::pending::<Result<Infallible>>().await
+        };
+        tokio::select! {
+            biased;
+            outcome = decided.wait(LONGEST_TIMEOUT) => outcome?,
+            Err(error) = transfer => return Err(error),
+        }
+        Ok((index, source))
+    }
+
+    fn sources(&self) -> Result<Vec<NodeId>> {
+        let leader = self.mailbox.watch().borrow().leader_id;
+        match self.named {
+            Some(source) => Ok(vec![source]),
+            None => {
+                sources(lock(&self.mailbox.group.replicas).difference.as_ref(), self.id, leader)
+            }
+        }
+    }
+
+    /// Returns an index above `above` that the leader's log has reached.
+    async fn advance(&self, above: Index) -> Result<Index> {
+        let group = &self.mailbox.group;
+        let mut retry = Retry::every(group.host.config.heartbeat).within(self.mailbox.timeout());
+        loop {
+            let answer = match group.leader() {
+                None => Err(Error::NoLeader),
+                Some(leader) if leader.id == self.id => {
+                    Err(Error::NotReady { reason: "that node is the leader again".to_owned() })
+                }
+                Some(leader) => wire::send(group, leader.id, 0, Step::Advance(above)).await,
+            };
+            match answer.and_then(wire::decode_result) {
+                Ok(response) => return Ok(response.index),
+                Err(error) if group.leads() || !retry.wait().await => return Err(error),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Copies a new snapshot of the Store to a file that is never deleted automatically.
+    async fn back_up(&self) -> Result<PathBuf> {
+        let (group, reader) = (&self.mailbox.group, self.mailbox.open_newest_snapshot().await?);
+        // The backup, the snapshot of the source, and the copy that a database restores it into.
+        files::require_space(group, reader.file_len().saturating_mul(3)).await?;
+        let mut file = Partial::create(group, reader.meta().clone()).await?;
+        let mut body = files::chunks(reader, CHUNK);
+        let unreadable = |error: std::io::Error| Error::NotReady { reason: error.to_string() };
+        while let Some(chunk) = body.try_next().await.map_err(unreadable)? {
+            file.write(chunk).await?;
+        }
+        let number = random_number()? as u32;
+        file.take(move |dir, writer| dir.keep_replaced_state(writer, number)).await
+    }
+
+    /// Removes the backup of a state that was not replaced, so that failures do not fill the disk.
+    async fn remove_backup(&mut self) {
+        let (Some(path), group) = (self.backup.take(), &self.mailbox.group) else { return };
+        if let Err(error) = files::on_disk(group, move |dir| dir.drop_replaced_state(&path)).await {
+            warn!(group.host.logger, "the backup of a failed resync could not be removed";
+                "error" => %error);
+        }
+    }
+
+    /// Downloads a snapshot that covers `index`, and hands it to the node. Returns its index.
+    async fn download(&self, source: NodeId, ticket: u64, index: Index) -> Result<Index> {
+        let (mailbox, group) = (&self.mailbox, &self.mailbox.group);
+        let open = Step::Open(Open { node: self.id, index, is_named: self.named.is_some() });
+        let (header, record) = loop {
+            let response = wire::ask(mailbox, source, ticket, open).await?;
+            match response.header {
+                Some(header) => break (header, response.data),
+                None => sleep(group.host.config.heartbeat).await,
+            }
+        };
+        let not_ready = |reason| Error::NotReady { reason };
+        let meta = SnapshotMeta::from_pb(header).map_err(not_ready)?;
+        // A file at a lower index could replace a local snapshot.
+        if meta.position.index < index {
+            return Err(not_ready(format!("its snapshot does not cover index {index}")));
+        }
+        let (index, size) = (meta.position.index, meta.size);
+        let sessions = Box::new(sessions::recorded(record, index).map_err(not_ready)?);
+        files::require_space(group, size.saturating_mul(2)).await?;
+        info!(group.host.logger, "receiving the snapshot of a resync"; "from" => source,
+            "index" => index, "bytes" => size);
+        let (mut file, mut offset) = (Partial::create(group, meta.clone()).await?, 0);
+        loop {
+            let chunk = wire::ask(mailbox, source, ticket, Step::Read(offset)).await?.data;
+            if chunk.is_empty() {
+                break;
+            }
+            offset += chunk.len() as u64;
+            file.write(chunk).await?;
+        }
+        self.check(&mut file, &meta, source).await?;
+        if file.take(|_, writer| writer.finish()).await? != meta {
+            return Err(not_ready("another file of the same name is in use".to_owned()));
+        }
+        let install = ResyncStep::Install { ticket, meta: Box::new(meta), sessions };
+        group.inbox.complete(Event::Resync(install));
+        Ok(index)
+    }
+
+    /// Checks that the Store can read a snapshot, because a failed restore would stop the node.
+    async fn check(&self, file: &mut Partial, meta: &SnapshotMeta, source: NodeId) -> Result<()> {
+        let (reader, check) = (file.read_back().await?, self.mailbox.group.check_snapshot);
+        if (reader.meta().size, reader.meta().crc32) != (meta.size, meta.crc32) {
+            return Err(Error::NotReady { reason: "it was damaged in transit".to_owned() });
+        }
+        let (index, size) = (meta.position.index, meta.size);
+        let read = move || {
+            let mut snapshot = Snapshot::new(index, size, reader.into_body());
+            Ok((check(&mut snapshot).map_err(reason_of), snapshot.failure().map(String::from)))
+        };
+        match on_thread("check", read).await?? {
+            (_, Some(reason)) => Err(Error::NotReady { reason }),
+            (Err(why), None) => Err(Error::Invalid(format!(
+                "its program cannot read the snapshot of node {source} ({why}): run the same \
+                 version of the program on both"
+            ))),
+            (Ok(()), None) => Ok(()),
+        }
+    }
+}
