@@ -69,6 +69,7 @@ bugs! {
     CopyAnnounces "copy-announces" "R18" Lifecycle(300), "an old copy of a directory may change the address of its member";
     LeaderCopyAnnounces "leader-copy-announces" "R18" Lifecycle(1000), "a copy of the leader's directory may change the address of the leader";
     RecoveredServes "recovered-serves" "L5" Lifecycle(300), "a recovered node serves although its list names another cluster";
+    DamagedSegmentKept "damaged-segment-kept" "R36" Lifecycle(300), "a damaged segment counts as repaired while it is still written";
 
     // Reads.
     ReadContextReused "read-context-reused" "H3" Sim(1000), "all ReadIndex rounds share a context";

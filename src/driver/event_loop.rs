@@ -18,6 +18,7 @@ use super::group::Group;
 use super::log_writer::{Close, LogQueue};
 use super::metrics::observer::Observer;
 use super::requests::forwarder::Forwarder;
+use super::scrub::Scrubber;
 use super::snapshot_transfer::Snapshotter;
 use crate::error::Error;
 use crate::lock::lock;
@@ -57,6 +58,7 @@ pub(crate) struct EventLoop {
     group: Arc<Group>,
     ports: Ports,
     observer: Observer,
+    scrubber: Scrubber,
     input: Input,
     effects: Vec<Effect>,
     /// Jobs for the Store, held until the network and the log have been given their work.
@@ -75,6 +77,7 @@ impl EventLoop {
             replica: Replica::new(node, &group.host.config),
             started: Instant::now(),
             observer: Observer::new(group.metrics()),
+            scrubber: Scrubber::default(),
             group,
             ports,
             input: Input::default(),
@@ -230,6 +233,7 @@ impl EventLoop {
                 ports.snapshotter.retain(keep_snapshot);
             }
             Effect::DropSnapshots(obsolete) => ports.snapshotter.remove(obsolete),
+            Effect::Scrub(order) => self.scrubber.carry_out(order, &self.group, &ports.log),
             Effect::Forward { leader, work } => {
                 self.sent = true;
                 let leader = self.group.host.view().reach(leader);

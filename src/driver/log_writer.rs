@@ -24,6 +24,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use tokio::sync::oneshot;
+
 use self::gauge::Gauge;
 use self::writer::Writer;
 use super::group::Group;
@@ -31,7 +33,7 @@ use super::resources::Monitor;
 use crate::config::Durability;
 use crate::error::{Error, StorageError};
 use crate::lock::lock;
-use crate::log::{FreeSpace, LogBatch, LogStorage};
+use crate::log::{FileCheck, FreeSpace, LogBatch, LogStorage};
 use crate::node::event::Event;
 use crate::store::panic_text;
 use crate::system;
@@ -46,7 +48,12 @@ enum Job {
     Compact(Position),
     UseProtocol(u32),
     Read(Index),
+    FileChecks(oneshot::Sender<FileChecks>),
+    Repair(u64),
 }
+
+/// The result of [`LogStorage::file_checks`].
+pub(super) type FileChecks = Vec<(u64, Box<dyn FileCheck>)>;
 
 /// How the log is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,6 +195,18 @@ impl LogQueue {
     /// Queues a read of the entries from this index on. The result is posted as a `LogRead` event.
     pub(crate) fn read(&self, from: Index) {
         self.push(Job::Read(from), MAX_INLINE_BYTES);
+    }
+
+    /// Queues a request for the checks of the log's files.
+    pub(super) fn file_checks(&self) -> oneshot::Receiver<FileChecks> {
+        let (reply, checks) = oneshot::channel();
+        self.push(Job::FileChecks(reply), MAX_INLINE_BYTES);
+        checks
+    }
+
+    /// Queues the repair of a damaged file. The result is posted as a `Scrub` event.
+    pub(super) fn repair(&self, file: u64) {
+        self.push(Job::Repair(file), MAX_INLINE_BYTES);
     }
 
     /// Whether something was queued that the log thread has not been woken for.

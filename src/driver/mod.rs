@@ -26,6 +26,7 @@ pub(crate) mod pace;
 pub(crate) mod reachability;
 pub(crate) mod requests;
 pub(crate) mod resources;
+mod scrub;
 mod snapshot_transfer;
 pub(crate) mod spans;
 pub(crate) mod staging;

@@ -7,12 +7,14 @@
 
 pub(crate) mod cache;
 pub mod memory;
+mod scrub;
 pub mod wal;
 
 use std::fmt;
 
 use bytes::Bytes;
 
+pub use self::scrub::{FileCheck, Repair};
 use crate::error::StorageError;
 use crate::types::{Entry, HardState, Identity, Index, Position};
 use crate::vfs;
@@ -262,6 +264,22 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     /// peer gets a snapshot instead.
     fn read_back(&mut self, _from: Index) -> Option<ReadBack> {
         None
+    }
+
+    /// Prepares a check of each file that `load` would need now, so that the node can verify them
+    /// in the background. Each has an id for [`LogStorage::repair`], which must not be reused for
+    /// other contents. This call must not wait for the disk. The default returns no checks.
+    fn file_checks(&mut self) -> Vec<(u64, Box<dyn FileCheck>)> {
+        Vec::new()
+    }
+
+    /// Replaces a file whose check has failed, or takes a step towards that. The node repeats the
+    /// call until it returns [`Repair::Done`].
+    ///
+    /// # Errors
+    /// [`StorageError::Io`] if the log is poisoned now. The node then stops.
+    fn repair(&mut self, _file: u64) -> Result<Repair, StorageError> {
+        Ok(Repair::Blocked("this log cannot repair its files".to_owned()))
     }
 
     /// Closes the log and marks the shutdown as clean. If data is missing when the log is opened

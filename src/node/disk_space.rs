@@ -36,6 +36,8 @@ pub(super) struct DiskSpace {
     pub(super) refused_size: u64,
     /// The tick at which `refused_size` is reset.
     pub(super) refused_until: u64,
+    /// The log must be compacted through this index to free a damaged segment; 0: none (R36).
+    pub(super) damaged_through: Index,
 }
 
 impl DiskSpace {

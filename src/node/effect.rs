@@ -32,6 +32,8 @@ pub(crate) enum Effect {
     Compact { through: Position, keep_snapshot: Index },
     /// Remove these snapshot files, before any later `Capture` writes one.
     DropSnapshots(Obsolete),
+    /// Verify or repair files, then report `Scrub`.
+    Scrub(super::scrub::Order),
     /// Forward this request to the node that leads.
     Forward { leader: Leader, work: Forward },
     /// The membership changed and its record is durable: connect to these members.

@@ -93,6 +93,8 @@ pub(crate) enum Event {
     Snapshot { reply: Reply<SnapshotMeta> },
     /// The file of the snapshot at this position cannot be read.
     SnapshotUnreadable { position: Position },
+    /// A result of the verification of files.
+    Scrub(super::scrub::Report),
     /// Asks for the current status.
     Status { reply: Reply<Status> },
     /// The node will stop: it takes no new requests.

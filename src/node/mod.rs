@@ -43,6 +43,7 @@ mod ready;
 mod replay;
 mod report;
 pub(crate) mod resync;
+pub(crate) mod scrub;
 pub(crate) mod sessions;
 pub(crate) mod snapshots;
 mod start;
@@ -75,6 +76,7 @@ pub(crate) struct Node {
     snapshots: snapshots::Snapshots,
     eviction: log_eviction::LogEviction,
     resync: resync::Resync,
+    scrub: scrub::Scrub,
     apply_progress: apply_progress::ApplyProgress,
     vitals: vitals::Vitals,
     comparer: comparison::Comparer,
@@ -150,6 +152,7 @@ impl Node {
             E::SnapshotProgress { to, percent } => snapshots::on_send_progress(core, to, percent),
             E::SnapshotReceiving { from, percent } => snapshots.on_receiving(core, from, percent),
             E::SnapshotUnreadable { position } => snapshots::on_unreadable(core, position),
+            E::Scrub(report) => self.scrub.on_report(core, snapshots, report),
             E::Snapshot { reply } => snapshots.request(core, reply),
             E::Propose(proposal) => proposals.propose(core, proposal),
             E::ProposeAll(all) => all.into_iter().for_each(|p| proposals.propose(core, p)),
@@ -250,6 +253,7 @@ impl Node {
             self.observe_role();
         }
         let Self { core, leadership, vitals, .. } = self;
+        self.scrub.tick(core, &mut self.snapshots);
         self.snapshots.tick(core);
         self.eviction.tick(core);
         self.changes.tick(core, leadership, self.proposals.replay.is_done());
@@ -367,6 +371,11 @@ impl Node {
     /// The size of the entries that the Store has not applied yet, in bytes (R19).
     pub(crate) fn apply_lag(&self) -> u64 {
         self.core.apply_lag()
+    }
+
+    /// How many damaged files this node has found since its start (R36).
+    pub(crate) fn damaged_files(&self) -> u64 {
+        self.scrub.found()
     }
 
     /// The size of the entries in the log, in bytes.

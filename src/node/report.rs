@@ -68,7 +68,9 @@ impl Node {
     pub(crate) fn status(&self) -> Status {
         let mut status = self.facts();
         let alarms = [self.vitals.alarms(&self.core), self.comparer.alarms(&self.core)];
-        status.set_alarms(&alarms.concat());
+        let mut alarms = alarms.concat();
+        alarms.extend(self.scrub.alarm(&self.core));
+        status.set_alarms(&alarms);
         status
     }
 

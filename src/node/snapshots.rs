@@ -57,6 +57,8 @@ pub(super) struct Snapshots {
     compaction_due: bool,
     /// The last request to delete snapshot files.
     deleted: Option<Obsolete>,
+    /// Whether an older snapshot is damaged, so that none is kept as a fallback (R36).
+    spare_is_damaged: bool,
 }
 
 impl Snapshots {
@@ -70,7 +72,6 @@ impl Snapshots {
         self.newest
     }
 
-    #[cfg(test)]
     pub(super) fn generation(&self) -> u64 {
         self.generation
     }
@@ -100,9 +101,8 @@ impl Snapshots {
         if transfer::indices(core).next().is_some() {
             self.checkpoint.keep_file(core);
         } else if !core.cache().snapshot_is_lost() && core.store.installing.is_none() {
-            // Compact again if the log still holds an entry that must go soon (one in
-            // `Config::skip_apply`, or a backup restore). A crash or a transfer may have delayed
-            // that.
+            // Compact again if the log still holds an entry that must go soon. A crash or a
+            // transfer may have delayed that.
             self.compaction_due |= retention::last_to_drop(core, self.newest) > 0;
         }
         transfer::fail_abandoned(core);
@@ -225,7 +225,7 @@ pub(super) fn on_unreadable(core: &mut Core, position: Position) {
 }
 
 /// The newest snapshot, if it has a file that is not known to be unreadable.
-fn readable(core: &Core) -> Option<&SnapshotMeta> {
+pub(super) fn readable(core: &Core) -> Option<&SnapshotMeta> {
     core.cache().snapshot_meta().filter(|_| !core.cache().snapshot_is_lost())
 }
 

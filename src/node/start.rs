@@ -173,6 +173,7 @@ impl Node {
             leadership: Default::default(),
             eviction: Default::default(),
             resync: Default::default(),
+            scrub: Default::default(),
             apply_progress: Default::default(),
             vitals: Default::default(),
             comparer: Comparer::new(nonce, install.as_ref().map(|meta| meta.position.index)),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use crate::error::StorageError;
 use crate::log::wal::{Wal, WalOptions, examine};
-use crate::log::{LogBatch, LogStorage, ReadBack, Recovered};
+use crate::log::{FileCheck, LogBatch, LogStorage, ReadBack, Recovered, Repair};
 use crate::protocol;
 use crate::snapshot::dir::SnapshotDir;
 use crate::snapshot::dir::recovery_point::{self, Remedy};
@@ -141,6 +141,14 @@ impl LogStorage for LateLog {
 
     fn read_back(&mut self, from: Index) -> Option<ReadBack> {
         self.wal.as_mut()?.read_back(from)
+    }
+
+    fn file_checks(&mut self) -> Vec<(u64, Box<dyn FileCheck>)> {
+        self.wal.as_mut().map_or_else(Vec::new, LogStorage::file_checks)
+    }
+
+    fn repair(&mut self, file: u64) -> Result<Repair, StorageError> {
+        self.wal()?.repair(file)
     }
 
     fn room(&mut self) -> Result<Option<u64>, StorageError> {

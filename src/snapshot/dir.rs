@@ -17,6 +17,7 @@ mod file_numbers;
 mod in_store;
 pub(crate) mod recovery_point;
 mod removal;
+mod scrub;
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -13,6 +13,7 @@ pub(crate) fn run(vfs: &dyn Vfs, dir: &Path) -> [bool; 3] {
     directories(vfs, dir);
     contents(vfs, &dir.join("one"));
     names(vfs, dir);
+    uncached(vfs, &dir.join("uncached"));
     threads(vfs, &dir.join("shared"));
     [remove_while_open(vfs, dir), replace_while_open(vfs, dir), locks(vfs, &dir.join("LOCK"))]
 }
@@ -27,6 +28,18 @@ fn read(file: &dyn VfsFile) -> Vec<u8> {
     let mut bytes = vec![0; file.len().unwrap() as usize];
     assert_eq!(read_full(file, &mut bytes, 0).unwrap(), bytes.len());
     bytes
+}
+
+/// An uncached read takes any range, although the disk delivers whole blocks.
+fn uncached(vfs: &dyn Vfs, path: &Path) {
+    let bytes: Vec<u8> = (0..10_000u32).map(|n| (n % 251) as u8).collect();
+    drop(create(vfs, path, &bytes));
+    for (offset, count) in [(0, 0), (0, 4096), (4095, 2), (7, 20_000), (10_000, 1), (50_000, 9)] {
+        let expected = &bytes[offset.min(10_000)..(offset + count).min(10_000)];
+        assert_eq!(vfs.read_uncached(path, offset as u64, count).unwrap(), expected);
+    }
+    vfs.remove(path).unwrap();
+    assert_eq!(vfs.read_uncached(path, 0, 1).unwrap_err().kind(), ErrorKind::NotFound);
 }
 
 /// Handles of one file do not disturb each other's offsets.

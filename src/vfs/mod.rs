@@ -26,7 +26,7 @@ pub use memory::MemVfs;
 pub use real::RealVfs;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use real::out_of_files;
-pub(crate) use real::{check_descriptors, is_out_of_files};
+pub(crate) use real::{check_descriptors, is_media_error, is_out_of_files};
 
 /// The mode in which a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,6 +111,24 @@ pub trait Vfs: fmt::Debug + Send + Sync + 'static {
         let _ = dir;
         None
     }
+
+    /// Opens a file, reads `count` bytes at an offset, and closes it. Returns fewer only at the end
+    /// of the file. If possible, the bytes come from the disk and stay out of any cache. The default
+    /// is an ordinary read.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    fn read_uncached(&self, path: &Path, offset: u64, count: usize) -> io::Result<Vec<u8>> {
+        read_range(&*self.open(path, OpenMode::Read)?, offset, count)
+    }
+}
+
+/// Reads `count` bytes at an offset; fewer if the file ends.
+fn read_range(file: &dyn VfsFile, offset: u64, count: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; count];
+    let read = read_full(file, &mut bytes, offset)?;
+    bytes.truncate(read);
+    Ok(bytes)
 }
 
 /// Holds a lock until it is dropped.

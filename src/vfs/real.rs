@@ -25,11 +25,14 @@ use std::path::Path;
 use self::unix as os;
 #[cfg(windows)]
 use self::windows as os;
-use super::{OpenMode, Vfs, VfsFile, VfsLock};
+use super::{OpenMode, Vfs, VfsFile, VfsLock, read_range};
 
 /// How often to lock again if the previous owner removes the lock file at the same moment. After
 /// that the file counts as locked.
 const LOCK_TRIES: usize = 16;
+/// A read that bypasses the cache needs its offset, length and buffer aligned to a block. A disk
+/// with larger blocks than this rejects it, and gets an ordinary read.
+const BLOCK: usize = 4096;
 
 /// The real file system.
 ///
@@ -77,6 +80,11 @@ pub(crate) fn is_out_of_files(error: &io::Error) -> bool {
     has_code(error, &os::OUT_OF_FILES)
 }
 
+/// Whether the disk or the file system reports that it has lost the data.
+pub(crate) fn is_media_error(error: &io::Error) -> bool {
+    has_code(error, os::MEDIA_ERRORS)
+}
+
 /// An error for which [`is_out_of_files`] is true.
 #[cfg(any(test, feature = "testing"))]
 pub(crate) fn out_of_files() -> io::Error {
@@ -102,6 +110,26 @@ fn explain_lock(error: io::Error) -> io::Error {
     let advice = "this file system does not support locks, so two processes could use the \
                   directory at once: mount it with locks, or use a local disk";
     io::Error::new(ErrorKind::Unsupported, format!("{error}; {advice}"))
+}
+
+/// Reads whole blocks from the disk, and returns the requested bytes of them.
+fn read_direct(path: &Path, offset: u64, count: usize) -> io::Result<Vec<u8>> {
+    let file = os::open_uncached(path)?;
+    let skipped = (offset % BLOCK as u64) as usize;
+    let length = (skipped + count).next_multiple_of(BLOCK);
+    let mut buffer = vec![0u8; length + BLOCK];
+    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK;
+    let (blocks, mut done) = (&mut buffer[start..start + length], 0);
+    // A read can continue only at the start of a block.
+    while done < length && done.is_multiple_of(BLOCK) {
+        match os::read_at(&file, &mut blocks[done..], offset - skipped as u64 + done as u64) {
+            Ok(0) => break,
+            Ok(read) => done += read,
+            Err(e) if e.kind() == ErrorKind::Interrupted => {}
+            Err(e) => return Err(e),
+        }
+    }
+    Ok(blocks[skipped.min(done)..done.min(skipped + count)].to_vec())
 }
 
 impl Vfs for RealVfs {
@@ -196,6 +224,15 @@ impl Vfs for RealVfs {
 
     fn free_space(&self, dir: &Path) -> Option<u64> {
         os::free_space(dir)
+    }
+
+    fn read_uncached(&self, path: &Path, offset: u64, count: usize) -> io::Result<Vec<u8>> {
+        match read_direct(path, offset, count) {
+            Err(e) if is_unsupported(&e) => {
+                read_range(&*self.open(path, OpenMode::Read)?, offset, count)
+            }
+            read => read,
+        }
     }
 }
 

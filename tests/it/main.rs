@@ -31,6 +31,7 @@ mod restart;
 mod restore;
 mod resume;
 mod resync;
+mod scrub;
 mod slow_store;
 mod status;
 mod strangers;

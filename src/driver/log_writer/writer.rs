@@ -11,6 +11,7 @@ use crate::driver::inbox::Inbox;
 use crate::error::StorageError;
 use crate::log::{LogBatch, LogStorage, MAX_WRITE_BYTES};
 use crate::node::event::Event;
+use crate::node::scrub::{FileId, Report};
 use crate::tasks;
 use crate::types::Index;
 
@@ -54,6 +55,14 @@ impl Writer {
                     compacted.inspect_err(|_| self.jobs.push_front(Job::Compact(through)))?;
                 }
                 Some(Job::Read(from)) => self.read(from),
+                // The send fails only if the pass was cancelled.
+                Some(Job::FileChecks(reply)) => drop(reply.send(self.log.file_checks())),
+                Some(Job::Repair(id)) => {
+                    let state = self.log.repair(id);
+                    let state = state.inspect_err(|_| self.jobs.push_front(Job::Repair(id)))?;
+                    let file = FileId::Log(id);
+                    self.inbox.complete(Event::Scrub(Report::Repair { file, state }));
+                }
                 Some(Job::UseProtocol(version)) => self.log.use_protocol(version),
                 None => {}
             }

@@ -29,12 +29,14 @@ pub(crate) struct Observer {
     /// The last leader that was known.
     leader: NodeId,
     refused: u64,
+    damaged_files: u64,
 }
 
 impl Observer {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         let (appended, heartbeats) = Default::default();
-        Self { metrics: metrics.clone(), appended, heartbeats, term: 0, leader: 0, refused: 0 }
+        let metrics = metrics.clone();
+        Self { metrics, appended, heartbeats, term: 0, leader: 0, refused: 0, damaged_files: 0 }
     }
 
     pub(crate) fn completed(&mut self, event: &Event) {
@@ -96,6 +98,8 @@ impl Observer {
         h.log_bytes.set(node.log_bytes() as f64);
         h.apply_lag.set(node.apply_lag() as f64);
         h.refused.increment(status.refused_messages.saturating_sub(self.refused));
+        h.damaged_files.increment(node.damaged_files() - self.damaged_files);
+        self.damaged_files = node.damaged_files();
         h.elections.increment((self.term != 0 && status.term > self.term).into());
         (self.refused, self.term) = (status.refused_messages, status.term);
         if status.leader_id != 0 {

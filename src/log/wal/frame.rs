@@ -36,8 +36,12 @@ impl Salt {
         Self(crc32fast::hash(&incarnation.to_bytes()))
     }
 
+    pub(super) fn hasher(self) -> crc32fast::Hasher {
+        crc32fast::Hasher::new_with_initial(self.0)
+    }
+
     pub(super) fn checksum(self, bytes: &[u8]) -> u32 {
-        let mut hasher = crc32fast::Hasher::new_with_initial(self.0);
+        let mut hasher = self.hasher();
         hasher.update(bytes);
         hasher.finalize()
     }

@@ -46,7 +46,7 @@ pub(crate) fn encode_with_log(identity: Identity) -> [u8; LENGTH] {
 }
 
 impl Stored {
-    fn encode(&self) -> [u8; LENGTH] {
+    pub(super) fn encode(&self) -> [u8; LENGTH] {
         let Identity { node_id, incarnation, cluster, boot } = self.identity;
         let (cluster_id, raft_id) = cluster.unwrap_or((ClusterId::from_u128(0), 0));
         let flags = cluster.map_or(0, |_| HAS_CLUSTER) | if self.has_log { HAS_LOG } else { 0 };

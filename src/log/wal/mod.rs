@@ -28,6 +28,7 @@ pub(crate) mod rejoin;
 mod replay;
 mod restart;
 mod scan;
+mod scrub;
 mod segment;
 #[cfg(test)]
 mod tests;
@@ -41,7 +42,7 @@ use self::dir_lock::DirLock;
 pub use self::examine::SegmentFile;
 use self::identity::Stored;
 use self::writer::Writer;
-use super::{LogBatch, LogStorage, ReadBack, Recovered, contract};
+use super::{FileCheck, LogBatch, LogStorage, ReadBack, Recovered, Repair, contract};
 use crate::error::StorageError;
 use crate::protocol::{NEWEST, OLDEST};
 use crate::types::{Identity, Index, Position};
@@ -385,6 +386,14 @@ impl LogStorage for Wal {
 
     fn read_back(&mut self, from: Index) -> Option<ReadBack> {
         self.writer().ok()?.read_back(from)
+    }
+
+    fn file_checks(&mut self) -> Vec<(u64, Box<dyn FileCheck>)> {
+        self.checks()
+    }
+
+    fn repair(&mut self, file: u64) -> Result<Repair, StorageError> {
+        self.repair_file(file)
     }
 
     fn room(&mut self) -> Result<Option<u64>, StorageError> {

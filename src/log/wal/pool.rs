@@ -11,6 +11,7 @@
 //! - A file is reused or removed only after the record that makes it unnecessary is durable (R10).
 //! - If a file cannot be created, nothing of it is left behind.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -331,6 +332,17 @@ impl Pool {
         self.finish_preparing();
         let free = self.vfs.free_space(&self.dir)?;
         Some((free, self.spares.iter().map(|(_, length)| length).sum()))
+    }
+
+    /// Checks that the free space and the spare files together have the size of a segment.
+    pub(super) fn require_whole_segment(&mut self) -> Result<(), StorageError> {
+        let space = self.free_and_spare().map(|(free, spare)| free.saturating_add(spare));
+        if space.is_none_or(|space| space >= self.segment_size) {
+            return Ok(());
+        }
+        let source =
+            io::Error::new(io::ErrorKind::StorageFull, "the disk is full: free some space");
+        Err(StorageError::Io { op: "begin a segment in", path: self.dir.clone(), source })
     }
 
     /// Waits for the thread that prepares a file. Only the drop of the pool waits for removals.

@@ -58,6 +58,12 @@ pub(super) struct Compaction {
     pub(super) oldest: u64,
 }
 
+impl Compaction {
+    /// A record with which to compute the space that any compaction needs.
+    pub(super) const LARGEST: Self =
+        Self { through: Position { index: u64::MAX, term: u64::MAX }, oldest: u64::MAX };
+}
+
 /// The kind of record in a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]

@@ -405,6 +405,7 @@ fn replay_newest(
     }
     if has_entries {
         found.link = proven_end;
+        replay.closed.last_mut().into_iter().for_each(|newest| newest.end = proven_end.end);
         found.cut = Some((scan.path, proven_end.end));
     } else {
         // This segment can be freed: the log needs only its last write and its state record, and

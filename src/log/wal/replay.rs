@@ -17,6 +17,8 @@ pub(super) struct Segment {
     pub(super) generation: u64,
     pub(super) path: PathBuf,
     pub(super) length: u64,
+    /// The offset after its last frame. Set when the segment is closed.
+    pub(super) end: u64,
     /// The highest index among the entries of this segment that no later write replaced; 0: all
     /// were replaced.
     pub(super) max: Index,
@@ -39,7 +41,7 @@ impl Replay {
     /// The records that follow are those of this segment, whose file has `length` bytes.
     pub(super) fn begin_segment(&mut self, scan: &Scan, length: u64) {
         let (generation, path) = (scan.header.generation, scan.path.clone());
-        self.closed.push(Segment { generation, path, length, max: 0 });
+        self.closed.push(Segment { generation, path, length, end: scan.end as u64, max: 0 });
     }
 
     pub(super) fn record(&mut self, record: Record) -> Result<(), &'static str> {

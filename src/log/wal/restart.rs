@@ -20,7 +20,7 @@ use super::segment::SEGMENT_HEADER;
 use super::writer::{SEALS, Writer};
 use super::{StorageError, WalOptions, io_error, is_full};
 use crate::log::LogBatch;
-use crate::types::{Incarnation, Position};
+use crate::types::Incarnation;
 use crate::vfs::{OpenMode, Vfs};
 use crate::zoo::{self, Bug};
 
@@ -82,8 +82,7 @@ impl Writer {
         let frames = pending.iter().filter(|b| !b.is_empty()).map(|b| Frame::Batch(b).size());
         // A batch that resets the log is followed by a compaction record, which frees the older
         // segments, and perhaps by a seal. Reserve space for them too.
-        let through = Position { index: u64::MAX, term: u64::MAX };
-        let release = Frame::Compact(Compaction { through, oldest: u64::MAX }).size() + SEALS;
+        let release = Frame::Compact(Compaction::LARGEST).size() + SEALS;
         let resets = pending.iter().any(|batch| batch.reset.is_some());
         let need = self.need(frames.sum::<usize>() + if resets { release } else { 0 });
         let mut taken = self.pool.take(need);

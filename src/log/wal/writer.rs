@@ -18,6 +18,7 @@ use super::frame::{Encoder, SEAL_FRAME, Salt};
 use super::pool::{Fresh, Pool};
 use super::record::{Compaction, Frame, State};
 use super::replay::Segment;
+use super::scrub::Scrubbing;
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader};
 use super::{WalOptions, contract, io_error, read_back};
 use crate::error::StorageError;
@@ -68,12 +69,13 @@ pub(super) struct Writer {
     pub(super) state: State,
     pub(super) closed: VecDeque<Segment>,
     current: Option<Current>,
-    /// A file for the first segment of a new log.
+    /// A file for the next segment, if the caller had to be sure of one, as for the first.
     pub(super) first: Option<Fresh>,
     /// The end of the newest closed segment, for the header of the next segment.
     pub(super) link: Link,
     pub(super) next_write: u64,
     pub(super) next_generation: u64,
+    pub(super) scrubbing: Scrubbing,
     buf: Vec<u8>,
     /// The size in bytes of the last write that was not just a seal. A start after a crash needs
     /// this much space to copy that write into a new segment.
@@ -102,6 +104,7 @@ impl Writer {
             link: Link::default(),
             next_write: 1,
             next_generation: 1,
+            scrubbing: Scrubbing::default(),
             buf: Vec::new(),
             last: 0,
         }
@@ -219,7 +222,7 @@ impl Writer {
 
     /// Records the compaction point, then frees the segments that are no longer needed. Unless
     /// `always` is set, it writes nothing if no segment can be freed.
-    fn release(&mut self, always: bool) -> Result<(), StorageError> {
+    pub(super) fn release(&mut self, always: bool) -> Result<(), StorageError> {
         let compacted = self.state.compacted;
         let dead = self.closed.iter().take_while(|s| s.max <= compacted.index).count();
         if dead == 0 && !always {
@@ -236,7 +239,32 @@ impl Writer {
     /// Frees the oldest `count` segments.
     fn free(&mut self, count: usize) -> Result<(), StorageError> {
         let freed = self.closed.drain(..count.min(self.closed.len()));
+        let freed = freed.filter(|segment| self.scrubbing.free(segment));
         self.pool.recycle_all(freed.map(|segment| (segment.path, segment.length)).collect())
+    }
+
+    /// The segments that the log needs, oldest first, each with the end of what is synced.
+    pub(super) fn segments(&self) -> impl Iterator<Item = Segment> + use<> {
+        let open = self.current.as_ref().map(|c| Segment { end: c.offset, ..c.segment.clone() });
+        self.closed.clone().into_iter().chain(open)
+    }
+
+    /// Takes a file for [`Writer::roll`]. If that fails, the log is unchanged. On a nearly full disk
+    /// it fails, because the log then needs the unused part of the current segment.
+    pub(super) fn reserve_next(&mut self) -> Result<(), StorageError> {
+        self.pool.require_whole_segment()?;
+        // A compaction record may follow at once.
+        let need = self.need(Frame::Compact(Compaction::LARGEST).size());
+        self.first = Some(self.pool.take_quickly(need)?);
+        Ok(())
+    }
+
+    /// Begins a new segment, although the current one is not full.
+    pub(super) fn roll(&mut self) -> Result<(), StorageError> {
+        self.buf.clear();
+        self.begin(&[], 0)?;
+        self.next_write += 1;
+        Ok(())
     }
 
     /// Prepares to read the segment that holds this entry.
@@ -333,7 +361,7 @@ impl Writer {
         encoder.put(state, frames.len());
         let chain = encoder.put_all(frames);
         let Fresh { path, file, capacity: length, is_new } = fresh;
-        let segment = Segment { generation, path, length, max: 0 };
+        let segment = Segment { generation, path, length, end: 0, max: 0 };
         let mut next =
             Current { segment, file, protocol: self.protocol, offset: 0, fetched: 0, chain };
         if let Err(e) = next.write(&self.buf) {
@@ -345,7 +373,8 @@ impl Writer {
         }
         self.next_generation += 1;
         self.link = previous;
-        self.closed.extend(self.current.replace(next).map(|old| old.segment));
+        let old = self.current.replace(next);
+        self.closed.extend(old.map(|old| Segment { end: old.offset, ..old.segment }));
         Ok(())
     }
 

@@ -60,6 +60,7 @@ impl Snapshots {
             self.receiving.is_some() || (self.capturing && !self.requests.is_empty());
         let spare = kept.is_empty()
             && !expects_file
+            && !self.spare_is_damaged
             && !core.uses_checkpoints()
             && core.disk.can_spare(size);
         let obsolete = Obsolete { below, kept, spare };
@@ -72,6 +73,19 @@ impl Snapshots {
     /// Repeats the last deletion, which may have failed for lack of file descriptors.
     pub(in crate::node) fn retry_deletion(&mut self) {
         self.deleted = None;
+    }
+
+    /// While this is set, no older snapshot is kept as a fallback.
+    pub(in crate::node) fn drop_spare(&mut self, is_damaged: bool) {
+        self.spare_is_damaged = is_damaged;
+    }
+
+    /// Deletes the old snapshot files now, even if that was requested before.
+    pub(in crate::node) fn delete_again(&mut self, core: &mut Core) {
+        self.retry_deletion();
+        self.delete_old_snapshots(core);
+        // After a checkpoint, it is the compaction that deletes the files.
+        self.compaction_due |= core.cache().snapshot_meta().is_none();
     }
 }
 
@@ -98,9 +112,9 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
         }
     }
     let mut through = low.max(core.replacements.last(snapshot));
-    // An entry in `Config::skip_apply` must leave the log. The log can only start where the
-    // sessions were saved, and the snapshot is such an index (R23).
-    if last_skipped(core, snapshot) > 0 {
+    // An entry in `Config::skip_apply` or in a damaged segment must leave the log. The log can only
+    // start where the sessions were saved, and the snapshot is such an index (R23).
+    if last_skipped(core, snapshot) > 0 || last_damaged(core, snapshot) > 0 {
         through = snapshot;
     }
     // Entries above a snapshot that is being sent are kept, up to a limit.
@@ -113,9 +127,15 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
 
 /// The last entry up to `limit` that must be compacted soon; 0 if there is none. A backup file is
 /// kept as long as its entry is in the log (R27). An entry in `Config::skip_apply` must never reach
-/// a Store that is started without that setting (R32).
+/// a Store that is started without that setting (R32). A damaged segment is needed as long as one
+/// of its entries is (R36).
 pub(super) fn last_to_drop(core: &Core, limit: Index) -> Index {
-    core.replacements.last(limit).max(last_skipped(core, limit))
+    core.replacements.last(limit).max(last_skipped(core, limit)).max(last_damaged(core, limit))
+}
+
+fn last_damaged(core: &Core, limit: Index) -> Index {
+    let index = core.disk.damaged_through;
+    if index > core.compacted() && index <= limit { index } else { 0 }
 }
 
 fn last_skipped(core: &Core, limit: Index) -> Index {

@@ -18,7 +18,7 @@ const REMEDY: &str = "Copy the backup that was restored to this path, and start 
                       directory and an empty Store";
 
 impl SnapshotDir {
-    fn backup_path(&self, BackupId { membership, number }: BackupId) -> PathBuf {
+    pub(super) fn backup_path(&self, BackupId { membership, number }: BackupId) -> PathBuf {
         self.shared.dir.join(format!("{PREFIX}{membership}-{number}{SUFFIX}"))
     }
 

@@ -3,7 +3,7 @@
 //!
 //! Position, size and checksum do not identify a file. A Store may write its records in any order,
 //! and if each record ends with its own CRC-32, every order has the same checksum. So a file gets a
-//! random number when it is first sent. The numbers are never written to disk.
+//! random number when it is first sent or verified. The numbers are never written to disk.
 
 use std::sync::Mutex;
 
@@ -43,12 +43,21 @@ impl SnapshotDir {
     ) -> Result<(SnapshotReader, u64), StorageError> {
         let mut numbers = lock(&self.shared.numbers.0);
         let reader = self.open_snapshot(position)?;
-        let number = numbers.entry((position.index, position.term));
-        Ok((reader, *number.or_insert_with(|| crate::system::random().unwrap_or(0))))
+        Ok((reader, number_in(&mut numbers, position)))
+    }
+
+    /// The random id of the file at this position. It changes if the file is replaced or removed.
+    pub(super) fn number(&self, position: Position) -> u64 {
+        number_in(&mut lock(&self.shared.numbers.0), position)
     }
 
     /// Makes the next transfer of this snapshot begin at the first byte.
     pub(crate) fn forget_number(&self, position: Position) {
         self.shared.numbers.replace(position, || ());
     }
+}
+
+fn number_in(numbers: &mut LiteMap<(Index, Term), u64>, position: Position) -> u64 {
+    let number = numbers.entry((position.index, position.term));
+    *number.or_insert_with(|| crate::system::random().unwrap_or(0))
 }

@@ -16,12 +16,14 @@
 //! | L4 | every member holds each acknowledged write once and no refused one, in the same order |
 //! | L5 | a mistake of the operator is refused, and leaves the cluster as it was |
 //! | L6 | a resync keeps the old state as a backup, and that state never comes back |
+//! | R36 | a node replaces a damaged file while it runs, and reports no intact one |
 
 mod machine;
 mod mistakes;
 mod network;
 mod operations;
 mod resync;
+mod rot;
 mod world;
 
 use std::ops::Range;

@@ -345,6 +345,8 @@ impl World {
                 let delay = Self::around(&mut self.chance.disk, MS);
                 self.schedule.after(delay, What::Retain(id, epoch, keep_snapshot));
             }
+            // The simulation of whole nodes covers the verification of files.
+            Effect::Scrub(_) => {}
             Effect::DropSnapshots(files) if files.spare => {}
             Effect::DropSnapshots(files) => {
                 let keep = files.kept.into_iter().fold(files.below, Index::min);

@@ -208,6 +208,7 @@ impl Machine {
             }
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
             Effect::Publish(_) | Effect::PublishReplicas(_) | Effect::UseProtocol(_) => {}
+            Effect::Scrub(_) => {}
             Effect::Fatal(error) => self.fatal = Some(error),
         }
         None

@@ -24,6 +24,12 @@ pub(super) const UNSUPPORTED: [i32; 5] = [
     Errno::NOTTY.raw_os_error(),
     Errno::OPNOTSUPP.raw_os_error(),
 ];
+/// ext4 and XFS report their own damaged metadata with the last two codes.
+#[cfg(target_os = "linux")]
+pub(super) const MEDIA_ERRORS: &[i32] =
+    &[Errno::IO.raw_os_error(), Errno::BADMSG.raw_os_error(), Errno::UCLEAN.raw_os_error()];
+#[cfg(not(target_os = "linux"))]
+pub(super) const MEDIA_ERRORS: &[i32] = &[Errno::IO.raw_os_error()];
 
 /// Whether the standard library syncs with `F_FULLFSYNC`, which also flushes the drive's cache.
 const FULL_FSYNC: bool = cfg!(target_vendor = "apple");
@@ -34,6 +40,17 @@ pub(super) fn create_dir(dir: &Path) -> io::Result<()> {
 
 pub(super) fn open(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
     options.mode(0o600).open(path)
+}
+
+/// Opens a file for reads that bypass the page cache. On macOS they add nothing to the cache, but
+/// use what it holds.
+pub(super) fn open_uncached(path: &Path) -> io::Result<File> {
+    let file = File::open(path)?;
+    #[cfg(target_os = "linux")]
+    rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT)?;
+    #[cfg(target_vendor = "apple")]
+    rustix::fs::fcntl_nocache(&file, true)?;
+    Ok(file)
 }
 
 pub(super) fn open_dir(dir: &Path) -> io::Result<File> {

@@ -21,7 +21,11 @@ pub(super) const NO_LOCKS: [i32; 1] = [167];
 /// The error codes of an unsupported operation: `ERROR_INVALID_FUNCTION`, `ERROR_NOT_SUPPORTED`,
 /// `ERROR_INVALID_PARAMETER`.
 pub(super) const UNSUPPORTED: [i32; 3] = [1, 50, 87];
+/// `ERROR_CRC`, `ERROR_SECTOR_NOT_FOUND`, `ERROR_READ_FAULT`, `ERROR_DATA_CHECKSUM_ERROR`,
+/// `ERROR_DEVICE_HARDWARE_ERROR`, `ERROR_IO_DEVICE`, `ERROR_FILE_CORRUPT`, `ERROR_DISK_CORRUPT`.
+pub(super) const MEDIA_ERRORS: &[i32] = &[23, 27, 30, 323, 483, 1117, 1392, 1393];
 
+const FILE_FLAG_NO_BUFFERING: u32 = 0x2000_0000;
 const FILE_ADD_FILE: u32 = 0x2;
 const FILE_ADD_SUBDIRECTORY: u32 = 0x4;
 /// Required to open a directory.
@@ -36,6 +40,11 @@ pub(super) fn create_dir(dir: &Path) -> io::Result<()> {
 
 pub(super) fn open(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
     retry(BY_NAME, || options.open(path))
+}
+
+/// Opens a file for reads that bypass the cache.
+pub(super) fn open_uncached(path: &Path) -> io::Result<File> {
+    open(File::options().read(true).custom_flags(FILE_FLAG_NO_BUFFERING), path)
 }
 
 /// Opens a directory for a sync, which needs the right to add files or the right to add

@@ -9,6 +9,7 @@ mod faults;
 mod flips;
 mod full_disk;
 mod resources;
+mod scrub;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -31,7 +31,7 @@ impl VfsFile for Hints {
 /// The hints while writes of this size fill a segment of a mebibyte. All are in KiB.
 fn hints(write: usize) -> Vec<Range<u64>> {
     let (sender, hints) = channel();
-    let segment = Segment { generation: 1, path: "".into(), length: 1 << 20, max: 0 };
+    let segment = Segment { generation: 1, path: "".into(), length: 1 << 20, end: 0, max: 0 };
     let file = Box::new(Hints(sender));
     let mut current = Current { segment, file, protocol: OLDEST, offset: 0, fetched: 0, chain: 0 };
     while current.has_space(write << 10) {

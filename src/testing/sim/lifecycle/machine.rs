@@ -10,7 +10,7 @@ use slog::Logger;
 use tokio::sync::oneshot;
 
 use super::network::Network;
-use crate::config::Config;
+use crate::config::{Checks, Config};
 use crate::error::Result;
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
@@ -34,6 +34,7 @@ pub(super) struct Machine {
     pub(super) addr: String,
     pub(super) disk: FaultyVfs,
     pub(super) config: Config,
+    pub(super) checks: Checks,
     pub(super) call: Call,
     pub(super) process: Option<Process>,
     /// Whether the node was asked to leave, or its removal was requested.
@@ -62,6 +63,7 @@ impl Machine {
             addr,
             disk,
             config,
+            checks: Checks::default(),
             call,
             process: None,
             is_leaving: false,
@@ -77,6 +79,7 @@ impl Machine {
         let store = Writes { id, state: Vec::new(), strays: self.strays.clone() };
         let raft = Raft::with_transport(transport, &addr, store, logger, config);
         let raft = raft.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
+        let raft = raft.with_checks(self.checks);
         let mailbox = raft.mailbox();
         let (task, result) = tasks::with_result(async move {
             match call {

@@ -44,6 +44,11 @@ impl World {
             }
         }
         self.converge().await;
+        if self.checks.scrub_every.is_some() {
+            let id = self.any();
+            self.rot(id).await;
+            self.converge().await;
+        }
     }
 
     pub(super) fn new_addr(&mut self) -> String {

@@ -8,7 +8,8 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::Machine;
 use super::network::Network;
-use crate::config::Config;
+use super::rot::SCRUB_EVERY;
+use crate::config::{Checks, Config};
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
@@ -44,6 +45,10 @@ pub(super) struct World {
     pub(super) writes: bool,
     /// How many node ids and addresses were used.
     pub(super) names: u64,
+    /// The settings of the background checks. In every third run, the nodes verify their files.
+    pub(super) checks: Checks,
+    /// The machine with a damaged file. It could not start again, so it gets no other fault.
+    pub(super) rotten: Option<NodeId>,
     operation: &'static str,
     faults_until: Instant,
     /// One in this many ticks has a fault.
@@ -79,6 +84,8 @@ impl World {
             history: Vec::new(),
             writes: true,
             names: 0,
+            checks: Checks::default().scrub_every(seed.is_multiple_of(3).then_some(SCRUB_EVERY)),
+            rotten: None,
             operation: "",
             faults_until: Instant::now(),
             calm: 1,
@@ -125,6 +132,7 @@ impl World {
         assert!(Instant::now() < self.faults_until + LIMIT, "L3: {}", self.describe());
         for id in self.machines.keys().copied().collect::<Vec<_>>() {
             self.check_leader(id);
+            self.check_files(id);
             self.supervise(id).await;
         }
         if !self.has_faults() {
@@ -185,10 +193,12 @@ impl World {
     async fn supervise(&mut self, id: NodeId) {
         let starts = !self.has_faults() || self.rng.one_in(10);
         let (network, logger) = (self.network.clone(), self.trace.logger(id));
+        let checks = self.checks;
         let machine = self.at(id);
         let failed_disk = machine.failed_disk();
         let Some(process) = &mut machine.process else {
             if starts {
+                machine.checks = checks;
                 machine.start(&network, logger);
                 self.note("starts", id);
             }
@@ -225,6 +235,7 @@ impl World {
         let [here, there] = [id, other].map(|id| self.machines[&id].addr.clone());
         let links = self.network.links.clone();
         match self.rng.below(9) {
+            0..=3 if self.rotten == Some(id) => {}
             0 | 1 => {
                 self.note("kills", id);
                 self.power_off(id).await;
