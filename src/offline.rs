@@ -4,6 +4,7 @@
 //! | call | what it does |
 //! | --- | --- |
 //! | [`inspect`] | reports what a directory holds, and verifies every checksum; changes nothing |
+//! | [`entries`] | decodes the entries of its log; changes nothing |
 //! | [`survey`] | compares several directories: which is most advanced, what may be lost; changes nothing |
 //! | [`plan_recovery`] | reports what [`recover`] would do; changes nothing |
 //! | [`recover`] | bootstraps a new cluster from one directory, if the quorum of the old one is permanently lost |
@@ -26,6 +27,7 @@
 
 mod addresses;
 mod backup;
+mod entries;
 mod inspect;
 mod lost_identity;
 pub(crate) mod numbering;
@@ -36,12 +38,14 @@ mod survey;
 mod tests;
 
 use std::io::Read;
+use std::ops::RangeBounds;
 use std::path::Path;
 use std::sync::Arc;
 
 pub use self::addresses::Moved;
 pub(crate) use self::addresses::{check as check_addresses, live as live_addresses};
 pub use self::backup::{Backup, Restored};
+pub use self::entries::{Entries, LogCommand, LogEntry};
 pub use self::recover::{Plan, RecoverOptions, Recovered};
 pub(crate) use self::report::unfinished;
 pub use self::report::{LogReport, Report, SnapshotFile, TermRange};
@@ -49,7 +53,7 @@ pub use self::survey::{Advice, Quorum, Survey};
 use crate::error::{Error, Result, StorageError};
 use crate::log::wal::WalOptions;
 use crate::snapshot::sequential::BackupReader;
-use crate::types::{Member, Membership, NodeId, Position};
+use crate::types::{Index, Member, Membership, NodeId, Position};
 use crate::vfs::{OpenMode, RealVfs, Vfs};
 
 /// What error messages call a backup that is read from a stream and so has no path.
@@ -69,6 +73,15 @@ fn real() -> Arc<dyn Vfs> {
 /// `Storage` if a node is using the directory, `DataDir` if it holds no data of a node.
 pub fn inspect(dir: impl AsRef<Path>) -> Result<Report> {
     inspect::inspect(&real(), dir.as_ref(), None)
+}
+
+/// Returns the entries of a directory's log whose indices are in `range`. Changes nothing. It reads
+/// and verifies the whole log, which takes as much memory as a start of the node.
+///
+/// # Errors
+/// `Storage` if a node is using the directory or the log is damaged, `DataDir` if there is no log.
+pub fn entries(dir: impl AsRef<Path>, range: impl RangeBounds<Index>) -> Result<Entries> {
+    entries::read(&RealVfs, dir.as_ref(), range)
 }
 
 /// Inspects the data directories that are left of one cluster, and compares them.

@@ -8,6 +8,7 @@
 mod addr;
 pub(crate) mod digest;
 mod membership;
+pub(crate) mod preview;
 pub(crate) mod sessions;
 
 use std::fmt;

@@ -282,6 +282,14 @@ pub(crate) fn marked_commands(body: &[u8]) -> impl Iterator<Item = (&[u8], bool)
     })
 }
 
+/// Like [`marked_commands`], with the idempotency key split from each command that has one.
+pub(crate) fn keyed_commands(body: &[u8]) -> impl Iterator<Item = (Option<&[u8]>, &[u8])> {
+    marked_commands(body).map(|(data, keyed)| match split_key(data).filter(|_| keyed) {
+        Some((key, data)) => (Some(key), data),
+        None => (None, data),
+    })
+}
+
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {

@@ -11,6 +11,8 @@ use super::{addresses, refuse};
 use crate::error::{Result, StorageError};
 use crate::log::Recovered;
 use crate::log::wal::examine::{self, Examined, Salvaged};
+use crate::node::envelope::{self, Envelope};
+use crate::protocol::NEWEST;
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::{SnapshotDir, recovery_point};
 use crate::types::{Entry, EntryKind, Identity, Index, Membership, Position};
@@ -24,10 +26,7 @@ const LOG_REMEDY: &str = "Restore the whole data directory from a single copy, o
 /// Inspects a data directory, for [`super::inspect`]. `lost` is the identity to use if the identity
 /// file is missing or damaged.
 pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path, lost: Option<Identity>) -> Result<Report> {
-    vfs.list(dir).map_err(|e| match e.kind() {
-        ErrorKind::NotFound => refuse(dir, "there is no such directory"),
-        _ => StorageError::io("list", dir)(e).into(),
-    })?;
+    require_dir(&**vfs, dir)?;
     let _lock = examine::lock(&**vfs, dir)?;
     let mut report = Report::of(dir);
     let log = inspect_log(&**vfs, &mut report, lost);
@@ -44,6 +43,13 @@ pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path, lost: Option<Identity>) ->
         return Err(refuse(dir, format!("it holds nothing of a node; check the path{why}")));
     }
     Ok(report)
+}
+
+pub(super) fn require_dir(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
+    vfs.list(dir).map(drop).map_err(|e| match e.kind() {
+        ErrorKind::NotFound => refuse(dir, "there is no such directory"),
+        _ => StorageError::io("list", dir)(e).into(),
+    })
 }
 
 /// Adds the log to the report, and returns it if it is intact.
@@ -136,14 +142,9 @@ fn term_range(entries: &[Entry]) -> Option<TermRange> {
     Some(TermRange { term: first.term, first: first.index, last: last.index })
 }
 
-/// The indices of the entries above `commit` that restore a backup. `node::envelope` describes the
-/// encoding of such entries.
+/// The indices of the entries above `commit` that restore a backup.
 fn restores(entries: &[Entry], commit: Index) -> Vec<Index> {
-    const REPLACE: u8 = 4;
-    let names_a_backup = |entry: &&Entry| match &entry.data[..] {
-        [_, REPLACE, backup @ ..] => backup.get(8..16).is_some_and(|number| number != [0; 8]),
-        _ => false,
-    };
+    let names_a_backup = |entry: &&Entry| matches!(envelope::read(&entry.data, NEWEST), Ok(Envelope::Replace(id)) if id.names_a_file());
     let pending = entries.iter().filter(|e| e.index > commit && e.kind == EntryKind::Normal);
     pending.filter(names_a_backup).map(|e| e.index).collect()
 }

@@ -56,14 +56,9 @@ impl<'a> Batch<'a> {
                     protocol: entry.protocol,
                     ..Context::at(index, entry.term, entry.time)
                 };
-                let commands = envelope::marked_commands(&entry.data);
-                batch.proposals.extend(commands.map(|(data, keyed)| {
-                    let (key, data) = match envelope::split_key(data).filter(|_| keyed) {
-                        Some((key, data)) => (Some(key), data),
-                        None => (None, data),
-                    };
-                    store::Command { data, context, key }
-                }));
+                let command =
+                    |(key, data)| store::Command { key, ..store::Command::new(data, context) };
+                batch.proposals.extend(envelope::keyed_commands(&entry.data).map(command));
             }
             batch.counts.push(batch.proposals.len() - before);
             batch.last = index;

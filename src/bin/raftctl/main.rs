@@ -7,6 +7,7 @@
 mod at_rest;
 mod backups;
 mod connection;
+mod entries;
 mod running;
 mod system;
 mod tables;
@@ -56,6 +57,8 @@ enum Command {
     Running(running::Command),
     #[command(flatten)]
     AtRest(at_rest::Command),
+    /// Print the log entries in the data directory of a stopped node. Read-only.
+    Entries(entries::Args),
     /// Replace the state of the running cluster by a backup; with DIR, bootstrap a new cluster from
     /// it.
     Restore {
@@ -109,6 +112,7 @@ async fn run(Cli { target, json, command }: Cli, out: &mut impl Write) -> Result
     match command {
         Command::Running(command) => running::run(command, &target, json, out).await,
         Command::AtRest(command) => report(at_rest::run(command), json, out),
+        Command::Entries(args) => entries::run(args, json, out),
         Command::Restore { backup, dir, node, addr, foreign, yes } => match (dir, node, addr) {
             (Some(dir), Some(node), Some(addr)) => {
                 report(at_rest::restore(&backup, &dir, node, &addr), json, out)

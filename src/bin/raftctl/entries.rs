@@ -1,0 +1,42 @@
+//! The command `entries`, which prints the log of a stopped node entry by entry.
+
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::path::PathBuf;
+
+use raftline::{BoxError, Index, offline};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The data directory.
+    dir: PathBuf,
+    /// The first index to print. Default: the first in the log.
+    #[arg(long)]
+    from: Option<Index>,
+    /// The last index to print. Default: the last in the log.
+    #[arg(long)]
+    to: Option<Index>,
+}
+
+pub(crate) fn run(args: Args, json: bool, out: &mut impl Write) -> Result<u8, BoxError> {
+    let Args { dir, from, to } = args;
+    let entries = offline::entries(dir, from.unwrap_or(0)..=to.unwrap_or(Index::MAX))?;
+    let held = entries.held();
+    let mut entries = entries.peekable();
+    if entries.peek().is_none() && from.or(to).is_some() {
+        let holds = match held.is_empty() {
+            true => format!("it is compacted through index {}", held.end()),
+            false => format!("it holds the indices {} to {}", held.start(), held.end()),
+        };
+        return Err(format!("the log has no entry in this range: {holds}").into());
+    }
+    let mut out = BufWriter::new(out);
+    let printed: io::Result<()> = entries.try_for_each(|entry| match json {
+        true => writeln!(out, "{}", entry.to_json()),
+        false => writeln!(out, "{entry}"),
+    });
+    match printed.and_then(|()| out.flush()) {
+        // A reader such as `head` has seen enough.
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),
+        Ok(()) | Err(_) => Ok(0),
+    }
+}
