@@ -201,12 +201,15 @@ pub struct Config {
     #[serde(deserialize_with = "size")]
     #[doc(alias = "free_space")]
     pub disk_reserve: u64,
-    /// Log indices whose entry is applied as a rejection, without asking the Store: the way to
-    /// recover from a command that makes every Store panic. Use the same value on every node. If a
-    /// caller repeats the command with its key, that is a new entry: stop the caller first. Never
-    /// list an entry that a replica has applied. A node that has skipped an entry skips it at every
-    /// later start, also without this setting. Keep an index here until every member has compacted
-    /// its log through it. Default: none.
+    /// Log indices at which the Store fails on every node, and whose failing commands are skipped:
+    /// the last resort if you cannot fix the Store. A skipped command is rejected, and so is a retry
+    /// with its key. The other commands of the entry are applied.
+    ///
+    /// Use the same value on every node. A node skips a command once a quorum of the voters has
+    /// failed at its entry, and then at every later start, also without this setting. It stops with
+    /// [`Error::Config`](crate::Error::Config) if it or another member has applied the entry.
+    /// Entries from before protocol version 3 are skipped whole. See `docs/recovery.md`. Default:
+    /// none.
     pub skip_apply: Vec<Index>,
     /// The highest protocol version that this node allows its cluster to use. While one member
     /// holds the version back, every member can be downgraded to the release that reads it.

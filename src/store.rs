@@ -19,6 +19,7 @@ pub(crate) mod digest;
 pub(crate) mod durable;
 pub(crate) mod feed;
 pub(crate) mod idempotency;
+pub(crate) mod skipping;
 pub(crate) mod stream;
 
 use std::panic::AssertUnwindSafe;
@@ -31,13 +32,13 @@ use crate::error::{Error, Result};
 use crate::protocol::NEWEST;
 use crate::types::{Incarnation, Index, Term};
 use digest::{DigestView, Internals};
+use skipping::Handling;
 use stream::{Capture, Missing, Snapshot};
 
 /// A committed command, as [`Store::apply_batch`] receives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed<'a> {
-    /// Index of its log entry. Several commands can share an entry; a batch never ends in the
-    /// middle of one.
+    /// Index of its log entry. Several commands can share an entry: see [`Context::index`].
     pub index: Index,
     /// The bytes given to `Mailbox::propose`.
     pub data: &'a [u8],
@@ -54,12 +55,15 @@ pub struct Command<'a> {
     /// The idempotency key given to [`Mailbox::propose_once`](crate::Mailbox::propose_once). Only a
     /// Store that persists its own state receives it: see [`Store::remembers_answers`].
     pub key: Option<&'a [u8]>,
+    pub(crate) handling: Handling,
+    /// Its position in an entry that is skipped in part or split, from 1. Otherwise 0.
+    pub(crate) position: u32,
 }
 
 impl<'a> Command<'a> {
     /// Creates a command, for testing a Store.
     pub fn new(data: &'a [u8], context: Context) -> Self {
-        Self { data, context, key: None }
+        Self { data, context, key: None, handling: Handling::Batched, position: 0 }
     }
 
     /// Adds an idempotency key.
@@ -74,8 +78,10 @@ impl<'a> Command<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Context {
-    /// Index of the log entry. Several commands can share an entry; a batch never ends in the
-    /// middle of one.
+    /// Index of the log entry. Several commands can share an entry, and a batch does not end in the
+    /// middle of one. The exception: after the Store has failed at an entry, the next start may
+    /// pass its commands in a call each, to find the cause. That never happens to a Store that
+    /// implements [`Store::applied`] itself.
     pub index: Index,
     /// The term in which the entry was appended.
     pub term: Term,
@@ -216,6 +222,13 @@ pub trait Store: Send + Sync + 'static {
     /// Only the library's own adapters implement this.
     #[doc(hidden)]
     fn internals(&self) -> Option<&dyn Internals> {
+        None
+    }
+
+    /// Only `Durable` implements this: how many commands of the entry after [`Store::applied`] are
+    /// in the state. None if the Store cannot record that.
+    #[doc(hidden)]
+    fn applied_commands(&self) -> Option<u32> {
         None
     }
 
@@ -370,7 +383,8 @@ pub(crate) type SnapshotCheck = fn(&mut Snapshot) -> Result<()>;
 
 /// The remedy for a command that makes the Store panic or fail.
 pub(crate) const SKIP_REMEDY: &str = "Fix the Store and restart. Only if the command itself is the cause, not a disk \
-    or another resource, and no replica has applied it: list this index in Config::skip_apply on every node";
+    or another resource, and no replica has applied it: list this index in Config::skip_apply on every node, \
+    and restart them all. `raftctl entries` shows the entry";
 
 /// A panic in `apply`, returned in place of the reply to the command that caused it.
 #[derive(Debug, thiserror::Error)]

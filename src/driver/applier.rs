@@ -9,8 +9,8 @@
 //!   supersedes before they start ([`StoreQueue`]). An `apply` is never cancelled, timed out or
 //!   repeated;
 //! - the Store is not called again after it has failed to apply, restore or sync;
-//! - an entry is skipped only after the skip is recorded durably, and then in every later run;
-//! - a batch never splits a log entry. An entry counts as applied, and its proposers get their
+//! - a command is skipped only after the skip is recorded durably, and then in every later run;
+//! - a batch holds whole log entries. An entry counts as applied, and its proposers get their
 //!   replies, only when the Store has returned a result for all of its commands;
 //! - queries run concurrently with each other, but never with an apply: an apply waits for earlier
 //!   queries, and later ones wait for it. No query delays an apply for longer than
@@ -27,11 +27,11 @@ pub(crate) mod notes;
 pub(crate) mod queue;
 mod recording;
 pub(crate) mod reentry;
+pub(crate) mod skipping;
 mod slow_calls;
 pub(crate) mod thread;
 mod whole_state;
 
-use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, mpsc};
 use std::task::Poll;
@@ -45,10 +45,12 @@ use super::group::Group;
 use super::resources::StoreDisk;
 use crate::error::{Error, Result};
 use crate::logger::Throttle;
+use crate::node::Boot;
 use crate::node::effect::{Committed, Job};
 use crate::node::event::{Applied, Read};
-use crate::replica::batch::{Batch, Panic, answer, examine, panicked};
+use crate::replica::batch::{Batch, MAX_BATCH, Panic, answer, examine, panicked};
 use crate::replica::job_queue::skip_covered;
+use crate::replica::skip::{self, BY_COMMAND, Held, Skips};
 use crate::replica::suspects::Suspects;
 use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
@@ -73,6 +75,27 @@ pub(crate) struct Origin {
     pub(crate) notes: Notes,
     /// The notes (skipped entries and Store failures) that earlier runs left in the data directory.
     pub(crate) found: Vec<Note>,
+    pub(crate) held: Held,
+}
+
+impl Origin {
+    /// Reads the notes, and checks `Config::skip_apply` against them and the state. It blocks.
+    ///
+    /// # Errors
+    /// `Config` if this node has applied a listed entry; `Storage`.
+    pub(crate) fn read(boot: &Boot, notes: Notes, skip_apply: &[Index]) -> Result<Self> {
+        let (applied, found) = (boot.store_applied.unwrap_or(0), notes.read()?);
+        let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
+        let snapshot = boot.snapshot.as_ref().map_or(0, |(record, _)| record.position.index);
+        let held = Held {
+            floor: applied.max(snapshot).max(boot.compacted.index),
+            seen: if boot.store_applied.is_some() { 0 } else { boot.hard_state.commit },
+            protocol: boot.membership.as_ref().map_or(BY_COMMAND, |m| m.protocol),
+        };
+        let (add, remove) = Skips::new(skip_apply, &found, held).admit()?;
+        notes.change(&add, &remove)?;
+        Ok(Self { applied, last, notes, found, held })
+    }
 }
 
 /// What the apply task shares with the event loop. It is independent of the Store's type.
@@ -105,10 +128,7 @@ impl Applier {
         origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> JoinHandle<Option<S>> {
-        let (Origin { applied, last, notes, found }, host) = (origin, &self.group.host);
-        let recorded = notes::skipped(&found);
-        let skip: BTreeSet<Index> =
-            host.config.skip_apply.iter().chain(&recorded).copied().collect();
+        let (Origin { applied, last, notes, found, held }, host) = (origin, &self.group.host);
         // Created outside the task, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
         let blocks = store.blocks();
@@ -117,8 +137,7 @@ impl Applier {
             store: Arc::new(store),
             blocks,
             applied,
-            unrecorded: &skip - &recorded,
-            skip,
+            skips: Skips::new(&host.config.skip_apply, &found, held),
             suspects: Suspects::new(&found, last),
             notes,
             note_warnings: Throttle::default(),
@@ -179,7 +198,11 @@ impl Drop for ExitGuard {
 
 async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
     let fatal = exit.applier.group.host.fatal.clone();
-    let ran = task.run().await.map_err(|error| fatal.report(error));
+    let ran = match task.run().await {
+        // The node was stopped while it waited for the verdict on a skip.
+        Ok(()) | Err(Error::ShuttingDown) => Ok(()),
+        Err(error) => Err(fatal.report(error)),
+    };
     if ran.is_ok() {
         task.drain_queries().await;
     }
@@ -198,10 +221,7 @@ struct Task<S> {
     blocks: bool,
     is_durable: bool,
     applied: Index,
-    /// `Config::skip_apply`, and the entries that earlier runs have skipped.
-    skip: BTreeSet<Index>,
-    /// The part of `skip` that is not yet recorded in the data directory.
-    unrecorded: BTreeSet<Index>,
+    skips: Skips,
     suspects: Suspects,
     notes: Notes,
     /// Rate-limits the warning that a note (a marker file for later runs) cannot be written.
@@ -221,6 +241,7 @@ struct Task<S> {
 impl<S: Store> Task<S> {
     async fn run(&mut self) -> Result<()> {
         self.report_interrupted();
+        self.publish_skips();
         while let Some(job) = self.shared.queue.next().await {
             match job {
                 Job::Apply(entries) => self.apply(entries).await?,
@@ -245,8 +266,14 @@ impl<S: Store> Task<S> {
                 skip_covered(entries.drain(done..));
                 break;
             }
+            let (index, is_whole) = (first.index, first.protocol < BY_COMMAND);
+            if self.skips.concerns(index) && !self.settle(index, is_whole).await? {
+                continue;
+            }
             let rest = entries.get_mut(done..).unwrap_or_default();
-            let count = self.suspects.batch_len(rest);
+            let most =
+                if self.resumes() { 1 } else { self.suspects.batch_len(rest).min(MAX_BATCH) };
+            let count = self.skips.batch_len(rest.get(..most).unwrap_or_default());
             done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;
         }
         self.note_success().await;
@@ -255,9 +282,12 @@ impl<S: Store> Task<S> {
 
     /// Applies one batch from the front of `entries`, and returns how many entries it held.
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
-        let Batch { proposals, counts, last, bytes } =
-            Batch::new(entries, &self.skip, self.applied)?;
-        self.note_call(entries.first().map_or(last, |first| first.index), last).await?;
+        let mut batch = Batch::new(entries, &self.skips.whole, self.applied)?;
+        let first = entries.first().map_or(batch.last, |first| first.index);
+        let split = self.resumes() || self.suspects.splits(first) || self.skips.is_on_trial(first);
+        batch.mark(&self.skips.recorded(first), split);
+        let Batch { proposals, counts, last, bytes } = batch;
+        self.note_call(first, last).await;
         let answers = match proposals.first() {
             None => Ok(Vec::new()),
             Some(first) => {
@@ -278,15 +308,24 @@ impl<S: Store> Task<S> {
         let digests = if proposals.is_empty() { &[] } else { of_last_batch(&*self.store) };
         drop(proposals);
         let failed = failure.as_ref().map(|failed| failed.failure.first);
-        answer(entries, &counts, answers, &self.skip, failed);
+        answer(entries, &counts, answers, &self.skips.whole, failed);
         if let Some(failed) = failure {
             let remedy = self.note_failure(failed.failure).await;
             return Err(failed.into_error(remedy));
         }
         self.applied = last;
+        if self.skips.is_on_trial(first) {
+            self.note_success().await;
+            return Err(skip::needless(first));
+        }
         self.shared.group.inbox.applied(last, digests);
         self.yield_if_busy().await;
         Ok(counts.len())
+    }
+
+    /// Whether the Store holds a part of the next entry, which an earlier run has split.
+    fn resumes(&self) -> bool {
+        self.store.applied_commands().is_some_and(|count| count > 0)
     }
 
     async fn query(&mut self, reads: Vec<Read>) {

@@ -24,6 +24,7 @@ use crate::node::event::{Applied, Event, Freshness, Read};
 use crate::pb::{self, response::Kind as Answer};
 use crate::replica::forward;
 use crate::replica::input::Stop;
+use crate::replica::skip::Skips;
 use crate::reply::{Admission, Reply, Waiter, reply};
 use crate::snapshot::dir::SnapshotDir;
 use crate::status::comparison::Replicas;
@@ -62,6 +63,8 @@ pub(crate) struct Group {
     pub(crate) checks: Mutex<Checks>,
     /// The snapshot directory. None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
+    /// What the apply task knows about skipped entries. None until it runs.
+    pub(crate) skips: Mutex<Option<Skips>>,
     pub(crate) staging: Staging,
     /// The metric handles. None until the node knows its id.
     pub(crate) metrics: OnceLock<Metrics>,
@@ -87,6 +90,7 @@ impl Group {
             replicas: Mutex::default(),
             checks: Mutex::default(),
             snapshots: OnceLock::new(),
+            skips: Mutex::default(),
             staging: Staging::default(),
             metrics: OnceLock::new(),
         }

@@ -79,7 +79,8 @@ impl Comparer {
     pub(super) fn set_program(&mut self, core: &Core, program: Program) {
         self.origin.program = program.id;
         let floor = if zoo::has(Bug::HistoryFromZero) { 0 } else { core.store.floor };
-        self.history = program.compares_replies.then(|| History::at(floor));
+        self.history =
+            program.compares_replies.then(|| History::at(floor + u64::from(program.resumes)));
     }
 
     pub(super) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {

@@ -95,7 +95,7 @@ impl LogEntry {
             Some(Err(_)) => ("unreadable", 0, Vec::new()),
         };
         let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis));
-        let (Entry { index, term, .. }, time) = (*entry, time.filter(|_| millis > 0));
+        let (index, term, time) = (entry.index, entry.term, time.filter(|_| millis > 0));
         Self { index, term, kind, time, is_committed: index <= commit, commands }
     }
 

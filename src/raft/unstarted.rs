@@ -252,21 +252,21 @@ async fn make_ready(
     driver: &Driver,
     opened: Opened,
     vfs: Arc<dyn Vfs>,
-    store: IdempotentStore<dyn Store>,
+    mut store: IdempotentStore<dyn Store>,
     store_applied: Option<Index>,
 ) -> Result<driver::Start> {
     let (directory, lifetime) = (opened.known_as(), driver.lifetime.clone());
+    let skip_apply = driver.group.host.config.skip_apply.clone();
     let ready = move || {
         let (boot, storage) = opened.into_boot(store_applied)?;
         storage.snapshots.prepare()?;
-        let notes = Notes::new(vfs, storage.dir.clone());
-        let (applied, found) = (boot.store_applied.unwrap_or(0), notes.read()?);
-        let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
+        let origin = Origin::read(&boot, Notes::new(vfs, storage.dir.clone()), &skip_apply)?;
         // NB: `lifetime` comes last, so that if the start is cancelled, `storage` releases the
         // directory lock before the node counts as stopped.
-        Ok((boot, storage, Origin { applied, last, notes, found }, lifetime))
+        Ok((boot, storage, origin, lifetime))
     };
     let (boot, storage, origin, lifetime) = blocking(ready).await?;
+    store.skipped_keys = origin.notes.skipped_keys(&origin.found);
     let start = Start::new(&boot, &storage, directory, &driver.group.host.logger);
     let inbox = driver.group.inbox.clone();
     let prepared =

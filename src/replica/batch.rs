@@ -1,6 +1,6 @@
 //! Combines committed entries into one call of the Store, and interprets the results.
 //!
-//! It does no IO and never calls the Store. It never splits an entry, and never replies to a
+//! It does no IO and never calls the Store. A batch holds whole entries. It never replies to a
 //! proposer of an entry that does not count as applied.
 
 use std::any::Any;
@@ -8,19 +8,24 @@ use std::collections::{BTreeSet, TryReserveError};
 use std::error::Error as StdError;
 use std::{io, iter, mem};
 
-use super::suspects::{Cause, Failure};
+use super::skip::{ALL, BY_COMMAND, Positions};
+use super::suspects::{Cause, Culprit, Failure};
 use crate::error::{Error, Result};
 use crate::node::effect::Committed;
 use crate::node::envelope;
 use crate::node::event::Applied;
+use crate::store::skipping::{Handling, Isolated};
 use crate::store::{self, Context, Panicked, SKIP_REMEDY, panic_text};
 use crate::types::Index;
+use crate::types::preview::Preview;
 use crate::zoo::{self, Bug};
 
 /// A batch ends with the entry that brings it to this many proposals.
 pub(crate) const MAX_BATCH: usize = 4096;
 /// A batch ends with the entry that brings it to this many bytes.
 pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
+/// An error shows about this much of a command, and of its key.
+const PREVIEW_BYTES: usize = 256;
 
 /// The decoded proposals of consecutive entries.
 pub(crate) struct Batch<'a> {
@@ -66,6 +71,22 @@ impl<'a> Batch<'a> {
         }
         Ok(batch)
     }
+
+    /// Marks the commands of a batch of one entry: those that are `skipped`, and the others for a
+    /// call each if the entry is `split`.
+    pub(crate) fn mark(&mut self, skipped: &Positions, split: bool) {
+        if skipped.is_empty() && !split {
+            return;
+        }
+        for (position, command) in (1..).zip(&mut self.proposals) {
+            command.position = position;
+            if skipped.contains(&position) || skipped.contains(&ALL) {
+                command.handling = Handling::Skipped;
+            } else if split && command.context.protocol >= BY_COMMAND {
+                command.handling = Handling::Alone;
+            }
+        }
+    }
 }
 
 /// The payload of a panic of the Store.
@@ -83,13 +104,87 @@ pub(crate) struct Failed {
 }
 
 impl Failed {
+    /// The Store has returned `error` in place of the result at this offset of the batch.
+    fn at(batch: &[store::Command<'_>], at: usize, error: Error) -> Self {
+        let (error, is_isolated) = match error {
+            Error::Fatal(source) => match source.downcast::<Isolated>() {
+                Ok(isolated) => (isolated.0, true),
+                Err(source) => (Error::Fatal(source), false),
+            },
+            other => (other, false),
+        };
+        let cause = cause_of(&error);
+        let (before, rest) = batch.split_at(at);
+        let index = rest.first().map_or(0, |failed| failed.context.index);
+        let begin = batch.partition_point(|c| c.context.index < index);
+        let entry = &batch[begin..batch.partition_point(|c| c.context.index <= index)];
+        let (reason, remedy) = match error {
+            Error::StoreFailed { reason, remedy, .. } => (reason, Some(remedy)),
+            other => (reason_of(other), None),
+        };
+        // A transactional Store returns one error for the whole batch, so the failing command is
+        // known only if results precede the error. Results of commands with an idempotency key do
+        // not count, because they may come from the library's cache and not from the Store.
+        let is_from_store =
+            |c: &store::Command<'_>| c.key.is_none() && c.handling != Handling::Skipped;
+        let is_exact = cause == Cause::Bug || before.iter().any(is_from_store);
+        let failed = match remedy {
+            _ if is_isolated => Self::named(entry, at - begin, Culprit::Isolated, cause, reason),
+            // The library's own errors are about a whole entry.
+            Some(_) => Self::among(entry, cause, reason),
+            None if is_exact => Self::named(entry, at - begin, Culprit::Command, cause, reason),
+            None => Self::among(&batch[begin..], cause, reason),
+        };
+        Self { remedy, ..failed }
+    }
+
+    /// The Store has failed at the command at this offset of an entry.
+    fn named(
+        entry: &[store::Command<'_>],
+        at: usize,
+        culprit: fn(u32) -> Culprit,
+        cause: Cause,
+        reason: String,
+    ) -> Self {
+        let (command, position) = (&entry[at], at as u32 + 1);
+        let Context { index, protocol, .. } = command.context;
+        let mut reason = format!("{reason} ({})", describe(command, position, entry.len()));
+        if protocol < BY_COMMAND && entry.len() > 1 {
+            reason += "; with the protocol version of this entry, a skip drops all its commands";
+        }
+        let failure = Failure { first: index, last: index, cause, culprit: culprit(position) };
+        Self { failure, reason, remedy: None }
+    }
+
+    /// The Store has failed at one of the commands of these whole entries.
+    fn among(entries: &[store::Command<'_>], cause: Cause, reason: String) -> Self {
+        let first = entries.first().map_or(0, |c| c.context.index);
+        let last = entries.last().map_or(0, |c| c.context.index);
+        let given = entries.iter().enumerate().filter(|(_, c)| c.handling != Handling::Skipped);
+        let (culprit, place) = match given.take(2).collect::<Vec<_>>()[..] {
+            _ if first < last => {
+                (Culprit::Unknown, format!("in the batch of entries {first} to {last}"))
+            }
+            [(at, _)] => return Self::named(entries, at, Culprit::Command, cause, reason),
+            [(_, c), ..] if c.handling == Handling::Batched && c.context.protocol >= BY_COMMAND => {
+                (Culprit::Unknown, format!("at one of the {} commands of the entry", entries.len()))
+            }
+            _ => {
+                let count = entries.len();
+                (
+                    Culprit::Entry,
+                    format!("the entry cannot be split, so a skip drops all its {count} commands"),
+                )
+            }
+        };
+        let reason = format!("{reason} ({place})");
+        Self { failure: Failure { first, last, cause, culprit }, reason, remedy: None }
+    }
+
     /// The error that stops the node. If neither the Store nor `remedy` gives a remedy, the error
     /// advises the operator to skip the entry.
     pub(crate) fn into_error(self, remedy: Option<&'static str>) -> Error {
-        let Self { failure: Failure { first, last, .. }, mut reason, remedy: own } = self;
-        if first < last {
-            reason = format!("{reason} (in the batch of entries {first} to {last})");
-        }
+        let Self { failure: Failure { first, .. }, reason, remedy: own } = self;
         Error::StoreFailed { index: first, reason, remedy: own.or(remedy).unwrap_or(SKIP_REMEDY) }
     }
 }
@@ -99,12 +194,7 @@ pub(crate) fn examine(
     proposals: &[store::Command<'_>],
     answers: Result<Answers, Panic>,
 ) -> (Answers, Option<Failed>) {
-    let first = proposals.first().map_or(0, |p| p.context.index);
-    let last = proposals.last().map_or(0, |p| p.context.index);
-    let broken = |reason: String| {
-        let failure = Failure { first, last, cause: Cause::Bug };
-        (Vec::new(), Some(Failed { failure, reason, remedy: None }))
-    };
+    let broken = |reason| (Vec::new(), Some(Failed::among(proposals, Cause::Bug, reason)));
     let mut answers = match answers {
         Ok(answers) => answers,
         Err(panic) => return broken(panicked("apply_batch", &*panic)),
@@ -112,28 +202,26 @@ pub(crate) fn examine(
     let fatal = answers.iter().position(|a| !matches!(a, Ok(_) | Err(Error::Rejected(_))));
     let fatal = fatal.filter(|_| !zoo::has(Bug::StoreErrorIgnored));
     let (given, asked) = (answers.len(), proposals.len());
-    if let Some(at) = fatal
-        && let Some(index) = proposals.get(at).map(|p| p.context.index)
+    if let Some(at) = fatal.filter(|at| *at < asked)
         && let Some(Err(error)) = answers.split_off(at).into_iter().next()
     {
-        let cause = cause_of(&error);
-        // A transactional Store returns one error for the whole batch, so the failing entry is
-        // known only if results precede the error. Results of commands with an idempotency key do
-        // not count, because they may come from the library's cache and not from the Store.
-        let is_exact = cause == Cause::Bug || proposals.iter().take(at).any(|p| p.key.is_none());
-        let failure = Failure { first: index, last: if is_exact { index } else { last }, cause };
-        let failed = match error {
-            Error::StoreFailed { reason, remedy, .. } => {
-                Failed { failure: Failure { last: index, ..failure }, reason, remedy: Some(remedy) }
-            }
-            other => Failed { failure, reason: reason_of(other), remedy: None },
-        };
-        return (answers, Some(failed));
+        return (answers, Some(Failed::at(proposals, at, error)));
     }
     if given != asked {
         return broken(format!("apply_batch gave {given} answers to {asked} proposals"));
     }
     (answers, None)
+}
+
+/// Names a command for the operator.
+fn describe(command: &store::Command<'_>, position: u32, count: usize) -> String {
+    let key = command.key.map(|key| format!(", key {}", Preview::of_key(key, PREVIEW_BYTES)));
+    format!(
+        "command {position} of {count} in the entry, {} bytes{}: {}",
+        command.data.len(),
+        key.unwrap_or_default(),
+        Preview::of_command(command.data, PREVIEW_BYTES)
+    )
 }
 
 /// What an error of the Store and its sources reveal about the cause.

@@ -19,6 +19,7 @@ pub(crate) mod input;
 pub(crate) mod job_queue;
 pub(crate) mod member_call;
 pub(crate) mod outcomes;
+pub(crate) mod skip;
 pub(crate) mod suspects;
 #[cfg(test)]
 mod tests;

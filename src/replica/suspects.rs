@@ -1,17 +1,19 @@
-//! Narrows down, over several runs, the entry at which a Store fails, and chooses the advice for
+//! Narrows down, over several runs, the command at which a Store fails, and chooses the advice for
 //! the operator.
 //!
 //! It does no IO: the apply task writes the notes. A Store that has failed is not called again in
-//! that run, so the entries of a failed batch are applied one at a time after the next start. A
-//! process abort cannot write a note, so a replay records each call beforehand, and applies the end
+//! that run, so the entries of a failed batch are applied one at a time after the next start,
+//! and the commands of a failed entry after the start that follows. A process
+//! abort cannot write a note, so a replay records each call beforehand, and applies the end
 //! of the log one entry at a time.
 //!
-//! Invariant: `Config::skip_apply` is advised only for an entry that is known exactly, that this
+//! Invariant: `Config::skip_apply` is advised only if it cannot be narrowed further, for an entry that this
 //! node has never applied, and whose failure shows no sign of an exhausted resource.
 
 use std::ops::RangeInclusive;
 
 use crate::node::effect::Committed;
+use crate::store::skipping::SkippedKey;
 use crate::types::Index;
 
 /// This many entries at the end of the log are replayed one at a time. If an earlier entry aborts
@@ -21,7 +23,9 @@ const TAIL: u64 = 64;
 pub(crate) const RESOURCE_REMEDY: &str = "The disk or another resource has failed or is used up; the entry is not the cause. Free \
     some space or fix the resource, then restart: the log still holds the entry";
 const BATCH_REMEDY: &str = "Any entry of the batch may be the cause. Restart: the node then applies them one at a \
-    time, and names the entry if the Store fails again";
+    time, and names the entry if the Store fails again. Naming the command may take one more restart";
+const ENTRY_REMEDY: &str = "Any command of the entry may be the cause. Restart: the node then applies them one at a \
+    time, and names the command if the Store fails again";
 const REPLAY_REMEDY: &str = "This node may have applied the entry in an earlier run, or its \
     disk failed at that entry. Check that this is the right program \
     and version and that its disk works, or fix the Store; then \
@@ -33,14 +37,34 @@ const DATABASE_REMEDY: &str =
 /// were skipped, or made the Store fail or crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Note {
-    /// This entry was skipped. The note is never removed.
+    /// This entry was skipped whole, and its keys are not remembered. The note is never removed.
     Skipped(Index),
+    /// This command was skipped, or with `skip::ALL` each one. The note is never removed.
+    SkippedCommand { index: Index, position: u32 },
+    /// A retry with this key is skipped too. The note is never removed.
+    SkippedKey(SkippedKey),
+    /// `Config::skip_apply` listed this entry before the state included it.
+    Listed(Index),
     /// The Store is applying these entries during log replay. If a later run finds this note, the
     /// process ended during that call.
     Applying { first: Index, last: Index },
     /// The Store failed at one of these entries. This node has never applied an entry from
     /// `unapplied` on; 0: unknown.
-    Failed { first: Index, last: Index, unapplied: Index },
+    Failed { first: Index, last: Index, unapplied: Index, culprit: Culprit },
+}
+
+/// What is known about the command at which the Store has failed. Positions count from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Culprit {
+    Unknown,
+    /// Unknown, so the next run splits the entry.
+    Sought,
+    /// The Store's results name it.
+    Command(u32),
+    /// It failed in a call of its own.
+    Isolated(u32),
+    /// Unknown, and the entry cannot be split.
+    Entry,
 }
 
 /// What is known about the cause of a failure.
@@ -61,6 +85,7 @@ pub(crate) struct Failure {
     pub(crate) first: Index,
     pub(crate) last: Index,
     pub(crate) cause: Cause,
+    pub(crate) culprit: Culprit,
 }
 
 impl Failure {
@@ -84,20 +109,34 @@ pub(crate) struct Suspects {
     unapplied: Index,
     /// The entries that the Store was applying when the last run failed or was aborted.
     earlier: Option<RangeInclusive<Index>>,
-    /// The notes in the directory, apart from skipped entries.
+    /// The entry whose commands are applied one at a time.
+    split: Option<Index>,
+    /// The notes in the directory, apart from those about skips.
     pub(crate) notes: Vec<Note>,
 }
 
 impl Suspects {
     pub(crate) fn new(found: &[Note], replay_end: Index) -> Self {
-        let mut new =
-            Self { replay_end, unapplied: replay_end + 1, earlier: None, notes: Vec::new() };
+        let mut new = Self {
+            replay_end,
+            unapplied: replay_end + 1,
+            earlier: None,
+            split: None,
+            notes: Vec::new(),
+        };
         for note in found {
             match *note {
-                Note::Skipped(_) => continue,
+                Note::Skipped(_)
+                | Note::SkippedCommand { .. }
+                | Note::SkippedKey(_)
+                | Note::Listed(_) => continue,
                 Note::Applying { first, last } => new.earlier = Some(first..=last),
-                Note::Failed { first, last, unapplied } => {
+                Note::Failed { first, last, unapplied, culprit } => {
                     new.earlier = Some(first..=last);
+                    new.split = match culprit {
+                        Culprit::Sought | Culprit::Isolated(_) | Culprit::Entry => Some(first),
+                        Culprit::Unknown | Culprit::Command(_) => None,
+                    };
                     if unapplied > 0 {
                         new.unapplied = new.unapplied.min(unapplied);
                     }
@@ -112,6 +151,11 @@ impl Suspects {
     pub(crate) fn batch_len(&self, entries: &[Committed]) -> usize {
         let end = entries.first().map_or(0, |first| self.batch_end(first.index));
         entries.partition_point(|entry| entry.index <= end)
+    }
+
+    /// Whether the commands of this entry are applied one at a time. It is a batch of its own.
+    pub(crate) fn splits(&self, index: Index) -> bool {
+        self.split == Some(index)
     }
 
     /// The last index that may be in one batch with the entry at `first`.
@@ -153,16 +197,20 @@ impl Suspects {
         failure: Failure,
         is_durable: bool,
     ) -> (Note, Option<&'static str>) {
-        let Failure { first, last, cause } = failure;
+        let Failure { first, last, cause, mut culprit } = failure;
         let is_repeated = self.earlier.as_ref().is_some_and(|earlier| earlier.contains(&first));
-        let remedy = failure.own_remedy().or(match cause {
-            _ if first < self.unapplied => Some(REPLAY_REMEDY),
-            Cause::Other if is_durable && !is_repeated => Some(DATABASE_REMEDY),
-            Cause::Resource | Cause::Bug | Cause::Other => None,
+        let may_be_disk = cause == Cause::Other && is_durable && !is_repeated;
+        if culprit == Culprit::Unknown && failure.own_remedy().is_none() && !may_be_disk {
+            culprit = Culprit::Sought;
+        }
+        let remedy = failure.own_remedy().or(match () {
+            () if culprit == Culprit::Sought => Some(ENTRY_REMEDY),
+            () if first < self.unapplied => Some(REPLAY_REMEDY),
+            () => may_be_disk.then_some(DATABASE_REMEDY),
         });
         // After a disk error, a database may fail at the next start with an error that hides this
         // cause. Record 0 (unknown), so that the next run does not advise skipping the entry.
         let unapplied = if cause == Cause::Resource { 0 } else { self.unapplied.max(first) };
-        (Note::Failed { first, last, unapplied }, remedy)
+        (Note::Failed { first, last, unapplied, culprit }, remedy)
     }
 }

@@ -6,15 +6,22 @@
 //! - A database error never becomes the reply to a command.
 //! - After `apply`, `restore` or `sync_through` has failed or panicked, the database is not called
 //!   again (R3).
+//! - A state that holds only a part of an entry has a mark that says so. It is never captured or
+//!   compared, and its commands are not applied again (R35).
 
 use async_trait::async_trait;
 
 use super::digest::DigestView;
+use super::skipping::Handling;
 use super::stream::{BoxError, Capture, Snapshot};
 use super::{Command, Store};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
 use crate::zoo::{self, Bug};
+
+/// A flag in the index of a [`Mark`]: the state also holds the first commands of the next entry.
+/// Their number is XORed into the directory id, so a release without this flag refuses the state.
+const PARTIAL: Index = 1 << 63;
 
 /// The applied index of a database, and the id of the data directory that it belongs to.
 ///
@@ -31,9 +38,22 @@ impl Mark {
     /// The length of a mark in bytes.
     pub const SIZE: usize = 24;
 
-    /// The last log index whose effect is in the state.
+    /// The last log index whose whole effect is in the state.
     pub fn index(self) -> Index {
-        self.index
+        self.index & !PARTIAL
+    }
+
+    /// The mark of a state that holds everything up to `index`, and `commands` of the next entry.
+    fn new(directory: Incarnation, index: Index, commands: u32) -> Self {
+        let directory = u128::from_be_bytes(directory.to_bytes()) ^ u128::from(commands);
+        let index = if commands > 0 { index | PARTIAL } else { index };
+        Self { directory: Incarnation::from_u128(directory), index }
+    }
+
+    /// The inverse of [`Mark::new`]. None if the mark is of another directory.
+    fn commands(self, directory: Incarnation) -> Option<u32> {
+        let [own, other] = [self.directory, directory].map(|id| u128::from_be_bytes(id.to_bytes()));
+        u32::try_from(own ^ other).ok().filter(|count| (*count > 0) == (self.index & PARTIAL != 0))
     }
 
     /// Encodes the mark for storage.
@@ -82,7 +102,9 @@ pub trait DurableStore: Send + Sync + 'static {
 
     /// Applies the commands in order and writes `mark`, in one transaction. Returns a reply or a
     /// rejection for each command. As with [`Store::apply`], it must be deterministic, have no side
-    /// effects outside the database, and not call the `Mailbox` of its node.
+    /// effects outside the database, and not call the `Mailbox` of its node. The result must not
+    /// depend on how commands are grouped into batches: after a failure, the next start may pass
+    /// the commands of one entry in a call each, to find the cause.
     ///
     /// # Errors
     /// If the database has failed. The transaction must not have been committed.
@@ -192,6 +214,8 @@ pub struct Durable<D> {
     /// The data directory of this node.
     directory: Incarnation,
     applied: Index,
+    /// How many commands of the entry after `applied` are in the state.
+    commands: u32,
     has_failed: bool,
 }
 
@@ -203,11 +227,22 @@ impl<D: DurableStore> Durable<D> {
     pub fn new(store: D) -> Result<Self> {
         let found = store.mark().map_err(error)?;
         let applied = found.map_or(0, Mark::index);
-        Ok(Self { store, found, directory: Incarnation::from_u128(0), applied, has_failed: false })
+        // The number of commands is known only with the directory, in `belongs_to`.
+        let commands = found.is_some_and(|found| found.index & PARTIAL != 0).into();
+        let directory = Incarnation::from_u128(0);
+        Ok(Self { store, found, directory, applied, commands, has_failed: false })
     }
 
-    fn mark(&self, index: Index) -> Mark {
-        Mark { directory: self.directory, index }
+    /// The applied index and the number of further commands, once this batch is applied.
+    fn after(&self, batch: &[Command<'_>]) -> (Index, u32) {
+        match batch.last() {
+            Some(last) if last.handling == Handling::Unfinished => {
+                (last.context.index.saturating_sub(1), last.position)
+            }
+            Some(last) => (last.context.index, 0),
+            // The rest of a resumed entry is skipped.
+            None => (self.applied + u64::from(self.commands > 0), 0),
+        }
     }
 
     /// Runs a call that changes the database. After an error or a panic, the Store's in-memory
@@ -247,10 +282,16 @@ fn failure(e: BoxError) -> Error {
 #[async_trait]
 impl<D: DurableStore> Store for Durable<D> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        let mark = self.mark(batch.last().map_or(self.applied, |last| last.context.index));
+        if self.commands > 0 && batch.first().is_some_and(|first| first.position <= self.commands) {
+            let reason = "the database holds a part of this entry, which only an unwrapped Durable \
+                can resume: pass it to Raft::new directly";
+            return vec![Err(Error::fatal(reason))];
+        }
+        let (applied, commands) = self.after(batch);
+        let mark = Mark::new(self.directory, applied, commands);
         match self.change(|store| store.apply(batch, mark)) {
             Ok(answers) => {
-                self.applied = mark.index;
+                (self.applied, self.commands) = (applied, commands);
                 answers.into_iter().map(|answer| answer.map_err(Error::Rejected)).collect()
             }
             Err(error) => vec![Err(error)],
@@ -262,10 +303,16 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     async fn capture(&self) -> Result<Capture> {
+        if self.commands > 0 {
+            return Err(Error::fatal("the database holds only a part of the next entry"));
+        }
         self.working()?.capture().map_err(failure)
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
+        if self.commands > 0 {
+            return Ok(None);
+        }
         self.working()?.digest().map_err(failure)
     }
 
@@ -274,9 +321,9 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let mark = self.mark(snapshot.index());
+        let mark = Mark::new(self.directory, snapshot.index(), 0);
         self.change(|store| store.restore(snapshot, mark))?;
-        self.applied = mark.index;
+        (self.applied, self.commands) = (mark.index, 0);
         Ok(())
     }
 
@@ -284,11 +331,15 @@ impl<D: DurableStore> Store for Durable<D> {
         Some(self.applied)
     }
 
+    fn applied_commands(&self) -> Option<u32> {
+        Some(self.commands)
+    }
+
     async fn sync_through(&mut self, index: Index) -> Result<bool> {
         if zoo::has(Bug::StoreUnsynced) {
             return Ok(true);
         }
-        let mark = self.mark(index);
+        let mark = Mark::new(self.directory, index, self.commands);
         let synced = self.change(|store| store.sync_through(mark))?;
         if synced {
             self.applied = self.change(|store| store.mark())?.map_or(0, Mark::index);
@@ -306,12 +357,15 @@ impl<D: DurableStore> Store for Durable<D> {
 
     async fn belongs_to(&mut self, directory: Incarnation) -> Result<()> {
         self.directory = directory;
+        let commands = self.found.and_then(|found| found.commands(directory));
+        self.commands = commands.unwrap_or(0);
         match self.found {
-            Some(found) if found.directory != directory && !zoo::has(Bug::AnyDirectory) => {
+            Some(found) if commands.is_none() && !zoo::has(Bug::AnyDirectory) => {
                 Err(Error::rejected(format!(
                     "the state that the Store holds, up to index {}, belongs to another data directory \
                      (with the id {}; this one has the id {directory})",
-                    found.index, found.directory
+                    found.index(),
+                    found.directory
                 )))
             }
             _ => Ok(()),

@@ -18,6 +18,7 @@ use async_trait::async_trait;
 
 use super::digest::{DigestView, Internals, ReplyDigests};
 use super::feed::Feed;
+use super::skipping::{self, Handling, SkippedKey, SkippedKeys};
 use super::stream::{Capture, Snapshot};
 use super::{Command, SnapshotCheck, Store, panic_text};
 use crate::error::{Error, Result};
@@ -37,6 +38,7 @@ const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempot
 pub(crate) struct IdempotentStore<S: ?Sized> {
     store: Box<S>,
     cache: IdempotencyCache,
+    pub(crate) skipped_keys: SkippedKeys,
     feed: FeedGuard,
     /// The digests of the replies that the Store gave in the last batch. None if they are not
     /// comparable. Cached replies are left out: they may be from another version of the program.
@@ -86,7 +88,8 @@ pub(crate) fn snapshot_check<S: Store>(store: &S) -> SnapshotCheck {
 
 fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotCheck) -> Result<()> {
     let mut has_answers = false;
-    let bytes = snapshot.read_here(|body| scan(body, |_| has_answers = true))?;
+    let bytes = snapshot
+        .read_here(|body| scan(body, |kept| has_answers |= SkippedKey::decode(&kept).is_none()))?;
     if is_durable && has_answers {
         return Err(Error::fatal(ANSWERS_UNUSABLE));
     }
@@ -110,16 +113,19 @@ impl Drop for FeedGuard {
 impl<S: Store + ?Sized> IdempotentStore<S> {
     pub(crate) fn new(store: Box<S>, feed: Arc<Feed>) -> Self {
         let applied = store.applied();
-        feed.restored(applied.unwrap_or(0));
+        // The replies to the first commands of a resumed entry are lost, so the feed omits it.
+        let resumes = store.applied_commands().is_some_and(|count| count > 0);
+        feed.restored(applied.unwrap_or(0) + u64::from(resumes));
         let cache = IdempotencyCache::new(!store.repeats_are_equal());
         let in_memory = Arc::new(applied.is_none().into());
         let digests = store.replies_are_comparable().then(ReplyDigests::default);
-        Self { store, cache, feed: FeedGuard(feed), digests, in_memory, oldest: Arc::default() }
+        let (skipped_keys, oldest) = Default::default();
+        Self { store, cache, skipped_keys, feed: FeedGuard(feed), digests, in_memory, oldest }
     }
 
     /// Applies commands to the user's Store, and records the digests of its replies.
     async fn apply_to_store(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        let replies = self.store.apply_commands(batch).await;
+        let replies = skipping::apply(&mut *self.store, batch).await;
         match (&mut self.digests, self.store.internals()) {
             (None, _) => {}
             (Some(digests), Some(typed)) => digests.extend(typed.reply_digests()),
@@ -200,13 +206,22 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
 #[async_trait]
 impl<S: Store + ?Sized> Store for IdempotentStore<S> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        let mut repeated = Vec::new();
         self.digests.iter_mut().for_each(ReplyDigests::clear);
+        let screened = match self.store.applied().map(|_| self.skipped_keys.screen(batch)) {
+            Some(Err(error)) => return vec![Err(error)],
+            screened => screened.and_then(Result::ok),
+        };
+        let batch = screened.as_deref().unwrap_or(batch);
+        let is_skipped = |c: &Command<'_>| c.handling == Handling::Skipped;
+        let mut repeated: Vec<usize> =
+            (0..batch.len()).filter(|at| is_skipped(&batch[*at])).collect();
         let keyed = batch.iter().find(|c| c.key.is_some());
         let replies = match (keyed, keyed.and_then(|_| self.store.applied())) {
             (None, _) => self.apply_to_store(batch).await,
             (Some(_), None) => self.apply_keyed(batch, &mut repeated).await,
-            (Some(_), Some(_)) if self.store.remembers_answers() => {
+            (Some(_), Some(_))
+                if self.store.remembers_answers() || batch.iter().all(is_skipped) =>
+            {
                 self.apply_to_store(batch).await
             }
             // This Store does not support keys. Other replicas may skip the command as a duplicate,
@@ -236,14 +251,15 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
 
     async fn capture(&self) -> Result<Capture> {
         let capture = self.store.capture().await?;
-        if self.cache.kept.is_empty() {
+        let kept = self.cache.kept.iter().cloned().chain(self.skipped_keys.records());
+        let kept: Vec<_> = kept.collect();
+        if kept.is_empty() {
             return Ok(capture.wrap(0, |capture, out| {
                 let mut out = EscapeMagic::new(out);
                 capture.write_to(&mut out)?;
                 Ok(out.finish()?)
             }));
         }
-        let kept: Vec<_> = self.cache.kept.iter().cloned().collect();
         Ok(capture.wrap(self.cache.bytes + self.cache.key_bytes, move |capture, out| {
             write(&kept, out)?;
             capture.write_to(out)
@@ -263,9 +279,10 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let (kept, bytes) = snapshot.read_with(read).await?;
-        if self.store.applied().is_some() && !kept.is_empty() {
-            return Err(Error::fatal(ANSWERS_UNUSABLE));
+        let (mut kept, bytes) = snapshot.read_with(read).await?;
+        if self.store.applied().is_some() {
+            let keys: Option<Vec<_>> = kept.drain(..).map(|k| SkippedKey::decode(&k)).collect();
+            self.skipped_keys.add(keys.ok_or(Error::fatal(ANSWERS_UNUSABLE))?.into_iter())?;
         }
         snapshot.exclude_prefix(bytes);
         self.cache = IdempotencyCache::new(self.cache.ignores_payload);
@@ -280,6 +297,10 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
 
     fn applied(&self) -> Option<Index> {
         self.store.applied()
+    }
+
+    fn applied_commands(&self) -> Option<u32> {
+        self.store.applied_commands()
     }
 
     async fn sync_through(&mut self, index: Index) -> Result<bool> {

@@ -25,6 +25,8 @@ pub(crate) struct Program {
     pub(crate) id: u64,
     /// `Store::replies_are_comparable`.
     pub(crate) compares_replies: bool,
+    /// The Store holds a part of the next entry, and the replies to that part are lost (R35).
+    pub(crate) resumes: bool,
 }
 
 /// The replies to one entry, or the sum of such digests for a range of entries. A sum needs no

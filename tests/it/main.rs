@@ -32,6 +32,7 @@ mod restore;
 mod resume;
 mod resync;
 mod scrub;
+mod skip;
 mod slow_store;
 mod status;
 mod strangers;

@@ -11,7 +11,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::error::StorageError;
+use crate::replica::skip::ALL;
+use crate::replica::suspects::Culprit;
 pub(crate) use crate::replica::suspects::Note;
+use crate::store::skipping::{SkippedKey, SkippedKeys};
 use crate::types::Index;
 use crate::vfs::{self, OpenMode, Vfs};
 
@@ -19,22 +22,45 @@ impl Note {
     fn name(self) -> String {
         match self {
             Self::Skipped(index) => format!("skipped-{index}"),
+            Self::SkippedCommand { index, position: ALL } => format!("skipped-{index}-all"),
+            Self::SkippedCommand { index, position } => format!("skipped-{index}-{position}"),
+            Self::SkippedKey(SkippedKey { hash, index, time }) => {
+                format!("skipped-key-{index}-{time}-{hash}")
+            }
+            Self::Listed(index) => format!("skip-listed-{index}"),
             Self::Applying { first, last } => format!("applying-{first}-{last}"),
-            Self::Failed { first, last, unapplied } => {
-                format!("apply-failed-{first}-{last}-{unapplied}")
+            Self::Failed { first, last, unapplied, culprit } => {
+                let culprit = match culprit {
+                    Culprit::Unknown => String::new(),
+                    Culprit::Sought => "-split".to_owned(),
+                    Culprit::Command(position) => format!("-{position}"),
+                    Culprit::Isolated(position) => format!("-split-{position}"),
+                    Culprit::Entry => "-all".to_owned(),
+                };
+                format!("apply-failed-{first}-{last}-{unapplied}{culprit}")
             }
         }
     }
 
     fn parse(name: &str) -> Option<Self> {
         let numbers: Vec<Index> = name.split('-').filter_map(|part| part.parse().ok()).collect();
-        let note = match numbers[..] {
-            [index] => Self::Skipped(index),
-            [first, last] => Self::Applying { first, last },
-            [first, last, unapplied] => Self::Failed { first, last, unapplied },
-            _ => return None,
-        };
-        (note.name() == name).then_some(note)
+        let [first, last, third, fourth] = [0, 1, 2, 3].map(|at| numbers.get(at).map_or(0, |n| *n));
+        let failed = |culprit| Self::Failed { first, last, unapplied: third, culprit };
+        // A number that is too large for a position changes the name, and so matches no note.
+        let candidates = [
+            Self::Skipped(first),
+            Self::SkippedCommand { index: first, position: ALL },
+            Self::SkippedCommand { index: first, position: last as u32 },
+            Self::SkippedKey(SkippedKey { index: first, time: last, hash: third }),
+            Self::Listed(first),
+            Self::Applying { first, last },
+            failed(Culprit::Unknown),
+            failed(Culprit::Sought),
+            failed(Culprit::Command(fourth as u32)),
+            failed(Culprit::Isolated(fourth as u32)),
+            failed(Culprit::Entry),
+        ];
+        candidates.into_iter().find(|note| note.name() == name)
     }
 }
 
@@ -72,6 +98,27 @@ impl Notes {
             .map_err(StorageError::io("remove notes in", &self.dir))
     }
 
+    /// Adds and removes notes durably.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(super) fn change(&self, add: &[Note], remove: &[Note]) -> Result<(), StorageError> {
+        add.iter().try_for_each(|note| self.add(*note))?;
+        remove.iter().try_for_each(|note| self.remove(*note))?;
+        if add.is_empty() && remove.is_empty() { Ok(()) } else { self.sync() }
+    }
+
+    /// The skipped keys among the notes `found`. Further ones are recorded in this directory.
+    pub(crate) fn skipped_keys(&self, found: &[Note]) -> SkippedKeys {
+        let key = |note: &Note| if let Note::SkippedKey(key) = note { Some(*key) } else { None };
+        let notes = self.clone();
+        let record = move |keys: &[SkippedKey]| {
+            let added: Vec<Note> = keys.iter().copied().map(Note::SkippedKey).collect();
+            Ok(notes.change(&added, &[])?)
+        };
+        SkippedKeys::new(found.iter().filter_map(key).collect(), Box::new(record))
+    }
+
     /// Adds a note. It survives a process crash, and after [`Notes::sync`] also a power loss.
     pub(super) fn add(&self, note: Note) -> Result<(), StorageError> {
         let path = self.dir.join(note.name());
@@ -103,11 +150,11 @@ impl Notes {
     }
 }
 
-/// The indices of the entries that were skipped in earlier runs.
+/// The indices of the entries that were skipped in earlier runs, whole or in part.
 pub(crate) fn skipped(notes: &[Note]) -> BTreeSet<Index> {
     let index = |note: &Note| match note {
-        Note::Skipped(index) => Some(*index),
-        Note::Applying { .. } | Note::Failed { .. } => None,
+        Note::Skipped(index) | Note::SkippedCommand { index, .. } => Some(*index),
+        Note::SkippedKey(_) | Note::Listed(_) | Note::Applying { .. } | Note::Failed { .. } => None,
     };
     notes.iter().filter_map(index).collect()
 }

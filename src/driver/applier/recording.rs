@@ -1,4 +1,4 @@
-//! Writes the [`Note`]s of the apply task: a skip before it takes effect, and a failure after it.
+//! Writes the [`Note`]s about calls of the Store: a replay before it, and a failure after it.
 
 use slog::warn;
 
@@ -27,24 +27,12 @@ impl<S: Store> Task<S> {
         }
     }
 
-    /// Before the Store is called with these entries, records in the data directory which of them
-    /// are skipped and, if needed, that they are being applied.
-    ///
-    /// # Errors
-    /// `Storage` if a skip cannot be made durable. The entry is not skipped then.
-    pub(super) async fn note_call(&mut self, first: Index, last: Index) -> Result<()> {
-        while let Some(index) = self.unrecorded.range(first..=last).next().copied() {
-            let notes = self.notes.clone();
-            let record = move || notes.add(Note::Skipped(index)).and_then(|()| notes.sync());
-            self.shared.on_disk_with_retry(record).await?;
-            self.unrecorded.remove(&index);
-            warn!(self.shared.group.host.logger, "an entry is skipped by Config::skip_apply, now and at every later start";
-                "index" => index);
-        }
+    /// Before the Store is called with these entries, records in the data directory that they are
+    /// being applied, if that is needed.
+    pub(super) async fn note_call(&mut self, first: Index, last: Index) {
         if let Some(wanted) = self.suspects.during(first, last) {
             self.replace_notes(wanted).await;
         }
-        Ok(())
     }
 
     /// Removes the notes that are obsolete after successful calls of the Store.

@@ -11,7 +11,7 @@ use crate::driver::group::Group;
 use crate::error::{Error, Result, StorageError};
 use crate::node::event::Event;
 use crate::replica::batch::{panicked, reason_of};
-use crate::replica::suspects::Failure;
+use crate::replica::suspects::{Culprit, Failure};
 use crate::replica::whole_state::{RestoreFailed, check_backup_index, check_restore, check_sync};
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
@@ -101,6 +101,8 @@ impl<S: Store> Task<S> {
 
     pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
         let position @ Position { index, term } = meta.position;
+        self.skips.restore(index);
+        self.publish_skips();
         let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
         match self.restore(index, open).await? {
             Restored::Whole(size) => {
@@ -115,8 +117,11 @@ impl<S: Store> Task<S> {
     }
 
     pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
-        self.note_call(index, index).await?;
-        if self.skip.contains(&index) {
+        if self.skips.concerns(index) && !self.settle(index, true).await? {
+            return Ok(());
+        }
+        self.note_call(index, index).await;
+        if self.skips.whole.contains(&index) {
             warn!(self.shared.group.host.logger, "Config::skip_apply skips the restore of a backup, so the \
                 old state stays. Any node that has already restored the backup now has a different \
                 state: delete that node's data directory and Store"; "index" => index);
@@ -126,7 +131,12 @@ impl<S: Store> Task<S> {
                 Restored::Whole(size) => size,
                 Restored::Superseded => return Ok(()),
                 Restored::Failed(failed) => {
-                    let failure = Failure { first: index, last: index, cause: failed.cause };
+                    let failure = Failure {
+                        first: index,
+                        last: index,
+                        cause: failed.cause,
+                        culprit: Culprit::Entry,
+                    };
                     return Err(failed.of_backup(self.note_failure(failure).await));
                 }
             };

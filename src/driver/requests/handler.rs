@@ -20,6 +20,7 @@ use bytes::Bytes;
 use slog::{info, warn};
 
 use crate::config::LONGEST_TIMEOUT;
+use crate::driver::applier::skipping;
 use crate::driver::group::Group;
 use crate::driver::snapshot_transfer::Snapshotter;
 use crate::error::{Error, Result};
@@ -209,6 +210,11 @@ impl PeerHandler {
             && !request.cluster_id.is_empty()
         {
             return self.compare(millis).await;
+        }
+        if !request.cluster_id.is_empty()
+            && let Some(standing) = skipping::answer(&self.group, &request.order)
+        {
+            return Ok(standing);
         }
         let Some(kind) = request.kind else {
             let unknown = "this node does not know this kind of request: upgrade it";

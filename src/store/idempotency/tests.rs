@@ -144,7 +144,7 @@ async fn batches_make_no_difference() {
         let data = key
             .filter(|_| !rng.one_in(10))
             .unwrap_or_else(|| &bytes[rng.below(256) as usize..][..1]);
-        Command { data, context: at(index, index / 4), key }
+        Command { key, ..Command::new(data, at(index, index / 4)) }
     };
     let commands = Vec::from_iter((1..400).map(command));
     let mut expected = None;

@@ -108,7 +108,8 @@ impl World {
                 break;
             }
             let allowed = rest.get(..r.suspects.batch_len(rest)).unwrap_or_default();
-            let batch = Batch::new(allowed, &skip, r.applied).map_err(Cause::Node)?;
+            let mut batch = Batch::new(allowed, &skip, r.applied).map_err(Cause::Node)?;
+            batch.mark(&BTreeSet::new(), r.suspects.splits(first));
             if let Some(notes) = r.suspects.during(first, batch.last) {
                 (m.notes, r.suspects.notes) = (notes.clone(), notes);
             }

@@ -49,10 +49,10 @@ async fn a_rejection_is_an_answer_and_counts_as_applied() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_skipped_entry_is_rejected_without_asking_the_store() {
-    let config = Config { skip_apply: vec![3], ..Config::default() };
-    let store = Scripted::default();
-    let mut rig = Rig::with(store.clone(), config);
+async fn an_entry_that_was_skipped_whole_is_rejected_without_asking_the_store() {
+    let (store, notes) = (Scripted::default(), new_notes());
+    notes.add(Note::Skipped(3)).unwrap();
+    let rig = Rig::from(origin(1, &notes), store.clone(), group(Config::default()));
     let (a, poison, b) =
         (rig.apply(2, &["a"]), rig.apply(3, &["panic", "x"]), rig.apply(4, &["b"]));
     for waiter in poison {
@@ -61,8 +61,7 @@ async fn a_skipped_entry_is_rejected_without_asking_the_store() {
     }
     assert_eq!(answers(a).await, [(2, "a=1".into())]);
     assert_eq!(answers(b).await, [(4, "b=2".into())]);
-    assert_eq!(applied(rig.event().await), 4);
-    assert_eq!(*store.batches.lock().unwrap(), [[2, 4]]);
+    assert_eq!(*store.batches.lock().unwrap(), [[2], [4]]);
 }
 
 /// Entries before the failing one are answered; it and those behind it are undecided, also the
@@ -81,7 +80,8 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
         assert!(posted.is_empty(), "the batch does not count as applied");
         let error = rig.fatal().await;
         let Error::StoreFailed { index, reason, remedy } = error else { panic!("{error}") };
-        assert_eq!((index, reason.as_str()), (7, said));
+        let named = format!("{said} (command 2 of 3 in the entry, 5 bytes: {command:?})");
+        assert_eq!((index, reason), (7, named));
         assert!(remedy.contains("skip_apply"), "{remedy}");
     }
 }

@@ -6,9 +6,11 @@ use super::*;
 use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::feed::Feed;
 use crate::store::idempotency::{IdempotentStore, snapshot_check};
+use crate::store::skipping::Handling;
 use crate::store::stream::{BoxError, Capture};
 use crate::store::{Command, Context};
 use crate::testing::vfs::{CrashStyle, FaultyVfs};
+use crate::types::Incarnation;
 
 /// A database that fails as its commands say, and records each call.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +19,7 @@ struct Database {
     /// Its notes at each `apply`.
     seen: Arc<Mutex<Vec<Vec<Note>>>>,
     notes: Option<Notes>,
+    last_mark: Arc<Mutex<Option<Mark>>>,
 }
 
 impl DurableStore for Database {
@@ -28,8 +31,9 @@ impl DurableStore for Database {
     fn apply(
         &mut self,
         batch: &[Command<'_>],
-        _: Mark,
+        mark: Mark,
     ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
+        *self.last_mark.lock().unwrap() = Some(mark);
         let words: Vec<_> = batch.iter().map(|c| String::from_utf8_lossy(c.data)).collect();
         self.calls.lock().unwrap().push(words.join(" "));
         self.seen.lock().unwrap().extend(self.notes.iter().map(|notes| notes.read().unwrap()));
@@ -71,13 +75,18 @@ struct Run {
     seen: Vec<Vec<Note>>,
 }
 
-/// Applies these entries, from index 2 on. The log ended at `last` when the node started.
+/// Applies these entries, from index 2 on. Spaces separate the commands of one entry.
+/// The log ended at `last` when the node started.
 async fn run(notes: &Notes, last: Index, skip_apply: &[Index], commands: &[&str]) -> Run {
     let database = Database { notes: Some(notes.clone()), ..Database::default() };
-    let store = Durable::new(database.clone()).unwrap();
+    let store = Box::new(Durable::new(database.clone()).unwrap());
+    let store = IdempotentStore::new(store, Arc::default());
     let config = Config { skip_apply: skip_apply.to_vec(), ..Config::default() };
     let rig = Rig::from(Origin { last, ..origin(1, notes) }, store, group(config));
-    let entries = commands.iter().zip(2..).map(|(command, index)| entry(index, &[command]).0);
+    let entries = commands
+        .iter()
+        .zip(2..)
+        .map(|(words, index)| entry(index, &Vec::from_iter(words.split(' '))).0);
     rig.applier.push([Job::Apply(entries.collect())]);
     let fatal = rig.sink().clone();
     rig.finish().await;
@@ -153,11 +162,47 @@ async fn skipping_is_not_advised_for_an_entry_that_was_applied_before() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_skipped_entry_stays_skipped_and_an_index_that_was_not_reached_does_not() {
+async fn a_skipped_command_stays_skipped_and_an_index_that_was_not_reached_does_not() {
     let notes = new_notes();
-    let first = run(&notes, 1, &[3, 5], &["a", "b", "c"]).await;
-    assert_eq!((first.calls, first.seen), (vec!["a c".to_owned()], vec![vec![Note::Skipped(3)]]));
-    assert_eq!(run(&notes, 1, &[], &["a", "b", "c", "d"]).await.calls, ["a c d"]);
+    assert_eq!(run(&notes, 1, &[3], &["a", "panic", "c"]).await.failure, Some((3, true)));
+    let skipping = run(&notes, 4, &[3, 5], &["a", "panic", "c"]).await;
+    assert_eq!((skipping.failure, skipping.calls.join(" ")), (None, "a c".to_owned()));
+    assert_eq!(notes.read().unwrap(), [Note::SkippedCommand { index: 3, position: 1 }]);
+    assert_eq!(run(&notes, 1, &[], &["a", "b", "c", "d"]).await.calls, ["a", "c d"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r35_each_failing_command_of_an_entry_is_named_and_then_skipped() {
+    let (notes, entry) = (new_notes(), ["a panic c error e"]);
+    assert_eq!(run(&notes, 1, &[], &entry).await.failure, Some((2, false)));
+    for (skip_apply, calls, failure) in [
+        (vec![], vec!["a", "panic"], Some((2, true))),
+        (vec![2], vec!["a", "c", "error"], Some((2, true))),
+        (vec![2], vec!["a", "c", "e"], None),
+        (vec![], vec!["a c e"], None),
+    ] {
+        let next = run(&notes, 2, &skip_apply, &entry).await;
+        assert_eq!(next.calls, calls);
+        assert_eq!(next.failure, failure);
+    }
+}
+
+/// An older release compares all 16 bytes of the directory id, and so refuses this mark.
+#[tokio::test]
+async fn r35_a_database_with_a_part_of_an_entry_is_not_captured_and_applies_no_command_twice() {
+    let (database, directory) = (Database::default(), Incarnation::from_u128(8));
+    let mut store = Durable::new(database.clone()).unwrap();
+    store.belongs_to(directory).await.unwrap();
+    let command = Command::new(b"a", Context::at(5, 1, 0));
+    store
+        .apply_commands(&[Command { handling: Handling::Unfinished, position: 2, ..command }])
+        .await;
+    let mark = database.last_mark.lock().unwrap().unwrap();
+    assert_ne!(mark.to_bytes()[..16], directory.to_bytes());
+    assert_eq!((mark.index(), store.applied(), store.applied_commands()), (4, Some(4), Some(2)));
+    assert!(store.capture().await.is_err());
+    assert!(matches!(store.apply_commands(&[command]).await[..], [Err(Error::Fatal(_))]));
+    assert_eq!(*database.calls.lock().unwrap(), ["mark", "a"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -200,7 +245,9 @@ async fn skipping_is_not_advised_on_a_full_disk_whatever_the_store_reports() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_skip_survives_a_loss_of_power() {
     let vfs = FaultyVfs::new();
-    run(&notes_on(&vfs), 1, &[2], &["a", "b"]).await;
+    let notes = notes_on(&vfs);
+    notes.add(Note::Applying { first: 2, last: 2 }).unwrap();
+    run(&notes, 1, &[2], &["a", "b"]).await;
     let notes = notes_on(&vfs.crash(CrashStyle::LoseAll));
     assert_eq!(run(&notes, 3, &[], &["a", "b"]).await.calls, ["b"]);
 }

@@ -231,7 +231,8 @@ pub(crate) fn new_notes() -> Notes {
 
 /// A start with nothing to replay.
 pub(crate) fn origin(applied: Index, notes: &Notes) -> Origin {
-    Origin { applied, last: applied, notes: notes.clone(), found: notes.read().unwrap() }
+    let held = Held { floor: applied, seen: 0, protocol: 3 };
+    Origin { applied, last: applied, notes: notes.clone(), found: notes.read().unwrap(), held }
 }
 
 fn body(commands: &[&str]) -> Bytes {

@@ -1,0 +1,220 @@
+//! Keeps skipped commands from the Store, splits an entry to find the command that fails, and
+//! remembers the skipped keys of a Store that persists its own state (R35).
+//!
+//! The apply task decides, and marks each command with its [`Handling`]. Invariants:
+//! - An entry is split only for a Store that can stop in the middle of it: one in memory, which
+//!   starts over, or [`Durable`](crate::Durable), whose mark counts the commands.
+//! - Whether a key counts as skipped depends only on the log and its skips. A key is recorded
+//!   durably before it has an effect, and snapshots carry it.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use futures::FutureExt;
+use sha2::{Digest as _, Sha256};
+
+use super::{Command, Panicked, Store};
+use crate::error::{Error, Result};
+use crate::pb;
+use crate::types::Index;
+
+/// The rejection of a skipped command, and of each retry with its key.
+const SKIPPED: &str = "the command is skipped by Config::skip_apply, and was not applied";
+/// No caller waits for it: the command was proposed before this run.
+const APPLIED_EARLIER: &str = "the command was applied before a restart, and its reply is lost";
+const PART_REMEDY: &str =
+    "When the other members run, empty the Store and the data directory of this node";
+/// For how long a skipped key is rejected, in milliseconds of agreed time: as long as other keys.
+const KEY_TTL: u64 = 24 * 3600 * 1000;
+/// In a snapshot, the key of a [`SkippedKey`] is this and its hash.
+const KEY_PREFIX: &[u8] = b"\x9d\x3a\xe1\x7cskipped:";
+
+/// How a command reaches the Store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Handling {
+    /// With the rest of its batch.
+    Batched,
+    /// Not at all.
+    Skipped,
+    /// In a call of its own, if the Store allows that.
+    Alone,
+    /// In a call of its own, and the Store gets more commands of its entry afterwards.
+    Unfinished,
+}
+
+/// The failure of a call that held only one command of a split entry.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub(crate) struct Isolated(pub(crate) Error);
+
+fn is_fatal(reply: &Result<Vec<u8>>) -> bool {
+    !matches!(reply, Ok(_) | Err(Error::Rejected(_)))
+}
+
+/// Applies a batch as its commands are marked. The replies are as for [`Store::apply_commands`].
+pub(super) async fn apply<S: Store + ?Sized>(
+    store: &mut S,
+    batch: &[Command<'_>],
+) -> Vec<Result<Vec<u8>>> {
+    if batch.iter().all(|command| command.handling == Handling::Batched) {
+        return store.apply_commands(batch).await;
+    }
+    let done = store.applied_commands();
+    let is_done = |command: &Command<'_>| (1..=done.unwrap_or(0)).contains(&command.position);
+    if let Some(command) = batch.iter().find(|c| c.handling == Handling::Skipped && is_done(c))
+        && batch.iter().all(|c| c.handling == Handling::Skipped)
+    {
+        let reason =
+            "the Store has applied a part of this entry, which is now skipped whole".to_owned();
+        return vec![Err(Error::StoreFailed {
+            index: command.context.index,
+            reason,
+            remedy: PART_REMEDY,
+        })];
+    }
+    let is_due = |command: &Command<'_>| command.handling != Handling::Skipped && !is_done(command);
+    let due: Vec<Command<'_>> = batch.iter().copied().filter(is_due).collect();
+    // A state machine in memory is locked for a whole entry, and names the command by itself.
+    let is_typed = store.internals().is_some();
+    let can_split = done.is_some() || (store.applied().is_none() && !is_typed);
+    let given = match due.first() {
+        Some(first) if can_split && first.handling == Handling::Alone => split(store, &due).await,
+        // An empty call resets the digests of replies, or completes the mark of a resumed entry.
+        None if !is_typed && done.unwrap_or(0) == 0 => Vec::new(),
+        Some(_) | None => store.apply_commands(&due).await,
+    };
+    let mut given = given.into_iter();
+    let mut replies = Vec::with_capacity(batch.len());
+    for command in batch {
+        let reply = match command.handling {
+            Handling::Skipped => Err(Error::rejected(SKIPPED)),
+            _ if is_done(command) => Err(Error::rejected(APPLIED_EARLIER)),
+            Handling::Batched | Handling::Alone | Handling::Unfinished => match given.next() {
+                Some(reply) if !is_fatal(&reply) => reply,
+                last => return replies.into_iter().chain(last).collect(),
+            },
+        };
+        replies.push(reply);
+    }
+    // Keep surplus replies: the caller detects that bug by counting them.
+    replies.extend(given);
+    replies
+}
+
+/// Applies the commands of one entry in a call each, until one fails.
+async fn split<S: Store + ?Sized>(store: &mut S, entry: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+    let mut replies = Vec::with_capacity(entry.len());
+    for (count, command) in (1..).zip(entry) {
+        let handling = if count < entry.len() { Handling::Unfinished } else { Handling::Alone };
+        let alone = [Command { handling, ..*command }];
+        let call = AssertUnwindSafe(async { store.apply_commands(&alone).await });
+        let reply = match call.catch_unwind().await.map(<[_; 1]>::try_from) {
+            Ok(Ok([reply])) => reply,
+            Ok(Err(all)) => {
+                Err(Error::fatal(format!("apply_batch gave {} answers to 1 proposal", all.len())))
+            }
+            Err(panic) => Err(Panicked::error(&*panic)),
+        };
+        if is_fatal(&reply) {
+            replies.push(reply.map_err(|error| Error::fatal(Isolated(error))));
+            break;
+        }
+        replies.push(reply);
+    }
+    replies
+}
+
+/// The idempotency key of a skipped command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SkippedKey {
+    /// The first 8 bytes of the SHA-256 of the key.
+    pub(crate) hash: u64,
+    /// The entry of the command.
+    pub(crate) index: Index,
+    /// Its agreed time, in milliseconds since 1970.
+    pub(crate) time: u64,
+}
+
+impl SkippedKey {
+    fn of(command: &Command<'_>) -> Option<Self> {
+        let hash = u64::from_be_bytes(*Sha256::digest(command.key?).first_chunk()?);
+        let time = command.context.time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        Some(Self { hash, index: command.context.index, time: time.as_millis() as u64 })
+    }
+
+    /// Decodes a record in the idempotency section of a snapshot. None if it is a cached reply.
+    pub(super) fn decode(kept: &pb::Kept) -> Option<Self> {
+        let hash = u64::from_be_bytes(kept.key.strip_prefix(KEY_PREFIX)?.try_into().ok()?);
+        Some(Self { hash, index: kept.check, time: kept.time })
+    }
+
+    fn encode(&self) -> Arc<pb::Kept> {
+        let key = [KEY_PREFIX, &self.hash.to_be_bytes()].concat().into();
+        Arc::new(pb::Kept { key, time: self.time, check: self.index, answer: None })
+    }
+}
+
+/// Makes keys durable in the data directory. It blocks on the disk.
+pub(crate) type Recorder = Box<dyn Fn(&[SkippedKey]) -> Result<()> + Send + Sync>;
+
+/// The skipped keys of a Store that persists its own state. Such a Store keeps its replies itself,
+/// but never sees a skipped command. The set only grows, by the commands that an operator skips.
+#[derive(Default)]
+pub(crate) struct SkippedKeys {
+    keys: BTreeSet<SkippedKey>,
+    /// None if there is no data directory.
+    recorder: Option<Recorder>,
+}
+
+impl fmt::Debug for SkippedKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.keys.fmt(f)
+    }
+}
+
+impl SkippedKeys {
+    pub(crate) fn new(keys: BTreeSet<SkippedKey>, recorder: Recorder) -> Self {
+        Self { keys, recorder: Some(recorder) }
+    }
+
+    /// Records the keys that are new.
+    pub(super) fn add(&mut self, keys: impl Iterator<Item = SkippedKey>) -> Result<()> {
+        let new: Vec<SkippedKey> = keys.filter(|key| !self.keys.contains(key)).collect();
+        if let Some(record) = self.recorder.as_ref().filter(|_| !new.is_empty()) {
+            record(&new)?;
+        }
+        self.keys.extend(new);
+        Ok(())
+    }
+
+    /// Records the keys of the skipped commands in a batch, and marks retries as skipped too.
+    pub(super) fn screen<'a, 'b>(
+        &mut self,
+        batch: &'a [Command<'b>],
+    ) -> Result<Cow<'a, [Command<'b>]>> {
+        let skipped = batch.iter().filter(|command| command.handling == Handling::Skipped);
+        self.add(skipped.filter_map(SkippedKey::of))?;
+        if self.keys.is_empty() {
+            return Ok(Cow::Borrowed(batch));
+        }
+        let is_retry = |SkippedKey { hash, index, time }| {
+            let lowest = SkippedKey { hash, index: 0, time: 0 };
+            let mut earlier = self.keys.range(lowest..=SkippedKey { hash, index, time: u64::MAX });
+            earlier.any(|key| time.saturating_sub(key.time) <= KEY_TTL)
+        };
+        let screened = |command: &Command<'b>| match SkippedKey::of(command).is_some_and(is_retry) {
+            true => Command { handling: Handling::Skipped, ..*command },
+            false => *command,
+        };
+        Ok(batch.iter().map(screened).collect())
+    }
+
+    /// The records for the idempotency section of a snapshot.
+    pub(super) fn records(&self) -> impl Iterator<Item = Arc<pb::Kept>> {
+        self.keys.iter().map(SkippedKey::encode)
+    }
+}

@@ -1,0 +1,331 @@
+//! A command that makes the Store panic: how it is named, shown and skipped (R32, R35).
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::sync::{Arc, Mutex};
+
+use futures::future::select_all;
+use raftline::transport::memory::MemoryNetwork;
+use raftline::{
+    BoxError, Capture, Command, Config, Durable, DurableStore, Error, Index, Mark, Result,
+    Snapshot, Store, async_trait,
+};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::{
+    Calls, Running, Spawn, addrs, assert_contains, crash_all, in_memory, on_disk, within_limit,
+};
+
+/// The concatenation of its commands. It works in memory, and as a database that outlives a run.
+#[derive(Clone, Debug, Default)]
+struct Words {
+    committed: Arc<Mutex<(Vec<u8>, Option<[u8; Mark::SIZE]>)>>,
+    is_fixed: bool,
+}
+
+impl Words {
+    fn append(&self, words: &mut Vec<u8>, word: &[u8]) -> Vec<u8> {
+        assert!(self.is_fixed || word != b"boom", "poison");
+        words.extend(word);
+        words.clone()
+    }
+
+    fn words(&self) -> Vec<u8> {
+        self.committed.lock().unwrap().0.clone()
+    }
+}
+
+#[async_trait]
+impl Store for Words {
+    async fn apply(&mut self, word: &[u8]) -> Result<Vec<u8>> {
+        let words = self.append(&mut self.words(), word);
+        Store::restore(self, &words).await.map(|()| words)
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(self.words())
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(self.words())
+    }
+
+    async fn restore(&mut self, words: &[u8]) -> Result<()> {
+        self.committed.lock().unwrap().0 = words.to_vec();
+        Ok(())
+    }
+}
+
+impl DurableStore for Words {
+    fn mark(&self) -> Result<Option<Mark>, BoxError> {
+        self.committed.lock().unwrap().1.map(|bytes| Mark::from_bytes(&bytes)).transpose()
+    }
+
+    fn apply(
+        &mut self,
+        batch: &[Command<'_>],
+        mark: Mark,
+    ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
+        let mut words = self.words();
+        let replies = batch.iter().map(|c| Ok(self.append(&mut words, c.data))).collect();
+        *self.committed.lock().unwrap() = (words, Some(mark.to_bytes()));
+        Ok(replies)
+    }
+
+    fn query(&self, _: &[u8]) -> Result<Vec<u8>, BoxError> {
+        Ok(self.words())
+    }
+
+    fn capture(&self) -> Result<Capture, BoxError> {
+        Ok(self.words().into())
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        let mut words = Vec::new();
+        snapshot.read_to_end(&mut words)?;
+        *self.committed.lock().unwrap() = (words, Some(mark.to_bytes()));
+        Ok(())
+    }
+
+    /// No test repeats a key that the Store has seen.
+    fn remembers_answers(&self) -> bool {
+        true
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
+    }
+}
+
+/// The machines of a cluster, and how their next start is configured.
+struct Site {
+    root: TempDir,
+    network: MemoryNetwork,
+    size: u64,
+    /// None: the Stores are in memory.
+    databases: Option<BTreeMap<u64, Words>>,
+    /// The nodes whose program does not panic.
+    fixed: Vec<u64>,
+    skip_apply: Vec<Index>,
+    max_protocol: u32,
+}
+
+impl Site {
+    fn new(size: u64, is_durable: bool) -> Self {
+        Self {
+            root: tempfile::tempdir().unwrap(),
+            network: MemoryNetwork::new(1),
+            size,
+            databases: is_durable.then(|| (1..=4).map(|id| (id, Words::default())).collect()),
+            fixed: Vec::new(),
+            skip_apply: Vec::new(),
+            max_protocol: 3,
+        }
+    }
+
+    fn start(&self, id: u64) -> Running {
+        let (skip_apply, max_protocol) = (self.skip_apply.clone(), Some(self.max_protocol));
+        let config =
+            Config { skip_apply, max_protocol, ..on_disk(self.root.path().join(id.to_string())) };
+        let (is_fixed, peers) = (self.fixed.contains(&id), addrs(self.size));
+        let Some(databases) = &self.databases else {
+            let store = Words { is_fixed, ..Words::default() };
+            return in_memory(&self.network, id, store, config).spawn_start(id, &peers);
+        };
+        let store = Durable::new(Words { is_fixed, ..databases[&id].clone() }).unwrap();
+        in_memory(&self.network, id, store, config).spawn_start(id, &peers)
+    }
+
+    /// Starts all nodes, and waits until they use the protocol version that they may use.
+    async fn bootstrap(&self) -> Vec<Running> {
+        let nodes: Vec<_> = (1..=self.size).map(|id| self.start(id)).collect();
+        for node in &nodes {
+            node.voters(nodes.len()).await;
+            node.until(|status| status.protocol == self.max_protocol).await;
+        }
+        nodes
+    }
+
+    /// Restarts each node whose Store fails, as a supervisor would, until all hold these words.
+    async fn supervise(&self, nodes: &mut [Running], words: &str) {
+        loop {
+            let mailboxes: Vec<_> = nodes.iter().map(|node| node.mailbox.clone()).collect();
+            let read = async {
+                for mailbox in mailboxes {
+                    assert_eq!(read(&mailbox).await, words);
+                }
+            };
+            let (ended, at) = tokio::select! {
+                () = within_limit(read) => return,
+                (ended, at, _) = select_all(nodes.iter_mut().map(|node| &mut node.task)) => (ended, at),
+            };
+            assert!(matches!(ended, Ok(Err(Error::StoreFailed { .. }))), "{ended:?}");
+            nodes[at].shutdown().await.unwrap();
+            nodes[at] = self.start(nodes[at].id);
+        }
+    }
+}
+
+async fn read(mailbox: &raftline::Mailbox) -> String {
+    loop {
+        match mailbox.query(Vec::new()).await {
+            Ok(words) => return String::from_utf8(words).unwrap(),
+            Err(_) => tokio::task::yield_now().await,
+        }
+    }
+}
+
+/// Waits for a node to fail, and for its directory to be free.
+async fn end_of(node: Running) -> Error {
+    let mailbox = node.mailbox.clone();
+    let error = node.error().await;
+    mailbox.shutdown().await.unwrap();
+    error
+}
+
+/// Waits until one of the nodes has failed, and crashes the others.
+async fn first_failure(mut nodes: Vec<Running>) -> (Index, String) {
+    let (ended, at, _) = within_limit(select_all(nodes.iter_mut().map(|n| &mut n.task))).await;
+    nodes.remove(at).shutdown().await.unwrap();
+    crash_all(nodes).await;
+    let error = ended.unwrap().unwrap_err();
+    let Error::StoreFailed { index, .. } = error else { panic!("{error}") };
+    (index, error.to_string())
+}
+
+/// Proposes `a`, `boom` and `c` in one entry, and returns the first failure.
+async fn poison(nodes: Vec<Running>) -> (Index, String) {
+    nodes[0].put("0").await;
+    let mailbox = nodes[0].mailbox.clone();
+    tokio::spawn(async move { mailbox.propose_many(["a", "boom", "c"]).await });
+    first_failure(nodes).await
+}
+
+#[track_caller]
+fn assert_refused(error: Error, why: &str) {
+    assert!(matches!(error, Error::Config { field: "skip_apply", .. }), "{error}");
+    assert_contains(error, &[why]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_names_the_command_and_a_fixed_database_resumes_behind_the_earlier_ones() {
+    let mut site = Site::new(1, true);
+    let (index, error) = poison(site.bootstrap().await).await;
+    assert_contains(error, &["one of the 3 commands", "Restart"]);
+    for _ in 0..2 {
+        let (again, error) = first_failure(vec![site.start(1)]).await;
+        assert_contains(error, &[r#"command 2 of 3 in the entry, 4 bytes: "boom""#, "skip_apply"]);
+        assert_eq!(again, index);
+    }
+    site.fixed = vec![1];
+    let node = site.start(1);
+    assert_eq!(read(&node).await, "0aboomc");
+    node.stop().await;
+    site.skip_apply = vec![index];
+    assert_refused(end_of(site.start(1)).await, "the state of this node includes it");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn raftctl_shows_the_entry() {
+    let site = Site::new(1, false);
+    let (index, _) = poison(site.bootstrap().await).await;
+    let raftctl = |from: Index, flags: &[&str]| {
+        let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raftctl"));
+        program.arg("entries").arg(site.root.path().join("1"));
+        let output = program.args(["--from", &from.to_string()]).args(flags).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let entry: Value = serde_json::from_str(&raftctl(index, &["--json"])).unwrap();
+    assert_eq!((&entry["index"], &entry["kind"]), (&json!(index), &json!("commands")));
+    let boom = json!({ "position": 2, "size": 4, "key": null, "data": { "text": "boom" } });
+    assert_eq!(entry["commands"][1], boom);
+    let earlier = raftctl(0, &["--to", &(index - 1).to_string()]);
+    assert!(earlier.ends_with("\n  command 1, 1 bytes: \"0\"\n"), "{earlier}");
+    assert_contains(raftctl(index + 1, &[]), &[&format!("indices 2 to {index}")]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_replica_skips_only_the_command_also_one_that_was_down() {
+    for is_durable in [false, true] {
+        let mut site = Site::new(3, is_durable);
+        let mut nodes = site.bootstrap().await;
+        nodes.pop().unwrap().stop().await;
+        site.skip_apply = vec![poison(nodes).await.0];
+        let mut nodes = vec![site.start(1), site.start(2)];
+        site.supervise(&mut nodes, "0ac").await;
+        nodes.push(site.start(3));
+        assert_eq!(within_limit(read(&nodes[2])).await, "0ac");
+        crash_all(nodes).await;
+        site.skip_apply.clear();
+        let nodes = site.bootstrap().await;
+        assert_eq!(nodes[2].put("d").await, b"0acd");
+        crash_all(nodes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_entry_that_release_0_2_reads_is_skipped_whole() {
+    let mut site = Site { max_protocol: 2, ..Site::new(1, true) };
+    let (index, error) = poison(site.bootstrap().await).await;
+    assert_contains(error, &["a skip drops all its 3 commands", "skip_apply"]);
+    site.skip_apply = vec![index];
+    let node = site.start(1);
+    assert_eq!(node.put("d").await, b"0d");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_setting_is_refused_if_only_one_node_has_failed() {
+    for is_durable in [false, true] {
+        let mut site = Site { fixed: vec![1, 2], ..Site::new(3, is_durable) };
+        let mut nodes = site.bootstrap().await;
+        let canary = nodes.pop().unwrap();
+        canary.stop().await;
+        nodes[0].put("boom").await;
+        assert_eq!(read(&nodes[1]).await, "boom");
+        site.skip_apply = vec![first_failure(vec![site.start(3)]).await.0];
+        assert_refused(end_of(site.start(3)).await, "has applied it");
+        crash_all(nodes).await;
+        // Node 3 waits, because it hears of no second failure.
+        let nodes = [3, 1].map(|id| site.start(id));
+        let [canary, other] = nodes;
+        assert_refused(end_of(other).await, "this node");
+        canary.crash().await;
+        (site.fixed, site.skip_apply) = (vec![1, 2, 3], Vec::new());
+        let mut nodes = site.bootstrap().await;
+        site.supervise(&mut nodes, "boom").await;
+        crash_all(nodes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_with_the_key_is_rejected_also_after_a_snapshot() {
+    for is_durable in [false, true] {
+        let mut site = Site::new(1, is_durable);
+        let node = site.bootstrap().await.remove(0);
+        assert!(node.propose_once("key", "boom").await.unwrap_err().outcome_unknown());
+        let (index, error) = first_failure(vec![node]).await;
+        assert_contains(error, &[r#"4 bytes, key "key": "boom""#]);
+        site.skip_apply = vec![index];
+        let first = site.start(1);
+        first.put("a").await;
+        first.snapshot_now().await.unwrap();
+        let second = site.start(2);
+        second.voters(2).await;
+        assert_eq!(read(&second).await, "a");
+        // Both accept the setting again, although a snapshot covers the entry.
+        crash_all([first, second]).await;
+        let nodes = [1, 2].map(|id| site.start(id));
+        for node in &nodes {
+            assert_eq!(read(node).await, "a");
+            let error = node.propose_once("key", "boom").await.unwrap_err();
+            assert!(
+                matches!(&error, Error::Rejected(why) if why.contains("skip_apply")),
+                "{error}"
+            );
+        }
+        assert_eq!(nodes[1].propose_once("other", "b").await.unwrap().data, b"ab");
+        crash_all(nodes).await;
+    }
+}
