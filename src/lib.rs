@@ -146,6 +146,8 @@ mod manual {
     struct Monitoring;
     #[doc = include_str!("../docs/upgrading.md")]
     struct Upgrading;
+    #[doc = include_str!("../docs/changing.md")]
+    struct Changing;
     #[doc = include_str!("../docs/recovery.md")]
     struct Recovery;
     #[doc = include_str!("../docs/comparing.md")]

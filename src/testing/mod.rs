@@ -7,6 +7,7 @@
 //! | [`sim`] | your `Store` in simulated clusters: crashes, partitions, bad disks, membership changes |
 //! | [`cluster`] | your program on nodes in one process, with real threads and a network that can be cut |
 //! | [`linearizability`] | the history of calls to any system |
+//! | [`Recording`] | a new version of your program against the log and the snapshots of the old one, and the reverse |
 //! | [`log_suite`] | your own `LogStorage` against its contract, with [`vfs`] to fail and crash it |
 //! | [`transport_suite`] | your own `Transport` against its contract |
 //!
@@ -66,6 +67,7 @@ pub mod crash_states;
 pub mod fuzz;
 pub mod linearizability;
 pub mod log_suite;
+mod recording;
 pub mod sim;
 #[cfg(any(test, feature = "internal"))]
 pub(crate) mod stepped;
@@ -74,6 +76,7 @@ mod text;
 pub mod transport_suite;
 pub mod vfs;
 mod watch;
+pub use recording::{Recording, RecordingError};
 /// A small seeded generator: the same seed gives the same run everywhere.
 pub mod rng {
     pub use crate::rng::Rng;

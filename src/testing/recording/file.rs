@@ -1,0 +1,147 @@
+//! The content of a recording, and its file.
+//!
+//! Every format begins with the same header. Numbers are little-endian.
+//!
+//! | bytes | content |
+//! | --- | --- |
+//! | 10 | [`MAGIC`] |
+//! | 4 | CRC-32 of all later bytes |
+//! | 8 | the length of the body |
+//! | 4 | the format |
+//!
+//! The body of format 1 is a [`Recorded`] in bincode, which stores no names: a change of the types
+//! in this file or of [`Value`] needs a new format, and a reader for the old one.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::value::Value;
+use super::{RecordingError, invalid};
+use crate::types::{Index, Term};
+
+/// Any conversion of line endings changes it. The zero makes git treat the file as binary.
+const MAGIC: &[u8; 10] = b"RLREC\0\r\n-\n";
+/// The part of [`MAGIC`] that survives such a conversion.
+const NAME: &[u8] = b"RLREC\0";
+const FORMAT: u32 = 1;
+
+/// Everything that one version of a program has recorded.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Recorded {
+    pub(super) version: u32,
+    pub(super) queries: Vec<Vec<u8>>,
+    /// At least one of them needs no version.
+    pub(super) logs: Vec<Log>,
+}
+
+/// A log that begins at the initial state.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Log {
+    /// The highest program version that one of its commands needs.
+    pub(super) needs: u32,
+    /// Whether its commands have idempotency keys.
+    pub(super) has_keys: bool,
+    /// In the order of their indices, which may have gaps.
+    pub(super) entries: Vec<(Entry, Reply)>,
+    /// Includes the initial and the final state.
+    pub(super) snapshots: Vec<Checkpoint>,
+}
+
+/// A log entry with one command.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) index: Index,
+    pub(super) term: Term,
+    /// The agreed time, in milliseconds since the Unix epoch.
+    pub(super) millis: u64,
+    pub(super) key: Option<Vec<u8>>,
+    pub(super) command: Data,
+}
+
+/// Encoded bytes and, for a state machine, the value that they stand for.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Data {
+    pub(super) bytes: Vec<u8>,
+    pub(super) value: Option<Value>,
+}
+
+/// A reply or the answer to a query, or the text of a rejection.
+pub(super) type Reply = Result<Data, String>;
+
+/// A snapshot, and the answers to the queries in its state.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Checkpoint {
+    pub(super) index: Index,
+    pub(super) state: Data,
+    pub(super) answers: Vec<Reply>,
+}
+
+/// Writes a new file.
+pub(super) fn create(path: &Path, recorded: &Recorded) -> Result<(), RecordingError> {
+    let body = bincode::serialize(recorded).map_err(|e| invalid(e.to_string()))?;
+    let failed = |source| RecordingError::Io { path: path.to_owned(), source };
+    if let Some(directory) = path.parent() {
+        fs::create_dir_all(directory).map_err(failed)?;
+    }
+    let mut file = File::create_new(path).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => RecordingError::Exists { path: path.to_owned() },
+        _ => failed(error),
+    })?;
+    let written = file.write_all(&frame(FORMAT, &body)).and_then(|()| file.sync_all());
+    drop(file);
+    written.map_err(|error| {
+        // If this fails too, a check reports the file as truncated.
+        _ = fs::remove_file(path);
+        failed(error)
+    })
+}
+
+pub(super) fn frame(format: u32, body: &[u8]) -> Vec<u8> {
+    let checked = [&(body.len() as u64).to_le_bytes()[..], &format.to_le_bytes(), body].concat();
+    [&MAGIC[..], &crc32fast::hash(&checked).to_le_bytes(), &checked].concat()
+}
+
+pub(super) fn read(path: &Path) -> Result<Recorded, RecordingError> {
+    let bytes = fs::read(path).map_err(|source| match source.kind() {
+        io::ErrorKind::NotFound => RecordingError::Missing { path: path.to_owned() },
+        _ => RecordingError::Io { path: path.to_owned(), source },
+    })?;
+    decode(&bytes).map_err(|reason| RecordingError::Unreadable { path: path.to_owned(), reason })
+}
+
+fn decode(bytes: &[u8]) -> Result<Recorded, String> {
+    let restore = "restore it from version control, or record it again with the version of the \
+        program that wrote it";
+    let truncated = || format!("is truncated after {} bytes: {restore}", bytes.len());
+    let Some(rest) = bytes.strip_prefix(MAGIC) else {
+        return Err(if MAGIC.starts_with(bytes) {
+            truncated()
+        } else if bytes.starts_with(NAME) {
+            format!(
+                "was damaged by a conversion of line endings: mark it as `binary` in \
+                 .gitattributes, and {restore}"
+            )
+        } else {
+            "is not a recording: pass a file that Recording::record has written".to_owned()
+        });
+    };
+    let (crc, checked) = rest.split_first_chunk().ok_or_else(truncated)?;
+    let (length, rest) = checked.split_first_chunk().ok_or_else(truncated)?;
+    let (format, body) = rest.split_first_chunk().ok_or_else(truncated)?;
+    if (body.len() as u64) < u64::from_le_bytes(*length) {
+        return Err(truncated());
+    }
+    if crc32fast::hash(checked) != u32::from_le_bytes(*crc) {
+        return Err(format!("has a wrong checksum: {restore}"));
+    }
+    match u32::from_le_bytes(*format) {
+        FORMAT => bincode::deserialize(body).map_err(|e| format!("is malformed ({e}): {restore}")),
+        format => Err(format!(
+            "has format {format}, and this release of raftline reads format {FORMAT}: check it with \
+             the release that wrote it, or a newer one"
+        )),
+    }
+}

@@ -1,0 +1,268 @@
+//! The program under test, without its types, and the calls of its Stores.
+//!
+//! Every call of the user's code runs under the watchdog, and its panic becomes an error.
+
+use std::fmt;
+use std::io::Cursor;
+use std::sync::Arc;
+
+use super::file::{Checkpoint, Data, Entry, Reply};
+use super::value::Value;
+use crate::error::Error;
+use crate::store::stream::Snapshot;
+use crate::store::{Command, Context, Store};
+use crate::testing::contain::{contained, contained_future, last_place};
+use crate::testing::watch::{Calls, patience, watched};
+#[cfg(feature = "typed")]
+use crate::typed::{Codec, StateMachine};
+use crate::types::{Incarnation, Index};
+
+/// One version of the user's program.
+#[derive(Clone)]
+pub(super) struct Program {
+    pub(super) version: u32,
+    pub(super) new: Arc<dyn Fn() -> Box<dyn Store> + Send + Sync>,
+    /// None for a Store, whose bytes are opaque.
+    pub(super) types: Option<Types>,
+    pub(super) queries: Vec<Vec<u8>>,
+    pub(super) ignored: Vec<String>,
+}
+
+type Decode = fn(&[u8]) -> Result<Value, String>;
+
+/// Decodes bytes with the types of a state machine.
+#[derive(Clone, Copy)]
+pub(super) struct Types {
+    command: Decode,
+    reply: Decode,
+    state: Decode,
+}
+
+#[cfg(feature = "typed")]
+impl Types {
+    pub(super) fn of<M: StateMachine, C: Codec>() -> Self {
+        use super::serializer::to_value;
+        Self {
+            command: |bytes| to_value(&C::decode::<M::Command>(bytes)?),
+            reply: |bytes| to_value(&C::decode::<M::Reply>(bytes)?),
+            state: |bytes| to_value(&C::decode::<M>(bytes)?),
+        }
+    }
+}
+
+/// What some bytes stand for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    Command,
+    Reply,
+    State,
+}
+
+impl Part {
+    /// The first word of a path.
+    pub(super) fn root(self) -> &'static str {
+        match self {
+            Self::Command => "command",
+            Self::Reply => "reply",
+            Self::State => "state",
+        }
+    }
+}
+
+/// What went wrong at an entry, and what to do.
+#[derive(Debug)]
+pub(super) struct Fault {
+    pub(super) entry: Index,
+    pub(super) field: Option<String>,
+    pub(super) text: String,
+}
+
+impl Fault {
+    pub(super) fn at(entry: Index, text: impl Into<String>) -> Self {
+        Self { entry, field: None, text: text.into() }
+    }
+
+    /// Adds a line to the report.
+    pub(super) fn and(mut self, line: impl fmt::Display) -> Self {
+        self.text = format!("{}\n  {line}", self.text);
+        self
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.entry {
+            0 => write!(f, "before the first entry: {}", self.text),
+            entry => write!(f, "entry {entry}: {}", self.text),
+        }
+    }
+}
+
+impl Program {
+    /// Runs `work` on a thread with a runtime and a paused clock of its own.
+    pub(super) fn run<T: Send + 'static>(
+        &self,
+        work: impl AsyncFnOnce(Session<'_>) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, Fault> {
+        let program = self.clone();
+        let ran = watched(patience(), move |calls| {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            let runtime = runtime.enable_all().start_paused(true).build();
+            let runtime = runtime.map_err(|e| Fault::at(0, format!("no tokio runtime: {e}")))?;
+            // The calls catch their own panics. This catches that of a Store's destructor.
+            let ran =
+                runtime.block_on(contained_future(work(Session { program: &program, calls })));
+            ran.unwrap_or_else(|panicked| Err(Fault::at(0, format!("a panic: {panicked}"))))
+        });
+        ran.unwrap_or_else(|hang| Err(Fault::at(hang.place.1, hang.text)))
+    }
+}
+
+/// A program on its thread.
+#[derive(Clone, Copy)]
+pub(super) struct Session<'a> {
+    pub(super) program: &'a Program,
+    calls: &'a Calls,
+}
+
+impl<'a> Session<'a> {
+    /// Decodes bytes with the program's types, if it has any.
+    pub(super) fn decode(self, part: Part, bytes: &[u8]) -> Result<Option<Value>, String> {
+        let Some(types) = self.program.types else { return Ok(None) };
+        let decode = match part {
+            Part::Command => types.command,
+            Part::Reply => types.reply,
+            Part::State => types.state,
+        };
+        contained(|| decode(bytes)).unwrap_or_else(|p| Err(format!("a panic: {p}"))).map(Some)
+    }
+
+    /// Like [`Session::decode`], for bytes that this program has written at `index`.
+    pub(super) fn own(self, part: Part, index: Index, bytes: Vec<u8>) -> Result<Data, Fault> {
+        let value = self.decode(part, &bytes).map_err(|reason| {
+            Fault::at(index, format!("cannot read this program's own {}: {reason}", part.root()))
+        })?;
+        Ok(Data { bytes, value })
+    }
+
+    /// Creates an empty Store.
+    pub(super) async fn open(self) -> Result<Replica<'a>, Fault> {
+        let mut store =
+            self.call(0, "creating a Store", async { Ok((self.program.new)()) }).await?;
+        if let Some(applied @ 1..) = store.applied() {
+            let text = format!(
+                "a new Store has already applied entry {applied}: create a new database each time"
+            );
+            return Err(Fault::at(0, text));
+        }
+        self.call(0, "belongs_to", store.belongs_to(Incarnation::from_u128(1))).await?;
+        Ok(Replica { session: self, store, index: 0 })
+    }
+
+    /// Creates a Store, and restores a snapshot.
+    pub(super) async fn restore(self, snapshot: &Checkpoint) -> Result<Replica<'a>, Fault> {
+        let (mut replica, bytes) = (self.open().await?, snapshot.state.bytes.clone());
+        let mut stream = Snapshot::new(snapshot.index, bytes.len() as u64, Cursor::new(bytes));
+        let restored = replica.store.restore_from(&mut stream);
+        self.call(snapshot.index, "restoring the snapshot", restored).await?;
+        Ok(Replica { index: snapshot.index, ..replica })
+    }
+
+    async fn call<T>(
+        self,
+        index: Index,
+        name: &'static str,
+        call: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Fault> {
+        let _under = self.calls.enter((0, index), name, []);
+        match contained_future(call).await {
+            Ok(Ok(output)) => Ok(output),
+            Ok(Err(error)) => {
+                // There is a place if the Store has caught a panic.
+                let place = last_place().map(|at| format!(" (at {at})")).unwrap_or_default();
+                Err(Fault::at(index, format!("{name} fails: {error}{place}")))
+            }
+            Err(panicked) => Err(Fault::at(index, format!("{name} panics: {panicked}"))),
+        }
+    }
+}
+
+/// A Store of the program.
+pub(super) struct Replica<'a> {
+    session: Session<'a>,
+    store: Box<dyn Store>,
+    /// The last entry that is applied.
+    index: Index,
+}
+
+/// All that can be seen of a state.
+pub(super) struct View {
+    /// The state of a state machine.
+    pub(super) value: Option<Value>,
+    /// The digest of a Store.
+    pub(super) digest: Option<u64>,
+    /// One for each query of the program.
+    pub(super) answers: Vec<Reply>,
+}
+
+impl Replica<'_> {
+    /// Whether the library passes idempotency keys to this Store.
+    pub(super) fn takes_keys(&self) -> bool {
+        self.store.applied().is_some() && self.store.remembers_answers()
+    }
+
+    pub(super) async fn apply(&mut self, entry: &Entry) -> Result<Reply, Fault> {
+        let context = Context::at(entry.index, entry.term, entry.millis);
+        let batch = [Command { data: &entry.command.bytes, context, key: entry.key.as_deref() }];
+        let applied = async {
+            match self.store.apply_commands(&batch).await.pop() {
+                Some(Ok(bytes)) => Ok(Ok(bytes)),
+                Some(Err(Error::Rejected(reason))) => Ok(Err(reason)),
+                Some(Err(error)) => Err(error),
+                None => Err(Error::fatal("it returns no reply")),
+            }
+        };
+        let reply = self.session.call(entry.index, "apply", applied).await?;
+        self.index = entry.index;
+        match reply {
+            Ok(bytes) => self.session.own(Part::Reply, entry.index, bytes).map(Ok),
+            Err(reason) => Ok(Err(reason)),
+        }
+    }
+
+    pub(super) async fn snapshot(&self) -> Result<Data, Fault> {
+        let written = async {
+            let mut bytes = Vec::new();
+            self.store.capture().await?.write_to(&mut bytes)?;
+            Ok(bytes)
+        };
+        let bytes = self.session.call(self.index, "taking a snapshot", written).await?;
+        self.session.own(Part::State, self.index, bytes)
+    }
+
+    pub(super) async fn answers(&self) -> Result<Vec<Reply>, Fault> {
+        let mut answers = Vec::new();
+        for query in &self.session.program.queries {
+            // An error of a query goes to its caller, and does not stop the node.
+            let answer = async { Ok(self.store.query(query).await) };
+            let answer = self.session.call(self.index, "a query", answer).await?;
+            answers
+                .push(answer.map(|bytes| Data { bytes, value: None }).map_err(|e| e.to_string()));
+        }
+        Ok(answers)
+    }
+
+    pub(super) async fn view(&self) -> Result<View, Fault> {
+        let answers = self.answers().await?;
+        if self.session.program.types.is_some() {
+            return Ok(View { value: self.snapshot().await?.value, digest: None, answers });
+        }
+        let digest = async { Ok(self.store.digest().await?.map(|v| v.compute()).transpose()?) };
+        let digest = self.session.call(self.index, "digest", digest).await?;
+        if digest.is_none() && answers.is_empty() {
+            let text = "the state cannot be compared: pass queries, or implement Store::digest";
+            return Err(Fault::at(self.index, text));
+        }
+        Ok(View { value: None, digest, answers })
+    }
+}

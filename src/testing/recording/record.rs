@@ -1,0 +1,101 @@
+//! Turns the user's commands into logs, and records what the program does with them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::file::{Checkpoint, Entry, Log, Recorded};
+use super::program::{Fault, Part, Program, Replica, Session};
+use super::{RecordingError, check, invalid};
+use crate::types::Index;
+
+/// A log has at most this many snapshots after the initial one. A longer log has fewer than one for
+/// each entry.
+const MAX_SNAPSHOTS: usize = 50;
+const ENTRIES_PER_TERM: u64 = 16;
+/// The agreed time before the first entry, in milliseconds: 2025-01-01.
+const START_MILLIS: u64 = 1_735_689_600_000;
+/// The milliseconds between entries, in turn, so that short and long timeouts both expire.
+const PAUSES: [u64; 7] = [1, 0, 250, 1_000, 30, 10_000, 60_000];
+
+/// An encoded command.
+pub(super) struct Proposal {
+    /// Its position among the user's commands, from 1.
+    pub(super) index: Index,
+    pub(super) data: Vec<u8>,
+    pub(super) needs: u32,
+}
+
+/// Records the program, and checks it against its own recording: otherwise a later version would be
+/// blamed for an `apply` that is not deterministic.
+pub(super) fn run(
+    program: &Program,
+    proposals: Vec<Proposal>,
+) -> Result<Arc<Recorded>, RecordingError> {
+    let version = program.version;
+    if proposals.is_empty() {
+        return Err(invalid("there are no commands: pass at least one of each kind"));
+    }
+    if let Some(Proposal { index, needs, .. }) = proposals.iter().find(|p| p.needs > version) {
+        return Err(invalid(format!(
+            "command {index} needs version {needs}, and the program has version {version}, so it \
+             could never be proposed: raise the version of the program"
+        )));
+    }
+    let recorded = program.run(async move |session| record(session, &proposals).await);
+    let recorded = Arc::new(recorded.map_err(|fault| invalid(fault.to_string()))?);
+    check::run_own(program, recorded.clone()).map_err(|fault| {
+        invalid(format!("the program does not reproduce its own recording\n  {fault}"))
+    })?;
+    Ok(recorded)
+}
+
+async fn record(session: Session<'_>, proposals: &[Proposal]) -> Result<Recorded, Fault> {
+    let takes_keys = session.open().await?.takes_keys();
+    let versions: BTreeSet<u32> = proposals.iter().map(|p| p.needs).chain([0]).collect();
+    let mut logs = Vec::new();
+    for needs in versions {
+        let allowed = || proposals.iter().filter(move |p| p.needs <= needs);
+        logs.push(log(session, needs, false, allowed().map(|p| (p.index, p)).collect()).await?);
+        if takes_keys {
+            // The second round repeats each key, and gets the remembered replies.
+            let rounds = [0, proposals.len() as u64].into_iter();
+            let twice = rounds.flat_map(|skip| allowed().map(move |p| (p.index + skip, p)));
+            logs.push(log(session, needs, true, twice.collect()).await?);
+        }
+    }
+    let Program { version, queries, .. } = session.program;
+    Ok(Recorded { version: *version, queries: queries.clone(), logs })
+}
+
+async fn log(
+    session: Session<'_>,
+    needs: u32,
+    has_keys: bool,
+    proposals: Vec<(Index, &Proposal)>,
+) -> Result<Log, Fault> {
+    let mut replica = session.open().await?;
+    let mut snapshots = vec![checkpoint(&replica, 0).await?];
+    let mut entries = Vec::new();
+    let mut millis = START_MILLIS;
+    let interval = proposals.len().div_ceil(MAX_SNAPSHOTS);
+    for (&(index, proposal), pause) in proposals.iter().zip(PAUSES.into_iter().cycle()) {
+        millis += pause;
+        let entry = Entry {
+            index,
+            term: 1 + index / ENTRIES_PER_TERM,
+            millis,
+            key: has_keys.then(|| format!("key-{}", proposal.index).into_bytes()),
+            command: session.own(Part::Command, index, proposal.data.clone())?,
+        };
+        let reply = replica.apply(&entry).await?;
+        entries.push((entry, reply));
+        if (proposals.len() - entries.len()) % interval == 0 {
+            snapshots.push(checkpoint(&replica, index).await?);
+        }
+    }
+    Ok(Log { needs, has_keys, entries, snapshots })
+}
+
+async fn checkpoint(replica: &Replica<'_>, index: Index) -> Result<Checkpoint, Fault> {
+    Ok(Checkpoint { index, state: replica.snapshot().await?, answers: replica.answers().await? })
+}
