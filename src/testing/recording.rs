@@ -65,9 +65,10 @@ use program::Types;
 /// # Ok::<(), raftline::BoxError>(())
 /// ```
 ///
-/// The order in a map or a set is ignored, and so is the text of a rejection. The newer program may
-/// have more fields, as long as they keep their defaults until the version rises. The check sees
-/// only what the recorded commands do, so use every variant and every field.
+/// As in a comparison of replicas, the order in a map, a set or a list of a reply is ignored, and
+/// so is the text of a rejection. The newer program may have more fields. Those of the state must
+/// keep their defaults until the version rises. The check sees only what the recorded commands do,
+/// so use every variant and every field.
 ///
 /// Both calls block, and run the Store on a thread of their own. A panic of the Store is returned
 /// as an error, and so is a call that takes longer than a minute (`RAFTLINE_PATIENCE`).

@@ -242,9 +242,14 @@ impl Check<'_> {
             Err(fault.and(both).and(context).and(fix(remedy)))
         };
         let (index, remedy) = (restored.index, self.direction.changed_apply());
-        if let Some((expected, found)) = restored.view.value.as_ref().zip(view.value.as_ref())
-            && let Err(d) = compare_exactly(Part::State.root(), expected, found, ignored)
-        {
+        if let Some((expected, found)) = restored.view.value.as_ref().zip(view.value.as_ref()) {
+            // Only the digest knows which lists are built from a `HashMap` during serialization.
+            if view.digest.is_some() && view.digest == restored.view.digest {
+                return Ok(());
+            }
+            let Err(d) = compare_exactly(Part::State.root(), expected, found, ignored) else {
+                return Ok(());
+            };
             let is_new = restored.added.iter().any(|(added, _)| d.path.is_within(added));
             let remedy = if is_new { FILLED_EARLY } else { &remedy };
             return report(at_path(index, d.path), (d.old, d.new), remedy);

@@ -41,27 +41,27 @@ pub(super) type Added<'a> = Vec<(Path, &'a Value)>;
 
 const ABSENT: &str = "nothing";
 
-/// Compares two values whose path begins with `root`.
+/// Compares two values whose path begins with `root`. The order in a list is ignored, because the
+/// list may have been built from a `HashMap`.
 pub(super) fn compare<'a>(
     root: &str,
     old: &Value,
     new: &'a Value,
     ignored: &[String],
 ) -> Result<Added<'a>, Difference> {
-    let mut walk = Walk { ignored, added: Vec::new() };
-    walk.value(&Path { exact: root.to_owned(), field: root.to_owned() }, old, new)?;
-    Ok(walk.added)
+    Walk { ignored, order_counts: false, added: Vec::new() }.run(root, old, new)
 }
 
-/// Compares two values of one program. A field that only one has, such as a key of a flattened map,
-/// is a difference.
+/// Compares two states of one program. The order in a list counts, and a field that only one state
+/// has, such as a key of a flattened map, is a difference.
 pub(super) fn compare_exactly(
     root: &str,
     old: &Value,
     new: &Value,
     ignored: &[String],
 ) -> Result<(), Difference> {
-    match compare(root, old, new, ignored)?.into_iter().next() {
+    let added = Walk { ignored, order_counts: true, added: Vec::new() }.run(root, old, new)?;
+    match added.into_iter().next() {
         Some((path, value)) => Err(differs(path, None, Some(value))),
         None => Ok(()),
     }
@@ -74,18 +74,25 @@ fn differs(path: Path, old: Option<&Value>, new: Option<&Value>) -> Difference {
 
 struct Walk<'a, 'i> {
     ignored: &'i [String],
+    /// Whether two lists with the same items in another order differ.
+    order_counts: bool,
     added: Added<'a>,
 }
 
 type Compared = Result<(), Difference>;
 
 impl<'a> Walk<'a, '_> {
+    fn run(mut self, root: &str, old: &Value, new: &'a Value) -> Result<Added<'a>, Difference> {
+        self.value(&Path { exact: root.to_owned(), field: root.to_owned() }, old, new)?;
+        Ok(self.added)
+    }
+
     fn ignores(&self, path: &Path) -> bool {
         self.ignored.contains(&path.field)
     }
 
     fn value(&mut self, path: &Path, old: &Value, new: &'a Value) -> Compared {
-        use Value::{List, Map, Set, Struct, Variant};
+        use Value::{List, Map, Set, Struct, Tuple, Variant};
         if old == new || self.ignores(path) {
             return Ok(());
         }
@@ -100,24 +107,24 @@ impl<'a> Walk<'a, '_> {
                 let path = Path { exact: path.exact.clone(), field: named.field };
                 Err(differs(path, Some(old), Some(new)))
             }
-            (List(old), List(new)) => {
-                (0..old.len().max(new.len())).try_for_each(|at| match (old.get(at), new.get(at)) {
+            (List(a), List(b)) if !self.order_counts && self.pair_up(path, a, b) => Ok(()),
+            (List(a) | Tuple(a), List(b) | Tuple(b)) => {
+                (0..a.len().max(b.len())).try_for_each(|at| match (a.get(at), b.get(at)) {
                     (Some(old), Some(new)) => self.value(&path.key(at), old, new),
                     (old, new) => Err(differs(path.key(at), old, new)),
                 })
             }
-            (List(a) | Set(a), List(b) | Set(b)) => {
-                let mut rest: Vec<_> = b.iter().collect();
-                let is_paired =
-                    a.iter().all(|item| self.take(path, item, &mut rest, |item| item).is_some());
-                match is_paired && rest.is_empty() {
-                    true => Ok(()),
-                    false => Err(differs(path.clone(), Some(old), Some(new))),
-                }
-            }
+            (List(a) | Set(a), List(b) | Set(b)) if self.pair_up(path, a, b) => Ok(()),
             (Map(old), Map(new)) => self.entries(path, old, new),
             _ => Err(differs(path.clone(), Some(old), Some(new))),
         }
+    }
+
+    /// Whether both have the same items, in any order.
+    fn pair_up(&mut self, path: &Path, old: &[Value], new: &'a [Value]) -> bool {
+        let mut rest: Vec<_> = new.iter().collect();
+        old.len() == new.len()
+            && old.iter().all(|item| self.take(path, item, &mut rest, |item| item).is_some())
     }
 
     fn fields(

@@ -199,7 +199,6 @@ pub(super) struct Replica<'a> {
 pub(super) struct View {
     /// The state of a state machine.
     pub(super) value: Option<Value>,
-    /// The digest of a Store.
     pub(super) digest: Option<u64>,
     /// One for each query of the program.
     pub(super) answers: Vec<Reply>,
@@ -254,11 +253,11 @@ impl Replica<'_> {
 
     pub(super) async fn view(&self) -> Result<View, Fault> {
         let answers = self.answers().await?;
-        if self.session.program.types.is_some() {
-            return Ok(View { value: self.snapshot().await?.value, digest: None, answers });
-        }
         let digest = async { Ok(self.store.digest().await?.map(|v| v.compute()).transpose()?) };
         let digest = self.session.call(self.index, "digest", digest).await?;
+        if self.session.program.types.is_some() {
+            return Ok(View { value: self.snapshot().await?.value, digest, answers });
+        }
         if digest.is_none() && answers.is_empty() {
             let text = "the state cannot be compared: pass queries, or implement Store::digest";
             return Err(Fault::at(self.index, text));

@@ -7,7 +7,7 @@ use super::value::Value;
 
 /// A value with more levels is refused, because storing, comparing and printing it all recurse.
 const MAX_DEPTH: usize = 128;
-/// The collections whose order counts, besides slices. Any other may be hashed, and counts as a set.
+/// The collections with an order, besides slices. Any other may be hashed, and counts as a set.
 const ORDERED: [&str; 3] = ["Vec", "VecDeque", "LinkedList"];
 
 /// # Errors
@@ -16,8 +16,8 @@ pub(super) fn to_value<T: Serialize>(value: &T) -> Result<Value, String> {
     value.serialize(Level(0)).map_err(|e| e.to_string())
 }
 
-/// Whether the order of a collection counts. serde passes a `Vec` and a `HashSet` to the same
-/// method, so only the name of the type tells them apart.
+/// Whether a collection has an order. serde passes a `Vec` and a `HashSet` to the same method,
+/// so only the name of the type tells them apart.
 fn is_ordered(type_name: &str) -> bool {
     let name = type_name.trim_start_matches('&');
     let path = name.split('<').next().unwrap_or(name);
@@ -111,7 +111,7 @@ impl Serializer for Level {
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Converted {
-        value.serialize(self)
+        Ok(Value::Tuple(value.iter().map(|byte| Value::Scalar(byte.to_string())).collect()))
     }
 
     fn serialize_none(self) -> Converted {
@@ -208,9 +208,9 @@ macro_rules! items {
 
 items! {
     SerializeSeq serialize_element set;
-    SerializeTuple serialize_element Value::List;
-    SerializeTupleStruct serialize_field Value::List;
-    SerializeTupleVariant serialize_field Value::List;
+    SerializeTuple serialize_element Value::Tuple;
+    SerializeTupleStruct serialize_field Value::Tuple;
+    SerializeTupleVariant serialize_field Value::Tuple;
 }
 
 /// Implements the compound serializers for fields with names.

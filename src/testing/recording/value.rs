@@ -19,6 +19,7 @@ pub(super) enum Value {
     /// A number or a boolean, as text, so that the width of its type does not matter.
     Scalar(String),
     Text(String),
+    /// A collection with an order.
     List(Vec<Value>),
     /// A collection without an order. Its items are sorted.
     Set(Vec<Value>),
@@ -28,6 +29,8 @@ pub(super) enum Value {
     Variant(String, Box<Value>),
     /// A field that `skip_serializing_if` has left out.
     Skipped,
+    /// A tuple, an array or bytes, whose order always counts.
+    Tuple(Vec<Value>),
 }
 
 impl Value {
@@ -49,7 +52,7 @@ impl fmt::Display for Value {
             Self::Skipped => f.write_str("(not serialized)"),
             Self::Scalar(text) => f.write_str(text),
             Self::Text(text) => write!(f, "{text:?}"),
-            Self::List(items) | Self::Set(items) => {
+            Self::List(items) | Self::Set(items) | Self::Tuple(items) => {
                 write!(f, "[{}]", join(&mut items.iter().map(Self::to_string)))
             }
             Self::Map(items) => {

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::super::file::frame;
+use super::super::value::Value;
 use super::{RecordingError, assert_says, base, new_path};
 
 /// A recording of `base` in format 1. Never replace it: users have committed such files.
@@ -31,6 +32,24 @@ fn format_1_is_written_and_read() {
     let (_dir, path) = base::version().recorded();
     assert_eq!(fs::read(path).unwrap(), format_1());
     check(&format_1()).unwrap();
+}
+
+#[test]
+fn the_kinds_of_value_keep_their_numbers_in_format_1() {
+    let kinds = [
+        Value::Null,
+        Value::Scalar(String::new()),
+        Value::Text(String::new()),
+        Value::List(Vec::new()),
+        Value::Set(Vec::new()),
+        Value::Map(Vec::new()),
+        Value::Struct(Vec::new()),
+        Value::Variant(String::new(), Box::new(Value::Null)),
+        Value::Skipped,
+        Value::Tuple(Vec::new()),
+    ];
+    let numbers = kinds.map(|kind| bincode::serialize(&kind).unwrap()[0]);
+    assert_eq!(numbers, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
 }
 
 #[test]

@@ -40,6 +40,42 @@ fn the_order_of_hashed_collections_is_ignored_also_if_their_items_gain_a_field()
     fails(shifted::version().reads(&users::version()), (2, Some("reply")), &[]);
 }
 
+/// A program whose state and reply have lists in the order of a `HashSet`.
+macro_rules! listing {
+    ($name:ident $version:literal $push:ident) => {
+        program! {
+            $name $version {
+                #[derive(Default)] struct State {
+                    queue: std::collections::VecDeque<u8>,
+                    #[serde(serialize_with = "super::as_list")] waiting: HashSet<u8>,
+                }
+                enum Command { Wait(u8) }
+            }
+            |s| -> Vec<u8> {
+                Wait(count) => {
+                    s.waiting.extend(0..count);
+                    s.queue.$push(count);
+                    s.waiting.iter().copied().collect()
+                }
+            }
+            [Wait(20), Wait(30)]
+        }
+    };
+}
+listing!(appending 1 push_back);
+listing!(prepending 2 push_front);
+
+fn as_list<S: serde::Serializer>(set: &HashSet<u8>, serializer: S) -> Result<S::Ok, S::Error> {
+    Vec::from_iter(set).serialize(serializer)
+}
+
+#[test]
+fn the_order_of_a_list_counts_only_if_the_state_stores_it() {
+    let (old, new) = (appending::version(), prepending::version());
+    old.reads(&old).unwrap();
+    fails(new.reads(&old), (2, Some("state.queue")), &["state.queue[0] differs"]);
+}
+
 /// The path and both values of the first difference.
 fn difference(old: &impl Serialize, new: &impl Serialize) -> Option<String> {
     let (old, new) = (to_value(old).unwrap(), to_value(new).unwrap());
@@ -48,10 +84,10 @@ fn difference(old: &impl Serialize, new: &impl Serialize) -> Option<String> {
 }
 
 #[test]
-fn the_order_of_a_list_and_the_keys_of_a_map_count() {
-    assert_eq!(difference(&vec![1, 2], &vec![2, 1]).unwrap(), "state[0]: 1 / 2");
+fn a_difference_names_its_position_or_its_key() {
+    assert_eq!(difference(&(1, 2), &(2, 1)).unwrap(), "state[0]: 1 / 2");
     assert_eq!(difference(&VecDeque::from([1]), &vec![1, 2]).unwrap(), "state[1]: nothing / 2");
-    assert_eq!(difference(&&[1, 2][..], &&[2, 1][..]).unwrap(), "state[0]: 1 / 2");
+    assert_eq!(difference(&&[1, 2][..], &&[1, 1][..]).unwrap(), "state[1]: 2 / 1");
     let (one, two) = (BTreeMap::from([("a", 1)]), BTreeMap::from([("a", 1), ("b", 2)]));
     assert_eq!(difference(&one, &two).unwrap(), r#"state["b"]: nothing / 2"#);
     assert_eq!(difference(&two, &one).unwrap(), r#"state["b"]: 2 / nothing"#);
@@ -90,13 +126,13 @@ fn is_refused(version: &Version, parts: &[&str]) {
 }
 
 program! {
-    first_of_set 1 {
+    printing 1 {
         #[derive(Default)] struct State { waiting: HashSet<u8> }
         enum Command { Wait, List }
     }
-    |s| -> Vec<u8> {
-        Wait => { s.waiting.extend(0..50); Vec::new() },
-        List => s.waiting.iter().copied().collect(),
+    |s| -> String {
+        Wait => { s.waiting.extend(0..50); String::new() },
+        List => format!("{:?}", s.waiting),
     }
     [Wait, List]
 }
@@ -130,7 +166,7 @@ program! {
 
 #[test]
 fn a_program_that_fails_or_cannot_reproduce_itself_is_not_recorded() {
-    is_refused(&first_of_set::version(), &["entry 2: reply[", "order of a HashMap"]);
+    is_refused(&printing::version(), &["entry 2: reply differs", "order of a HashMap"]);
     is_refused(&skipping::version(), &["entry 2", "only after restoring the snapshot of entry 1"]);
     is_refused(&panicking::version(), &["entry 2", "divide by zero", "values.rs"]);
     is_refused(&nested::version(), &["entry 2", "at most 128 levels"]);
