@@ -3,8 +3,8 @@
 //!
 //! | module | what it checks |
 //! | --- | --- |
-//! | [`store_suite`] | your `Store`: determinism, batches, snapshots, crashes between any two calls |
-//! | [`sim`] | your `Store` in simulated clusters: crashes, partitions, bad disks, membership changes |
+//! | [`store_suite`] | your `StateMachine` or `Store`: determinism, batches, snapshots, digests, keys, crashes between any two calls |
+//! | [`sim`] | your `StateMachine` or `Store` in simulated clusters: crashes, partitions, bad disks, membership changes |
 //! | [`cluster`] | your program on nodes in one process, with real threads and a network that can be cut |
 //! | [`linearizability`] | the history of calls to any system |
 //! | [`Recording`] | a new version of your program against the log and the snapshots of the old one, and the reverse |
@@ -57,11 +57,15 @@
 //! | `RAFTLINE_PATIENCE=5` | seconds after which a call of a Store counts as hung; default: 60 |
 
 mod again;
+mod canonical;
 pub mod cluster;
 mod contain;
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub mod crash_states;
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod flawed;
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub mod fuzz;
@@ -87,3 +91,7 @@ pub mod rng {
 pub mod zoo {
     pub use crate::zoo::{BUILT, ENTRIES, Entry, Layer};
 }
+
+/// How long a durable Store must remember an idempotency key, in agreed time, to pass the suite and
+/// the simulator. After that it may forget the key.
+const MIN_KEY_LIFETIME: std::time::Duration = std::time::Duration::from_secs(60);

@@ -7,7 +7,7 @@
 //! between any two calls. All Stores must give the same answers as the first one. A failure names
 //! the violated rule (a [`Law`]), the seed and the step.
 //!
-//! For a Store in memory, pass a closure that creates an empty one to [`check`]:
+//! For a `StateMachine`, use `check_typed`. For a Store in memory, pass a closure that creates an empty one to [`check`]:
 //!
 //! ```
 //! use raftline::testing::store_suite;
@@ -43,6 +43,12 @@
 //! takes a replica number and opens that replica's data. To simulate a crash, the suite drops the
 //! Store and opens the same data again. It cannot simulate a power loss.
 //!
+//! If its [`Store::remembers_answers`] is true, it also gets idempotency keys. They are repeated in
+//! the same entry, in later ones, after a crash and after a restore, within a minute of agreed time.
+//!
+//! States are compared by the queries and by [`Store::digest`]. Without a digest, the suite compares
+//! snapshots, as far as the Store writes the same bytes again after a restore.
+//!
 //! The worst mistake in a Store that keeps its state on disk is a missing [`Store::applied`]: every
 //! start then applies the log again. [`check`] detects this if the closure opens the same files
 //! again. If every Store gets a new folder, it detects this only on Linux, and only if the Store
@@ -72,6 +78,8 @@ use super::again;
 use super::watch::{Calls, Hang, patience, watched};
 use crate::rng::Rng;
 use crate::store::Store;
+#[cfg(feature = "typed")]
+use crate::typed::{Machine, StateMachine};
 
 /// A rule that every Store must follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -92,7 +100,8 @@ pub enum Law {
     QueriesRunTogether,
     /// `snapshot` and `capture` change nothing.
     SnapshotIsPure,
-    /// The state that `capture` returned does not change while the Store applies more commands.
+    /// The view that `capture` or `digest` returned does not change while the Store applies more
+    /// commands.
     ViewStaysAsItIs,
     /// A new Store that has restored a snapshot gives the same answers as the Store that made the
     /// snapshot.
@@ -114,6 +123,11 @@ pub enum Law {
     AppliedIsTrue,
     /// The result of `check` depends only on the bytes of the command.
     CheckIsPure,
+    /// Two digests of an unchanged Store are equal.
+    DigestIsStable,
+    /// A durable Store whose `remembers_answers` is true gives a repeated idempotency key its first
+    /// answer and changes nothing, also after a crash or a restore.
+    KeysAreRemembered,
 }
 
 impl fmt::Display for Law {
@@ -135,6 +149,8 @@ impl fmt::Display for Law {
             Self::CrashRecovers => "a crash loses and repeats nothing",
             Self::AppliedIsTrue => "applied tells what the store holds, and never regresses",
             Self::CheckIsPure => "check depends on the bytes alone",
+            Self::DigestIsStable => "an unchanged store keeps its digest",
+            Self::KeysAreRemembered => "a repeated key gets its first answer and changes nothing",
         })
     }
 }
@@ -165,6 +181,42 @@ impl fmt::Display for Broken {
 }
 
 impl std::error::Error for Broken {}
+
+/// Checks a [`StateMachine`], once for each seed. `new` creates its initial state, and `command`
+/// draws a command. States and replies are compared by their digests.
+///
+/// The suite has its own runtime, so call this from a plain `#[test]`. For another codec, pass a
+/// [`Machine`] to [`check`].
+///
+/// # Panics
+/// If it breaks a law, or a command cannot be encoded.
+#[cfg(feature = "typed")]
+#[expect(clippy::panic, reason = "a test suite reports failures by panicking")]
+pub fn check_typed<M: StateMachine>(
+    new: impl FnMut() -> M + Send + 'static,
+    command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
+    seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
+) {
+    find_typed(new, command, or_given(seeds.into_iter()))
+        .unwrap_or_else(|broken| panic!("{broken}"));
+}
+
+/// Like [`check_typed`], but returns the failure instead of panicking. Ignores `RAFTLINE_SEED`.
+///
+/// # Errors
+/// The first law that a seed breaks.
+///
+/// # Panics
+/// If a command cannot be encoded.
+#[cfg(feature = "typed")]
+pub fn find_typed<M: StateMachine>(
+    mut new: impl FnMut() -> M + Send + 'static,
+    mut command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
+    seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
+) -> Result<(), Broken> {
+    let command = move |rng: &mut Rng| super::canonical::encoded::<M>(&command(rng));
+    find(move || Machine::<M>::new(new()), command, |_| Vec::new(), seeds)
+}
 
 /// Checks a Store in memory, once for each seed. `new` creates an empty Store. `command` and
 /// `query` create the bytes that its clients would send.

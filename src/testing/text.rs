@@ -1,6 +1,10 @@
-//! Formats bytes for failure reports: as text where possible, and truncated.
+//! Formats bytes for failure reports: as typed values or text where possible, and truncated.
+
+mod values;
 
 use crate::error::Error;
+use crate::store::Command;
+pub(super) use values::{note_command, note_state_machine, uses_message_pack};
 
 /// How many bytes of a command, a query or an answer are shown.
 const LONGEST: usize = 160;
@@ -9,15 +13,35 @@ const BEFORE: usize = 40;
 /// How many commands of a batch are shown.
 const MOST: usize = 4;
 
-/// For example `"put a 1"`, or `b"\x00\xff"` if the bytes are not text.
+/// For example `{"Put":1}`, `"put a 1"`, or `b"\x00\xff"` if the bytes are not text.
 pub(super) fn shown(bytes: &[u8]) -> String {
-    cut(bytes, 0)
+    shown_as(uses_message_pack(), bytes)
+}
+
+fn shown_as(message_pack: bool, bytes: &[u8]) -> String {
+    let json = message_pack.then(|| values::json(bytes)).flatten();
+    json.map_or_else(|| cut(bytes, 0), |json| cut_json(&json, 0))
+}
+
+/// A command, with its idempotency key if it has one.
+pub(super) fn shown_command(command: &Command<'_>) -> String {
+    let key = command.key.map(|key| format!(" with the key {}", cut(key, 0)));
+    shown(command.data) + &key.unwrap_or_default()
 }
 
 /// Formats the first [`MOST`] byte strings, and counts the rest.
 pub(super) fn shown_all<'a>(all: impl IntoIterator<Item = &'a [u8]>) -> String {
+    shown_all_as(uses_message_pack(), all)
+}
+
+/// Like [`shown_all`], on another thread than that of the Store.
+pub(super) fn shown_all_as<'a>(
+    message_pack: bool,
+    all: impl IntoIterator<Item = &'a [u8]>,
+) -> String {
     let mut all = all.into_iter();
-    let mut text: Vec<String> = all.by_ref().take(MOST).map(shown).collect();
+    let mut text: Vec<String> =
+        all.by_ref().take(MOST).map(|b| shown_as(message_pack, b)).collect();
     let more = all.count();
     if more > 0 {
         text.push(format!("{more} more"));
@@ -27,12 +51,33 @@ pub(super) fn shown_all<'a>(all: impl IntoIterator<Item = &'a [u8]>) -> String {
 
 /// Two answers, each with the part around their first difference.
 pub(super) fn shown_pair(one: &[u8], other: &[u8]) -> (String, String) {
-    if one.len().max(other.len()) <= LONGEST {
-        return (shown(one), shown(other));
+    if uses_message_pack()
+        && let Some((one, other)) = values::json(one).zip(values::json(other))
+    {
+        return values::differences(&one, &other).unwrap_or_else(|| cut_json_pair(&one, &other));
     }
-    let same = one.iter().zip(other).take_while(|(a, b)| a == b).count();
-    let from = same.saturating_sub(BEFORE);
+    let from = start_of_pair(one, other);
     (cut(one, from), cut(other, from))
+}
+
+fn cut_json_pair(one: &str, other: &str) -> (String, String) {
+    let from = start_of_pair(one.as_bytes(), other.as_bytes());
+    (cut_json(one, from), cut_json(other, from))
+}
+
+/// The offset from which two byte strings are shown.
+fn start_of_pair(one: &[u8], other: &[u8]) -> usize {
+    if one.len().max(other.len()) <= LONGEST {
+        return 0;
+    }
+    one.iter().zip(other).take_while(|(a, b)| a == b).count().saturating_sub(BEFORE)
+}
+
+fn cut_json(json: &str, from: usize) -> String {
+    let mut rest = json.char_indices().skip_while(|(at, _)| *at < from).map(|(_, c)| c);
+    let part: String = rest.by_ref().take(LONGEST).collect();
+    let dots = |is_cut| if is_cut { ".." } else { "" };
+    format!("{}{part}{}", dots(from > 0), dots(rest.next().is_some()))
 }
 
 /// The answer of a Store.
@@ -68,8 +113,8 @@ impl std::fmt::Display for Answer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Ok(bytes) => f.write_str(&shown(bytes)),
-            Self::Rejected(reason) => write!(f, "the rejection {}", shown(reason.as_bytes())),
-            Self::Failed(reason) => write!(f, "the error {}", shown(reason.as_bytes())),
+            Self::Rejected(reason) => write!(f, "the rejection {}", cut(reason.as_bytes(), 0)),
+            Self::Failed(reason) => write!(f, "the error {}", cut(reason.as_bytes(), 0)),
         }
     }
 }

@@ -12,7 +12,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use super::text::shown_all;
+use super::text::{shown_all_as, uses_message_pack};
 
 /// How long a call may take, unless the environment sets another limit.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(60);
@@ -40,6 +40,7 @@ struct Call {
     bytes: Vec<u8>,
     ends: Vec<usize>,
     more: usize,
+    message_pack: bool,
 }
 
 /// A call that has not returned.
@@ -71,6 +72,7 @@ impl Calls {
     ) -> Under<'_> {
         let mut call = self.lock();
         (call.place, call.name, call.more) = (place, name, 0);
+        call.message_pack = uses_message_pack();
         call.bytes.clear();
         call.ends.clear();
         for argument in arguments {
@@ -98,7 +100,7 @@ impl Calls {
         let mut text = call.name.to_owned();
         if !call.ends.is_empty() {
             text.push_str(" of ");
-            text.push_str(&shown_all(all));
+            text.push_str(&shown_all_as(call.message_pack, all));
         }
         if call.more > 0 {
             text.push_str(" and more");

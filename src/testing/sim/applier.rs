@@ -151,6 +151,7 @@ impl World {
             }
             let replied = comparison::replied(m.speaks, &*r.store);
             r.input.completions.extend(replied);
+            self.compare_state(id, "after applying commands");
             self.complete(id, epoch, Event::Applied { index: last });
             rest = rest.get_mut(counts.len()..).unwrap_or_default();
         }
@@ -272,6 +273,7 @@ impl World {
             let states = [Some(&data), restored.as_ref().ok()];
             self.oracle.restored(id, index, states.map(|s| s.map_or(0, |s| mix(DIGEST, s))));
         }
+        self.compare_state(id, "after restoring a snapshot");
         self.note(|| format!("the Store of node {id} restores the snapshot at {index}"));
         self.hit(Mark::SnapshotInstalled);
         self.complete(id, epoch, Event::Installed { index });

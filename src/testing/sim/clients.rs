@@ -14,7 +14,8 @@ use crate::error::{Error, Outcome, Result};
 use crate::node::envelope;
 use crate::node::event::{Again, Applied, Event, Freshness, Proposal, Read};
 use crate::reply::{Waiter, reply};
-use crate::testing::text::shown;
+use crate::store::{Command, Context};
+use crate::testing::text::{shown, shown_command};
 use crate::types::{Index, NodeId};
 
 /// A long deadline. It is longer than the time that a healed cluster may need to converge.
@@ -36,15 +37,6 @@ pub(super) enum Ending {
     ReplyLost,
     NotApplied(String),
     Unknown(String),
-}
-
-impl fmt::Display for ClientRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Write(command) => write!(f, "writes {}", shown(command)),
-            Self::Read { query, freshness } => write!(f, "reads {} ({freshness:?})", shown(query)),
-        }
-    }
 }
 
 impl fmt::Display for Ending {
@@ -98,6 +90,8 @@ pub(super) struct Clients {
     /// The highest index that each client has seen.
     seen: Vec<Index>,
     pub(super) done: Vec<Record>,
+    /// The percentage of writes that get a key.
+    pub(super) keyed_percent: u64,
     /// The commands with a key so far.
     pub(super) keyed: BTreeSet<Bytes>,
     /// Each group of commands that was proposed together.
@@ -161,6 +155,27 @@ impl Clients {
         calls
     }
 
+    /// The command in the bytes of a write, with its key if it has one.
+    pub(super) fn command<'a>(&self, write: &'a [u8], context: Context) -> Command<'a> {
+        match envelope::split_key(write).filter(|_| self.keyed.contains(write)) {
+            Some((key, data)) => Command::new(data, context).with_key(key),
+            None => Command::new(write, context),
+        }
+    }
+
+    pub(super) fn shown(&self, write: &[u8]) -> String {
+        shown_command(&self.command(write, Context::at(0, 0, 0)))
+    }
+
+    fn describe(&self, request: &ClientRequest) -> String {
+        match request {
+            ClientRequest::Write(write) => format!("writes {}", self.shown(write)),
+            ClientRequest::Read { query, freshness } => {
+                format!("reads {} ({freshness:?})", shown(query))
+            }
+        }
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.open.is_empty()
     }
@@ -202,9 +217,8 @@ impl World {
         self.ask(client, node, ask, false);
     }
 
-    /// Sometimes puts a key in front of a command, or repeats an earlier command with its key. Only
-    /// the simulator's own Store supports that. If the cluster does not support keys yet, the node
-    /// must hold the command until it does.
+    /// Sometimes puts a key in front of a command, or repeats an earlier command with its key. If
+    /// the cluster does not support keys yet, the node must hold the command until it does.
     fn with_key(&mut self, node: NodeId, command: Bytes) -> Bytes {
         // In other runs, a machine that stays old or is gone for good may hold the protocol version
         // back.
@@ -212,8 +226,8 @@ impl World {
             && self.plan.get(Knob::StayMixed) == 0
             && self.plan.get(Knob::HealSome) == 0
             && self.plan.has_churn();
-        let possible = self.subject.mixed && (will_rise || self.knows_keys(node));
-        let share = self.plan.get(Knob::Keyed);
+        let possible = will_rise || self.knows_keys(node);
+        let share = self.clients.keyed_percent;
         if share == 0 || !possible || self.chance.client.below(100) >= share {
             return command;
         }
@@ -222,7 +236,10 @@ impl World {
         if let Some(again) = keyed.iter().nth(again) {
             return again.clone();
         }
-        let key = self.clients.count.to_le_bytes();
+        let key = match self.subject.mixed {
+            true => self.clients.count.to_le_bytes().to_vec(),
+            false => format!("key-{}", self.clients.count).into_bytes(),
+        };
         let command = envelope::with_key(&key, &command).expect("invariant: a short key");
         keyed.insert(command.clone());
         command
@@ -373,7 +390,10 @@ impl World {
                 self.marks.hit_if(Mark::KeyEarly, !op.knew_keys);
             }
         }
-        self.note(|| format!("client {} at node {} {}: {ending}", op.client, op.node, op.ask));
+        self.trace.line(self.now(), || {
+            let ask = self.clients.describe(&op.ask);
+            format!("client {} at node {} {ask}: {ending}", op.client, op.node)
+        });
         let ended = self.stats.events;
         let Invocation { client, ask, invoked, began, burst, .. } = op;
         self.clients.done.push(Record { client, ask, invoked, began, ended, ending });

@@ -21,7 +21,7 @@
 //! longer than a minute, the run ends with the name of that call, and the hanging thread is left
 //! behind. `RAFTLINE_PATIENCE=5` reduces the limit to five seconds.
 //!
-//! To run your own Store in the simulator:
+//! For a `StateMachine`, use `Subject::typed`. To run your own Store in the simulator:
 //!
 //! ```
 //! use raftline::testing::sim::{self, Subject};
@@ -59,7 +59,7 @@
 //! | I2 | on disk, the vote of a term never changes, and the term never decreases |
 //! | I3 | an index and a term name the same entry on every disk |
 //! | I4 | a leader holds every committed entry |
-//! | I5 | replicas that have applied the same commands give the same answers |
+//! | I5 | replicas that have applied the same commands give the same answers and have the same digest |
 //! | I6 | a committed entry is on the disks of a majority and never changes |
 //! | I7 | while a process runs, its term and its indices never decrease |
 //! | I8 | compaction point <= emitted to the Store <= commit index <= last entry |
@@ -75,8 +75,9 @@
 //! | gate | no message of a correct member is refused as hostile |
 //!
 //! With your own Store, an error in it breaks I5 or I12: replicas differ, because `apply` is not
-//! deterministic or a snapshot is incomplete. If the Store stops its node by an error or a panic
-//! that the plan did not ask for, the failure names the command.
+//! deterministic or a snapshot is incomplete. A durable Store that ignores idempotency keys breaks
+//! I11. If the Store stops its node by an error or a panic that the plan did not ask for, the
+//! failure names the command.
 #![doc = include_str!("knobs.md")]
 
 mod admin;
@@ -92,6 +93,7 @@ mod comparison;
 mod disk;
 mod disk_model;
 mod disk_space;
+mod keys;
 mod ledger;
 mod life;
 #[cfg(any(test, feature = "internal"))]
@@ -110,6 +112,7 @@ mod releases;
 mod report;
 mod resync;
 mod schedule;
+mod states;
 mod stopping;
 mod subject;
 #[cfg(test)]

@@ -11,13 +11,14 @@ use super::ledger::Ledger;
 use super::machine::LogJob;
 use super::marks::{Mark, Marks};
 use super::schedule::Time;
+use super::states::SeenState;
 use super::subject::{DIGEST, mix};
 use crate::error::Error;
 use crate::node::inspect::NodeState;
 use crate::node::{Node, envelope};
 use crate::replica::batch::{Answers, Batch};
 use crate::store::Context;
-use crate::testing::text::{Answer, shown};
+use crate::testing::text::{Answer, shown_command};
 use crate::types::{
     ConfState, Incarnation, Index, Membership, Message, MessageType, NodeId, Position, RaftId,
     SnapshotMeta, Term,
@@ -56,6 +57,8 @@ pub(super) struct Oracle {
     answers: BTreeMap<Index, (NodeId, Vec<Answer>)>,
     /// For each index, a digest of a Store's state at that index.
     states: BTreeMap<Index, u64>,
+    /// The first digest of a user's Store after each entry with commands, and at index 0.
+    pub(super) seen_states: BTreeMap<Index, SeenState>,
     /// Type and data of every entry that was given to a log. A node may evict an entry from memory
     /// in the step that commits it.
     appended: BTreeMap<(Index, Term), (u8, Bytes)>,
@@ -412,7 +415,7 @@ impl Oracle {
                 panic!(
                     "I5: the Store of node {id} answers the command {} at index {index} with \
                      {found_text}; {whose} {known_text}",
-                    shown(p.data)
+                    shown_command(p)
                 );
             }
             assert_eq!(known.len(), found.len(), "I5: node {id} answers a part of entry {index}");

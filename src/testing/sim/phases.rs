@@ -20,6 +20,7 @@ const REST: Time = 120 * SECOND;
 impl World {
     /// Runs the plan. Panics if a rule is broken.
     pub(super) fn run(&mut self) {
+        self.prepare_keys();
         self.bootstrap();
         self.start_clients();
         self.start_nemesis();

@@ -139,8 +139,9 @@ impl Failure {
         let differs = self.reason.starts_with("I5:") || self.reason.starts_with("I12:");
         differs.then_some(
             "replicas of a Store differ when apply depends on anything but state and command \
-             (time, randomness, the order of a HashMap, threads), or when a snapshot or restore \
-             leaves something out; store_suite shows which",
+             (time, randomness, the order of a HashMap, threads), or when a snapshot, a restore \
+             or a restart loses something, such as the answers for idempotency keys; store_suite \
+             shows which",
         )
     }
 

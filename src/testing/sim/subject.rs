@@ -21,6 +21,10 @@ use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::idempotency::IdempotentStore;
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::{Command, Store};
+use crate::testing::canonical::{Canonical, CanonicalMachine, is_typed};
+use crate::testing::text::{note_command, note_state_machine};
+#[cfg(feature = "typed")]
+use crate::typed::{Machine, StateMachine};
 use crate::types::NodeId;
 
 /// Creates the Store of a machine at its start. `wiped` means that the disk is new, so a durable
@@ -37,6 +41,9 @@ pub struct Subject {
     /// Whether this is the simulator's own Store, whose answers can also be checked without
     /// indices.
     pub(super) mixed: bool,
+    /// Whether the user has declared that the state is in memory.
+    pub(super) in_memory: bool,
+    pub(super) canonical: Arc<Canonical>,
 }
 
 impl fmt::Debug for Subject {
@@ -46,6 +53,19 @@ impl fmt::Debug for Subject {
 }
 
 impl Subject {
+    /// A [`StateMachine`]. `make` creates its initial state, and `command` draws a command. Reads
+    /// see the whole state. States and replies are compared by their digests.
+    ///
+    /// For another codec, pass a [`Machine`] to [`Subject::new`], with any query.
+    #[cfg(feature = "typed")]
+    pub fn typed<M: StateMachine>(
+        make: impl Fn() -> M + Send + 'static,
+        mut command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
+    ) -> Self {
+        let command = move |rng: &mut Rng| crate::testing::canonical::encoded::<M>(&command(rng));
+        Self::new(move || Machine::<M>::new(make()), command, |_| b"the state".to_vec())
+    }
+
     /// A Store in memory. `make` creates an empty one, which is then filled from snapshot and log.
     /// `command` and `query` draw the bytes that clients send.
     pub fn new<S: Store>(
@@ -53,22 +73,42 @@ impl Subject {
         command: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,
         query: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,
     ) -> Self {
-        Self::durable(move |_, _| make(), command, query)
+        Self { in_memory: true, ..Self::durable(move |_, _| make(), command, query) }
     }
 
     /// A durable Store, whose `Store::applied` returns Some. `open` returns the Store of a machine
     /// as its disk would hold it after a crash, or an empty one if `wiped` is set. Machine 0 is a
     /// replica for comparisons, and is always opened with `wiped`.
+    ///
+    /// If its `remembers_answers` is true, writes get idempotency keys in every plan. It must
+    /// remember a key for at least a minute of agreed time.
     pub fn durable<S: Store>(
         open: impl Fn(NodeId, bool) -> S + Send + 'static,
         mut command: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,
         mut query: impl FnMut(&mut Rng) -> Vec<u8> + Send + 'static,
     ) -> Self {
+        let canonical = Arc::<Canonical>::default();
+        let shared = canonical.clone();
+        let make = move |id, wiped| {
+            let store = open(id, wiped);
+            if !is_typed(&store) {
+                return as_on_a_node(store);
+            }
+            note_state_machine();
+            as_on_a_node(CanonicalMachine { machine: Box::new(store), canonical: shared.clone() })
+        };
+        let command = move |rng: &mut Rng, _| {
+            let command = command(rng);
+            note_command(&command);
+            command
+        };
         Self {
-            make: Box::new(move |id, wiped| as_on_a_node(open(id, wiped))),
-            command: Box::new(move |rng, _| command(rng)),
+            make: Box::new(make),
+            command: Box::new(command),
             query: Box::new(move |rng, _| query(rng)),
             mixed: false,
+            in_memory: false,
+            canonical,
         }
     }
 }
@@ -100,6 +140,8 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
         command: Box::new(move |rng, op| Op::draw(rng, keys, op).encode()),
         query: Box::new(move |rng, _| vec![rng.below(3) as u8, rng.below(keys) as u8]),
         mixed: true,
+        in_memory: lag == 0,
+        canonical: Arc::default(),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The simulator's own tests: short runs of many seeds, the same run twice, and stored regressions.
 
+mod comparisons;
 mod forged;
 mod verdicts;
 

@@ -5,18 +5,17 @@
 //! - I11: a Store that gets every command of the log once, and every key once, gives the same answers.
 //! - I12: the indices of writes and reads respect real time, and each answer is that of a replica
 //!   that applies the log entry by entry.
-//! - I5: every node answers queries like that replica.
+//! - I5: every node answers queries like that replica, and has the same digests.
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
 
 use bytes::Bytes;
 
-use super::clients::{ClientRequest, Ending, Record};
+use super::clients::{ClientRequest, Clients, Ending, Record};
+use super::keys::FirstAnswers;
 use super::marks::Mark;
 use super::world::World;
-use crate::error::Error;
-use crate::node::envelope;
 use crate::node::event::Freshness;
 use crate::store::stream::Snapshot;
 use crate::store::{Command, Context, Store};
@@ -47,6 +46,10 @@ impl World {
         if self.subject.mixed && !super::values::check(&self.clients.without_repeats()) {
             self.stats.undecided += 1;
         }
+        let last = self.oracle.last_applied();
+        for id in self.ids(|m| m.process().is_some_and(|r| r.applied >= last)) {
+            self.compare_state(id, "at the end");
+        }
         let mut replica = self.caller.make(&self.subject, 0, true);
         self.replay(&mut *replica);
         self.compare_nodes(&*replica);
@@ -61,7 +64,7 @@ impl World {
             match &record.ending {
                 Ending::Ok(applied) => {
                     tally.sure += 1;
-                    let (at, text) = (applied.index, || shown(command));
+                    let (at, text) = (applied.index, || self.clients.shown(command));
                     let there = self.oracle.log.get(&at).is_some_and(|all| all.contains(command));
                     assert!(there, "I10: {} was acknowledged at {at}, where it is not", text());
                 }
@@ -71,11 +74,11 @@ impl World {
             }
         }
         for command in self.oracle.log.values().flatten() {
-            let unknown = || panic!("I10: {} was never proposed", shown(command));
+            let unknown = || panic!("I10: {} was never proposed", self.clients.shown(command));
             tallies.get_mut(command).unwrap_or_else(unknown).found += 1;
         }
         for (command, t) in tallies {
-            let text = || shown(command);
+            let text = || self.clients.shown(command);
             assert!(t.found >= t.sure, "I10: {} was acknowledged and is lost: {t:?}", text());
             assert!(t.found <= t.sure + t.unknown, "I10: {} was applied too often: {t:?}", text());
             if t.unknown > 0 {
@@ -111,6 +114,8 @@ impl World {
             }
         }
         let mut reads = reads.into_iter().peekable();
+        self.compare_with_reference(replica, 0);
+        let mut firsts = FirstAnswers::default();
         let mut changes: Vec<&Index> =
             self.oracle.log.keys().chain(self.oracle.restores.keys()).collect();
         changes.sort();
@@ -119,6 +124,7 @@ impl World {
                 asked.iter().for_each(|r| self.check_read(replica, r));
             }
             let Some(commands) = self.oracle.log.get(index) else {
+                firsts = FirstAnswers::default();
                 let body = self.oracle.backups[&self.oracle.restores[index]].clone();
                 let mut backup = Snapshot::new(*index, body.len() as u64, Cursor::new(body));
                 let restored =
@@ -126,42 +132,40 @@ impl World {
                 restored.expect("the nodes have restored it");
                 continue;
             };
-            let answers = self.apply_to(replica, *index, commands);
+            let context = self.oracle.contexts.get(index).copied();
+            let context = context.unwrap_or_else(|| Context::at(*index, 0, 0));
+            let batch: Vec<_> = commands.iter().map(|c| self.clients.command(c, context)).collect();
+            let answers = self.apply_batch(replica, *index, &batch);
+            batch.iter().zip(&answers).for_each(|(command, answer)| firsts.check(command, answer));
             let asked = writes.remove(index).unwrap_or_default();
-            check_writes(*index, commands, answers, &asked);
+            check_writes(&self.clients, *index, commands.iter().zip(answers).collect(), &asked);
+            self.compare_with_reference(replica, *index);
         }
         for (_, asked) in reads {
             asked.iter().for_each(|r| self.check_read(replica, r));
         }
     }
 
-    fn apply_to(
+    /// Applies the entry at `index` to the reference replica.
+    pub(super) fn apply_batch(
         &self,
         replica: &mut dyn Store,
         index: Index,
-        commands: &[Bytes],
-    ) -> Vec<Option<Vec<u8>>> {
-        let context = self.oracle.contexts.get(&index).copied();
-        let context = context.unwrap_or_else(|| Context::at(index, 0, 0));
-        let command = |data| {
-            let keyed = envelope::split_key(data).filter(|_| self.clients.keyed.contains(data));
-            let plain = Command::new(data, context);
-            keyed.map_or(plain, |(key, data)| Command::new(data, context).with_key(key))
-        };
-        let batch: Vec<Command<'_>> = commands.iter().map(|data| command(data)).collect();
-        let data = commands.iter().map(|c| &**c);
-        let answers = self.caller.call(0, "apply_batch", data, replica.apply_commands(&batch));
+        batch: &[Command<'_>],
+    ) -> Vec<Answer> {
+        let data = || batch.iter().map(|c| c.data);
+        let answers = self.caller.call(0, "apply_batch", data(), replica.apply_commands(batch));
         let answers = answers.unwrap_or_else(|panicked| {
-            let commands = shown_all(commands.iter().map(|c| &**c));
+            let commands = shown_all(data());
             panic!("the reference replica panics at {index}, applying {commands}: {panicked}")
         });
-        assert_eq!(answers.len(), commands.len(), "a Store answers every command");
-        let answer = |a| match a {
-            Ok(data) => Some(data),
-            Err(Error::Rejected(_)) => None,
-            Err(e) => panic!("the reference replica fails at {index}: {e}"),
-        };
-        answers.into_iter().map(answer).collect()
+        let answers: Vec<_> = answers.iter().map(Answer::from).collect();
+        if let Some(failed) = answers.iter().find(|a| matches!(a, Answer::Failed(_))) {
+            let commands = shown_all(data());
+            panic!("the reference replica fails at {index}, applying {commands}, with {failed}");
+        }
+        assert_eq!(answers.len(), batch.len(), "a Store answers every command");
+        answers
     }
 
     fn check_read(&self, replica: &dyn Store, record: &Record) {
@@ -212,7 +216,7 @@ impl World {
         }
     }
 
-    fn answer(&self, id: NodeId, store: &dyn Store, query: &[u8]) -> Answer {
+    pub(super) fn answer(&self, id: NodeId, store: &dyn Store, query: &[u8]) -> Answer {
         Answer::from(&self.caller.must(id, "query", Some(query), store.query(query)))
     }
 }
@@ -229,28 +233,25 @@ fn check_calm(done: &[Record]) {
 
 /// Checks that each acknowledged write got the answer that the log gives it.
 fn check_writes(
+    clients: &Clients,
     index: Index,
-    commands: &[Bytes],
-    answers: Vec<Option<Vec<u8>>>,
+    mut left: Vec<(&Bytes, Answer)>,
     asked: &[&Record],
 ) {
-    let mut left: Vec<(&Bytes, Option<Vec<u8>>)> = commands.iter().zip(answers).collect();
     for record in asked {
         let (ClientRequest::Write(command), Ending::Ok(applied)) = (&record.ask, &record.ending)
         else {
             continue;
         };
-        let place =
-            left.iter().position(|(c, a)| *c == command && a.as_ref() == Some(&applied.data));
+        let found = Answer::Ok(applied.data.clone());
+        let place = left.iter().position(|(c, a)| *c == command && *a == found);
         let place = place.unwrap_or_else(|| {
             let given = left.iter().filter(|(c, _)| *c == command);
-            let given: Vec<String> = given
-                .map(|(_, a)| a.as_ref().map_or_else(|| "a rejection".to_owned(), |a| shown(a)))
-                .collect();
+            let given: Vec<String> = given.map(|(_, answer)| answer.to_string()).collect();
             panic!(
                 "I12: the write {} at index {index} was answered with {}; a Store that applies the \
                  log, one command after the other, answers {}",
-                shown(command),
+                clients.shown(command),
                 shown(&applied.data),
                 given.join(" or ")
             )

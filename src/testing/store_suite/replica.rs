@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
+use super::super::canonical::Canonical;
 use super::super::contain::{contained_future, last_place};
 use super::super::text::{Answer, shown, shown_all};
 use super::super::watch::Calls;
 use super::Law;
 use super::script::Entry;
+use crate::store::digest::DigestView;
 use crate::store::stream::{Capture, Snapshot};
 use crate::store::{Command, Store};
 use crate::types::{Incarnation, Index};
@@ -26,6 +28,7 @@ pub(super) struct Progress {
     pub(super) seed: u64,
     /// How many entries have been applied since the current Store was created.
     pub(super) step: Cell<usize>,
+    pub(super) canonical: Canonical,
 }
 
 /// The answers to all queries. They are the state as clients see it.
@@ -86,7 +89,7 @@ impl<S: Store> Replica<S> {
         let batch: Vec<Command<'_>> = entries.iter().flat_map(Entry::committed).collect();
         let Some(last) = batch.last().map(|c| c.context.index) else { return Ok(Vec::new()) };
         let commands = || batch.iter().map(|c| c.data);
-        let call = self.store.apply_commands(&batch);
+        let call = self.progress.canonical.apply(&mut self.store, &batch);
         let answers = contained(&self.progress, self.pace, "apply_batch", commands(), call).await?;
         let (given, asked) = (answers.len(), batch.len());
         let answers: Vec<Answer> = answers.iter().map(Answer::from).collect();
@@ -110,7 +113,8 @@ impl<S: Store> Replica<S> {
         }
         let mut answers = Vec::with_capacity(entry.commands.len());
         for command in entry.committed() {
-            let call = self.store.apply_commands(std::slice::from_ref(&command));
+            let call =
+                self.progress.canonical.apply(&mut self.store, std::slice::from_ref(&command));
             let applied =
                 contained(&self.progress, self.pace, "apply", [command.data], call).await?;
             let answer = applied.first().map(Answer::from);
@@ -140,6 +144,26 @@ impl<S: Store> Replica<S> {
         let name = "query (several at once)";
         let answers = contained(&self.progress, self.pace, name, all, calls).await?;
         Ok(answers.iter().map(Answer::from).collect())
+    }
+
+    /// The digest of the state, if the Store has one.
+    pub(super) async fn digest(&self) -> Result<Option<u64>, Fault> {
+        let call = self.progress.canonical.digest(&self.store);
+        let digest = contained(&self.progress, self.pace, "digest", [], call).await?;
+        digest.map_err(|e| (Law::Total, format!("digest failed: {e}")))
+    }
+
+    /// A view for a digest, to be computed later by [`Self::compute`].
+    pub(super) async fn digest_view(&self) -> Result<Option<DigestView>, Fault> {
+        let view = contained(&self.progress, self.pace, "digest", [], self.store.digest()).await?;
+        view.map_err(|e| (Law::Total, format!("digest failed: {e}")))
+    }
+
+    pub(super) async fn compute(&self, view: Option<DigestView>) -> Result<Option<u64>, Fault> {
+        let compute = async { view.map(DigestView::compute).transpose() };
+        let name = "the view that digest has returned";
+        let digest = contained(&self.progress, self.pace, name, [], compute).await?;
+        digest.map_err(|e| (Law::Total, format!("{name} failed: {e}")))
     }
 
     pub(super) async fn snapshot(&self) -> Result<Vec<u8>, Fault> {

@@ -1,6 +1,8 @@
 //! The random log and the random queries of a seed.
 
-use super::super::text::shown;
+use std::time::Duration;
+
+use super::super::text::{note_command, shown};
 use super::{Broken, Law};
 use crate::rng::Rng;
 use crate::store::{Command, Context, Store};
@@ -15,17 +17,29 @@ const QUERIES: usize = 8;
 /// Maximum number of attempts to generate a command that passes `check`.
 const DRAWS: usize = 1000;
 
+/// A command and its idempotency key.
+#[derive(Clone, Debug)]
+pub(super) struct Proposal {
+    data: Vec<u8>,
+    pub(super) key: Option<Vec<u8>>,
+}
+
 /// A log entry. Its commands are applied together or not at all.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) index: Index,
-    pub(super) commands: Vec<Vec<u8>>,
+    pub(super) commands: Vec<Proposal>,
 }
 
 impl Entry {
+    /// The agreed time, since 1970.
+    pub(super) fn time(&self) -> Duration {
+        Duration::from_secs(self.index)
+    }
+
     pub(super) fn committed(&self) -> impl Iterator<Item = Command<'_>> {
-        let context = Context::at(self.index, 1, self.index * 1000);
-        self.commands.iter().map(move |data| Command::new(data, context))
+        let context = Context::at(self.index, 1, self.time().as_millis() as u64);
+        self.commands.iter().map(move |p| Command { data: &p.data, context, key: p.key.as_deref() })
     }
 }
 
@@ -80,7 +94,7 @@ fn draw_command<S: Store>(
     rng: &mut Rng,
     seed: u64,
     command: &mut impl FnMut(&mut Rng) -> Vec<u8>,
-) -> Result<Vec<u8>, Broken> {
+) -> Result<Proposal, Broken> {
     for _ in 0..DRAWS {
         let bytes = command(rng);
         let (first, second) = (S::check(&bytes).is_ok(), S::check(&bytes).is_ok());
@@ -93,7 +107,8 @@ fn draw_command<S: Store>(
             return Err(Broken { law: Law::CheckIsPure, seed, step: 0, detail });
         }
         if first {
-            return Ok(bytes);
+            note_command(&bytes);
+            return Ok(Proposal { data: bytes, key: None });
         }
     }
     let detail = format!("check refused {DRAWS} random commands in a row");

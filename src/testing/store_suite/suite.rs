@@ -1,10 +1,13 @@
 //! The scenarios of the Store suite. Each is compared with a reference run of the first Store.
 
+mod keys;
+mod states;
+
 use std::cell::Cell;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
 
-use super::super::text::{Answer, shown};
+use super::super::canonical::{Canonical, is_typed};
+use super::super::text::{Answer, note_state_machine, shown, shown_command};
 use super::super::watch::Calls;
 use super::files::{Files, reads};
 use super::replica::{Fault, Progress, Replica, View};
@@ -21,28 +24,18 @@ const RESTORES: u64 = 3;
 const KEPT: &str = "If it keeps its state on disk, it must implement applied, and is checked by \
                     check_durable";
 
-/// Long enough for a clock with millisecond resolution to advance.
-const TWO_MOMENTS: Duration = Duration::from_millis(2);
+/// How often the calls of the first Store are repeated after a failure, to rule out chance.
+const RETRIES: usize = 8;
 
-/// Adds a hint about clocks and random numbers to a determinism failure.
-fn clock_or_chance((law, text): Fault) -> Fault {
+/// Adds the usual causes to a determinism failure.
+fn nondeterminism((law, text): Fault) -> Fault {
     let hint = if law == Law::Deterministic {
-        ". Does it read the clock or random numbers? apply must not. The agreed time is in Context::time"
+        ". Does it depend on the order of a HashMap or HashSet, the clock or random numbers? apply \
+         must not. Use a BTreeMap, and the agreed time in Context::time"
     } else {
         ""
     };
     (law, text + hint)
-}
-
-/// A histogram of the bytes. It compares snapshots regardless of `HashMap` iteration order.
-fn counts(bytes: &[u8]) -> [usize; 256] {
-    let mut counts = [0; 256];
-    for byte in bytes {
-        if let Some(count) = counts.get_mut(usize::from(*byte)) {
-            *count += 1;
-        }
-    }
-    counts
 }
 
 /// Checks a Store with every seed.
@@ -67,7 +60,8 @@ pub(super) fn run<S: Store>(
             let _under = calls.enter((seed, 0), "drawing commands and queries", []);
             draw::<S>(&mut rng, seed, &mut command, &mut query)?
         };
-        let progress = Rc::new(Progress { calls: calls.clone(), seed, step: Cell::new(0) });
+        let (step, canonical) = (Cell::new(0), Canonical::default());
+        let progress = Rc::new(Progress { calls: calls.clone(), seed, step, canonical });
         let open = &mut open;
         let (files, trace) = Default::default();
         let mut suite = Suite { open, durable, opened, script, rng, progress, files, trace };
@@ -87,12 +81,19 @@ struct Trace {
     answers: Vec<Vec<Answer>>,
     /// The state after each entry.
     views: Vec<View>,
+    /// The digest of the empty state, and of the state after each entry.
+    digests: Vec<Option<u64>>,
+    remembers_answers: bool,
 }
 
 impl Trace {
     /// The state after this number of entries.
     fn view(&self, entries: usize) -> &View {
         entries.checked_sub(1).and_then(|n| self.views.get(n)).unwrap_or(&self.empty)
+    }
+
+    fn digest(&self, entries: usize) -> Option<u64> {
+        self.digests.get(entries).copied().flatten()
     }
 
     fn answers(&self, from: usize, to: usize) -> Vec<Answer> {
@@ -131,9 +132,27 @@ fn difference(expected: &[Answer], found: &[Answer]) -> Option<(usize, String)> 
 impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     async fn all(&mut self) -> Result<(), Fault> {
         self.trace = self.first_life().await?;
-        self.twin().await.map_err(clock_or_chance)?;
+        states::let_the_clock_advance();
+        self.twin().await.map_err(nondeterminism)?;
+        let done = self.scenarios().await;
+        if done.as_ref().is_err_and(|(law, _)| *law != Law::Total) {
+            // A Store that is not deterministic may pass `twin` by chance, and break any law.
+            let step = self.step();
+            for _ in 0..RETRIES {
+                if let Err(fault @ (Law::Deterministic, _)) = self.twin().await {
+                    return Err(nondeterminism(fault));
+                }
+            }
+            self.at(step);
+        }
+        done.map_err(nondeterminism)?;
+        // A Store in memory never gets a key.
+        if self.durable && self.trace.remembers_answers { self.keys().await } else { Ok(()) }
+    }
+
+    async fn scenarios(&mut self) -> Result<(), Fault> {
         if !self.durable {
-            self.twin_state().await.map_err(clock_or_chance)?;
+            self.twin_state().await?;
         }
         self.left_alone().await?;
         self.asked_much().await?;
@@ -149,6 +168,9 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             self.restored(snapshot, cut).await?;
             self.replaced(snapshot, cut).await?;
             self.written_late(cut).await?;
+        }
+        if self.trace.digest(last).is_none() {
+            self.same_snapshots(&snapshots).await?;
         }
         if self.durable {
             return self.crashes_durable().await;
@@ -178,6 +200,9 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             let _under = progress.calls.enter(place, "the closure that makes the store", []);
             files.making(|| (self.open)(*opened))
         };
+        if is_typed(&store) {
+            note_state_machine();
+        }
         let mut replica = Replica::new(store, self.durable, claimed, given, progress, *opened)?;
         replica.belong(Incarnation::from_u128(*opened as u128)).await?;
         Ok(replica)
@@ -201,7 +226,12 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
 
     /// Checks that a Store has the state that the first one had after this number of entries.
     async fn same_state(&self, law: Law, store: &Replica<S>, entries: usize) -> Result<(), Fault> {
-        self.same_view(law, self.trace.view(entries), &store.view(&self.script.queries).await?)
+        self.same_view(law, self.trace.view(entries), &store.view(&self.script.queries).await?)?;
+        self.same_digest(law, self.trace.digest(entries), store.digest().await?)
+    }
+
+    fn same_digest(&self, law: Law, first: Option<u64>, found: Option<u64>) -> Result<(), Fault> {
+        self.progress.canonical.difference(first, found).map_or(Ok(()), |text| Err((law, text)))
     }
 
     /// Checks that the answers to the entries in this range equal those of the first Store.
@@ -212,7 +242,7 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         };
         let command = self.slice(from, to).iter().flat_map(Entry::committed).nth(at);
         let command = command
-            .map_or_else(String::new, |c| format!("{} at {}", shown(c.data), c.context.index));
+            .map_or_else(String::new, |c| format!("{} at {}", shown_command(&c), c.context.index));
         Err((law, format!("the command {command} {text}")))
     }
 
@@ -229,14 +259,19 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     async fn first_life(&mut self) -> Result<Trace, Fault> {
         let mut store = self.fresh().await?;
         let empty = store.view(&self.script.queries).await?;
-        let mut trace = Trace { empty, answers: Vec::new(), views: Vec::new() };
+        let mut trace = Trace { empty, digests: vec![store.digest().await?], ..Trace::default() };
         for (n, entry) in self.script.entries.iter().enumerate() {
             self.at(n + 1);
             trace.answers.push(store.one_by_one(entry).await?);
             let before = reads();
             trace.views.push(store.view(&self.script.queries).await?);
             self.files.viewed(before, reads());
+            let digest = store.digest().await?;
+            self.same_digest(Law::DigestIsStable, digest, store.digest().await?)?;
+            trace.digests.push(digest);
         }
+        // Ask now: the default is true for a durable Store whose `applied` is None while it is empty.
+        trace.remembers_answers = store.store.remembers_answers();
         Ok(trace)
     }
 
@@ -246,43 +281,19 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         let empty = store.view(&self.script.queries).await?;
         let empty = self.same_view(Law::StartsEmpty, &self.trace.empty, &empty);
         empty.map_err(|(law, text)| (law, format!("{text}. {KEPT}")))?;
+        self.same_digest(Law::StartsEmpty, self.trace.digest(0), store.digest().await?)?;
+        let claim = match store.store.replies_are_comparable() && !is_typed(&store.store) {
+            true => ", although replies_are_comparable is true",
+            false => "",
+        };
         for (n, entry) in self.script.entries.iter().enumerate() {
             self.at(n + 1);
             let answers = store.one_by_one(entry).await?;
-            self.same_answers(Law::Deterministic, (n, n + 1), &answers)?;
+            let same = self.same_answers(Law::Deterministic, (n, n + 1), &answers);
+            same.map_err(|(law, text)| (law, text + claim))?;
             self.same_state(Law::Deterministic, &store, n + 1).await?;
         }
         Ok(())
-    }
-
-    /// Compares the snapshots of two Stores after the same commands. A Store that saves the local
-    /// time in its state may reveal it to clients only much later.
-    async fn twin_state(&mut self) -> Result<(), Fault> {
-        let first = self.whole_life().await?;
-        let restored = self.restore_new(&first, self.script.entries.len()).await?;
-        // Some Stores serialize the same state differently each time. They cannot be compared.
-        if counts(&restored.snapshot().await?) != counts(&first) {
-            return Ok(());
-        }
-        let clock = Instant::now();
-        while clock.elapsed() < TWO_MOMENTS {
-            std::thread::yield_now();
-        }
-        if counts(&self.whole_life().await?) != counts(&first) {
-            let text = "two stores hold different states after the same commands".to_owned();
-            return Err((Law::Deterministic, text));
-        }
-        Ok(())
-    }
-
-    /// The snapshot of a Store that has applied everything.
-    async fn whole_life(&mut self) -> Result<Vec<u8>, Fault> {
-        let mut store = self.fresh().await?;
-        for (n, entry) in self.script.entries.iter().enumerate() {
-            self.at(n + 1);
-            store.one_by_one(entry).await?;
-        }
-        store.snapshot().await
     }
 
     /// Asks no queries before the end.
@@ -359,8 +370,13 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         let mut store = self.fresh().await?;
         store.batch(self.slice(0, cut)).await?;
         self.at(cut);
-        let capture = store.capture().await?;
+        let (capture, view) = (store.capture().await?, store.digest_view().await?);
         self.go_on(&mut store, cut, Law::SnapshotIsPure).await?;
+        let late = store.compute(view).await?;
+        if late.zip(self.trace.digest(cut)).is_some_and(|(late, first)| late != first) {
+            let text = "later commands have changed the view that digest has returned".to_owned();
+            return Err((Law::ViewStaysAsItIs, text));
+        }
         let snapshot = store.write(capture).await?;
         let second = self.restore_new(&snapshot, cut).await?;
         self.same_state(Law::ViewStaysAsItIs, &second, cut).await

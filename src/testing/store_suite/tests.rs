@@ -1,5 +1,6 @@
 //! A correct Store of each kind passes the suite. A Store with one flaw fails, with the right law.
 
+mod comparisons;
 mod views;
 
 use std::collections::BTreeMap;

@@ -1,0 +1,247 @@
+//! A durable Store and a `StateMachine` with one flaw each, for the tests of the suite and of the
+//! simulator.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::io::Write as _;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use serde::{Deserialize, Serialize};
+
+use crate::rng::Rng;
+use crate::store::digest::DigestView;
+use crate::store::durable::{Durable, DurableStore, Mark};
+use crate::store::stream::{BoxError, Capture, Snapshot};
+use crate::store::{Command, Context};
+use crate::typed::StateMachine;
+
+/// The flaw of a [`Journal`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Flaw {
+    None,
+    /// Not a flaw: it does not support keys, and fails if it gets one.
+    TakesNoKeys,
+    /// Not a flaw: it has no digest.
+    NoDigest,
+    /// Not a flaw: it has no digest, and its snapshots iterate a `HashMap`.
+    UnsortedSnapshots,
+    /// Not a flaw: it has no digest, and holds an encoded `HashMap` that each command rewrites.
+    EncodedMap,
+    IgnoresKeys,
+    /// It ignores keys, and its replies do not show it.
+    IgnoresKeysSilently,
+    ForgetsRejections,
+    KeysInMemory,
+    KeysNotInSnapshot,
+    KeysSurviveRestore,
+    /// It appends lines in the order of a `HashSet`.
+    Order,
+    OrderWithoutDigest,
+    /// Its replies iterate a `HashSet`.
+    UnsortedReplies,
+    /// Its snapshots lack the lines, which only the digest shows.
+    LinesNotInSnapshot,
+    /// A restart loses the lines.
+    LinesInMemory,
+    DigestCounts,
+    DigestOfMark,
+    DigestIsLive,
+}
+
+type Answers = BTreeMap<Vec<u8>, Result<Vec<u8>, String>>;
+
+/// What a [`Journal`] has committed.
+#[derive(Clone, Default)]
+pub(super) struct Tables {
+    count: u64,
+    /// No query shows them.
+    lines: Vec<u8>,
+    answers: Answers,
+    mark: Option<Mark>,
+}
+
+/// Counts its commands, and appends their bytes to its lines.
+pub(super) struct Journal {
+    flaw: Flaw,
+    tables: Arc<Mutex<Tables>>,
+    digests: AtomicU64,
+}
+
+impl Journal {
+    /// Returns a function that opens the Store with a number, after wiping it if the flag is set.
+    pub(super) fn opener(flaw: Flaw) -> impl Fn(u64, bool) -> Durable<Self> + Send {
+        let disks = Mutex::<BTreeMap<u64, Arc<Mutex<Tables>>>>::default();
+        move |id, wiped| {
+            let mut disks = disks.lock().unwrap();
+            if wiped {
+                disks.remove(&id);
+            }
+            let tables = disks.entry(id).or_default().clone();
+            match flaw {
+                Flaw::KeysInMemory => tables.lock().unwrap().answers.clear(),
+                Flaw::LinesInMemory => tables.lock().unwrap().lines.clear(),
+                _ => {}
+            }
+            Durable::new(Self { flaw, tables, digests: AtomicU64::new(0) }).unwrap()
+        }
+    }
+
+    pub(super) fn command(rng: &mut Rng) -> Vec<u8> {
+        let first = rng.pick(b"acegikmo");
+        vec![first, first + 1]
+    }
+
+    fn run(&self, tables: &mut Tables, command: &[u8]) -> Result<Vec<u8>, String> {
+        if command == b"ab" && tables.count.is_multiple_of(2) {
+            return Err("not now".to_owned());
+        }
+        tables.count += 1;
+        let unsorted: Vec<u8> = HashSet::<&u8>::from_iter(command).into_iter().copied().collect();
+        match self.flaw {
+            Flaw::Order | Flaw::OrderWithoutDigest => tables.lines.extend(&unsorted),
+            Flaw::EncodedMap => tables.lines.clone_from(&unsorted),
+            _ => tables.lines.extend(command),
+        }
+        Ok(match self.flaw {
+            Flaw::UnsortedReplies => unsorted,
+            _ => tables.count.to_string().into_bytes(),
+        })
+    }
+}
+
+impl DurableStore for Journal {
+    fn mark(&self) -> Result<Option<Mark>, BoxError> {
+        Ok(self.tables.lock().unwrap().mark)
+    }
+
+    fn apply(
+        &mut self,
+        batch: &[Command<'_>],
+        mark: Mark,
+    ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
+        let mut tables = self.tables.lock().unwrap();
+        let mut answers = Vec::new();
+        for command in batch {
+            let key = match self.flaw {
+                Flaw::TakesNoKeys if command.key.is_some() => return Err("a key".into()),
+                Flaw::IgnoresKeys | Flaw::IgnoresKeysSilently => None,
+                _ => command.key,
+            };
+            let known = key.and_then(|key| tables.answers.get(key).cloned());
+            let answer = known.unwrap_or_else(|| self.run(&mut tables, command.data));
+            if answer.is_ok() || self.flaw != Flaw::ForgetsRejections {
+                tables.answers.extend(key.map(|key| (key.to_vec(), answer.clone())));
+            }
+            answers.push(if self.flaw == Flaw::IgnoresKeysSilently { Ok(vec![]) } else { answer });
+        }
+        tables.mark = Some(mark);
+        Ok(answers)
+    }
+
+    fn query(&self, _query: &[u8]) -> Result<Vec<u8>, BoxError> {
+        Ok(self.tables.lock().unwrap().count.to_string().into_bytes())
+    }
+
+    fn capture(&self) -> Result<Capture, BoxError> {
+        let Tables { count, mut lines, mut answers, .. } = self.tables.lock().unwrap().clone();
+        match self.flaw {
+            Flaw::KeysNotInSnapshot => answers.clear(),
+            Flaw::LinesNotInSnapshot => lines.clear(),
+            _ => {}
+        }
+        let mut bytes = bincode::serialize(&(count, lines, answers))?;
+        if self.flaw == Flaw::UnsortedSnapshots {
+            // Two items are the most likely to keep their order by chance.
+            bytes.extend((0..count.min(2) as u8).collect::<HashSet<_>>());
+        }
+        Ok(bytes.into())
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        let (count, lines, mut answers): (_, _, Answers) = bincode::deserialize_from(snapshot)?;
+        let mut tables = self.tables.lock().unwrap();
+        if self.flaw == Flaw::KeysSurviveRestore {
+            answers.append(&mut tables.answers);
+        }
+        *tables = Tables { count, lines, answers, mark: Some(mark) };
+        Ok(())
+    }
+
+    fn remembers_answers(&self) -> bool {
+        self.flaw != Flaw::TakesNoKeys
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
+    }
+
+    fn digest(&self) -> Result<Option<DigestView>, BoxError> {
+        let (flaw, live) = (self.flaw, self.tables.clone());
+        let view = live.lock().unwrap().clone();
+        let extra = match flaw {
+            Flaw::NoDigest
+            | Flaw::UnsortedSnapshots
+            | Flaw::EncodedMap
+            | Flaw::OrderWithoutDigest => return Ok(None),
+            Flaw::DigestCounts => self.digests.fetch_add(1, Ordering::Relaxed).to_string().into(),
+            Flaw::DigestOfMark => view.mark.map_or(Vec::new(), |mark| mark.to_bytes().to_vec()),
+            _ => Vec::new(),
+        };
+        Ok(Some(DigestView::new(move |hasher| {
+            let view = if flaw == Flaw::DigestIsLive { live.lock().unwrap().clone() } else { view };
+            Ok(hasher.write_all(&[view.lines, extra].concat())?)
+        })))
+    }
+}
+
+/// The flaw of [`Waiters`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Picks {
+    /// Not a flaw.
+    Lowest,
+    /// The holder is the first key of a `HashMap`, and no reply shows it.
+    FirstAsHolder,
+    /// The reply is the first key of a `HashMap`.
+    FirstAsReply,
+}
+
+/// Its state and its replies hold hashed collections.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Waiters {
+    picks: Picks,
+    seen: HashSet<String>,
+    waiting: HashMap<u64, String>,
+    holder: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Order {
+    Wait { id: u64 },
+}
+
+impl Waiters {
+    pub(super) fn new(picks: Picks) -> Self {
+        Self { picks, seen: HashSet::new(), waiting: HashMap::new(), holder: None }
+    }
+
+    pub(super) fn command(rng: &mut Rng) -> Order {
+        Order::Wait { id: rng.below(12) }
+    }
+}
+
+impl StateMachine for Waiters {
+    type Command = Order;
+    type Reply = (HashMap<u64, String>, Option<u64>);
+
+    fn apply(&mut self, Order::Wait { id }: Order, _: &Context) -> Self::Reply {
+        self.seen.insert(format!("n{id}"));
+        self.waiting.insert(id, format!("n{id}"));
+        let pick = |flaw| match self.picks == flaw {
+            true => self.waiting.keys().next().copied(),
+            false => self.waiting.keys().min().copied(),
+        };
+        let (holder, reply) = (pick(Picks::FirstAsHolder), pick(Picks::FirstAsReply));
+        self.holder = holder;
+        (self.waiting.clone(), reply)
+    }
+}
