@@ -8,6 +8,7 @@
 pub(crate) mod gauges;
 mod history;
 pub(crate) mod observer;
+mod replicas;
 
 use std::sync::{Arc, LazyLock};
 

@@ -242,6 +242,8 @@ impl Driver {
             // could block the event loop.
             let status = group.status.borrow().clone();
             gauges.show(&status, group.admission.in_flight(), oldest_key.age(SystemTime::now()));
+            let replicas = lock(&group.replicas).clone();
+            gauges.show_replicas(&status, &replicas);
         }
     }
 }

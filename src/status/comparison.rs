@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::MemberStatus;
 use crate::protocol::Release;
 use crate::types::{Index, NodeId};
 
@@ -127,4 +128,19 @@ pub(crate) struct Replicas {
     /// The release of this node and, on a leader, of each member that reports its release.
     /// Releases before 0.3 do not; `MemberStatus::protocol` identifies those.
     pub(crate) releases: Vec<(NodeId, Release)>,
+}
+
+impl Replicas {
+    /// The release that a member runs, such as "0.3.1", if this node knows it.
+    pub(crate) fn release_of(&self, member: &MemberStatus) -> Option<String> {
+        if let Some((_, release)) = self.releases.iter().find(|(id, _)| *id == member.id) {
+            return Some(release.number());
+        }
+        // `Config::max_protocol` can hold release 0.2 at version 1, but only 0.1 reports no index.
+        match (member.protocol?, member.applied) {
+            (1, None) => Some("0.1".to_owned()),
+            (1 | 2, _) => Some("0.2".to_owned()),
+            _ => None,
+        }
+    }
 }

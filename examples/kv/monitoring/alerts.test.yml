@@ -166,3 +166,41 @@ tests:
       - {series: 'raftline_has_leader{job="kv",instance="1",node="1"}', values: 0x9 1x20}
     alert_rule_test:
       - {alertname: RaftlineNoLeader, eval_time: 13m, exp_alerts: []}
+
+  - name: a difference names its members and its index, and ends after the repair
+    interval: 1m
+    input_series:
+      - {series: 'raftline_replicas_differ{job="kv",instance="1",node="1"}', values: 0x4 1x9 0x9}
+      - {series: 'raftline_replicas_differ_since_index{job="kv",instance="1",node="1"}', values: 0x4 12345678x9 0x9}
+      - {series: 'raftline_member_agrees{job="kv",instance="1",node="1",member="1"}', values: 0x4 1x9 0x9}
+      - {series: 'raftline_member_differs{job="kv",instance="1",node="1",member="1"}', values: 0x24}
+      - {series: 'raftline_member_agrees{job="kv",instance="1",node="1",member="2"}', values: 0x4 1x9 0x9}
+      - {series: 'raftline_member_differs{job="kv",instance="1",node="1",member="2"}', values: 0x24}
+      - {series: 'raftline_member_agrees{job="kv",instance="1",node="1",member="3"}', values: 0x24}
+      - {series: 'raftline_member_differs{job="kv",instance="1",node="1",member="3"}', values: 0x4 1x9 0x9}
+      - {series: 'raftline_member_differs{job="other",instance="1",node="1",member="9"}', values: 1x24}
+    alert_rule_test:
+      - {alertname: RaftlineReplicasDiffer, eval_time: 4m, exp_alerts: []}
+      - alertname: RaftlineReplicasDiffer
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: kv, severity: critical}
+            exp_annotations:
+              summary: The replicas of kv differ since index 12345678
+              agree: "node 1; node 2; "
+              differ: "node 3; "
+              remedy: Run raftctl status, which names the command that repairs them, and find the cause.
+      - {alertname: RaftlineReplicasDiffer, eval_time: 20m, exp_alerts: []}
+
+  - name: only a cluster of several nodes, none of which knows a recent comparison, raises an alert
+    interval: 1m
+    input_series:
+      - {series: 'raftline_compared_age_seconds{job="kv",instance="1",node="1"}', values: 21600+60x30}
+      - {series: 'raftline_compared_age_seconds{job="kv",instance="2",node="2"}', values: 21600+60x30}
+      - {series: 'raftline_compared_age_seconds{job="single",instance="1",node="1"}', values: 21600+60x30}
+      - {series: 'raftline_compared_age_seconds{job="fresh",instance="1",node="1"}', values: 21600+60x30}
+      - {series: 'raftline_compared_age_seconds{job="fresh",instance="2",node="2"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: sum by (job) (count_over_time(ALERTS{alertname="RaftlineNotCompared",alertstate="firing"}[10m]))
+        eval_time: 25m5s
+        exp_samples: [{labels: '{job="kv"}', value: 40}]

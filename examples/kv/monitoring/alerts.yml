@@ -57,6 +57,31 @@ groups:
         annotations:
           summary: The certificate of node {{ $labels.node }} must be renewed
           remedy: Replace its files. The node reads them again while it runs.
+      - alert: RaftlineReplicasDiffer
+        # A difference does not pass by itself, so there is no `for`. The value is the index.
+        expr: max by (job) (raftline_replicas_differ_since_index and raftline_replicas_differ == 1)
+        # Neither a restart nor a missed scrape resolves the alert.
+        keep_firing_for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The replicas of {{ $labels.job }} differ since index {{ printf "%.0f" $value }}
+          agree: >-
+            {{ range printf "max by (member) (raftline_member_agrees{job=%q}) == 1" $labels.job | query | sortByLabel "member" }}node
+            {{ .Labels.member }}; {{ else }}no quorum is known to agree{{ end }}
+          differ: >-
+            {{ range printf "max by (member) (raftline_member_differs{job=%q}) == 1" $labels.job | query | sortByLabel "member" }}node
+            {{ .Labels.member }}; {{ else }}see raftctl status{{ end }}
+          remedy: Run raftctl status, which names the command that repairs them, and find the cause.
+      - alert: RaftlineNotCompared
+        # Six times the default of Checks::compare_every. A single node has nothing to compare with.
+        expr: >-
+          min by (job) (raftline_compared_age_seconds) > 6 * 3600
+          and count by (job) (raftline_compared_age_seconds) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The states of {{ $labels.job }} have not been compared for six hours
+          remedy: Run raftctl compare. It names the members that are left out, and why.
       - alert: RaftlineUnhealthy
         expr: max by (job) (raftline_health) > 0
         for: 10m

@@ -9,7 +9,9 @@ use litemap::LiteMap;
 use metrics::Gauge;
 
 use super::Metrics;
-use crate::status::{Level, Role, Status, StoreState};
+use super::replicas::ReplicaGauges;
+use crate::status::comparison::Replicas;
+use crate::status::{Level, MemberStatus, Role, Status, StoreState};
 use crate::types::NodeId;
 
 pub(super) const UNAVAILABLE: u8 = 3;
@@ -17,12 +19,15 @@ pub(super) const UNAVAILABLE: u8 = 3;
 /// A gauge's name, its help text, and the function that computes its value from the status.
 type Row = (&'static str, &'static str, fn(&Status) -> u64);
 
-const OF_STATUS: [Row; 11] = [
+const OF_STATUS: [Row; 12] = [
     ("raftline_is_leader", "1 if this node leads", |s| (s.role == Role::Leader).into()),
     ("raftline_has_leader", "1 if this node knows a leader", |s| (s.leader_id != 0).into()),
     ("raftline_term", "The current term", |s| s.term),
     ("raftline_commit_index", "The last entry that is committed", |s| s.commit),
     ("raftline_applied_index", "The last entry that the Store has applied", |s| s.applied),
+    ("raftline_program_version", "The program version that every member has reached", |s| {
+        s.program_version.into()
+    }),
     ("raftline_store_hangs", "1 if the Store makes no progress", |s| {
         (s.store == StoreState::Hanging).into()
     }),
@@ -50,6 +55,7 @@ pub(crate) struct Gauges {
     bytes: Gauge,
     key_age: Gauge,
     members: LiteMap<NodeId, OfMember>,
+    replicas: ReplicaGauges,
 }
 
 #[derive(Debug)]
@@ -69,6 +75,7 @@ impl Gauges {
             key_age: l
                 .gauge("raftline_oldest_key_age_seconds", "Age of the oldest idempotency key"),
             members: LiteMap::new(),
+            replicas: ReplicaGauges::new(l),
         }
     }
 
@@ -90,7 +97,7 @@ impl Gauges {
         self.requests.set(requests as f64);
         self.bytes.set(bytes as f64);
         self.key_age.set(key_age.as_secs_f64());
-        let led = if status.role == Role::Leader { &status.members[..] } else { &[] };
+        let led = led(status);
         self.metrics.history.sample(led.iter().filter_map(|member| member.lag).max());
         self.members.retain(|id, _| led.iter().any(|member| member.id == *id));
         for member in led {
@@ -105,6 +112,15 @@ impl Gauges {
             gauges.silent.set(u8::from(member.reachable == Some(false)));
         }
     }
+
+    pub(crate) fn show_replicas(&mut self, status: &Status, replicas: &Replicas) {
+        self.replicas.show(replicas, led(status));
+    }
+}
+
+/// The members, if this node leads.
+fn led(status: &Status) -> &[MemberStatus] {
+    if status.role == Role::Leader { &status.members } else { &[] }
 }
 
 impl Drop for Gauges {
