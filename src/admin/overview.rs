@@ -8,18 +8,31 @@ use futures::future::join_all;
 use serde::Serialize;
 
 use crate::error::Leader;
+use crate::lock::lock;
 use crate::mailbox::Mailbox;
 use crate::pb::{self, outcome, response};
-use crate::status::Audience;
+use crate::status::comparison::Difference;
+use crate::status::{Audience, Status};
+use crate::types::Index;
 
 const NULL: &str = "null";
 
 /// How long a node waits for a peer's status, which it requests for the status page.
 const PEER_TIMEOUT: Duration = Duration::from_millis(1500);
 
+/// The field `replicas` of a view. Releases before 0.3 neither write nor read it.
+#[derive(Serialize)]
+struct ReplicasView {
+    difference: Option<Difference>,
+    compared_at: Index,
+    /// By node id.
+    releases: BTreeMap<String, String>,
+}
+
 impl Mailbox {
-    /// This node's view for the status page: its status, health, the leader weights and, with
-    /// `charts`, the metric history, as JSON. It works even while the disk blocks the event loop.
+    /// This node's view for the status page: its status, health, the leader weights, what it knows
+    /// about the replicas and, with `charts`, the metric history, as JSON. It works even while the
+    /// disk blocks the event loop.
     fn own_view(&self, charts: bool) -> String {
         let status = self.group.status.borrow().clone();
         let health = status.health_for(Audience::Operator, &status.alarms());
@@ -27,11 +40,24 @@ impl Mailbox {
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights: BTreeMap<_, _> =
             members.map(|m| (m.node_id.to_string(), m.leader_weight())).collect();
+        let replicas = json(&self.replicas_view(&status));
         let (status, health, weights) = (json(&status), json(&health), json(&weights));
         let history = json(&charts.then(|| self.group.metrics().history.samples()));
         format!(
-            r#"{{"status":{status},"health":{health},"weights":{weights},"history":{history}}}"#
+            r#"{{"status":{status},"health":{health},"weights":{weights},"history":{history},"replicas":{replicas}}}"#
         )
+    }
+
+    fn replicas_view(&self, status: &Status) -> ReplicasView {
+        let replicas = lock(&self.group.replicas).clone();
+        let members = status.members.iter();
+        let releases =
+            members.filter_map(|m| Some((m.id.to_string(), replicas.release_of(m)?))).collect();
+        ReplicasView {
+            difference: replicas.difference,
+            compared_at: replicas.compared_at,
+            releases,
+        }
     }
 
     /// This node's status and health as JSON if it is the leader, otherwise `null`.
@@ -77,7 +103,7 @@ impl Mailbox {
     }
 }
 
-fn json(value: &impl Serialize) -> String {
+pub(super) fn json(value: &impl Serialize) -> String {
     let mut buffer = vec![0; 4096];
     loop {
         match serde_json_core::to_slice(value, &mut buffer) {

@@ -3,6 +3,7 @@
 //! Invariant: unless every connection shows a certificate, or `Config::admin_without_tls` is set, a
 //! request can only read the status.
 
+mod replicas;
 mod transfer;
 
 use std::str::FromStr;
@@ -58,9 +59,9 @@ impl Remote {
             ["trouble"] => Ok(self.mailbox.trouble().into()),
             ["overview"] => Ok(self.mailbox.overview(&[]).await.into()),
             _ if !self.may_act => Err(Error::Invalid(
-                "this node refuses backups and changes from raftctl, because it accepts connections \
-                 without TLS: set Config::admin_without_tls, or Config::tls without allow_plain, \
-                 and restart it"
+                "this node refuses backups, comparisons and changes from raftctl, because it \
+                 accepts connections without TLS: set Config::admin_without_tls, or Config::tls \
+                 without allow_plain, and restart it"
                     .to_owned(),
             )),
             ["piece", id] => match self.download.exchange(number(id)?, Bytes::new()).await {
@@ -73,7 +74,18 @@ impl Remote {
                 self.upload.exchange(number(id)?, chunk).await
             }
             ["within", seconds, ref action @ ..] => {
-                Ok(self.act(action, number(seconds)?).await?.to_string().into())
+                let mailbox = self.mailbox.with_timeout(Duration::from_secs(number(seconds)?));
+                info!(mailbox.group.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?action.join(" "));
+                Ok(Bytes::from(match *action {
+                    ["compare"] => replicas::compare(&mailbox).await?,
+                    // The deadline of a resync limits only how long a member may be unreachable,
+                    // so it keeps the usual one.
+                    ["resync", id] => replicas::resync(&self.mailbox, number(id)?, None).await?,
+                    ["resync", id, from] => {
+                        replicas::resync(&self.mailbox, number(id)?, Some(number(from)?)).await?
+                    }
+                    _ => self.act(mailbox, action).await?.to_string(),
+                }))
             }
             _ => Err(unknown()),
         }
@@ -81,9 +93,7 @@ impl Remote {
 
     /// Executes a `raftctl` action. Returns the index of a snapshot, the id of a download or an
     /// upload, or 0.
-    async fn act(&self, action: &[&str], seconds: u64) -> Result<u64> {
-        info!(self.mailbox.group.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?action.join(" "));
-        let mailbox = self.mailbox.with_timeout(Duration::from_secs(seconds));
+    async fn act(&self, mailbox: Mailbox, action: &[&str]) -> Result<u64> {
         match *action {
             ["add-voter", id, addr] => mailbox.add_voter(number(id)?, addr).await?,
             ["add-learner", id, addr] => mailbox.add_learner(number(id)?, addr).await?,

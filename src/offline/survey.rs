@@ -43,7 +43,8 @@ pub struct Quorum {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Advice {
-    /// The directories hold a majority of the voters: start these nodes, and nothing is lost.
+    /// The directories hold a majority of the voters: start these nodes. This says nothing about
+    /// the state in their Stores.
     Start,
     /// The majority is missing. If it is permanently lost, recover from the directory with this
     /// index in `reports`.
@@ -247,15 +248,16 @@ impl fmt::Display for Survey {
         match self.advice() {
             Advice::Start => write!(
                 f,
-                "They are a majority: start these nodes. Nothing is lost, and the others can be \
-                 replaced afterwards."
+                "They are a majority: start these nodes. The others can be replaced afterwards.\n\
+                 Only their files were checked, not whether their states are equal. Run `raftctl \
+                 compare` once they are up."
             ),
             Advice::Recover(best) => {
                 let Some(report) = self.reports.get(best) else { return Ok(()) };
                 writeln!(
                     f,
                     "They are not a majority. If the missing ones can come back, wait for them: \
-                     then nothing is lost.\nIf they are permanently lost, recover from {}, the \
+                     then no recovery is needed.\nIf they are permanently lost, recover from {}, the \
                      most advanced (its log ends at {}). Then:",
                     report.dir.display(),
                     described(report.log.last)

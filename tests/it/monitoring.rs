@@ -1,14 +1,16 @@
 //! Metrics and log lines reach the application, under the documented names.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
-use raftline::Mailbox;
 use raftline::testing::cluster::Cluster;
+use raftline::{Config, Mailbox};
 use tracing::span;
 
-use crate::support::{Calls, Journal, config, within_limit};
+use crate::raftctl::replicas::Counter;
+use crate::support::{Calls, Journal, cluster_of, config, insist, within_limit};
 
 /// The sum of the series of a metric whose labels hold this text.
 fn sum(exporter: &PrometheusHandle, name: &str, labels: &str) -> f64 {
@@ -80,6 +82,41 @@ async fn metrics_follow_the_calls_and_a_leader_that_ends() {
     let alerts = include_str!("../../examples/kv/monitoring/alerts.yml");
     let dashboard = include_str!("../../examples/kv/monitoring/dashboard.json");
     assert!(names(alerts).is_subset(&names(&page)) && names(dashboard).is_subset(&names(&page)));
+}
+
+#[tokio::test]
+async fn metrics_name_the_replica_that_differs_and_follow_the_leader() {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let (exporter, _installed) =
+        (recorder.handle(), metrics::set_default_local_recorder(&recorder));
+    let sum = |name: &str, labels: &str| sum(&exporter, name, labels);
+    let (odd, config) = (Counter::default(), Config { program_version: 4, ..config() });
+    let shared = odd.clone();
+    let store = move |id| if id == 3 { shared.clone() } else { Counter::default() };
+    let cluster = cluster_of(3, config, store).await;
+    let [first, third] = [1, 3].map(|id| cluster.mailbox(id).unwrap());
+    let release = format!(r#"release="{}""#, env!("CARGO_PKG_VERSION"));
+    until(&first, || sum("member_release", &release) == 3.0).await;
+    assert_eq!(sum("member_program_version", r#"member="3""#), 4.0);
+    assert_eq!((sum("replicas_differ", ""), sum("compared_index", "")), (0.0, 0.0));
+
+    third.count().await;
+    odd.0.fetch_add(1, Ordering::Relaxed);
+    // On a busy machine, a member can miss a comparison.
+    let complete = async { while !first.compare().await.unwrap().left_out.is_empty() {} };
+    within_limit(complete).await;
+    until(&first, || sum("replicas_differ", "") == 3.0 && sum("member_agrees", "") == 2.0).await;
+    let since = first.difference().unwrap().since as f64;
+    assert_eq!(sum("replicas_differ_since_index", r#"node="1""#), since);
+    assert!(sum("compared_index", r#"node="1""#) >= since);
+    assert_eq!((sum("member_differs", r#"member="3""#), sum("member_differs", "")), (1.0, 1.0));
+
+    first.transfer_leadership(2).await.unwrap();
+    let has_moved = |name| sum(name, "") == sum(name, r#"node="2""#) && sum(name, "") > 0.0;
+    until(&first, || has_moved("member_differs") && has_moved("member_release")).await;
+    insist(|| first.remove(3)).await;
+    let per_member = ["member_differs", "member_release", "member_program_version"];
+    until(&first, || per_member.iter().all(|name| sum(name, r#"member="3""#) == 0.0)).await;
 }
 
 /// A tracing subscriber that sends the fields of each event and span of one target to a channel.

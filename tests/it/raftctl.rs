@@ -1,6 +1,7 @@
 //! The program `raftctl` and the status page, against running nodes.
 
 mod backups;
+pub(crate) mod replicas;
 
 use std::path::Path;
 use std::process::Stdio;
@@ -24,12 +25,16 @@ pub(crate) fn config_of(id: u64, root: &Path, admin_without_tls: bool) -> Config
 }
 
 fn program(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
+    for_people(dir, at, &format!("--json {line}"))
+}
+
+fn for_people(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
     let mut program = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftctl"));
     // Not `env_clear`: Windows opens no socket without `SystemRoot`.
     for name in ["RAFTCTL_AT", "RAFTCTL_CERT", "RAFTCTL_KEY", "RAFTCTL_CA"] {
         program.env_remove(name);
     }
-    program.current_dir(dir).stdin(Stdio::null()).args(["--json", "--at", at]);
+    program.current_dir(dir).stdin(Stdio::null()).args(["--at", at]);
     program.args(line.split(' '));
     program
 }
@@ -47,13 +52,15 @@ async fn without_tls_a_node_only_shows_its_status() {
     let node = start(1, dir.path(), false, None);
     node.put("secret").await;
     assert_eq!(raftctl(dir.path(), &node.addr, "members", 0).await[0]["addr"], node.addr);
-    for line in ["backup b", "snapshot", "prefer 1 1"] {
+    for line in ["backup b", "snapshot", "prefer 1 1", "compare", "resync 1 --yes"] {
         let refused = raftctl(dir.path(), &node.addr, line, 1).await;
         assert!(refused["error"].as_str().unwrap().contains("admin_without_tls"), "{refused}");
     }
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 1, "no part of a backup stays");
     let at = node.stop().await;
     assert_eq!(raftctl(dir.path(), &at, "inspect 1", 0).await["node"], 1);
+    let survey = raftctl(dir.path(), &at, "survey 1", 0).await;
+    assert_contains(&survey["text"], &["Only their files were checked", "raftctl compare"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,6 +152,10 @@ async fn a_node_without_a_leader_is_passed_over_and_its_view_is_marked() {
     other.voters(1).await;
     let member = &raftctl(dir, &format!("{},{}", second.addr, other.addr), "members", 0).await[0];
     assert_eq!((&member["view_of"], &member["view_of_leader"]), (&3.into(), &false.into()));
+    assert_contains(
+        raftctl(dir, &second.addr, "--timeout 5 compare", 1).await,
+        &["reaches no leader"],
+    );
     second.crash().await;
     other.stop().await;
 }

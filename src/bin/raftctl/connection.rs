@@ -18,6 +18,10 @@ use serde_json::Value;
 
 /// How long a node may take for an answer that needs no work.
 const QUICK: Duration = Duration::from_secs(5);
+/// The default of `--timeout`, in seconds.
+const TIMEOUT: u32 = 30;
+/// The same for commands that read or copy the whole state.
+const SLOW_TIMEOUT: u32 = 3600;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
@@ -38,9 +42,9 @@ pub(crate) struct Target {
     #[arg(long, global = true, env = "RAFTCTL_CA")]
     #[arg(hide_env_values = true, allow_hyphen_values = true)]
     ca: Option<OsString>,
-    /// Seconds to wait for a change.
-    #[arg(long, global = true, default_value_t = 30)]
-    timeout: u32,
+    /// Seconds to wait for a change. Default: 30; for `compare` and `resync`, 3600.
+    #[arg(long, global = true)]
+    timeout: Option<u32>,
 }
 
 /// The error for a request whose outcome is unknown: it may still take effect.
@@ -56,7 +60,7 @@ pub(crate) struct Usage(pub(crate) String);
 pub(crate) struct Connection {
     transport: Arc<GrpcTransport>,
     addr: String,
-    timeout: u32,
+    timeout: Option<u32>,
     /// What the node reported when it was chosen.
     pub(crate) overview: Value,
 }
@@ -202,9 +206,32 @@ impl Connection {
     /// Has the node carry out an action. Returns its result: the index of a snapshot, the number of
     /// a download or an upload, or else 0.
     pub(crate) async fn act(&self, action: &str) -> Result<u64, BoxError> {
-        let limit = Duration::from_secs(self.timeout.into()) + QUICK;
-        let reply = self.ask(format!("within {} {action}", self.timeout), limit).await?;
-        Ok(serde_json::from_slice(&reply)?)
+        Ok(serde_json::from_slice(&self.within(TIMEOUT, action).await?)?)
+    }
+
+    /// Has the node compare or repair replicas. Returns its report, a JSON object.
+    pub(crate) async fn act_slowly(&self, action: &str) -> Result<Value, BoxError> {
+        if self.overview["node"]["replicas"].is_null() {
+            return Err(format!(
+                "{} runs a release of raftline before 0.3, which neither compares nor repairs \
+                 replicas: upgrade it, or name an upgraded node with --at. Nothing was changed",
+                self.addr
+            )
+            .into());
+        }
+        // The node would wait for a leader until the long timeout has passed.
+        if self.fitness() == Fitness::NoLeader {
+            let reason = "reaches no leader: see `raftctl status`. Nothing was changed";
+            return Err(format!("{} {reason}", self.addr).into());
+        }
+        Ok(Value::Object(serde_json::from_slice(&self.within(SLOW_TIMEOUT, action).await?)?))
+    }
+
+    /// Sends an action with `--timeout`, or else with `default`, in seconds.
+    async fn within(&self, default: u32, action: &str) -> Result<Bytes, BoxError> {
+        let seconds = self.timeout.unwrap_or(default);
+        let limit = Duration::from_secs(seconds.into()) + QUICK;
+        self.ask(format!("within {seconds} {action}"), limit).await
     }
 
     /// Sends a request in raftctl's text format, and returns the reply.

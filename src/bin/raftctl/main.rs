@@ -8,6 +8,7 @@ mod at_rest;
 mod backups;
 mod connection;
 mod entries;
+mod replicas;
 mod running;
 mod system;
 mod tables;
@@ -20,7 +21,8 @@ use clap::{CommandFactory, Parser, Subcommand};
 use raftline::{BoxError, NodeId};
 use serde_json::json;
 
-/// The exit code if the outcome is unknown: the request may still take effect.
+/// The exit code if the outcome is unknown: the request may still take effect, or a comparison is
+/// incomplete.
 const UNKNOWN: u8 = 4;
 
 const GUIDE: &str = "\
@@ -32,12 +34,14 @@ Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix t
   an address is wrong  `set-address`; without a leader, stop the nodes and run `addresses` in each directory
   a disk is full       free space, but delete nothing in the data directory; then `snapshot` shortens the log
   data was destroyed   `restore BACKUP` rolls the running cluster back to a backup
+  replicas differ      `status` or `compare` names them; `resync` each one that differs from the quorum
   a second cluster     `status` on each node shows its cluster; `backup` the wrong one, stop its nodes, and
                        start them with empty directories and the addresses of the right one. Nothing merges
                        the writes of the wrong one: `restore` its backup elsewhere to read them
 
 Exit codes: 0 success; 1 refused or failed, as for a damaged backup; 2 the command line is wrong;
-3 not healthy, a damaged directory, or not confirmed; 4 the outcome is unknown, so check `members`.";
+3 not healthy, replicas differ, a damaged directory, or not confirmed;
+4 the outcome is unknown, so check `members` or `status`; for `compare`: not every member was compared.";
 
 #[derive(Debug, Parser)]
 #[command(name = "raftctl", version, about = "Administers a raftline cluster", after_help = GUIDE)]

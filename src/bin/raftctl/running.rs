@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::at_rest::{NEEDS_ATTENTION, of_backup};
 use super::backups::{self, Destination, Download};
 use super::connection::{Connection, Repeat, Target};
-use super::tables;
+use super::{replicas, tables};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -18,10 +18,22 @@ pub(crate) enum Command {
     Status,
     /// List the members, as the leader sees them.
     Members,
-    /// Print the status whenever the health, the leader or the members change.
+    /// Print the status whenever the health, the leader, the members or their versions change.
     Watch,
     #[command(flatten)]
     Change(Change),
+    /// Compare the whole state of all members at one log index. Writes continue meanwhile.
+    Compare,
+    /// Replace the state of a member by that of the quorum, and keep its old state as a backup.
+    Resync {
+        id: NodeId,
+        /// Take the state of this member, also if no quorum agrees with it.
+        #[arg(long, value_name = "ID")]
+        from: Option<NodeId>,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Take a snapshot on the node, and compact its log.
     Snapshot,
     /// Reset the cluster's agreed time to the system clocks if it has jumped ahead. Correct the
@@ -107,14 +119,7 @@ pub(crate) async fn run(
     let mut print = |facts: &Value, text: String| {
         writeln!(out, "{}", if json { facts.to_string() } else { text })
     };
-    // Removing a non-member succeeds, which would hide a mistyped id.
-    if let Command::Change(Change::Remove { id, .. }) = command
-        && overview["leader"]["weights"]
-            .as_object()
-            .is_some_and(|all| !all.contains_key(&id.to_string()))
-    {
-        return Err(format!("node {id} is not a member").into());
-    }
+    check_member(&command, overview)?;
     if let Some(loss) = loss(&command, &node)?
         && !confirmed(&loss)?
     {
@@ -129,6 +134,15 @@ pub(crate) async fn run(
         }
         Command::Members => print(&tables::member_facts(overview), tables::members(overview))?,
         Command::Watch => return watch(target, print).await,
+        Command::Compare => {
+            let output = replicas::compare(target, node).await?;
+            print(&output.facts, output.text)?;
+            return Ok(output.code);
+        }
+        Command::Resync { id, from, .. } => {
+            let output = replicas::resync(&node, id, from).await?;
+            print(&output.facts, output.text)?;
+        }
         Command::Backup { file, .. } => {
             let destination = Destination::of(&file)?;
             let begun = target.insist(node, Repeat::Always, Download::begin).await;
@@ -161,6 +175,18 @@ pub(crate) async fn run(
         }
     }
     Ok(0)
+}
+
+/// Refuses to remove a non-member. The cluster would accept that, and hide a mistyped id.
+fn check_member(command: &Command, overview: &Value) -> Result<(), BoxError> {
+    if let Command::Change(Change::Remove { id, .. }) = command
+        && overview["leader"]["weights"]
+            .as_object()
+            .is_some_and(|all| !all.contains_key(&id.to_string()))
+    {
+        return Err(format!("node {id} is not a member").into());
+    }
+    Ok(())
 }
 
 /// The request for a change, and the message to print when it succeeds.
@@ -196,6 +222,10 @@ fn loss(command: &Command, node: &Connection) -> Result<Option<String>, BoxError
         ) => Some(format!("remove node {id} from cluster {cluster} permanently")),
         Command::Backup { file, yes: false } => {
             Destination::of(file)?.replaces().map(|path| format!("replace {}", path.display()))
+        }
+        Command::Resync { id, from, yes: false } => {
+            let source = from.map_or("the quorum".to_owned(), |from| format!("node {from}"));
+            Some(format!("replace the state of node {id} in cluster {cluster} by that of {source}"))
         }
         Command::Restore { yes: false, .. } => {
             Some(format!("undo every write to cluster {cluster} since the backup"))

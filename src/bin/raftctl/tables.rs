@@ -3,6 +3,8 @@
 
 use serde_json::{Value, json};
 
+use super::replicas;
+
 /// Escapes control characters.
 pub(crate) fn plain(text: &str) -> String {
     text.chars()
@@ -19,7 +21,7 @@ pub(crate) fn text(value: &Value) -> String {
     }
 }
 
-fn list(value: &Value) -> &[Value] {
+pub(crate) fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
@@ -44,17 +46,22 @@ pub(crate) fn is_healthy(overview: &Value) -> bool {
 pub(crate) fn digest(overview: &Value) -> Value {
     let of = |view: &Value| {
         let (status, health) = (&view["status"], &view["health"]);
-        let member = |m: &Value| json!([m["id"], m["addr"], m["role"], m["reachable"]]);
+        let member = |m: &Value| {
+            let versions = [&m["program_version"], &release(view, m)];
+            json!([m["id"], m["addr"], m["role"], m["reachable"], versions])
+        };
         let members: Value = list(&status["members"]).iter().map(member).collect();
-        json!([status["leader_id"], health["level"], list(&health["problems"]).len(), members])
+        let (problems, difference) = (list(&health["problems"]), &view["replicas"]["difference"]);
+        json!([status["leader_id"], health["level"], problems.len(), members, difference])
     };
     views(overview).into_iter().map(of).collect()
 }
 
 pub(crate) fn status(overview: &Value) -> String {
-    let [cluster, term, commit] =
-        ["cluster_id", "term", "commit"].map(|name| text(&view(overview)["status"][name]));
-    let mut lines = vec![format!("cluster {cluster}, term {term}, commit {commit}")];
+    let [cluster, term, commit, program] = ["cluster_id", "term", "commit", "program_version"]
+        .map(|name| text(&view(overview)["status"][name]));
+    let mut lines =
+        vec![format!("cluster {cluster}, term {term}, commit {commit}, program version {program}")];
     for view in views(overview) {
         let [id, role] = ["id", "role"].map(|name| text(&view["status"][name]));
         let [level, summary] = ["level", "summary"].map(|name| text(&view["health"][name]));
@@ -66,14 +73,38 @@ pub(crate) fn status(overview: &Value) -> String {
             lines.extend((remedy != "-").then(|| format!("    what to do: {remedy}")));
         }
     }
+    lines.extend(comparison(overview));
     format!("{}\n\n{}", lines.join("\n"), members(overview))
+}
+
+/// The known difference, or else the last comparison. None for a release that does not compare.
+fn comparison(overview: &Value) -> Option<String> {
+    let mut known = views(overview).into_iter().map(|view| &view["replicas"]["difference"]);
+    if let Some(difference) = known.find(|difference| !difference.is_null()) {
+        return Some(format!("\n{}", replicas::difference(difference)));
+    }
+    Some(match view(overview)["replicas"]["compared_at"].as_u64()? {
+        0 => "no comparison of the states is known; `raftctl compare` runs one".to_owned(),
+        index => format!("the states were last compared at index {index}"),
+    })
+}
+
+/// The release of a member. A node before 0.3 reports only protocol versions, which give a lower
+/// bound.
+fn release(view: &Value, member: &Value) -> Value {
+    match view["replicas"].is_null() {
+        true => member["protocol"].as_u64().map(|protocol| format!("0.{protocol}+")).into(),
+        false => view["replicas"]["releases"][text(&member["id"])].clone(),
+    }
 }
 
 /// The members as JSON, each with the id of the node that reported it.
 pub(crate) fn member_facts(overview: &Value) -> Value {
     let status = &view(overview)["status"];
     let with_source = |member: &Value| {
+        let release = release(view(overview), member);
         let mut member = member.as_object().cloned().unwrap_or_default();
+        member.insert("release".to_owned(), release);
         member.insert("view_of".to_owned(), status["id"].clone());
         member.insert("view_of_leader".to_owned(), (!overview["leader"].is_null()).into());
         member
@@ -108,17 +139,25 @@ pub(crate) fn members(overview: &Value) -> String {
             overview["leader"].is_null() || m["matched"] == 0 && m["reachable"] == false;
         let lag = if is_unknown { &Value::Null } else { &m["lag"] };
         let weight = &view["weights"][text(&m["id"])];
-        [&m["id"], &m["addr"], role, &heard, lag, weight, &m["protocol"]].map(text)
+        let (protocol, program) = (&m["protocol"], &m["program_version"]);
+        [&m["id"], &m["addr"], role, &heard, lag, weight, protocol, program, &release(view, m)]
+            .map(text)
     };
-    let mut rows =
-        vec![["NODE", "ADDRESS", "ROLE", "HEARD", "LAG", "WEIGHT", "PROTOCOL"].map(String::from)];
+    let head =
+        ["NODE", "ADDRESS", "ROLE", "HEARD", "LAG", "WEIGHT", "PROTOCOL", "PROGRAM", "RELEASE"];
+    let mut rows = vec![head.map(String::from)];
     rows.extend(list(&view["status"]["members"]).iter().map(row));
+    format!("{}\n{}", table(&rows), source(overview))
+}
+
+/// Aligns the cells in columns.
+pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let width =
         |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0).min(300) + 2;
-    let line = |row: &[String; 7]| {
+    let line = |row: &[String; N]| {
         let cells =
             row.iter().enumerate().map(|(column, cell)| format!("{cell:0$}", width(column)));
         cells.collect::<String>().trim_end().to_owned()
     };
-    rows.iter().map(line).chain([source(overview)]).collect::<Vec<_>>().join("\n")
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }

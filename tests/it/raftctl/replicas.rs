@@ -1,0 +1,165 @@
+//! Comparisons, repairs and versions.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
+use raftline::transport::{Handler, Refusal, SnapshotStream, Transport};
+use raftline::{
+    Capture, Config, DigestView, Message, Raft, RaftId, Result, Store, async_trait, offline, pb,
+};
+use serde_json::{Value, json};
+
+use super::{config_of, for_people, raftctl};
+use crate::support::{
+    ANY_PORT, Calls, Lines, Running, Spawn, assert_contains, crash_all, number, one_cluster,
+};
+
+/// Counts its commands. A test can change the count of one replica through a clone.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Counter(pub(crate) Arc<AtomicU64>);
+
+#[async_trait]
+impl Store for Counter {
+    async fn apply(&mut self, _: &[u8]) -> Result<Vec<u8>> {
+        self.0.fetch_add(1, Relaxed);
+        Ok(Vec::new())
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        self.snapshot().await
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(self.0.load(Relaxed).to_le_bytes().to_vec())
+    }
+
+    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
+        self.0.store(number(snapshot), Relaxed);
+        Ok(())
+    }
+
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        Ok(Some(Capture::from(self.snapshot().await?).into()))
+    }
+}
+
+/// Runs `raftctl` without `--json`, checks its exit code, and returns its output with single spaces.
+async fn printed(at: &str, line: &str, code: i32) -> String {
+    let output = for_people(Path::new("."), at, line).output().await.unwrap();
+    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    text.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_differs_is_named_and_repaired() {
+    let root = tempfile::tempdir().unwrap();
+    let (dir, stores) = (root.path(), [(); 3].map(|()| Counter::default()));
+    let (mut nodes, log) = (Vec::<Running>::new(), Lines::default());
+    for (id, store) in (1..).zip(&stores) {
+        let config = Config { program_version: 4, ..config_of(id, dir, true) };
+        let raft = Raft::new(ANY_PORT, store.clone(), log.logger(), config).unwrap();
+        nodes.push(raft.spawn_via(id, nodes.first()));
+    }
+    one_cluster(&nodes, 3).await;
+    nodes[0].put("a").await;
+    assert_eq!(nodes[2].count().await, 1);
+    let at = &nodes[1].addr;
+    assert_eq!(raftctl(dir, at, "compare", 0).await["groups"], json!([[1, 2, 3]]));
+
+    stores[2].0.store(77, Relaxed);
+    let found = raftctl(dir, at, "compare", 3).await;
+    assert_eq!([&found["groups"], &found["majority"]], [&json!([[1, 2], [3]]), &json!([1, 2])]);
+    nodes[0].reports("replica-differs").await;
+    // The chaos tests look for this line.
+    log.until(slog::Level::Warning, "the replicas differ").await;
+    let since = format!("THE REPLICAS DIFFER in the state at index {}", found["index"]);
+    let versions = format!(" 4 {}\n", env!("CARGO_PKG_VERSION"));
+    let status = printed(at, "status", 3).await;
+    assert_contains(&status, &[&since, "agree: 1, 2\n differ: 3\n", "`raftctl resync 3`"]);
+    assert_eq!(status.matches(&versions).count(), 3, "{status}");
+
+    raftctl(dir, at, "resync 3", 3).await;
+    assert_eq!(nodes[2].count().await, 77, "it was not confirmed");
+    let done = raftctl(dir, at, "resync 3 --from 2 --yes", 0).await;
+    assert_eq!((&done["source"], nodes[2].count().await), (&json!(2), 1));
+    offline::inspect_backup(done["backup"].as_str().unwrap()).unwrap();
+    assert_contains(printed(at, "resync 3 --yes", 0).await, &["in the backup"]);
+    assert_contains(printed(at, "compare", 0).await, &["1, 2, 3 the same state"]);
+    crash_all(nodes).await;
+}
+
+/// A node that gives these answers to `overview` and to `compare`.
+struct Canned(Value, Value);
+
+#[async_trait]
+impl Handler for Canned {
+    fn admit(&self, _: &pb::Hello) -> Result<pb::Hello, Refusal> {
+        unreachable!("raftctl opens no stream")
+    }
+
+    async fn snapshot(&self, _: RaftId, _: Message, _: SnapshotStream) -> Result<(), Refusal> {
+        unreachable!("raftctl sends no snapshot")
+    }
+
+    async fn call(&self, request: pb::Request) -> pb::Response {
+        let answer = if request.order == "within 3600 compare" { &self.1 } else { &self.0 };
+        let kind = Some(pb::outcome::Kind::Reply(answer.to_string().into()));
+        let outcomes = vec![pb::Outcome { index: 0, kind }];
+        pb::Response { kind: Some(pb::response::Kind::Proposed(pb::Proposed { outcomes })) }
+    }
+
+    fn messages(&self, _: RaftId, _: Vec<Message>) {}
+    fn unreachable(&self, _: RaftId) {}
+    fn refused(&self, _: RaftId, _: Refusal) {}
+}
+
+/// Like [`printed`], against a leader with this view.
+async fn canned(view: Value, comparison: Value, line: &str, code: i32) -> String {
+    let options = GrpcOptions::from(&Config::default());
+    let node = GrpcTransport::bind(ANY_PORT.parse().unwrap(), options).unwrap();
+    node.start(Arc::new(Canned(json!({ "leader": view, "node": view }), comparison))).unwrap();
+    let text = printed(&node.local_addr().unwrap().to_string(), line, code).await;
+    node.close().await;
+    text
+}
+
+/// What `compare` prints for this result, if members 1, 2 and so on have these roles.
+async fn compared(roles: &[&str], groups: Value, left_out: Value, code: i32) -> String {
+    let members: Value =
+        roles.iter().zip(1..).map(|(role, id)| json!({ "id": id, "role": role })).collect();
+    let view = json!({ "status": { "members": members }, "replicas": {} });
+    canned(view, json!({ "index": 9, "groups": groups, "left_out": left_out }), "compare", code)
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_quorum_of_the_voters_counts_as_right() {
+    let text = compared(&["voter", "learner", "learner"], json!([[2, 3], [1]]), json!([]), 3).await;
+    assert_contains(text, &["run `raftctl resync 2`, then `raftctl resync 3`, and"]);
+    for (roles, groups) in [
+        (["voter"; 4], json!([[1, 2], [3, 4]])),
+        (["voter", "voter", "outgoing", "incoming"], json!([[1, 3], [2, 4]])),
+    ] {
+        assert_contains(compared(&roles, groups, json!([]), 3).await, &["no quorum agrees"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_comparison_without_every_member_is_no_success() {
+    let old = json!([{ "id": 3, "reason": "older-release", "why": "it is\nold" }]);
+    let text = compared(&["voter"; 3], json!([[1, 2]]), old.clone(), 4).await;
+    assert_contains(text, &["INCOMPLETE", r"3 left out: it is\nold", "node 3: upgrade it"]);
+    compared(&["voter"; 3], json!([[1], [2]]), old, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_of_release_0_2_shows_its_status_and_is_not_asked_to_compare() {
+    let status = json!({ "members": [{ "id": 1, "protocol": 2, "program_version": 4 }] });
+    let view = json!({ "status": status, "health": { "level": "healthy" } });
+    let text = canned(view.clone(), Value::Null, "status", 0).await;
+    assert!(text.contains(" 2 4 0.2+\n") && !text.contains("compar"), "{text}");
+    assert_contains(canned(view, Value::Null, "compare", 1).await, &["before 0.3"]);
+}
