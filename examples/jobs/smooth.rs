@@ -46,7 +46,7 @@ pub(crate) struct Smooth {
     commits_per_sync: u64,
     /// The bytes written since the last sync.
     written: Arc<AtomicU64>,
-    /// The newest view, which lives as long as it is open. The library writes one at a time.
+    /// Lives as long as any view is open. Those of a snapshot and a comparison may overlap.
     view: Mutex<Weak<()>>,
     db: Database,
 }
@@ -85,11 +85,13 @@ impl Smooth {
         &self,
         write: impl FnOnce(&ReadTransaction, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Result<Capture, BoxError> {
-        let (view, open) = (self.db.begin_read()?, Arc::new(()));
+        let view = self.db.begin_read()?;
         // This empty commit syncs. While a read of an unsynced commit is open, redb reuses no page
         // at all.
         self.db.begin_write()?.commit()?;
-        *self.view.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&open);
+        let mut views = self.view.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = views.upgrade().unwrap_or_else(|| Arc::new(()));
+        *views = Arc::downgrade(&open);
         Ok(Capture::new(move |out| {
             let written = write(&view, out);
             drop((view, open));

@@ -16,7 +16,7 @@
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use raftline::{BoxError, Capture, Durable, DurableStore, Error, Mark, Snapshot};
+use raftline::{BoxError, Capture, DigestView, Durable, DurableStore, Error, Mark, Snapshot};
 use redb::{ReadableTable, TableDefinition, WriteTransaction};
 
 use super::once::{self, Format, once, once_as};
@@ -164,6 +164,17 @@ impl DurableStore for Jobs {
             }
             Ok(())
         })
+    }
+
+    /// The snapshot lists rows in the order of their keys and has no mark, so equal states write
+    /// equal bytes.
+    fn digest(&self) -> Result<Option<DigestView>, BoxError> {
+        Ok(Some(self.capture()?.into()))
+    }
+
+    /// A reply is JSON with the fields in a fixed order. It would not be with a `HashMap` in it.
+    fn replies_are_comparable(&self) -> bool {
+        true
     }
 
     /// It must sync, because the library compacts the log up to the mark, and takes no periodic

@@ -49,6 +49,7 @@ Over HTTP, on any node:
   PUT  /backup                              replace the state of all nodes by a backup; ?foreign: of another cluster
   POST /members/set?voters=1,2,3&learners=4   update?id=4&addr=HOST:PORT
   POST /members/transfer?to=2               leadership
+  POST /compare                             whether all members have the same state
   POST /leave                               this node leaves the cluster and ends
 
 Exit codes, for a process supervisor:

@@ -12,11 +12,14 @@
 //! POST /members/set?voters=1,2,3&learners=4   all members, atomically
 //! POST /members/update?id=4&addr=HOST:PORT
 //! POST /members/transfer?to=2              leadership; without `to`: to the most suitable voter
+//! POST /compare                            compares the states of all members; the result as JSON
 //! POST /leave                              this node leaves, and its process ends
 //! ```
 //!
 //! Status codes: 200 done; 400 invalid request; 409 rejected, and nothing changed; 503 not done,
 //! retry; 504 unknown outcome, retry.
+
+use std::time::Duration;
 
 use axum::extract::{FromRequestParts, Query, State};
 use axum::http::StatusCode;
@@ -29,6 +32,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::answers::{Answer, Failed};
+
+/// A comparison reads the whole state, which may take longer than `Config::request_timeout`.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The routes of this file.
 pub(crate) fn routes() -> Router<Mailbox> {
@@ -43,6 +49,7 @@ pub(crate) fn routes() -> Router<Mailbox> {
         .route("/members/set", post(set))
         .route("/members/update", post(update))
         .route("/members/transfer", post(transfer))
+        .route("/compare", post(compare))
         .route("/leave", post(leave))
 }
 
@@ -245,6 +252,11 @@ async fn transfer(State(mailbox): State<Mailbox>, asked: Asked) -> Answer<Respon
     let to = to.map(|to| one_id("to", &to)).transpose()?;
     mailbox.transfer_leadership(to).await?;
     Ok(done())
+}
+
+async fn compare(State(mailbox): State<Mailbox>, asked: Asked) -> Answer<Response> {
+    let [] = asked.take([])?;
+    Ok(Json(mailbox.with_timeout(COMPARE_TIMEOUT).compare().await?).into_response())
 }
 
 async fn leave(State(mailbox): State<Mailbox>, asked: Asked) -> Answer<Response> {

@@ -12,7 +12,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
-use raftline::{Config, Error, Mailbox, NodeId, Raft, Store};
+use raftline::{Checks, Config, Error, Mailbox, NodeId, Raft, Store};
 use slog::{Drain, Logger, info, o};
 use tokio::task::JoinHandle;
 
@@ -74,6 +74,12 @@ pub(crate) struct Flags {
     /// node can be downgraded to a release that reads this version: 1 for release 0.1.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     max_protocol: Option<u32>,
+    /// The time between two comparisons of the whole state, such as 10m, or `never`; default: 1h.
+    #[arg(long, value_name = "PERIOD", value_parser = checks_with_period)]
+    compare_every: Option<Checks>,
+    /// Refuses reads and gives up leadership while this node's state differs from the quorum's.
+    #[arg(long)]
+    isolate_minority: bool,
     /// TLS between the nodes: a PEM file with this node's certificate. `certificates.sh` beside
     /// this file creates test certificates.
     #[arg(long, requires_all = ["tls_key", "tls_ca"], allow_hyphen_values = true)]
@@ -137,6 +143,12 @@ impl Flags {
             ..config
         })
     }
+}
+
+/// Parses a period as a configuration file would.
+fn checks_with_period(period: &str) -> serde_json::Result<Checks> {
+    let period = (period != "never").then_some(period);
+    serde_json::from_value(serde_json::json!({ "compare_every": period }))
 }
 
 fn read_config(file: &Path) -> Result<Config, String> {
@@ -217,6 +229,8 @@ pub(crate) async fn run<S: Store>(
         e @ Error::Listen { .. } => Failure::from(format!("--raft-addr {raft_addr}: {e}")),
         other => other.into(),
     })?;
+    let checks = flags.compare_every.unwrap_or_default().isolate_minority(flags.isolate_minority);
+    let raft = raft.with_checks(checks);
     let mailbox = raft.mailbox();
     let listener = tokio::net::TcpListener::bind(http_addr.as_str())
         .await

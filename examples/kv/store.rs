@@ -3,10 +3,11 @@
 
 use std::collections::HashMap;
 use std::io::BufReader;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bincode::Options;
-use raftline::{Error, Result, Snapshot, Store};
+use raftline::{DigestView, Error, Result, Snapshot, Store};
 use serde::{Deserialize, Serialize};
 
 /// A replicated command.
@@ -56,7 +57,8 @@ impl Written {
 /// Keys and values.
 #[derive(Debug, Default)]
 pub(crate) struct Kv {
-    map: HashMap<String, Vec<u8>>,
+    /// Shared with the view of a comparison. The first write during a comparison copies it.
+    map: Arc<HashMap<String, Vec<u8>>>,
 }
 
 /// The answer of a query: nothing for a missing key, else 1 and the value. An empty value is not
@@ -71,24 +73,25 @@ pub(crate) fn decode_value(mut answer: Vec<u8>) -> Option<Vec<u8>> {
 
 impl Kv {
     fn write(&mut self, command: Command) -> Written {
+        let map = Arc::make_mut(&mut self.map);
         let existed = match command {
-            Command::Put { key, value } => self.map.insert(key, value).is_some(),
+            Command::Put { key, value } => map.insert(key, value).is_some(),
             Command::Delete { key } => {
-                let existed = self.map.remove(&key).is_some();
+                let existed = map.remove(&key).is_some();
                 return Written { existed, changed: existed };
             }
             Command::Append { key, mut value } => {
-                let existed = self.map.contains_key(&key);
-                self.map.entry(key).or_default().append(&mut value);
+                let existed = map.contains_key(&key);
+                map.entry(key).or_default().append(&mut value);
                 existed
             }
             Command::CompareAndSet { key, expected, value } => {
-                let old = self.map.get(&key);
+                let old = map.get(&key);
                 let existed = old.is_some();
                 if old != expected.as_ref() {
                     return Written { existed, changed: false };
                 }
-                self.map.insert(key, value);
+                map.insert(key, value);
                 existed
             }
         };
@@ -112,12 +115,27 @@ impl Store for Kv {
     }
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
-        Ok(bincode::serialize(&self.map)?)
+        Ok(bincode::serialize(&*self.map)?)
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        self.map = bincode::deserialize(snapshot)?;
+        self.map = Arc::new(bincode::deserialize(snapshot)?);
         Ok(())
+    }
+
+    /// The order of a `HashMap` differs between nodes, so the bytes of a snapshot do, too.
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        let map = self.map.clone();
+        Ok(Some(DigestView::new(move |hasher| {
+            for (key, value) in &*map {
+                hasher.unordered(&[key.as_bytes(), value])?;
+            }
+            Ok(())
+        })))
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
     }
 
     fn check(message: &[u8]) -> Result<()> {
@@ -167,6 +185,24 @@ mod tests {
             assert_eq!(kv.write(command), Written { existed, changed }, "{what}");
         }
         assert!(kv.map.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_digest_shows_the_pairs_at_its_start_in_any_order() -> Result<(), raftline::BoxError>
+    {
+        let put = |n: u8| Command::Put { key: n.to_string(), value: vec![n] };
+        let (mut up, mut down) = (Kv::default(), Kv::default());
+        for n in 0..50 {
+            up.write(put(n));
+            down.write(put(49 - n));
+        }
+        let view = async |kv: &Kv| kv.digest().await.ok().flatten().ok_or("no view");
+        let before = view(&up).await?;
+        up.write(Command::Append { key: "7".to_owned(), value: vec![0] });
+        let other = view(&down).await?.compute()?;
+        assert_eq!(before.compute()?, other);
+        assert_ne!(view(&up).await?.compute()?, other);
+        Ok(())
     }
 
     #[test]

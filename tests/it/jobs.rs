@@ -70,6 +70,18 @@ async fn enqueue(jobs: &mut Durable<Jobs>, index: Index, text: &str) -> Vec<u8> 
 }
 
 #[tokio::test]
+async fn the_digest_covers_the_jobs_and_not_the_mark() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut a, mut b) = (open(&dir.path().join("a")).await, open(&dir.path().join("b")).await);
+    let digest =
+        async |jobs: &Durable<Jobs>| jobs.digest().await.unwrap().unwrap().compute().unwrap();
+    enqueue(&mut a, 2, "mail").await;
+    assert_ne!(digest(&a).await, digest(&b).await);
+    b.restore_from(&mut snapshot(9, &capture(&a).await)).await.unwrap();
+    assert_eq!(digest(&a).await, digest(&b).await);
+}
+
+#[tokio::test]
 async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
     let dir = tempfile::tempdir().unwrap();
     let (mut from, mut to) = (open(&dir.path().join("a")).await, open(&dir.path().join("b")).await);
@@ -165,6 +177,8 @@ fn replace(db: &mut Smooth, end: fn(&mut Smooth, WriteTransaction) -> Result<(),
 fn the_pages_that_a_view_has_kept_are_freed_in_steps_also_during_the_next_view() {
     let (_dir, mut db) = database();
     let view = db.capture(|_, _| Ok(())).unwrap();
+    // A comparison begins and ends while the snapshot is written.
+    drop(db.capture(|_, _| Ok(())).unwrap());
     let kept = (0..160).map(|_| replace(&mut db, Smooth::sync)).max().unwrap();
     view.write_to(&mut Vec::new()).unwrap();
     let _next = db.capture(|_, _| Ok(())).unwrap();
