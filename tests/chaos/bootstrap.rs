@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::clients::put;
 use crate::cluster::Cluster;
 use crate::deadline::Deadline;
-use crate::places;
+use crate::{places, replicas};
 
 /// An election timeout of 200 ms.
 const SETTINGS: &str =
@@ -103,6 +103,7 @@ pub(crate) async fn run(
         return Err(format!("there is more than one cluster: {ids:?}").into());
     }
     write_and_read(&cluster).await?;
+    replicas::agree(&mut cluster).await?;
     stats.clusters += 1;
     Ok(())
 }

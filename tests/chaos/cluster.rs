@@ -14,6 +14,7 @@ use crate::deadline::Deadline;
 use crate::network::{self, Network};
 use crate::process::{Process, Recipe};
 use crate::proxy::Pids;
+use crate::replicas;
 
 /// Default timeout when waiting for a node to reach a state.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,6 +37,13 @@ pub(crate) struct Node {
     pub(crate) place: Place,
     recipe: Recipe,
     process: Option<Process>,
+}
+
+impl Node {
+    /// The file that collects the log lines of all its starts.
+    pub(crate) fn log(&self) -> &Path {
+        &self.recipe.log
+    }
 }
 
 /// The addresses, data directory and command prefix of a node.
@@ -97,7 +105,7 @@ impl Cluster {
                 prefix: place.prefix.clone(),
                 program: program.to_owned(),
                 args,
-                flags: Vec::new(),
+                flags: replicas::FLAGS.map(str::to_owned).into(),
                 log: dir.join(format!("node-{}.log", place.id)),
             };
             Node { place, recipe, process: None }
@@ -110,7 +118,7 @@ impl Cluster {
     pub(crate) fn with_mixed_runtimes(mut self) -> Self {
         let all = std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_some();
         for node in self.nodes.iter_mut().filter(|n| all || n.place.id.is_multiple_of(2)) {
-            node.recipe.flags = vec![SHARED.to_owned()];
+            node.recipe.flags.push(SHARED.to_owned());
         }
         self
     }

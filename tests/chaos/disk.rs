@@ -16,6 +16,7 @@ use crate::clients::{perform, read};
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::deadline::Deadline;
 use crate::history::{History, Op, Outcome, save};
+use crate::replicas;
 use crate::verdict::verify;
 
 /// Several times `Config::disk_reserve`, so that the empty disk does not count as low on space.
@@ -118,6 +119,7 @@ pub(crate) async fn run(
     let records = history.records();
     save(&records, &dir.join("history.jsonl"))?;
     read?;
+    replicas::agree(cluster).await?;
     let verdict = verify(&records)?;
     Ok(format!("{ROUNDS} times full, {written} writes acknowledged, all there; {verdict}"))
 }

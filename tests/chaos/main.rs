@@ -38,6 +38,7 @@ mod linux {
     pub(crate) mod places;
     pub(crate) mod process;
     pub(crate) mod proxy;
+    pub(crate) mod replicas;
     pub(crate) mod resources;
     pub(crate) mod run;
     pub(crate) mod scenarios;

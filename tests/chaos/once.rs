@@ -19,7 +19,7 @@ use crate::Failure;
 use crate::client::Client;
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::deadline::Deadline;
-use crate::places;
+use crate::{places, replicas};
 
 const NODES: u64 = 3;
 /// The nodes' request timeout. A node must not answer "unknown" before it expires.
@@ -108,6 +108,7 @@ pub(crate) async fn run(
             appended.check(&read(&mut client, appended.client).await?)?;
         }
     }
+    replicas::agree(&mut cluster).await?;
     Ok(format!(
         "{clients} clients, {} appends, each there once on every node; {killed} leaders killed, {} calls repeated, no \
          outcome unknown before its deadline",

@@ -20,6 +20,7 @@ use crate::client::Client;
 use crate::clients::PER_NODE;
 use crate::cluster::Place;
 use crate::proxy::Pids;
+use crate::replicas::is_alarm;
 
 const BETWEEN: Duration = Duration::from_millis(150);
 /// Status timeout. A slower node is paused or busy, and the next sample tries again.
@@ -130,6 +131,8 @@ pub(crate) struct Seen {
     pub(crate) leaders: BTreeMap<u64, u64>,
     /// A description of each observation of two leaders in one term.
     pub(crate) rivals: Vec<String>,
+    /// The first health text that reported a difference between replicas.
+    pub(crate) difference: Option<String>,
 }
 
 impl Seen {
@@ -161,6 +164,9 @@ pub(crate) async fn watch(
             }
             seen.peak.disk = seen.peak.disk.max(size(&node.data));
             let Ok(Ok(status)) = timeout(STATUS, client.status()).await else { continue };
+            if let Some(health) = status["health"].as_str().filter(|text| is_alarm(text)) {
+                seen.difference.get_or_insert_with(|| format!("node {}: {health}", node.id));
+            }
             if status["role"] == "leader" {
                 let term = status["term"].as_u64().unwrap_or(0);
                 let known = *seen.leaders.entry(term).or_insert(node.id);

@@ -19,6 +19,7 @@ use crate::cluster::Cluster;
 use crate::deadline::Deadline;
 use crate::faults::{Kind, Timeline, deal};
 use crate::history::{Op, Outcome, Record, longest_gap, save};
+use crate::replicas;
 use crate::resources::{Seen, limits, watch};
 use crate::verdict::verify;
 
@@ -205,6 +206,7 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
     }
     let recovery = started.elapsed();
     converged(cluster, work, &mut clients, number).await?;
+    replicas::agree(cluster).await?;
     Ok(recovery)
 }
 
@@ -277,8 +279,8 @@ fn worth_it(
 }
 
 fn within_limits(seen: &Seen, nodes: usize) -> Result<(), Failure> {
-    if let Some(rivals) = seen.rivals.first() {
-        return Err(rivals.clone().into());
+    if let Some(wrong) = seen.rivals.first().or(seen.difference.as_ref()) {
+        return Err(wrong.clone().into());
     }
     if seen.samples == 0 {
         return Err("no node was ever sampled".into());

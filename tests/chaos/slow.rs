@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::clients::put;
 use crate::cluster::TIMEOUT;
 use crate::link::Mode;
-use crate::places;
+use crate::{places, replicas};
 
 /// Link speed in bytes per second: 2 Mbit/s.
 const RATE: u64 = 250_000;
@@ -48,6 +48,7 @@ pub(crate) async fn run(program: &Path, dir: &Path, seed: u64) -> Result<String,
     if took < least / 2 {
         return Err(format!("it took {took:.1?} only: no snapshot went over the link").into());
     }
+    replicas::agree(&mut cluster).await?;
     Ok(format!(
         "a snapshot of {} MB in {took:.1?}, the link takes {least:.1?}",
         VALUES * SIZE / 1_000_000

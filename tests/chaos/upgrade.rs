@@ -1,6 +1,6 @@
 //! A rolling upgrade under load, from an earlier release to the current build. One node is rolled
-//! back and upgraded again. Then the cluster raises its protocol version, after which the earlier
-//! release must refuse to start.
+//! back, must be left out of comparisons without an alarm, and is upgraded again. Then the cluster
+//! raises its protocol version, after which the earlier release must refuse to start.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,10 +19,10 @@ use crate::clients::Workload;
 use crate::cluster::{Cluster, SETTINGS, TIMEOUT};
 use crate::deadline::Deadline;
 use crate::history::{longest_gap, save};
-use crate::places;
 use crate::process::{Process, Recipe};
 use crate::run::{ended, finish, recover};
 use crate::verdict::verify;
+use crate::{places, replicas};
 
 const NODES: u64 = 3;
 /// Think time between two operations of a client.
@@ -42,6 +42,9 @@ const REMEDIES: [&str; 2] = ["start the release that wrote it", "start this node
 /// If writes stall, a write is lost, or the earlier release starts on data that it cannot read.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
     let mut cluster = places::with_settings(NODES, old, dir, SETTINGS)?;
+    for id in cluster.ids() {
+        cluster.equip(id, old, &[])?;
+    }
     cluster.bootstrap().await?;
     let mut rng = Rng::new(seed);
     let work = Arc::new(Workload::new(THINK));
@@ -108,12 +111,14 @@ async fn replace_all(
     if version >= PROTOCOL.into() {
         return Err(format!("{} uses protocol version {version} already", old.display()).into());
     }
-    let held: &[&str] = &["--max-protocol", &version.to_string()];
+    let limit = version.to_string();
+    let held: &[&str] = &[["--max-protocol", &limit], replicas::FLAGS].concat();
     for id in &ids {
         replace(cluster, work, rng, *id, (new, held)).await?;
     }
     let back = 1 + rng.below(NODES);
     replace(cluster, work, rng, back, (old, &[])).await?;
+    replicas::agree_except(cluster, &[back]).await?;
     replace(cluster, work, rng, back, (new, held)).await?;
     for id in &ids {
         // The version must not rise while any member still has `--max-protocol`.
@@ -121,7 +126,7 @@ async fn replace_all(
             let is_held = |s: &Value| s["protocol"] == version;
             cluster.wait_until(*member, "at the earlier protocol version", is_held).await?;
         }
-        replace(cluster, work, rng, *id, (new, &[])).await?;
+        replace(cluster, work, rng, *id, (new, &replicas::FLAGS)).await?;
     }
     for id in ids {
         let newest = |s: &Value| s["protocol"] == PROTOCOL;
