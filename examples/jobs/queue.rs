@@ -54,9 +54,8 @@ pub(crate) struct Unique {
 }
 
 impl Counters {
-    /// The counters after a state with these has been replaced by a snapshot. They never go back,
-    /// because workers may still hold numbers from before. A snapshot of a peer is ahead of this
-    /// state, so its counters win.
+    /// The counters after a state with these has been replaced by a backup. They never go back,
+    /// because workers may still hold numbers from before.
     pub(crate) fn replaced_by(self, snapshot: Self) -> Self {
         let Some(Unique { lease, origin }) = self.unique else { return snapshot };
         // Another cluster may have handed out any number since its backup was taken.

@@ -195,12 +195,15 @@ impl DurableStore for Jobs {
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        // Only a backup leaves the counters as high as they are. In a resync, they may be wrong.
+        let is_backup = !snapshot.is_of_replica();
         let mut input = BufReader::new(snapshot);
         let theirs = read_counters(&mut input)?;
         // After a crash, a snapshot can be restored over a later state. The log then hands out the
         // same numbers again.
         let is_behind = self.mark()?.is_some_and(|own| own.index() < mark.index());
-        let counters = if is_behind { self.counters()?.replaced_by(theirs) } else { theirs };
+        let counters =
+            if is_backup && is_behind { self.counters()?.replaced_by(theirs) } else { theirs };
         self.db.stage(once::ANSWERS, |answers| {
             let Some(((day, key), row)) = once::load(format(theirs), &mut input)? else {
                 return Ok(None);

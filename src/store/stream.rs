@@ -134,6 +134,7 @@ pub struct Snapshot {
     index: Index,
     size: u64,
     body: Body,
+    is_of_replica: bool,
     /// The first read error.
     failure: Option<String>,
 }
@@ -141,7 +142,20 @@ pub struct Snapshot {
 impl Snapshot {
     /// Creates a snapshot of `size` bytes that was taken at `index`, for testing a Store.
     pub fn new(index: Index, size: u64, body: impl Read + Send + 'static) -> Self {
-        Self { index, size, body: Box::new(body), failure: None }
+        Self { index, size, body: Box::new(body), is_of_replica: false, failure: None }
+    }
+
+    /// Sets [`Snapshot::is_of_replica`], for testing a Store.
+    #[must_use]
+    pub fn of_replica(self) -> Self {
+        Self { is_of_replica: true, ..self }
+    }
+
+    /// True if a Store restores the state that the replicas had at [`Snapshot::index`]; false for a
+    /// backup that replaces the state of the running cluster. If true, the Store must keep nothing
+    /// of its old state, which may be the wrong one that a resync repairs.
+    pub fn is_of_replica(&self) -> bool {
+        self.is_of_replica
     }
 
     /// The last log index that the snapshot includes. A Store that persists its own state stores it

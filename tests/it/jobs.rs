@@ -82,6 +82,22 @@ async fn the_digest_covers_the_jobs_and_not_the_mark() {
 }
 
 #[tokio::test]
+async fn a_resync_repairs_a_replica_that_has_handed_out_more_ids() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut wrong, mut right) =
+        (open(&dir.path().join("a")).await, open(&dir.path().join("b")).await);
+    let upgrade = serde_json::to_vec(&Command::Upgrade).unwrap();
+    for jobs in [&mut wrong, &mut right] {
+        let command = raftline::Command::new(&upgrade, Context::new(2, SystemTime::UNIX_EPOCH));
+        jobs.apply_commands(&[command]).await.remove(0).unwrap();
+    }
+    enqueue(&mut wrong, 3, "only here").await;
+    let state = capture(&right).await;
+    wrong.restore_from(&mut snapshot(9, &state).of_replica()).await.unwrap();
+    assert_eq!(capture(&wrong).await, state);
+}
+
+#[tokio::test]
 async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
     let dir = tempfile::tempdir().unwrap();
     let (mut from, mut to) = (open(&dir.path().join("a")).await, open(&dir.path().join("b")).await);

@@ -104,7 +104,7 @@ impl<S: Store> Task<S> {
         self.skips.restore(index);
         self.publish_skips();
         let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
-        match self.restore(index, open).await? {
+        match self.restore(index, open, Snapshot::of_replica).await? {
             Restored::Whole(size) => {
                 info!(self.shared.group.host.logger, "snapshot restored"; "index" => index,
                     "term" => term, "bytes" => size);
@@ -127,7 +127,7 @@ impl<S: Store> Task<S> {
                 state: delete that node's data directory and Store"; "index" => index);
         } else {
             let open = move |dir: &SnapshotDir| dir.open_backup(backup);
-            let size = match self.restore(index, open).await? {
+            let size = match self.restore(index, open, |backup| backup).await? {
                 Restored::Whole(size) => size,
                 Restored::Superseded => return Ok(()),
                 Restored::Failed(failed) => {
@@ -154,6 +154,7 @@ impl<S: Store> Task<S> {
         &mut self,
         index: Index,
         open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,
+        label: fn(Snapshot) -> Snapshot,
     ) -> Result<Restored> {
         self.drain_queries().await;
         let dir = self.shared.snapshots.clone();
@@ -165,7 +166,7 @@ impl<S: Store> Task<S> {
         };
         let size = reader.meta().size;
         self.shared.disk.wait_to_restore(size, || self.shared.queue.is_closed()).await?;
-        let mut snapshot = Snapshot::new(index, size, reader.into_body());
+        let mut snapshot = label(Snapshot::new(index, size, reader.into_body()));
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
         let restored = self.shared.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::transport::{Handler, Refusal, SnapshotStream, Transport};
 use raftline::{
-    Capture, Config, DigestView, Message, Raft, RaftId, Result, Store, async_trait, offline, pb,
+    Capture, Config, DigestView, Message, Raft, RaftId, Result, Snapshot, Store, async_trait,
+    offline, pb,
 };
 use serde_json::{Value, json};
 
@@ -37,6 +38,14 @@ impl Store for Counter {
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
         self.0.store(number(snapshot), Relaxed);
+        Ok(())
+    }
+
+    /// Like a Store that hands out unique numbers, it never lets a backup lower the count.
+    async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
+        let floor = if snapshot.is_of_replica() { 0 } else { self.0.load(Relaxed) };
+        self.restore(&snapshot.read_all().await?).await?;
+        self.0.fetch_max(floor, Relaxed);
         Ok(())
     }
 
