@@ -228,19 +228,12 @@ fn decode_entry<M: StateMachine, C: Codec>(
     entry.iter().map(decode).collect()
 }
 
-/// Encodes a reply in whichever format preserves it. There is no need to wait for a protocol
-/// version: a caller that cannot read that format could not have read this value in the older one.
-fn encode_reply<M: StateMachine, C: Codec>(reply: &M::Reply) -> Result<Vec<u8>> {
-    // A lost reply affects only the caller, so the node keeps running.
-    codec::encode_reply::<_, C>(reply).map_err(|reason| lost_reply("encoded", &reason))
-}
-
 /// Encodes a command as [`Handle::propose`] does.
 #[cfg(any(test, feature = "testing"))]
 pub(crate) fn encode_command<M: StateMachine, C: Codec>(
     command: &M::Command,
 ) -> Result<Vec<u8>, String> {
-    encode_checked::<_, C>(command).map(|checked| checked.bytes)
+    codec::encode_checked::<_, C>(command).map(|checked| checked.bytes)
 }
 
 fn lost_reply(step: &str, reason: &str) -> Error {

@@ -23,7 +23,7 @@ use crate::error::StorageError;
 use crate::lock::lock;
 use crate::log::{FileCheck, Repair};
 use crate::node::event::Event;
-use crate::node::scrub::{FileId, Order, Pass, Report};
+use crate::node::scrub_io::{FileId, Order, Pass, Report};
 use crate::snapshot::CHUNK;
 use crate::snapshot::dir::SnapshotDir;
 use crate::types::Position;

@@ -27,14 +27,14 @@ use crate::protocol::Release;
 use crate::reply::Reply;
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::comparison::{Comparison, LeftOut, Replicas};
-use crate::types::digest::{Program, ReplyDigest};
+use crate::types::digest::{Program, ReplyDigest, RoundId};
 use crate::types::{Index, MessageType, RaftId};
 use crate::zoo::{self, Bug};
 use history::History;
 use leader::Leader;
 use rounds::Task;
 use verdict::Verdict;
-use wire::{Answer, Origin, Question, RoundId};
+use wire::{Answer, Origin, Question};
 
 /// The first periodic comparison comes this soon after a start: a verdict does not survive the
 /// restart of all members.

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-use super::comparison::wire::RoundId;
 use super::event::{Applied, Change, Changed, Proposal, Read};
 use crate::error::Leader;
 use crate::log::LogBatch;
 use crate::reply::Reply;
 use crate::status::Status;
 use crate::status::comparison::{Comparison, Replicas};
+use crate::types::digest::RoundId;
 use crate::types::{
     BackupId, Index, Membership, Message, NodeId, Position, RaftId, SnapshotMeta, Term,
 };
@@ -33,7 +33,7 @@ pub(crate) enum Effect {
     /// Remove these snapshot files, before any later `Capture` writes one.
     DropSnapshots(Obsolete),
     /// Verify or repair files, then report `Scrub`.
-    Scrub(super::scrub::Order),
+    Scrub(super::scrub_io::Order),
     /// Forward this request to the node that leads.
     Forward { leader: Leader, work: Forward },
     /// The membership changed and its record is durable: connect to these members.

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::comparison::wire::RoundId;
 use crate::log::FreeSpace;
 use crate::reply::Reply;
 use crate::status::Status;
 use crate::status::comparison::Comparison;
-use crate::types::digest::ReplyDigest;
+use crate::types::digest::{ReplyDigest, RoundId};
 use crate::types::sessions::{Sender, Sessions};
 use crate::types::{
     BackupId, Entry, Incarnation, Index, MemberRole, Membership, Message, NodeId, Position,
@@ -94,7 +93,7 @@ pub(crate) enum Event {
     /// The file of the snapshot at this position cannot be read.
     SnapshotUnreadable { position: Position },
     /// A result of the verification of files.
-    Scrub(super::scrub::Report),
+    Scrub(super::scrub_io::Report),
     /// Asks for the current status.
     Status { reply: Reply<Status> },
     /// The node will stop: it takes no new requests.

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use super::core::Core;
 use super::effect::Effect;
+use super::scrub_io::{FileId, Order, Pass, Report};
 use super::snapshots::{self, Snapshots};
 use crate::config::Durability;
 use crate::log::Repair;
@@ -25,55 +26,6 @@ use crate::types::{BackupId, Index, Position};
 const FIRST_WITHIN: Duration = Duration::from_secs(300);
 /// A pass that could not read every file is repeated after at most this long.
 const REPEAT_WITHIN: Duration = Duration::from_secs(3600);
-
-/// A file of this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FileId {
-    /// A file of the log, by the id that the log has given it.
-    Log(u64),
-    Snapshot(Position),
-    Backup(BackupId),
-}
-
-/// Work for the driver.
-#[derive(Debug)]
-pub(crate) enum Order {
-    /// Verify the files, report each that is `Damaged`, then report `Finished`.
-    Verify(Pass),
-    /// Let the log repair this file, then report `Repair`.
-    RepairLog(u64),
-    /// Report `Repair::Done` if this snapshot has no file any more, and otherwise `Blocked`.
-    ConfirmDeleted(Position),
-}
-
-/// The files to verify, in addition to those of the log.
-#[derive(Debug)]
-pub(crate) struct Pass {
-    /// This snapshot and all older ones.
-    pub(crate) newest: Option<Position>,
-    pub(crate) backups: Vec<BackupId>,
-    /// These are left out, because they are being repaired.
-    pub(crate) damaged: Vec<FileId>,
-}
-
-/// What the driver reports.
-#[derive(Debug)]
-pub(crate) enum Report {
-    /// `what` names the path and the damage. A `missing` file may have been deleted on purpose.
-    Damaged {
-        file: FileId,
-        missing: bool,
-        what: String,
-    },
-    /// The pass has ended. It is `complete` if every file could be opened and read.
-    Finished {
-        complete: bool,
-    },
-    Repair {
-        file: FileId,
-        state: Repair,
-    },
-}
 
 #[derive(Debug)]
 struct Finding {

@@ -102,6 +102,25 @@ impl Boot {
         Ok(())
     }
 
+    /// Moves the entries and the snapshot into a new engine.
+    fn take_engine(
+        &mut self,
+        config: &Config,
+        hs: HardState,
+        logger: &slog::Logger,
+    ) -> Result<RawNode<LogCache>, Error> {
+        let conf_state = self.membership.as_ref().map(|m| m.conf_state.clone()).unwrap_or_default();
+        let (entries, meta) =
+            (std::mem::take(&mut self.entries), self.snapshot.take().map(|(_, meta)| meta));
+        let mut cache = LogCache::new(self.compacted, entries, hs, &conf_state, meta);
+        if self.snapshot_lost {
+            cache.lose_snapshot();
+        }
+        let settings = engine_config(config, self.raft_id()?, self.compacted.index);
+        RawNode::new(&settings, cache, &crate::logger::for_engine(logger))
+            .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })
+    }
+
     fn raft_id(&self) -> Result<RaftId, Error> {
         let reason = || "the node was started before it had created or joined a cluster".to_owned();
         let raft_id = self.identity.cluster.map(|(_, raft_id)| raft_id);
@@ -137,7 +156,7 @@ impl Node {
     /// If that state is inconsistent. The error includes the remedy.
     pub(crate) fn new(
         config: &Config,
-        boot: Boot,
+        mut boot: Boot,
         seed: u64,
         logger: &slog::Logger,
     ) -> Result<Self, Error> {
@@ -150,17 +169,9 @@ impl Node {
         check_loaded(&hs, boot.last())?;
         // The engine replays the whole log, because the sessions are rebuilt from it (R23).
         let applied = boot.compacted.index;
-        let conf_state = boot.membership.as_ref().map(|m| m.conf_state.clone()).unwrap_or_default();
         let installing = boot.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
-        let meta = boot.snapshot.map(|(_, meta)| meta);
-        let snapshots = Snapshots::new(meta.as_ref());
-        let mut cache = LogCache::new(boot.compacted, boot.entries, hs, &conf_state, meta);
-        if boot.snapshot_lost {
-            cache.lose_snapshot();
-        }
-        let settings = engine_config(config, raft_id, applied);
-        let raw = RawNode::new(&settings, cache, &crate::logger::for_engine(logger))
-            .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })?;
+        let snapshots = Snapshots::new(boot.snapshot.as_ref().map(|(_, meta)| meta));
+        let raw = boot.take_engine(config, hs, logger)?;
         let limits = Limits::new(config, boot.speaks);
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
         let session = SessionId { origin: raft_id, start: boot.identity.boot, token };

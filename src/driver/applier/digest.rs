@@ -15,11 +15,11 @@ use super::Task;
 use crate::driver::pace::Pace;
 use crate::error::Error;
 use crate::lock::lock;
-use crate::node::comparison::wire::RoundId;
 use crate::node::event::{Digested, Event};
 use crate::replica::batch::{panicked, reason_of};
 use crate::store::Store;
 use crate::store::digest::DigestView;
+use crate::types::digest::RoundId;
 
 const MAX_RUNNING: usize = 3;
 

@@ -11,7 +11,7 @@ use crate::driver::inbox::Inbox;
 use crate::error::StorageError;
 use crate::log::{LogBatch, LogStorage, MAX_WRITE_BYTES};
 use crate::node::event::Event;
-use crate::node::scrub::{FileId, Report};
+use crate::node::scrub_io::{FileId, Report};
 use crate::tasks;
 use crate::types::Index;
 

@@ -29,6 +29,7 @@ mod replay;
 mod restart;
 mod scan;
 mod scrub;
+mod scrubbing;
 mod segment;
 #[cfg(test)]
 mod tests;

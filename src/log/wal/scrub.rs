@@ -25,27 +25,6 @@ use crate::zoo::{self, Bug};
 /// The id of the identity file. The id of a segment is its generation, which is at least 1.
 const IDENTITY: u64 = 0;
 
-/// What the writer knows about the verification of its segments.
-#[derive(Debug, Default)]
-pub(super) struct Scrubbing {
-    /// The generation of the newest segment that was freed. The checks share it.
-    freed: Arc<AtomicU64>,
-    /// The damaged segments whose files are not removed yet, by generation.
-    damaged: Vec<(u64, PathBuf)>,
-}
-
-impl Scrubbing {
-    /// Publishes that a segment is freed. Returns whether its file may be recycled.
-    pub(super) fn free(&self, segment: &Segment) -> bool {
-        self.freed.fetch_max(segment.generation, Ordering::SeqCst);
-        !self.is_damaged(segment.generation)
-    }
-
-    fn is_damaged(&self, generation: u64) -> bool {
-        self.damaged.iter().any(|(damaged, _)| *damaged == generation)
-    }
-}
-
 impl Wal {
     pub(super) fn checks(&mut self) -> Vec<(u64, Box<dyn FileCheck>)> {
         // Until the log exists, the first append may replace the identity during its check.

@@ -18,7 +18,7 @@ use super::frame::{Encoder, SEAL_FRAME, Salt};
 use super::pool::{Fresh, Pool};
 use super::record::{Compaction, Frame, State};
 use super::replay::Segment;
-use super::scrub::Scrubbing;
+use super::scrubbing::Scrubbing;
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader};
 use super::{WalOptions, contract, io_error, read_back};
 use crate::error::StorageError;

@@ -6,12 +6,12 @@ use super::history::History;
 use super::replies::{Cursor, Poll};
 use super::rounds::Round;
 use super::verdict::Verdict;
-use super::wire::{Answer, Origin, Question, RoundId};
+use super::wire::{Answer, Origin, Question};
 use crate::error::Error;
 use crate::node::core::Core;
 use crate::reply::Reply;
 use crate::status::comparison::Comparison;
-use crate::types::digest::ReplyDigest;
+use crate::types::digest::{ReplyDigest, RoundId};
 use crate::types::{RaftId, Term};
 
 /// What the leader knows about one member, or about itself.

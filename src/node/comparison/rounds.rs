@@ -7,11 +7,11 @@
 use litemap::LiteMap;
 
 use super::verdict::{self, Groups, Sample};
-use super::wire::RoundId;
 use crate::node::core::Core;
 use crate::node::effect::{Effect, Job};
 use crate::reply::Reply;
 use crate::status::comparison::{Comparison, LeftOut};
+use crate::types::digest::RoundId;
 use crate::types::{Index, RaftId};
 use crate::zoo::{self, Bug};
 

@@ -6,7 +6,8 @@ use prost::Message as _;
 
 use super::verdict::Verdict;
 use crate::status::comparison::{Comparison, LeftOut};
-use crate::types::{Index, NodeId, Term};
+use crate::types::digest::RoundId;
+use crate::types::{Index, NodeId};
 
 /// What a leader asks a member.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -59,18 +60,6 @@ pub(super) struct Origin {
     /// The last index at which this run replaced its state by a peer's snapshot or by a backup.
     #[prost(uint64, tag = "4")]
     pub(super) replaced_at: Index,
-}
-
-/// One comparison of states. Later ones compare greater.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
-pub(crate) struct RoundId {
-    #[prost(uint64, tag = "1")]
-    pub(super) term: Term,
-    #[prost(uint64, tag = "2")]
-    pub(super) number: u64,
-    /// The log index at which the states are compared.
-    #[prost(uint64, tag = "3")]
-    pub(crate) index: Index,
 }
 
 /// The entries after `after`, up to and including `through`.

@@ -130,7 +130,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "fields-dropped",
         level: Level::Degraded,
         summary: "this program has dropped fields of its snapshot",
-        remedy: "if a field was renamed, stop this node and give the field its old name; if it was \
+        remedy: "if a field was renamed, give the field its old name, and resync this node from one that still has the \
+            value, or restore a backup; if it was \
             removed on purpose, take a snapshot and restart: docs/changing.md",
         command: None,
     },

@@ -13,13 +13,12 @@ use super::schedule::{MS, SECOND, Time};
 use super::subject::{Act, DIGEST, Op, mix};
 use super::world::World;
 use crate::config::Checks;
-use crate::node::comparison::wire::RoundId;
 use crate::node::event::{Digested, Event};
 use crate::reply::reply;
 use crate::status::comparison::{Comparison, Replicas};
 use crate::store::digest::{of_last_batch, program};
 use crate::store::{Command, Store};
-use crate::types::digest::{Program, ReplyDigest};
+use crate::types::digest::{Program, ReplyDigest, RoundId};
 use crate::types::{Index, NodeId};
 
 /// How long the members may take to name a node whose replies differ.
