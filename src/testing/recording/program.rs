@@ -212,7 +212,8 @@ impl Replica<'_> {
 
     pub(super) async fn apply(&mut self, entry: &Entry) -> Result<Reply, Fault> {
         let context = Context::at(entry.index, entry.term, entry.millis);
-        let batch = [Command { data: &entry.command.bytes, context, key: entry.key.as_deref() }];
+        let batch =
+            [Command { key: entry.key.as_deref(), ..Command::new(&entry.command.bytes, context) }];
         let applied = async {
             match self.store.apply_commands(&batch).await.pop() {
                 Some(Ok(bytes)) => Ok(Ok(bytes)),

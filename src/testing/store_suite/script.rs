@@ -39,7 +39,9 @@ impl Entry {
 
     pub(super) fn committed(&self) -> impl Iterator<Item = Command<'_>> {
         let context = Context::at(self.index, 1, self.time().as_millis() as u64);
-        self.commands.iter().map(move |p| Command { data: &p.data, context, key: p.key.as_deref() })
+        self.commands
+            .iter()
+            .map(move |p| Command { key: p.key.as_deref(), ..Command::new(&p.data, context) })
     }
 }
 
