@@ -79,9 +79,7 @@ impl<'a> Command<'a> {
 #[non_exhaustive]
 pub struct Context {
     /// Index of the log entry. Several commands can share an entry, and a batch does not end in the
-    /// middle of one. The exception: after the Store has failed at an entry, the next start may
-    /// pass its commands in a call each, to find the cause. That never happens to a Store that
-    /// implements [`Store::applied`] itself.
+    /// middle of one, unless [`Store::allows_split_entries`].
     pub index: Index,
     /// The term in which the entry was appended.
     pub term: Term,
@@ -216,6 +214,17 @@ pub trait Store: Send + Sync + 'static {
     /// compare their replies as they go, and name the first entry at which they differ. The text of
     /// a rejection is not compared. The default is false. Called once, at the start.
     fn replies_are_comparable(&self) -> bool {
+        false
+    }
+
+    /// Whether the commands of one entry may come in separate calls of [`Store::apply_commands`].
+    /// After the Store has failed at an entry, the next start then passes them one at a time, to
+    /// name the cause, so that `Config::skip_apply` loses only that command. The default is false.
+    ///
+    /// Return true only if no result depends on a command's position in its batch, or on an index
+    /// coming only once. A Store that implements [`Store::applied`] must return false; one that
+    /// implements [`Store::apply`] does not need it.
+    fn allows_split_entries(&self) -> bool {
         false
     }
 

@@ -73,7 +73,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run one node (the default command).
-    Node(node::Flags),
+    Node(Box<node::Flags>),
     /// Write every line of a file, with many clients at a time.
     Load(load::Flags),
     /// Read every line of a file back and compare.
@@ -85,9 +85,9 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     let cli = Cli::parse();
-    let done = match (cli.command, cli.node) {
+    let done = match (cli.command, cli.node.map(Box::new)) {
         (Some(Command::Node(flags)), _) | (None, Some(flags)) => {
-            node::run(flags, |_| Ok(Kv::default())).await
+            node::run(*flags, |_| Ok(Kv::default())).await
         }
         (Some(Command::Load(flags)), _) => load::run(flags).await,
         (Some(Command::Verify(flags)), _) => verify::run(flags).await,

@@ -1,7 +1,8 @@
 //! Executes the requests of `raftctl`, which arrive as short text commands on the Raft port.
 //!
 //! Invariant: unless every connection shows a certificate, or `Config::admin_without_tls` is set, a
-//! request can only read the status.
+//! command can only read the status. The steps of a resync and of a restore are requests of
+//! members, which need only the cluster id: see SECURITY.md.
 
 mod replicas;
 mod transfer;

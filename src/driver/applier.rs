@@ -201,8 +201,9 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     let ran = match task.run().await {
         // The node was stopped while it waited for the verdict on a skip.
         Ok(()) | Err(Error::ShuttingDown) => Ok(()),
-        Err(error) => Err(fatal.report(error)),
+        Err(error) => Err(error),
     };
+    let ran = ran.map_err(|error| fatal.report(error));
     if ran.is_ok() {
         task.drain_queries().await;
     }

@@ -61,7 +61,7 @@ impl Drop for Scrubber {
 /// Reports whether the file of a snapshot is gone.
 async fn confirm(group: Arc<Group>, dir: SnapshotDir, position: Position) {
     let remains = tasks::blocking(move || dir.remains(position).map_err(|e| e.to_string()));
-    let state = match remains.await.flatten() {
+    let state = match remains.await.and_then(|remains| remains) {
         Ok(false) => Repair::Done,
         Ok(true) => Repair::Blocked("it is in use, or cannot be deleted".to_owned()),
         Err(reason) => Repair::Blocked(reason),
@@ -107,7 +107,10 @@ impl Reading {
         let Some(newest) = newest else { return Vec::new() };
         let dir = self.dir.clone();
         let listed = tasks::blocking(move || dir.positions().map_err(|e| e.to_string())).await;
-        let listed = listed.flatten().inspect_err(|reason| self.skip(reason)).unwrap_or_default();
+        let listed = listed
+            .and_then(|listed| listed)
+            .inspect_err(|reason| self.skip(reason))
+            .unwrap_or_default();
         [newest].into_iter().chain(listed.into_iter().filter(|p| p.index < newest.index)).collect()
     }
 

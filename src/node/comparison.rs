@@ -28,7 +28,7 @@ use crate::reply::Reply;
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::comparison::{Comparison, LeftOut, Replicas};
 use crate::types::digest::{Program, ReplyDigest, RoundId};
-use crate::types::{Index, MessageType, RaftId};
+use crate::types::{Index, MessageType, NodeId, RaftId};
 use crate::zoo::{self, Bug};
 use history::History;
 use leader::Leader;
@@ -48,6 +48,8 @@ pub(super) struct Comparer {
     history: Option<History>,
     /// The index of the node's own snapshot, until the Store has restored it at startup.
     own_snapshot: Option<Index>,
+    /// The index and the source of the snapshot that a resync has received.
+    resync: Option<(Index, NodeId)>,
     /// The leader's question, until the next heartbeat response answers it.
     question: Option<Question>,
     /// The latest round that this node knows of, and the tick at which it learned of it.
@@ -63,9 +65,10 @@ pub(super) struct Comparer {
 impl Comparer {
     pub(super) fn new(run: u64, own_snapshot: Option<Index>) -> Self {
         Self {
-            origin: Origin { program: 0, release: Release::OWN.0, run, replaced_at: 0 },
+            origin: Origin { program: 0, release: Release::OWN.0, run, replaced_at: 0, source: 0 },
             history: None,
             own_snapshot,
+            resync: None,
             question: None,
             task: None,
             failure: None,
@@ -101,9 +104,17 @@ impl Comparer {
         }
     }
 
+    /// A resync has received a snapshot from this member, which need not be the leader.
+    pub(super) fn expect_snapshot(&mut self, index: Index, source: NodeId) {
+        self.resync = Some((index, source));
+    }
+
     /// The state at this index does not come from this node's earlier state.
     pub(super) fn on_replaced(&mut self, index: Index) {
-        self.origin.replaced_at = self.origin.replaced_at.max(index);
+        if index > self.origin.replaced_at {
+            let source = self.resync.take_if(|(at, _)| *at == index).map_or(0, |(_, node)| node);
+            (self.origin.replaced_at, self.origin.source) = (index, source);
+        }
     }
 
     /// Whether the Store must compute a digest once it has been given the entries up to `emitted`.

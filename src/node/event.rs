@@ -124,7 +124,7 @@ pub(crate) enum ResyncStep {
     /// On the source: return the sessions that belong to its snapshot at this index.
     Sessions { index: Index, reply: Reply<Sessions> },
     /// The file of the source's snapshot is durable here.
-    Install { ticket: u64, meta: Box<SnapshotMeta>, sessions: Box<Sessions> },
+    Install { ticket: u64, source: NodeId, meta: Box<SnapshotMeta>, sessions: Box<Sessions> },
 }
 
 /// The connectivity problems of a node.

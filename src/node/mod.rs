@@ -145,7 +145,10 @@ impl Node {
                 comparer.on_installed(index);
             }
             E::SnapshotBuilt { meta } => snapshots.on_built(core, meta),
-            E::SnapshotFailed { reason } => snapshots.on_failed(core, reason),
+            E::SnapshotFailed { reason } => {
+                snapshots.on_failed(core, reason);
+                self.scrub.withhold(core);
+            }
             E::CaptureReplaced => snapshots.on_capture_replaced(),
             E::Synced { position } => snapshots.on_checkpoint(core, position),
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),
@@ -165,7 +168,7 @@ impl Node {
             E::Transfer { to, reply } => leadership.transfer(core, to, reply),
             E::Resign { reply } => leadership.resign(core, reply),
             E::HandOver { reply } => leadership.resign_now(core, reply),
-            E::Resync(step) => self.resync.handle(core, step),
+            E::Resync(step) => self.on_resync(step),
             E::RaiseTerm { term } => core.raise_term(term),
             E::ResetTime { reply } => self.reset_time(reply),
             E::Status { reply } => reply.send(Ok(self.status())),
@@ -210,6 +213,13 @@ impl Node {
         } else if let Some(now) = self.reads.push(read, core.store.emitted) {
             core.queue_for_store(Effect::Store(Job::Query(vec![now])));
         }
+    }
+
+    fn on_resync(&mut self, step: event::ResyncStep) {
+        if let event::ResyncStep::Install { source, meta, .. } = &step {
+            self.comparer.expect_snapshot(meta.position.index, *source);
+        }
+        self.resync.handle(&mut self.core, step);
     }
 
     fn on_resources(&mut self, resources: disk_space::Resources) {

@@ -73,7 +73,7 @@ impl Resync {
                 let known = self.with_ticket(ticket).map(drop);
                 reply.send(known.ok_or_else(|| not_ready("that node expects no snapshot")));
             }
-            Step::Install { ticket, meta, sessions } => {
+            Step::Install { ticket, meta, sessions, .. } => {
                 let Some(pause) = self.with_ticket(ticket) else { return };
                 (pause.received, pause.moved.0) = (Some((*meta, *sessions)), core.tick);
             }

@@ -122,6 +122,7 @@ impl Scrub {
                 let (generation, retry) = (snapshots.generation(), Some(core.tick));
                 self.findings.push(Finding { file, what, generation, state: None, retry });
                 self.found += 1;
+                self.withhold(core);
                 core.status_changed = true;
             }
             Report::Finished { complete } => {
@@ -136,6 +137,15 @@ impl Scrub {
                 (finding.state, finding.retry) = (Some(state), Some(core.after_timeouts(1)));
                 core.status_changed = true;
             }
+        }
+    }
+
+    /// Marks the newest snapshot as unreadable if it is damaged, so that no caller gets it, and its
+    /// fallback is not deleted.
+    pub(super) fn withhold(&self, core: &mut Core) {
+        let is_damaged = |f: &Finding| matches!(f.file, FileId::Snapshot(p) if is_newest(core, p));
+        if self.findings.iter().any(is_damaged) {
+            core.raw.mut_store().lose_snapshot();
         }
     }
 

@@ -252,7 +252,10 @@ impl Skips {
         let all = || poll.answers.iter().map(|(_, standing)| standing).chain([&own]);
         let skipped: Positions = all().flat_map(|s| &s.skipped).copied().collect();
         if !self.is_listed(index) {
-            return Ok(Verdict::Skip(skipped));
+            return Ok(match poll.awaited.filter(|_| skipped.is_empty()) {
+                Some(node) => Verdict::Wait(format!("node {node} has not answered")),
+                None => Verdict::Skip(skipped),
+            });
         }
         // A snapshot does not show whether its entries were skipped, nor does a state of 0.2.
         let trusts_state = skipped.is_empty() && self.held.protocol >= BY_COMMAND;

@@ -102,9 +102,7 @@ pub trait DurableStore: Send + Sync + 'static {
 
     /// Applies the commands in order and writes `mark`, in one transaction. Returns a reply or a
     /// rejection for each command. As with [`Store::apply`], it must be deterministic, have no side
-    /// effects outside the database, and not call the `Mailbox` of its node. The result must not
-    /// depend on how commands are grouped into batches: after a failure, the next start may pass
-    /// the commands of one entry in a call each, to find the cause.
+    /// effects outside the database, and not call the `Mailbox` of its node.
     ///
     /// # Errors
     /// If the database has failed. The transaction must not have been committed.
@@ -171,6 +169,13 @@ pub trait DurableStore: Send + Sync + 'static {
     /// Whether every replica gives the same reply to a command, byte for byte. See
     /// [`Store::replies_are_comparable`].
     fn replies_are_comparable(&self) -> bool {
+        false
+    }
+
+    /// Whether the commands of one entry may come in separate calls of [`DurableStore::apply`]. It
+    /// lets the library name and skip a single failing command: see
+    /// [`Store::allows_split_entries`].
+    fn allows_split_entries(&self) -> bool {
         false
     }
 
@@ -329,6 +334,10 @@ impl<D: DurableStore> Store for Durable<D> {
 
     fn applied(&self) -> Option<Index> {
         Some(self.applied)
+    }
+
+    fn allows_split_entries(&self) -> bool {
+        self.store.allows_split_entries()
     }
 
     fn applied_commands(&self) -> Option<u32> {

@@ -2,8 +2,8 @@
 //! remembers the skipped keys of a Store that persists its own state (R35).
 //!
 //! The apply task decides, and marks each command with its [`Handling`]. Invariants:
-//! - An entry is split only for a Store that can stop in the middle of it: one in memory, which
-//!   starts over, or [`Durable`](crate::Durable), whose mark counts the commands.
+//! - An entry is split only for a Store that allows it, and can stop in the middle of it: one in
+//!   memory, which starts over, or [`Durable`](crate::Durable), whose mark counts the commands.
 //! - Whether a key counts as skipped depends only on the log and its skips. A key is recorded
 //!   durably before it has an effect, and snapshots carry it.
 
@@ -80,13 +80,17 @@ pub(super) async fn apply<S: Store + ?Sized>(
     let due: Vec<Command<'_>> = batch.iter().copied().filter(is_due).collect();
     // A state machine in memory is locked for a whole entry, and names the command by itself.
     let is_typed = store.internals().is_some();
-    let can_split = done.is_some() || (store.applied().is_none() && !is_typed);
+    let can_stop = done.is_some() || (store.applied().is_none() && !is_typed);
+    let can_split = can_stop && store.allows_split_entries();
     let given = match due.first() {
         Some(first) if can_split && first.handling == Handling::Alone => split(store, &due).await,
         // An empty call resets the digests of replies, or completes the mark of a resumed entry.
         None if !is_typed && done.unwrap_or(0) == 0 => Vec::new(),
         Some(_) | None => store.apply_commands(&due).await,
     };
+    if due.is_empty() && given.iter().any(is_fatal) {
+        return given;
+    }
     let mut given = given.into_iter();
     let mut replies = Vec::with_capacity(batch.len());
     for command in batch {

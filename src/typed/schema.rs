@@ -49,6 +49,10 @@ pub(super) fn of<T: DeserializeOwned>() -> u64 {
 
 /// Returns the hash of `T`, or `None` if a part of it cannot be traced.
 fn traced<T: DeserializeOwned>() -> Option<u64> {
+    // The tracer answers with errors, at which a hand-written `Deserialize` may panic.
+    if cfg!(panic = "abort") {
+        return None;
+    }
     let (mut hash, mut seen, mut paths) = (0, HashSet::new(), vec![Vec::new()]);
     for _ in 0..MAX_PARTS {
         let Some(path) = paths.pop() else { return Some(hash) };
@@ -298,7 +302,8 @@ impl<'de> de::SeqAccess<'de> for Child<'_> {
         seed: S,
     ) -> Result<Option<S::Value>, Error> {
         let Some(index) = self.index.checked_sub(1) else {
-            return self.trace(seed).map(Some);
+            // A visitor that skips bad elements must reach an end.
+            return if self.is_traced { Ok(None) } else { self.trace(seed).map(Some) };
         };
         self.index = index;
         sample(seed).map(Some)
@@ -312,6 +317,9 @@ impl<'de> de::MapAccess<'de> for Child<'_> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, Error> {
+        if self.name.is_none() && mem::replace(&mut self.is_traced, true) {
+            return Ok(None);
+        }
         self.identify(seed).map(Some)
     }
 
@@ -325,6 +333,7 @@ impl<'de> de::MapAccess<'de> for Child<'_> {
         value: V,
     ) -> Result<Option<(K::Value, V::Value)>, Error> {
         match self.index {
+            _ if self.is_traced => Ok(None),
             0 => self.trace(key).and(Err(refusal())),
             _ => self.trace(value).and(Err(refusal())),
         }

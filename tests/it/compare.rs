@@ -187,3 +187,23 @@ async fn an_isolated_replica_refuses_reads_and_gives_up_leadership() {
     all(&nodes, Level::Healthy).await;
     assert_eq!(nodes[0].query(Vec::new()).await.unwrap(), b"2");
 }
+
+/// These Stores have no digest, so no later comparison corrects the verdict.
+#[tokio::test]
+async fn a_resynced_replica_counts_with_its_source_and_not_with_the_leader() {
+    let (nodes, stores) = cluster(Checks::default(), [0; 3]).await;
+    for (more, store) in (0..).zip(&stores) {
+        store.change(|state| (state.count, state.digest) = (state.count + more, Digest::Missing));
+    }
+    nodes[0].propose("x").await.unwrap();
+    let until = async |wanted: &str| {
+        nodes[0].wait_for(|status| status.health.contains(wanted)).await.unwrap();
+    };
+    until("node 1 / node 2 / node 3").await;
+    assert_fails(nodes[0].resync(3).await, "resync_from");
+    nodes[0].resync_from(3, 2).await.unwrap();
+    until("node 1 differs from nodes 2, 3").await;
+    nodes[1].resync(1).await.unwrap();
+    all(&nodes, Level::Healthy).await;
+    assert_eq!(nodes[0].query(Vec::new()).await.unwrap(), b"3");
+}

@@ -17,10 +17,13 @@ use crate::support::{
     Calls, Running, Spawn, addrs, assert_contains, crash_all, in_memory, on_disk, within_limit,
 };
 
+/// The words and the mark.
+type Committed = (Vec<u8>, Option<[u8; Mark::SIZE]>);
+
 /// The concatenation of its commands. It works in memory, and as a database that outlives a run.
 #[derive(Clone, Debug, Default)]
 struct Words {
-    committed: Arc<Mutex<(Vec<u8>, Option<[u8; Mark::SIZE]>)>>,
+    committed: Arc<Mutex<Committed>>,
     is_fixed: bool,
 }
 
@@ -86,6 +89,10 @@ impl DurableStore for Words {
         snapshot.read_to_end(&mut words)?;
         *self.committed.lock().unwrap() = (words, Some(mark.to_bytes()));
         Ok(())
+    }
+
+    fn allows_split_entries(&self) -> bool {
+        true
     }
 
     /// No test repeats a key that the Store has seen.

@@ -225,7 +225,7 @@ impl Target {
         if file.take(|_, writer| writer.finish()).await? != meta {
             return Err(not_ready("another file of the same name is in use".to_owned()));
         }
-        let install = ResyncStep::Install { ticket, meta: Box::new(meta), sessions };
+        let install = ResyncStep::Install { ticket, source, meta: Box::new(meta), sessions };
         group.inbox.complete(Event::Resync(install));
         Ok(index)
     }

@@ -108,11 +108,17 @@ impl Writer {
             return Ok(Repair::CompactThrough(older.map(|s| s.max).max().unwrap_or(0)));
         }
         let damaged = &mut self.scrubbing.damaged;
-        if let Some((_, path)) = damaged.iter().find(|(damaged, _)| *damaged == generation)
-            && let Err(error) = self.vfs.remove(path)
-            && error.kind() != ErrorKind::NotFound
-        {
-            return Ok(blocked(io_error("remove segment", path)(error)));
+        if let Some((_, path)) = damaged.iter().find(|(damaged, _)| *damaged == generation) {
+            // A start reads every segment, so a power loss must not bring this one back.
+            let removed = match self.vfs.remove(path) {
+                Err(e) if e.kind() != ErrorKind::NotFound => {
+                    Err(io_error("remove segment", path)(e))
+                }
+                _ => path.parent().map_or(Ok(()), |dir| sync_dir(&*self.vfs, dir)),
+            };
+            if let Err(error) = removed {
+                return Ok(blocked(error));
+            }
         }
         damaged.retain(|(damaged, _)| *damaged != generation);
         Ok(Repair::Done)

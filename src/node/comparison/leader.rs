@@ -97,14 +97,17 @@ impl Leader {
         {
             return;
         }
-        if member.origin.replace(origin) != Some(origin) {
+        let is_new = member.origin.replace(origin) != Some(origin);
+        if is_new {
             // A restarted member applies old entries again, perhaps with another program.
             member.cursor = Cursor::default();
             self.poll.iter_mut().for_each(|poll| poll.forget(from));
             self.recheck |= verdict.class_of(from).is_some();
             core.status_changed = true;
         }
+        // The range of a first answer continues the former cursor.
         if let (Some(range), Some(history), Some(own)) = (&answer.range, history, own)
+            && !is_new
             && let Some((index, digest)) =
                 member.cursor.on_answer(history, range, own.program == origin.program)
             && !self.poll.as_ref().is_some_and(|poll| poll.precedes(core, index))
@@ -166,7 +169,11 @@ impl Leader {
             }
         }
         for (id, origin) in self.members.iter().filter_map(|(id, m)| Some((*id, m.origin?))) {
-            verdict.follow_leader(id, origin.replaced_at, core.raft_id());
+            let source = match origin.source {
+                0 => Some(core.raft_id()),
+                node => core.members().iter().find(|m| m.node_id == node).map(|m| m.raft_id),
+            };
+            verdict.follow(id, origin.replaced_at, source);
         }
         verdict.prune(is_member);
         if differed && !verdict.has_difference() {

@@ -187,17 +187,17 @@ impl Verdict {
         }
     }
 
-    /// Records that a member has replaced its state by the leader's at `index`.
-    pub(super) fn follow_leader(&mut self, id: RaftId, index: Index, leader: RaftId) {
-        let is_outdated = |member: &Placed| member.id == id && member.seen_at <= index;
-        let (from, to) = (self.class_of(id), self.class_of(leader));
+    /// Records that a member has replaced its state by that of `source` at `index`.
+    pub(super) fn follow(&mut self, id: RaftId, index: Index, source: Option<RaftId>) {
+        let is_outdated = |member: &Placed| member.id == id && member.seen_at < index;
+        let (from, to) = (self.class_of(id), source.and_then(|source| self.class_of(source)));
         let Some(class) = from.filter(|_| from != to).map(|from| &mut self.classes[from]) else {
             return;
         };
         if class.members.extract_if(.., |member| is_outdated(member)).count() > 0
             && let Some(to) = to
         {
-            self.classes[to].members.push(Placed { id, seen_at: index.saturating_add(1) });
+            self.classes[to].members.push(Placed { id, seen_at: index });
         }
     }
 
@@ -324,9 +324,9 @@ mod tests {
         let mut verdict = Verdict::default();
         verdict.split(&groups("12 3"), 10, true);
         verdict.replace(&groups("123"), 9);
-        verdict.follow_leader(3, 9, 1);
+        verdict.follow(3, 10, Some(1));
         assert_eq!(classes(&mut verdict), "12 3");
-        verdict.follow_leader(3, 10, 1);
+        verdict.follow(3, 11, Some(1));
         assert_eq!(classes(&mut verdict), "");
     }
 }

@@ -60,6 +60,9 @@ pub(super) struct Origin {
     /// The last index at which this run replaced its state by a peer's snapshot or by a backup.
     #[prost(uint64, tag = "4")]
     pub(super) replaced_at: Index,
+    /// The member from which a resync took that state; 0: the leader.
+    #[prost(uint64, tag = "5")]
+    pub(super) source: NodeId,
 }
 
 /// The entries after `after`, up to and including `through`.

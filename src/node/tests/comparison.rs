@@ -71,7 +71,7 @@ fn a_restarted_leader_learns_the_verdict_from_a_follower() {
     c.tick_all(4);
     c.crash(3);
     c.restart(1);
-    assert_eq!(minority(&mut c, 1), []);
+    assert!(minority(&mut c, 1).is_empty());
     // Node 2 grants no vote while it still counts on its leader.
     (0..40).for_each(|_| c.tick(2));
     c.net.clear();

@@ -54,7 +54,7 @@ fn deliver(c: &mut Cluster, (file, sessions): (File, Sessions)) -> Index {
     let (meta, sessions) = (Box::new(file.meta.clone()), Box::new(sessions));
     let index = meta.position.index;
     c.at(3).disk.add_file(file);
-    c.event(3, Event::Resync(ResyncStep::Install { ticket: TICKET, meta, sessions }));
+    c.event(3, Event::Resync(ResyncStep::Install { ticket: TICKET, source: 1, meta, sessions }));
     index
 }
 
@@ -128,7 +128,7 @@ fn r34_an_idle_cluster_gets_an_entry_because_the_snapshot_must_be_newer_than_the
     let (_, mut decided) = pause(&mut c);
     let (file, sessions) = offer(&mut c);
     let (meta, sessions) = (Box::new(file.meta), Box::new(sessions));
-    c.event(3, Event::Resync(ResyncStep::Install { ticket: TICKET, meta, sessions }));
+    c.event(3, Event::Resync(ResyncStep::Install { ticket: TICKET, source: 1, meta, sessions }));
     assert!(matches!(decided.answer(), Some(Err(Error::NotReady { .. }))));
 
     let (above, _decided) = pause(&mut c);

@@ -162,7 +162,8 @@ impl<'a> Session<'a> {
     /// Creates a Store, and restores a snapshot.
     pub(super) async fn restore(self, snapshot: &Checkpoint) -> Result<Replica<'a>, Fault> {
         let (mut replica, bytes) = (self.open().await?, snapshot.state.bytes.clone());
-        let mut stream = Snapshot::new(snapshot.index, bytes.len() as u64, Cursor::new(bytes));
+        let mut stream =
+            Snapshot::new(snapshot.index, bytes.len() as u64, Cursor::new(bytes)).of_replica();
         let restored = replica.store.restore_from(&mut stream);
         self.call(snapshot.index, "restoring the snapshot", restored).await?;
         Ok(Replica { index: snapshot.index, ..replica })

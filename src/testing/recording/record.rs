@@ -89,7 +89,7 @@ async fn log(
         };
         let reply = replica.apply(&entry).await?;
         entries.push((entry, reply));
-        if (proposals.len() - entries.len()) % interval == 0 {
+        if (proposals.len() - entries.len()).is_multiple_of(interval) {
             snapshots.push(checkpoint(&replica, index).await?);
         }
     }

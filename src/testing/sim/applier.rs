@@ -263,7 +263,8 @@ impl World {
             Err(_) if r.jobs.covers(index) => return Ok(()),
             data => data.map_err(|e| Cause::Files(e.into()))?,
         };
-        let mut snapshot = Snapshot::new(index, data.len() as u64, Cursor::new(data.clone()));
+        let mut snapshot =
+            Snapshot::new(index, data.len() as u64, Cursor::new(data.clone())).of_replica();
         let call = r.store.restore_from(&mut snapshot);
         let restored = self.caller.must(id, "restore", Some(&data), call);
         check_restore(&snapshot, Ok(restored)).map_err(|e| Cause::Store(e.of_snapshot(), None))?;

@@ -34,7 +34,7 @@ enum Stage {
     /// The Store of the source must apply this index.
     Apply(Index),
     Snapshot(Waiter<SnapshotMeta>),
-    Sessions(SnapshotMeta, Vec<u8>, Waiter<Sessions>),
+    Sessions(Box<SnapshotMeta>, Vec<u8>, Waiter<Sessions>),
     Install,
 }
 
@@ -103,18 +103,18 @@ impl World {
                 let (meta, body) = (reader.meta().clone(), reader.read_all().ok()?);
                 let index = meta.position.index;
                 let known = self.ask_step(source, |reply| ResyncStep::Sessions { index, reply });
-                Stage::Sessions(meta, body, known)
+                Stage::Sessions(Box::new(meta), body, known)
             }
             Stage::Sessions(meta, body, known) => {
                 let Some(sessions) = known.answer() else { return Some(()) };
                 let sessions = Box::new(sessions.ok()?);
-                let mut file = self.alive(id, epoch)?.snapshots.receive(meta.clone()).ok()?;
+                let mut file = self.alive(id, epoch)?.snapshots.receive(*meta.clone()).ok()?;
                 file.write(body).ok()?;
                 let meta = Box::new(file.finish().ok()?);
                 self.complete(
                     id,
                     epoch,
-                    Event::Resync(ResyncStep::Install { ticket, meta, sessions }),
+                    Event::Resync(ResyncStep::Install { ticket, source, meta, sessions }),
                 );
                 Stage::Install
             }

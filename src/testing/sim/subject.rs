@@ -303,6 +303,10 @@ impl Disk {
 }
 
 impl DurableStore for Disk {
+    fn allows_split_entries(&self) -> bool {
+        true
+    }
+
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
         Ok(self.image.mark)
     }

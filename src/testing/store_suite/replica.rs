@@ -214,7 +214,8 @@ impl<S: Store> Replica<S> {
     /// Restores a snapshot that was taken at this index.
     pub(super) async fn restore(&mut self, snapshot: &[u8], index: Index) -> Result<(), Fault> {
         let mut stream =
-            Snapshot::new(index, snapshot.len() as u64, Cursor::new(snapshot.to_vec()));
+            Snapshot::new(index, snapshot.len() as u64, Cursor::new(snapshot.to_vec()))
+                .of_replica();
         let call = self.store.restore_from(&mut stream);
         let restored = contained(&self.progress, self.pace, "restore", [snapshot], call).await?;
         restored

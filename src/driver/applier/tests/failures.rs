@@ -23,6 +23,10 @@ struct Database {
 }
 
 impl DurableStore for Database {
+    fn allows_split_entries(&self) -> bool {
+        true
+    }
+
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
         self.calls.lock().unwrap().push("mark".to_owned());
         Ok(None)

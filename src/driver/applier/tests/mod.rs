@@ -65,6 +65,10 @@ struct Scripted {
 
 #[async_trait]
 impl Store for Scripted {
+    fn allows_split_entries(&self) -> bool {
+        true
+    }
+
     async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
         assert!(self.running.try_write().is_ok(), "a query ran beside an apply");
         let text = String::from_utf8_lossy(message).into_owned();
