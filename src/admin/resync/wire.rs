@@ -144,8 +144,15 @@ pub(super) async fn send(group: &Group, node: NodeId, number: u64, step: Step) -
     let request = Request { cluster, to: raft_id, number, step: Some(step) };
     let order = [ORDER, &request.encode_to_vec()].concat().into();
     let request = pb::Request { order, ..pb::Request::default() };
-    let peer = view.reach(Leader { id: node, addr });
-    group.send(&peer, request, group.host.config.request_timeout).await
+    let (recorded, timeout) = (Leader { id: node, addr }, group.host.config.request_timeout);
+    let known = view.reach(recorded.clone());
+    match group.send(&known, request.clone(), timeout).await {
+        // Followers rarely contact each other, so the address that one has announced may be stale.
+        Err(Error::Unreachable { .. }) if known.addr != recorded.addr => {
+            group.send(&recorded, request, timeout).await
+        }
+        answer => answer,
+    }
 }
 
 /// Decodes an order, and checks that it is meant for this member.

@@ -47,8 +47,10 @@ impl World {
             names.into_iter().map(move |name| Path::new(dir).join(name))
         };
         let is_checked = |path: &PathBuf| {
-            path.ends_with("identity")
-                || path.extension().is_some_and(|e| e == "seg" || e == "snap")
+            // No node reads the backup of a resync, and none could replace it.
+            let is_backup = path.to_string_lossy().contains("before-resync");
+            let is_data = path.extension().is_some_and(|e| e == "seg" || e == "snap");
+            path.ends_with("identity") || (is_data && !is_backup)
         };
         // Most bytes of a segment are zeros that were never used.
         let used =
