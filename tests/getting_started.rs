@@ -90,7 +90,7 @@ async fn the_getting_started_program_replicates_leaves_and_resumes() {
 
 #[test]
 fn the_manual_lists_every_setting() {
-    let config = format!("{:#?}", Config::default());
+    let config = format!("{:#?}\n{:#?}", Config::default(), raftline::Checks::default());
     let mut fields: Vec<_> = config.lines().filter_map(|l| l.trim().split_once(':')).collect();
     let page = include_str!("../docs/settings.md");
     assert_eq!(page.lines().filter(|line| line.starts_with("| `")).count(), fields.len());

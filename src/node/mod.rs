@@ -145,10 +145,7 @@ impl Node {
                 comparer.on_installed(index);
             }
             E::SnapshotBuilt { meta } => snapshots.on_built(core, meta),
-            E::SnapshotFailed { reason } => {
-                snapshots.on_failed(core, reason);
-                self.scrub.withhold(core);
-            }
+            E::SnapshotFailed { reason } => self.on_snapshot_failed(reason),
             E::CaptureReplaced => snapshots.on_capture_replaced(),
             E::Synced { position } => snapshots.on_checkpoint(core, position),
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),
@@ -213,6 +210,11 @@ impl Node {
         } else if let Some(now) = self.reads.push(read, core.store.emitted) {
             core.queue_for_store(Effect::Store(Job::Query(vec![now])));
         }
+    }
+
+    fn on_snapshot_failed(&mut self, reason: String) {
+        self.snapshots.on_failed(&mut self.core, reason);
+        self.scrub.withhold(&mut self.core);
     }
 
     fn on_resync(&mut self, step: event::ResyncStep) {

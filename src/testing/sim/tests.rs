@@ -206,7 +206,7 @@ fn a_store_that_hangs_is_named() {
 fn a_panic_of_a_store_is_reported_with_its_input() {
     let failure = run_with(&Plan::calm(1), flawed(Flaw::Panics)).expect_err("a panic");
     assert!(failure.reason.contains("apply panicked: five is too much"), "{failure}");
-    let place = failure.reason.contains("five is too much (at src/testing/sim/tests.rs:");
+    let place = failure.reason.contains(") (at src/testing/sim/tests.rs:");
     assert!(place && failure.reason.contains("the command was \"+"), "{failure}");
     let failure = run_with(&Plan::calm(1), flawed(Flaw::PanicsInQuery)).expect_err("a panic");
     let named = failure.reason.contains("panics in query of \"sum\": no questions (at src/");
