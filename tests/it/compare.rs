@@ -207,3 +207,86 @@ async fn a_resynced_replica_counts_with_its_source_and_not_with_the_leader() {
     all(&nodes, Level::Healthy).await;
     assert_eq!(nodes[0].query(Vec::new()).await.unwrap(), b"3");
 }
+
+mod typed {
+    use std::collections::{HashMap, HashSet};
+
+    use raftline::typed::{Handle, Machine};
+    use raftline::{Context, StateMachine};
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct Waiters {
+        names: HashMap<u64, HashSet<u64>>,
+        queue: Vec<u64>,
+    }
+
+    impl StateMachine for Waiters {
+        /// None queues all names in the order of the map, which differs between replicas.
+        type Command = Option<u64>;
+        type Reply = Vec<u64>;
+
+        fn apply(&mut self, name: Option<u64>, _: &Context) -> Vec<u64> {
+            match name {
+                Some(name) => drop(self.names.insert(name, (0..name).collect())),
+                None => self.queue.extend(self.names.keys()),
+            }
+            self.names.keys().copied().collect()
+        }
+    }
+
+    /// The next version of the program, with another field.
+    #[derive(Default, Serialize, Deserialize)]
+    struct Upgraded {
+        waiters: Waiters,
+        #[serde(default)]
+        limit: u64,
+    }
+
+    impl StateMachine for Upgraded {
+        type Command = Option<u64>;
+        type Reply = Vec<u64>;
+
+        fn apply(&mut self, name: Option<u64>, context: &Context) -> Vec<u64> {
+            self.waiters.apply(name, context)
+        }
+    }
+
+    fn start<M: StateMachine + Default>(network: &MemoryNetwork, id: u64) -> Handle<M> {
+        let machine = Machine::<M>::new(M::default());
+        let config = Config { own_thread: false, durability: Durability::Volatile, ..config() };
+        let node = in_memory(network, id, machine.clone(), config).spawn_start(id, &addrs(3));
+        machine.handle(node.mailbox)
+    }
+
+    /// Adds 30 names, compares, and returns the result once it is clear that no reply has differed.
+    async fn fill(handle: &Handle<Waiters>) -> raftline::Comparison {
+        all(std::slice::from_ref(handle.mailbox()), Level::Healthy).await;
+        for name in 0..30 {
+            handle.propose(Some(name)).await.unwrap();
+        }
+        let comparison = handle.mailbox().compare().await.unwrap();
+        let health = handle.mailbox().with_timeout(Duration::from_secs(2));
+        assert!(health.wait_for(|status| status.health.contains("differ")).await.is_err());
+        comparison
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_order_of_a_hash_map_is_a_difference_only_once_it_is_stored() {
+        let network = MemoryNetwork::new(1);
+        let nodes = [1, 2, 3].map(|id| start::<Waiters>(&network, id));
+        assert!(fill(&nodes[0]).await.all_agree());
+        nodes[0].propose(None).await.unwrap();
+        assert_eq!(nodes[1].mailbox().compare().await.unwrap().groups, [[1], [2], [3]]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_field_is_no_difference_even_without_a_new_program_version() {
+        let network = MemoryNetwork::new(1);
+        let old = [1, 2].map(|id| start::<Waiters>(&network, id));
+        let _new = start::<Upgraded>(&network, 3);
+        assert_eq!(fill(&old[0]).await.left_out, [(3, LeftOut::OtherProgram)]);
+    }
+}
