@@ -56,6 +56,7 @@ use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;
 use crate::store::digest::of_last_batch;
+use crate::store::skipping::resumes;
 use crate::types::Index;
 use capture::SnapshotSlot;
 use notes::{Note, Notes};
@@ -272,8 +273,11 @@ impl<S: Store> Task<S> {
                 continue;
             }
             let rest = entries.get_mut(done..).unwrap_or_default();
-            let most =
-                if self.resumes() { 1 } else { self.suspects.batch_len(rest).min(MAX_BATCH) };
+            let most = if resumes(&*self.store) {
+                1
+            } else {
+                self.suspects.batch_len(rest).min(MAX_BATCH)
+            };
             let count = self.skips.batch_len(rest.get(..most).unwrap_or_default());
             done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;
         }
@@ -285,7 +289,8 @@ impl<S: Store> Task<S> {
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
         let mut batch = Batch::new(entries, &self.skips.whole, self.applied)?;
         let first = entries.first().map_or(batch.last, |first| first.index);
-        let split = self.resumes() || self.suspects.splits(first) || self.skips.is_on_trial(first);
+        let split =
+            resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
         batch.mark(&self.skips.recorded(first), split);
         let Batch { proposals, counts, last, bytes } = batch;
         self.note_call(first, last).await;
@@ -322,11 +327,6 @@ impl<S: Store> Task<S> {
         self.shared.group.inbox.applied(last, digests);
         self.yield_if_busy().await;
         Ok(counts.len())
-    }
-
-    /// Whether the Store holds a part of the next entry, which an earlier run has split.
-    fn resumes(&self) -> bool {
-        self.store.applied_commands().is_some_and(|count| count > 0)
     }
 
     async fn query(&mut self, reads: Vec<Read>) {

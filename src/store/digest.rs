@@ -176,7 +176,7 @@ pub trait Internals {
 /// Describes the program with this `Config::program_version` and this Store.
 pub(crate) fn program(version: u32, store: &dyn Store) -> Program {
     let id = mix(mix(FORMAT, version.into()), store.internals().map_or(0, Internals::schema));
-    let resumes = store.applied_commands().is_some_and(|count| count > 0);
+    let resumes = super::skipping::resumes(store);
     Program { id, compares_replies: store.replies_are_comparable(), resumes }
 }
 

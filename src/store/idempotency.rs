@@ -114,7 +114,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
     pub(crate) fn new(store: Box<S>, feed: Arc<Feed>) -> Self {
         let applied = store.applied();
         // The replies to the first commands of a resumed entry are lost, so the feed omits it.
-        let resumes = store.applied_commands().is_some_and(|count| count > 0);
+        let resumes = skipping::resumes(&*store);
         feed.restored(applied.unwrap_or(0) + u64::from(resumes));
         let cache = IdempotencyCache::new(!store.repeats_are_equal());
         let in_memory = Arc::new(applied.is_none().into());

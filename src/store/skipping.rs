@@ -51,6 +51,11 @@ pub(crate) enum Handling {
 #[error(transparent)]
 pub(crate) struct Isolated(pub(crate) Error);
 
+/// Whether the Store holds a part of the next entry, which an earlier run has split.
+pub(crate) fn resumes<S: Store + ?Sized>(store: &S) -> bool {
+    store.applied_commands().is_some_and(|count| count > 0)
+}
+
 fn is_fatal(reply: &Result<Vec<u8>>) -> bool {
     !matches!(reply, Ok(_) | Err(Error::Rejected(_)))
 }

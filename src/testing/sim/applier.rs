@@ -22,6 +22,7 @@ use crate::replica::job_queue::skip_covered;
 use crate::replica::whole_state::{check_restore, check_sync};
 use crate::rng::Rng;
 use crate::store::Store;
+use crate::store::skipping::resumes;
 use crate::store::stream::{Capture, Snapshot};
 use crate::testing::contain::last_place;
 use crate::testing::text::{shown, shown_all};
@@ -107,9 +108,11 @@ impl World {
                 skip_covered(entries.drain(entries.len() - left..));
                 break;
             }
-            let allowed = rest.get(..r.suspects.batch_len(rest)).unwrap_or_default();
+            let resumes = resumes(&*r.store);
+            let most = if resumes { 1 } else { r.suspects.batch_len(rest) };
+            let allowed = rest.get(..most).unwrap_or_default();
             let mut batch = Batch::new(allowed, &skip, r.applied).map_err(Cause::Node)?;
-            batch.mark(&BTreeSet::new(), r.suspects.splits(first));
+            batch.mark(&BTreeSet::new(), resumes || r.suspects.splits(first));
             if let Some(notes) = r.suspects.during(first, batch.last) {
                 (m.notes, r.suspects.notes) = (notes.clone(), notes);
             }
@@ -130,7 +133,8 @@ impl World {
             };
             let blame = blame(&batch, &answers);
             let (answers, failure) = examine(&batch.proposals, answers);
-            if failure.is_none() && self.divergence.is_none() {
+            // The replies to the first part of a resumed entry are lost. Later ones show its effect.
+            if failure.is_none() && self.divergence.is_none() && !resumes {
                 self.oracle.answered(id, &batch, &answers, &mut self.marks);
             }
             drop(batch);

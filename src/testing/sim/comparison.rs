@@ -155,10 +155,12 @@ impl World {
         found.is_some_and(|found| {
             let mut groups = [vec![found.majority], found.others].concat();
             groups.retain(|group| !group.is_empty());
-            let others = members.iter().copied().filter(|other| *other != node).collect();
+            // A machine that has restarted since the phase began may be in the group too.
+            let has_others =
+                |group: &Vec<_>| members.iter().all(|m| *m == node || group.contains(m));
             (found.since, found.in_replies, groups.len()) == (index, true, 2)
                 && groups.contains(&vec![node])
-                && groups.contains(&others)
+                && groups.iter().any(has_others)
         })
     }
 
