@@ -14,11 +14,16 @@ use crate::status::comparison::Comparison;
 use crate::types::digest::{ReplyDigest, RoundId};
 use crate::types::{RaftId, Term};
 
+/// The origin of a member is forgotten after this many election timeouts without an answer.
+const SILENT_TIMEOUTS: u64 = 2;
+
 /// What the leader knows about one member, or about itself.
 #[derive(Debug, Default)]
 struct Member {
-    /// None if it has not answered yet. Older releases never do.
+    /// None if it has not answered lately. Older releases never do.
     origin: Option<Origin>,
+    /// The tick of the last answer.
+    answered: u64,
     cursor: Cursor,
     /// The tick of the last question.
     asked: Option<u64>,
@@ -61,7 +66,7 @@ impl Leader {
         history: Option<&History>,
         verdict: &Verdict,
     ) -> Option<Question> {
-        let Member { asked, cursor, origin } = self.members.entry(to).or_default();
+        let Member { asked, cursor, origin, .. } = self.members.entry(to).or_default();
         if asked.replace(core.tick) == Some(core.tick) {
             return self.announcement(to);
         }
@@ -97,6 +102,7 @@ impl Leader {
         {
             return;
         }
+        member.answered = core.tick;
         let is_new = member.origin.replace(origin) != Some(origin);
         if is_new {
             // A restarted member applies old entries again, perhaps with another program.
@@ -146,6 +152,11 @@ impl Leader {
         let is_member = |id: RaftId| core.members().iter().any(|member| member.raft_id == id);
         let differed = verdict.has_difference();
         self.members.retain(|id, _| is_member(*id));
+        // A member that no longer answers may have gone back to an older release.
+        let oldest = core.tick.saturating_sub(SILENT_TIMEOUTS * core.limits.election_tick);
+        for (_, member) in self.members.iter_mut().filter(|(_, member)| member.answered < oldest) {
+            member.origin = None;
+        }
         self.callers.retain(|caller| !caller.is_closed());
         // A member that was away when the difference was found may decide the majority.
         if self.poll.is_none() && verdict.in_replies {

@@ -21,8 +21,7 @@ const GRACE_TIMEOUTS: u64 = 60;
 const SLOWER: u64 = 3;
 /// A round in which no member finishes ends after this many election timeouts: a day by default.
 const LONGEST_TIMEOUTS: u64 = 86_400;
-/// An active member that has not acknowledged a round after this many election timeouts is left
-/// out.
+/// An active member that answers no question is left out after this many election timeouts.
 const ACKNOWLEDGE_TIMEOUTS: u64 = 2;
 
 /// This member's part in a round.
@@ -127,7 +126,7 @@ impl Round {
         Some(match self.members.get(&id).copied() {
             Some((program, Some(result))) => result.map(|digest| Sample { id, program, digest }),
             _ if is_silent => Err(LeftOut::Unreachable),
-            None if is_overdue && !compares => Err(LeftOut::OlderRelease),
+            _ if is_overdue && !compares => Err(LeftOut::OlderRelease),
             _ if core.tick >= self.deadline => Err(LeftOut::TooSlow),
             Some((_, None)) | None => return None,
         })

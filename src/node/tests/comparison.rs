@@ -34,10 +34,11 @@ fn every_store_stops_at_the_index_while_writes_continue() {
 }
 
 #[test]
-fn a_member_of_an_earlier_release_is_left_out() {
+fn a_member_that_went_back_to_an_earlier_release_is_left_out() {
     let mut c = Cluster::new(1).led(3);
+    assert!(compare(&mut c, |c| c.tick_all(1)).all_agree());
     c.at(3).store.state.push("wrong".to_owned());
-    // A new term, in which node 3 neither reads nor sends attachments.
+    // From now on, node 3 neither reads nor sends attachments.
     let tick = |c: &mut Cluster| {
         c.up().into_iter().for_each(|id| c.tick(id));
         while let Some(mut packet) = c.net.pop_front() {
@@ -47,10 +48,6 @@ fn a_member_of_an_earlier_release_is_left_out() {
             c.transmit(packet, Cluster::deliver);
         }
     };
-    for (from, to) in [(1, 2), (2, 1)] {
-        c.transfer(from, Some(to), "transfer");
-        (0..3).for_each(|_| tick(&mut c));
-    }
     let Comparison { groups, left_out, .. } = compare(&mut c, tick);
     assert_eq!((groups, left_out), (vec![vec![1, 2]], vec![(3, LeftOut::OlderRelease)]));
 }
