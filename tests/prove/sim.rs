@@ -45,8 +45,20 @@ pub(crate) struct Args {
 
 /// Seeds that hit coverage marks which thousands of random seeds may miss. `--all-marks` runs them
 /// first. A change to the node can change what they hit, so each run prints replacement candidates.
-const RARE: &[u64] =
-    &[920_000_000_291, 920_000_000_376, 920_000_000_474, 920_000_001_242, 920_000_001_301];
+const RARE: &[u64] = &[
+    700_000_000_243,
+    700_000_000_350,
+    700_000_000_400,
+    700_000_000_475,
+    700_000_000_737,
+    700_000_000_806,
+    700_000_002_745,
+    920_000_000_291,
+    920_000_000_376,
+    920_000_000_474,
+    920_000_001_242,
+    920_000_001_301,
+];
 /// A coverage mark counts as rare if this many seeds have not hit it.
 const RARE_AFTER: u64 = 200;
 
