@@ -97,7 +97,7 @@ pub(super) struct Response {
 /// The member with this node id.
 ///
 /// # Errors
-/// `Membership` if there is none, or it has no data directory yet.
+/// `Membership` if this node id is not in the membership, or that member has not joined yet.
 pub(super) fn member(group: &Group, node: NodeId) -> Result<Member> {
     let view = group.host.view();
     let member = view.membership.as_ref().and_then(|m| m.by_node(node));

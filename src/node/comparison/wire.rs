@@ -77,7 +77,7 @@ pub(super) struct Range {
     pub(super) sums: Vec<u64>,
 }
 
-/// The digest of a member's state, or the reason why there is none.
+/// The digest of a member's state, or the code of the reason why its Store computed no digest.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(super) struct Hashed {
     #[prost(fixed64, tag = "1")]
