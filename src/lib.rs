@@ -113,7 +113,7 @@ pub use store::feed::{Change, Missed};
 pub use store::stream::{BoxError, Capture, Snapshot};
 pub use store::{Command, Committed, Context, Store};
 #[cfg(feature = "typed")]
-pub use typed::StateMachine;
+pub use typed::{Queries, StateMachine};
 pub use types::{
     ClusterId, ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Index, Member,
     MemberRole, Membership, Message, NodeId, Position, Progress, RaftId, SnapshotMeta, Term,

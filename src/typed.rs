@@ -14,6 +14,7 @@ mod digest;
 mod dropped;
 mod handle;
 mod narrow;
+mod replicated;
 mod scalar;
 mod schema;
 mod shape;
@@ -43,6 +44,7 @@ use crate::types::digest::mix;
 pub use codec::MessagePack;
 use codec::{Subject, Unchecked, decode_as, decode_noting, decode_stored};
 pub use handle::Handle;
+pub use replicated::{Queries, Queryable, Replicated};
 
 const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or by an older or newer \
     version of this one. Run a program that can read it on this node: if a field or variant was \

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::TryLockError;
 
 use super::codec::{Checked, decode_stored, encode_checked};
-use super::{Codec, Machine, MessagePack, StateMachine, depth, lost_reply};
+use super::{Codec, Machine, MessagePack, Replicated, StateMachine, depth, lost_reply};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::types::Index;
@@ -27,7 +27,7 @@ impl<M, C> fmt::Debug for Handle<M, C> {
     }
 }
 
-impl<M: StateMachine, C: Codec> Handle<M, C> {
+impl<M: Replicated, C: Codec> Handle<M, C> {
     /// Replicates a command, and returns the reply of [`StateMachine::apply`].
     ///
     /// # Errors
@@ -59,7 +59,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// Encodes a command, and waits until every member can read it. Returns a mailbox with the rest
     /// of the deadline.
     async fn prepare(&self, command: M::Command) -> Result<(Mailbox, Vec<u8>)> {
-        let program = M::needs(&command);
+        let program = M::required_version(&command);
         let Checked { bytes, protocol } = match encode_checked::<_, C>(&command) {
             Ok(checked) => checked,
             Err(reason) => {
@@ -76,6 +76,13 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         decode_stored::<_, C>(reply).map_err(|reason| lost_reply("decoded", &reason))
     }
 
+    /// The mailbox of the node, for status, membership, leadership and shutdown.
+    pub fn mailbox(&self) -> &Mailbox {
+        &self.mailbox
+    }
+}
+
+impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// Reads this node's state linearizably: `inspect` sees every write that was acknowledged
     /// before the call. Keep it short, because it blocks applies on this node.
     ///
@@ -111,10 +118,5 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
             self.mailbox.check_caller()?;
         }
         Ok(inspect(&self.shared.state.read().map_err(|_| Error::ShuttingDown)?.machine))
-    }
-
-    /// The mailbox of the node, for status, membership, leadership and shutdown.
-    pub fn mailbox(&self) -> &Mailbox {
-        &self.mailbox
     }
 }

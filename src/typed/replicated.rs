@@ -1,0 +1,83 @@
+//! The types that callers exchange with a replicated state, wherever that state is stored.
+
+use std::future::Future;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{Codec, Handle, StateMachine};
+use crate::error::{Error, Result};
+use crate::types::Index;
+
+/// A typed state, in memory or in a database. The library implements it for every [`StateMachine`];
+/// name it only in generic code.
+pub trait Replicated: Send + Sync + 'static {
+    /// The type of the commands that callers propose.
+    type Command: Serialize + DeserializeOwned;
+    /// The reply to a command.
+    type Reply: Serialize + DeserializeOwned;
+
+    /// As [`StateMachine::needs`].
+    fn required_version(command: &Self::Command) -> u32;
+}
+
+impl<M: StateMachine> Replicated for M {
+    type Command = M::Command;
+    type Reply = M::Reply;
+
+    fn required_version(command: &Self::Command) -> u32 {
+        M::needs(command)
+    }
+}
+
+/// The reads of a [`StateMachine`] that can be sent over the network, which the closure of
+/// [`Handle::read`] cannot.
+pub trait Queries: StateMachine {
+    /// The type of the queries.
+    type Query: Serialize + DeserializeOwned + Send + 'static;
+    /// The answer to a query. Use a `Result` if a query can be refused.
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Answers a query. Keep it short, because it blocks applies on this node.
+    fn query(&self, query: Self::Query) -> Self::Answer;
+}
+
+/// A [`Replicated`] state that answers queries. The library implements it for everything that
+/// implements [`Queries`]; name it only in generic code.
+pub trait Queryable: Replicated + Sized {
+    /// The type of the queries.
+    type Query: Serialize + DeserializeOwned + Send + 'static;
+    /// The answer to a query.
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Answers from this node's state as it is, and returns the index of that state.
+    #[doc(hidden)]
+    fn answer_locally<C: Codec>(
+        handle: &Handle<Self, C>,
+        query: Self::Query,
+    ) -> impl Future<Output = Result<(Self::Answer, Index)>> + Send;
+}
+
+impl<M: Queries> Queryable for M {
+    type Query = M::Query;
+    type Answer = M::Answer;
+
+    async fn answer_locally<C: Codec>(
+        handle: &Handle<Self, C>,
+        query: M::Query,
+    ) -> Result<(M::Answer, Index)> {
+        let state = handle.shared.state.read().map_err(|_| Error::ShuttingDown)?;
+        Ok((state.machine.query(query), state.index))
+    }
+}
+
+impl<M: Queryable, C: Codec> Handle<M, C> {
+    /// Answers a query linearizably: it sees every write that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// As [`Mailbox::read_index`](crate::Mailbox::read_index).
+    pub async fn query(&self, query: M::Query) -> Result<M::Answer> {
+        self.mailbox.read_index().await?;
+        Ok(M::answer_locally(self, query).await?.0)
+    }
+}
