@@ -107,10 +107,12 @@ pub use status::{
     VotingRole,
 };
 pub use status_page::StatusPage;
+pub use store::cursor::Cursor;
 pub use store::digest::{DigestView, StateHasher};
 pub use store::durable::{Durable, DurableStore, Mark};
 pub use store::feed::{Change, Missed};
 pub use store::stream::{BoxError, Capture, Snapshot};
+pub use store::token::Token;
 pub use store::{Command, Committed, Context, Store};
 #[cfg(feature = "typed")]
 pub use typed::{Queries, StateMachine};

@@ -15,6 +15,9 @@ pub(crate) const OLDEST: u32 = 1;
 /// connections, and in which the agreed time can be set back.
 pub(crate) const VITALS: u32 = 3;
 
+/// The first protocol version in which state machines are woken at their deadlines.
+pub(crate) const WAKES: u32 = 3;
+
 /// The first release that reads version 1, version 2, and so on.
 const RELEASES: [Release; NEWEST as usize] =
     [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000)];

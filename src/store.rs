@@ -15,12 +15,15 @@
 //!   run. The exception is a failed restore of the initial state: the Store is then captured, to
 //!   check that it is unchanged.
 
+pub(crate) mod cursor;
 pub(crate) mod digest;
 pub(crate) mod durable;
 pub(crate) mod feed;
 pub(crate) mod idempotency;
 pub(crate) mod skipping;
 pub(crate) mod stream;
+pub(crate) mod token;
+pub(crate) mod wake;
 
 use std::panic::AssertUnwindSafe;
 use std::time::{Duration, SystemTime};
@@ -34,6 +37,7 @@ use crate::types::{Incarnation, Index, Term};
 use digest::{DigestView, Internals};
 use skipping::Handling;
 use stream::{Capture, Missing, Snapshot};
+use token::Token;
 
 /// A committed command, as [`Store::apply_batch`] receives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,12 +62,14 @@ pub struct Command<'a> {
     pub(crate) handling: Handling,
     /// Its position in an entry that is skipped in part or split, from 1. Otherwise 0.
     pub(crate) position: u32,
+    /// It has no data, and only brings the agreed time to a typed layer whose deadline is due.
+    pub(crate) is_no_op: bool,
 }
 
 impl<'a> Command<'a> {
     /// Creates a command, for testing a Store.
     pub fn new(data: &'a [u8], context: Context) -> Self {
-        Self { data, context, key: None, handling: Handling::Batched, position: 0 }
+        Self { data, context, key: None, handling: Handling::Batched, position: 0, is_no_op: false }
     }
 
     /// Adds an idempotency key.
@@ -92,17 +98,43 @@ pub struct Context {
     pub time: SystemTime,
     /// The protocol version that the entry was written with.
     pub(crate) protocol: u32,
+    /// As [`Token::offset`].
+    pub(crate) offset: u32,
 }
 
 impl Context {
-    /// Creates a context, for testing a Store.
+    /// Creates a context, for testing a Store. Its token grows with `index`, and its seed depends
+    /// on both arguments.
     pub fn new(index: Index, time: SystemTime) -> Self {
-        Self { index, term: 1, time, protocol: NEWEST }
+        Self { index, term: 1, time, protocol: NEWEST, offset: 1 }
     }
 
+    /// Identifies this command or wake. It is greater than every earlier token, also after a backup
+    /// was restored or the cluster was recovered, which a counter in the state is not.
+    pub fn token(&self) -> Token {
+        Token { term: self.term, index: self.index, offset: self.offset }
+    }
+
+    /// A seed for the random numbers of this command or wake. **It is no secret**: it is computed
+    /// from the token and the time. Put passwords and session keys into the command instead.
+    #[doc(alias = "random")]
+    pub fn seed(&self) -> u64 {
+        token::seed(self.token(), self.millis())
+    }
+
+    /// The agreed time in milliseconds since 1970.
+    pub(crate) fn millis(&self) -> u64 {
+        self.time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
+    }
+
+    /// The context of the first command of an entry.
     pub(crate) fn at(index: Index, term: Term, millis: u64) -> Self {
+        Self::of(Token { term, index, offset: 1 }, millis)
+    }
+
+    pub(crate) fn of(Token { term, index, offset }: Token, millis: u64) -> Self {
         let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis));
-        Self { index, term, time: time.unwrap_or(SystemTime::UNIX_EPOCH), protocol: NEWEST }
+        Self { index, term, time: time.unwrap_or(SystemTime::UNIX_EPOCH), protocol: NEWEST, offset }
     }
 }
 

@@ -8,6 +8,7 @@
 //! - Equal states and equal replies have equal digests, in whatever order their hashed collections
 //!   iterate.
 
+mod changes;
 mod codec;
 mod depth;
 mod digest;
@@ -19,13 +20,15 @@ mod scalar;
 mod schema;
 mod shape;
 mod stored;
+mod wake;
 
 use std::fmt;
 use std::io::{Read as _, Write};
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
+use std::time::SystemTime;
 
 use async_trait::async_trait;
 use serde::Serialize;
@@ -38,9 +41,11 @@ use crate::mailbox::Mailbox;
 use crate::raft::Raft;
 use crate::store::digest::{DigestView, Internals, ReplyDigests};
 use crate::store::stream::{BoxError, Capture, Snapshot};
+use crate::store::wake::Journal;
 use crate::store::{self, Context, Store};
 use crate::types::Index;
 use crate::types::digest::mix;
+pub use changes::Change;
 pub use codec::MessagePack;
 use codec::{Subject, Unchecked, decode_as, decode_noting, decode_stored};
 pub use handle::Handle;
@@ -133,6 +138,22 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
         0
     }
 
+    /// The agreed time at which [`StateMachine::wake`] is next due. Default: `None`, never. It must
+    /// depend only on the state, and be quick: it is called after each log entry.
+    #[doc(alias = "timer", alias = "deadline")]
+    fn next_wake(&self) -> Option<SystemTime> {
+        None
+    }
+
+    /// Called on every node once the agreed time has reached [`StateMachine::next_wake`], before
+    /// the commands of that time, and also if nobody proposes any. Handle everything that is due at
+    /// [`Context::time`], so that the next deadline is later. A reply goes to [`Handle::changes`].
+    /// The rules of [`StateMachine::apply`] hold. See `docs/timers.md`.
+    fn wake(&mut self, context: &Context) -> Option<Self::Reply> {
+        let _ = context;
+        None
+    }
+
     /// Returns a copy of the state, if that is cheap: `Some(self.clone())` for a state made of
     /// persistent collections, or of `Arc`s that `apply` changes with `Arc::make_mut`. Snapshots
     /// and comparisons then read the copy while commands are applied. Default: `None`, and applies
@@ -164,6 +185,14 @@ pub trait Codec: Send + Sync + 'static {
 struct Applied<M> {
     machine: M,
     index: Index,
+    /// Caches [`StateMachine::next_wake`].
+    deadline: OnceLock<Option<SystemTime>>,
+}
+
+impl<M: StateMachine> Applied<M> {
+    fn deadline(&self) -> Option<SystemTime> {
+        *self.deadline.get_or_init(|| self.machine.next_wake())
+    }
 }
 
 /// Adapts a [`StateMachine`] to [`Store`]. Clones share the state.
@@ -171,6 +200,7 @@ pub struct Machine<M, C = MessagePack> {
     state: Arc<RwLock<Applied<M>>>,
     /// The digests of the replies in the last batch that this clone has applied.
     replies: ReplyDigests,
+    journal: Journal,
     /// The fields that this clone has dropped in its last restore.
     dropped: dropped::Fields,
     codec: PhantomData<C>,
@@ -178,8 +208,8 @@ pub struct Machine<M, C = MessagePack> {
 
 impl<M, C> Machine<M, C> {
     fn sharing(state: Arc<RwLock<Applied<M>>>) -> Self {
-        let (replies, dropped) = Default::default();
-        Self { state, replies, dropped, codec: PhantomData }
+        let (replies, journal, dropped) = Default::default();
+        Self { state, replies, journal, dropped, codec: PhantomData }
     }
 
     fn read(&self) -> Result<RwLockReadGuard<'_, Applied<M>>> {
@@ -197,7 +227,8 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// Wraps a state machine. [`Raft::typed`] does this for you. With another constructor of
     /// [`Raft`], pass a clone, and keep the original for [`Machine::handle`].
     pub fn new(state: M) -> Self {
-        Self::sharing(Arc::new(RwLock::new(Applied { machine: state, index: 0 })))
+        let state = Applied { machine: state, index: 0, deadline: OnceLock::new() };
+        Self::sharing(Arc::new(RwLock::new(state)))
     }
 
     /// Returns a handle to this state machine. `mailbox` must belong to the node that runs it.
@@ -213,10 +244,10 @@ impl<M, C> fmt::Debug for Machine<M, C> {
 }
 
 /// Decodes the commands of one entry. All are decoded before one is applied, so readers never see
-/// half an entry.
+/// half an entry. The no-op becomes None.
 fn decode_entry<M: StateMachine, C: Codec>(
     entry: &[store::Command<'_>],
-) -> Result<Vec<M::Command>> {
+) -> Result<Vec<Option<M::Command>>> {
     let decode = |command: &store::Command<'_>| {
         decode_stored::<_, C>(command.data).map_err(|reason| Error::StoreFailed {
             index: command.context.index,
@@ -227,7 +258,7 @@ fn decode_entry<M: StateMachine, C: Codec>(
             remedy: UNKNOWN_COMMAND,
         })
     };
-    entry.iter().map(decode).collect()
+    entry.iter().map(|command| (!command.is_no_op).then(|| decode(command)).transpose()).collect()
 }
 
 /// Encodes a command as [`Handle::propose`] does.
@@ -282,27 +313,9 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     async fn apply_commands(&mut self, batch: &[store::Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());
         self.replies.clear();
-        // Hold the lock for a whole entry, so that an index identifies exactly what a reader saw.
+        self.journal.begin(batch);
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
-            let index = entry.first().map_or(0, |first| first.context.index);
-            // A panic poisons the lock, so no reader sees a half-applied command.
-            let applied = catch_unwind(AssertUnwindSafe(|| {
-                let commands = decode_entry::<M, C>(entry)?;
-                let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-                for (decoded, command) in commands.into_iter().zip(entry) {
-                    let reply = state.machine.apply(decoded, &command.context);
-                    // A reply need not wait for a protocol version: a caller that cannot read its
-                    // format could not have read this value in the older one.
-                    let (encoded, digest) = codec::encode_reply::<_, C>(&reply);
-                    // A lost reply affects only the caller: the command counts as applied, and the
-                    // node keeps running.
-                    self.replies.add(index, Some(digest));
-                    replies.push(encoded.map_err(|reason| lost_reply("encoded", &reason)));
-                }
-                state.index = index;
-                Ok(())
-            }));
-            if let Err(failure) = applied.unwrap_or_else(|p| Err(store::Panicked::error(&*p))) {
+            if let Err(failure) = self.apply_entry(entry, &mut replies) {
                 replies.push(Err(failure));
                 break;
             }
@@ -351,7 +364,11 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
         let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
-        self.state.write().unwrap_or_else(PoisonError::into_inner).machine = state;
+        {
+            let mut applied = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            (applied.machine, applied.deadline) = (state, OnceLock::new());
+        }
+        self.journal = Journal::default();
         self.state.clear_poison();
         if !dropped.is_empty() {
             // A field that this program writes too is not lost. If the state cannot be encoded,
@@ -393,6 +410,14 @@ impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
 
     fn dropped_fields(&self) -> Option<String> {
         (!self.dropped.is_empty()).then(|| self.dropped.to_string())
+    }
+
+    fn next_wake(&self) -> Result<Option<SystemTime>> {
+        Ok(self.read()?.deadline())
+    }
+
+    fn journal(&self) -> &Journal {
+        &self.journal
     }
 }
 

@@ -1,13 +1,16 @@
 //! The feed of applied commands, and the check that its start is a valid index.
 
-use futures::stream::{self, Stream, StreamExt};
+use std::future::ready;
+
+use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
 use super::Mailbox;
 use crate::error::Result;
 use crate::node::event::{Applied, Freshness};
 use crate::reply::Waiter;
 use crate::retry::Retry;
-use crate::store::feed::{Change, Missed};
+use crate::store::cursor::Cursor;
+use crate::store::feed::{Change, Missed, Record};
 use crate::types::Index;
 
 impl Mailbox {
@@ -15,18 +18,36 @@ impl Mailbox {
     /// or a change feed in your program. [`Answer::index`](crate::Answer::index) of a read is the
     /// index to begin with.
     ///
-    /// The last 16 MiB are kept from the first call on. A subscriber that reads more slowly, or
-    /// asks for older commands, gets [`Missed`] as the last item. The same happens after a restored
-    /// snapshot or backup, and if the cluster has not reached `after`, which is then an index of
-    /// another cluster. The stream ends with the node.
+    /// The last 16 MiB are kept from the first call of this method or of
+    /// [`Mailbox::keep_changes`] on. A subscriber that reads more slowly, or asks for older
+    /// commands, gets [`Missed`] as the last item. The same happens after a restored snapshot or
+    /// backup, and if the cluster has not reached `after`, which is then an index of another
+    /// cluster. The stream ends with the node.
     ///
     /// A command that came again with its [key](Mailbox::propose_once) is left out. Only a Store
-    /// that remembers the answers itself lets it appear again.
+    /// of bytes that remembers the answers itself lets it appear again. For a typed state, use
+    /// `Handle::changes`, which also shows the wakes.
     pub fn changes(
         &self,
         after: Index,
     ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<> {
-        let (mut changes, mailbox) = (self.group.feed.follow(after).fuse(), self.clone());
+        self.records(after.into()).try_filter(|record| ready(!record.is_wake)).map_ok(|r| r.change)
+    }
+
+    /// Keeps the last 16 MiB of changes from now on, although nobody has subscribed yet. Call it
+    /// before the node starts, so that a consumer can resume on this node, and misses nothing
+    /// between its read and its subscription.
+    pub fn keep_changes(&self) {
+        self.group.feed.enable();
+    }
+
+    /// The commands and wakes after a position, as bytes.
+    pub(crate) fn records(
+        &self,
+        after: Cursor,
+    ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
+        let (mut changes, mailbox) = (self.group.feed.records(after).fuse(), self.clone());
+        let after = after.index();
         // Start the read barrier now, not at the first poll. It detects an `after` that the cluster
         // has not reached, and by the first poll the log may have grown past `after`.
         let barrier = (after > self.group.status.borrow().commit).then(|| self.post_barrier());

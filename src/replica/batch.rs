@@ -61,9 +61,12 @@ impl<'a> Batch<'a> {
                     protocol: entry.protocol,
                     ..Context::at(index, entry.term, entry.time)
                 };
-                let command =
-                    |(key, data)| store::Command { key, ..store::Command::new(data, context) };
-                batch.proposals.extend(envelope::keyed_commands(&entry.data).map(command));
+                // Offsets are assigned before any command is skipped or found to repeat a key.
+                let command = |((key, data), offset)| store::Command {
+                    key,
+                    ..store::Command::new(data, Context { offset, ..context })
+                };
+                batch.proposals.extend(envelope::keyed_commands(&entry.data).zip(1..).map(command));
             }
             batch.counts.push(batch.proposals.len() - before);
             batch.last = index;

@@ -5,11 +5,14 @@
 
 use std::fmt;
 use std::io::{self, Write};
+use std::time::SystemTime;
 
 use sha2::{Digest as _, Sha256};
 
 use super::Store;
 use super::stream::{BoxError, Capture};
+use super::wake::Journal;
+use crate::error::Error;
 use crate::types::Index;
 use crate::types::digest::{Program, ReplyDigest, mix};
 
@@ -171,6 +174,16 @@ pub trait Internals {
     /// The fields of the last restored snapshot that this program has dropped, as a text for the
     /// log and the health. None if there are none.
     fn dropped_fields(&self) -> Option<String>;
+
+    /// The deadline of the current state. The apply task asks at the start, and after each batch
+    /// and restore.
+    ///
+    /// # Errors
+    /// An error or a panic stops the node.
+    fn next_wake(&self) -> Result<Option<SystemTime>, Error>;
+
+    /// The wakes and the repeats in the last batch.
+    fn journal(&self) -> &Journal;
 }
 
 /// Describes the program with this `Config::program_version` and this Store.

@@ -1,7 +1,7 @@
-//! The change feed: the commands that this node has applied, for subscribers in the same process.
+//! The change feed: the commands and wakes that this node has applied, for subscribers.
 //!
-//! Recent commands are buffered in memory from the first subscription on. Invariant: a subscriber
-//! receives every command in order, or a [`Missed`] error with the last index that it may lack.
+//! Recent changes are buffered in memory once the feed is enabled. Invariant: a subscriber receives
+//! every change in order, or a [`Missed`] error with the last index that it may lack.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -9,6 +9,8 @@ use std::sync::{Arc, Mutex};
 use futures::stream::{self, Stream};
 use tokio::sync::watch;
 
+use super::cursor::Cursor;
+use super::wake::Journal;
 use super::{Command, Context};
 use crate::error::{Error, Result};
 use crate::lock::lock;
@@ -18,7 +20,7 @@ use crate::types::Index;
 /// docs/reference.md.
 const MAX_BYTES: usize = 16 << 20;
 /// Memory overhead per change, in bytes.
-const OVERHEAD: usize = 128;
+const OVERHEAD: usize = 192;
 
 /// A command that the Store of this node has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,13 +47,23 @@ pub struct Missed {
     pub through: Index,
 }
 
-#[derive(Debug, Default)]
+/// An item of the feed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Record {
+    /// For a wake, the command is empty.
+    pub(crate) change: Change,
+    pub(crate) is_wake: bool,
+    /// The position after it. For the last change of an entry, that is the end of the entry, so a
+    /// node whose buffer begins there can resume from it.
+    pub(crate) position: Cursor,
+}
+
+#[derive(Debug)]
 struct Buffer {
     is_enabled: bool,
-    /// The buffer holds every command above this index.
-    begin: Index,
-    applied: Index,
-    changes: VecDeque<Arc<Change>>,
+    /// The buffer holds every change after this position.
+    begin: Cursor,
+    records: VecDeque<Arc<Record>>,
     bytes: usize,
 }
 
@@ -65,39 +77,50 @@ pub(crate) struct Feed {
 
 impl Default for Feed {
     fn default() -> Self {
-        Self { buffer: Mutex::default(), notify: Mutex::new(Some(watch::Sender::new(()))) }
+        let buffer = Mutex::new(Buffer::new(false, 0));
+        Self { buffer, notify: Mutex::new(Some(watch::Sender::new(()))) }
     }
 }
 
 impl Feed {
-    /// Records an applied batch. `repeated` lists the positions of duplicates, which the Store did
-    /// not see and subscribers do not receive.
+    /// Records the whole entries of an applied batch. `left_out` lists, in order, the positions of
+    /// the commands that the Store did not see.
     pub(super) fn push(
         &self,
         batch: &[Command<'_>],
         answers: &[Result<Vec<u8>>],
-        repeated: &[usize],
+        left_out: &[usize],
+        journal: &Journal,
     ) {
+        let (Some(first), Some(last)) = (batch.first(), batch.last()) else { return };
+        let indices = first.context.index..=last.context.index;
+        let wakes = journal.wakes.iter().filter(|(context, _)| indices.contains(&context.index));
+        let applied = batch.iter().zip(answers).enumerate().filter(|(at, (command, _))| {
+            !command.is_no_op
+                && left_out.binary_search(at).is_err()
+                && journal.repeats.binary_search(&command.context.token()).is_err()
+        });
+        let mut applied = applied.map(|(_, applied)| applied);
         let mut buffer = lock(&self.buffer);
-        buffer.applied = batch.last().map_or(buffer.applied, |last| last.context.index);
         if !buffer.is_enabled {
+            let command = applied.next_back().map(|(command, _)| command.context.token());
+            let last = command.max(wakes.map(|(context, _)| context.token()).max());
+            buffer.begin = last.map_or(buffer.begin, |last| Cursor::after(last).end_of_entry());
             return;
         }
-        for (position, (command, answer)) in batch.iter().zip(answers).enumerate() {
-            let answer = match answer {
-                Ok(answer) => Ok(answer.clone()),
-                Err(Error::Rejected(reason)) => Err(reason.clone()),
-                // A fatal error: the node is stopping.
-                Err(_) => break,
-            };
-            if !repeated.contains(&position) {
-                buffer.insert(Change {
-                    command: command.data.to_vec(),
-                    answer,
-                    context: command.context,
-                    key: command.key.map(<[u8]>::to_vec),
-                });
+        let wakes = wakes.map(|(context, answer)| {
+            let (command, answer) = (Vec::new(), answer.clone());
+            Record::new(Change { command, answer, context: *context, key: None }, true)
+        });
+        let commands = applied.map_while(|(command, answer)| Record::of(command, answer));
+        let mut records: Vec<Record> = wakes.chain(commands).collect();
+        records.sort_by_key(|record| record.position);
+        let mut records = records.into_iter().peekable();
+        while let Some(mut record) = records.next() {
+            if records.peek().is_none_or(|next| next.position.index() > record.position.index()) {
+                record.position = record.position.end_of_entry();
             }
+            buffer.insert(record);
         }
         drop(buffer);
         self.wake();
@@ -106,10 +129,14 @@ impl Feed {
     /// Clears the buffer, because the Store has restored a snapshot at `index`.
     pub(super) fn restored(&self, index: Index) {
         let mut buffer = lock(&self.buffer);
-        let is_enabled = buffer.is_enabled;
-        *buffer = Buffer { is_enabled, begin: index, applied: index, ..Buffer::default() };
+        *buffer = Buffer::new(buffer.is_enabled, index);
         drop(buffer);
         self.wake();
+    }
+
+    /// Buffers changes from now on.
+    pub(crate) fn enable(&self) {
+        lock(&self.buffer).is_enabled = true;
     }
 
     /// Ends all streams, because the node has stopped.
@@ -123,12 +150,12 @@ impl Feed {
         }
     }
 
-    /// Subscribes to the commands above the index `after`.
-    pub(crate) fn follow(
+    /// Subscribes to the changes after a position.
+    pub(crate) fn records(
         self: &Arc<Self>,
-        after: Index,
-    ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<> {
-        lock(&self.buffer).enable();
+        after: Cursor,
+    ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
+        self.enable();
         let notify = lock(&self.notify).as_ref().map(watch::Sender::subscribe);
         let reader =
             Reader { feed: self.clone(), notify, after, next: VecDeque::new(), ended: false };
@@ -137,58 +164,93 @@ impl Feed {
             Some((item, reader))
         }))
     }
+
+    /// Subscribes to the commands above the index `after`.
+    #[cfg(test)]
+    pub(crate) fn follow(
+        self: &Arc<Self>,
+        after: Index,
+    ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<> {
+        futures::TryStreamExt::map_ok(self.records(after.into()), |record| record.change)
+    }
+}
+
+impl Record {
+    fn new(change: Change, is_wake: bool) -> Self {
+        Self { position: Cursor::after(change.context.token()), change, is_wake }
+    }
+
+    /// None after a fatal error: the node is stopping.
+    fn of(command: &Command<'_>, answer: &Result<Vec<u8>>) -> Option<Self> {
+        let answer = match answer {
+            Ok(answer) => Ok(answer.clone()),
+            Err(Error::Rejected(reason)) => Err(reason.clone()),
+            Err(_) => return None,
+        };
+        let (context, key) = (command.context, command.key.map(<[u8]>::to_vec));
+        Some(Self::new(Change { command: command.data.to_vec(), answer, context, key }, false))
+    }
+
+    fn size(&self) -> usize {
+        let Change { command, answer, key, .. } = &self.change;
+        let answer = answer.as_ref().map_or_else(String::len, Vec::len);
+        command.len() + answer + key.as_ref().map_or(0, Vec::len) + OVERHEAD
+    }
 }
 
 impl Buffer {
-    fn enable(&mut self) {
-        if !self.is_enabled {
-            (self.is_enabled, self.begin) = (true, self.applied);
-        }
+    fn new(is_enabled: bool, index: Index) -> Self {
+        Self { is_enabled, begin: index.into(), records: VecDeque::new(), bytes: 0 }
     }
 
-    fn insert(&mut self, change: Change) {
-        self.bytes += size_of(&change);
-        self.changes.push_back(Arc::new(change));
+    fn insert(&mut self, record: Record) {
+        // The buffer begins after an entry that an earlier run has applied in part.
+        if !self.begin.is_before(record.position) {
+            return;
+        }
+        self.bytes += record.size();
+        self.records.push_back(Arc::new(record));
         // Always keep the newest change, even if it exceeds the limit.
-        while self.bytes > MAX_BYTES && self.changes.len() > 1 {
-            let Some(oldest) = self.changes.pop_front() else { return };
-            self.bytes -= size_of(&oldest);
-            self.begin = oldest.context.index;
+        while self.bytes > MAX_BYTES && self.records.len() > 1 {
+            let Some(oldest) = self.records.pop_front() else { return };
+            self.bytes -= oldest.size();
+            self.begin = oldest.position;
         }
     }
 
-    /// Returns the changes of the first buffered log entry above `after`.
-    fn entry_after(&self, after: Index) -> Result<VecDeque<Arc<Change>>, Missed> {
-        if after < self.begin {
-            return Err(Missed { through: self.begin });
+    /// Returns the changes from `after` to the end of the first entry that has any.
+    fn entry_after(&self, after: Cursor) -> Result<VecDeque<Arc<Record>>, Missed> {
+        if after.is_before(self.begin) {
+            return Err(Missed { through: self.begin.index() });
         }
-        let first = self.changes.partition_point(|change| change.context.index <= after);
-        let index = self.changes.get(first).map_or(0, |change| change.context.index);
-        let all = self.changes.range(first..).take_while(|change| change.context.index == index);
+        let first = self.records.partition_point(|record| !after.is_before(record.position));
+        let position = |at: usize| self.records.get(at).map(|record| record.position);
+        let previous = first.checked_sub(1).and_then(position).unwrap_or(self.begin);
+        if [Some(previous), position(first)].into_iter().flatten().any(|p| p.conflicts_with(after))
+        {
+            return Err(Missed { through: after.index() });
+        }
+        let index = position(first).map_or(0, Cursor::index);
+        let all = self.records.range(first..).take_while(|record| record.position.index() == index);
         Ok(all.cloned().collect())
     }
-}
-
-fn size_of(change: &Change) -> usize {
-    let answer = change.answer.as_ref().map_or_else(String::len, Vec::len);
-    change.command.len() + answer + change.key.as_ref().map_or(0, Vec::len) + OVERHEAD
 }
 
 struct Reader {
     feed: Arc<Feed>,
     notify: Option<watch::Receiver<()>>,
-    after: Index,
+    after: Cursor,
     /// Changes of the current log entry that were not yet returned.
-    next: VecDeque<Arc<Change>>,
+    next: VecDeque<Arc<Record>>,
     ended: bool,
 }
 
 impl Reader {
-    async fn next(&mut self) -> Option<Result<Change, Missed>> {
+    async fn next(&mut self) -> Option<Result<Record, Missed>> {
         while !self.ended {
-            if let Some(change) = self.next.pop_front() {
-                self.after = change.context.index;
-                return Some(Ok(Arc::unwrap_or_clone(change)));
+            if let Some(record) = self.next.pop_front() {
+                self.after = record.position;
+                return Some(Ok(Arc::unwrap_or_clone(record)));
             }
             if let Some(notify) = &mut self.notify {
                 notify.mark_unchanged();
@@ -220,10 +282,12 @@ mod tests {
     /// Entries of two commands each.
     fn push(feed: &Feed, indices: std::ops::RangeInclusive<Index>, size: usize) {
         let data = vec![7; size];
-        let command = |index| Command::new(&data, Context::new(index, SystemTime::UNIX_EPOCH));
-        let batch: Vec<_> = indices.flat_map(|index| [command(index), command(index)]).collect();
+        let command =
+            |index, offset| Command::new(&data, Context { offset, ..Context::at(index, 1, 0) });
+        let batch: Vec<_> =
+            indices.flat_map(|index| [command(index, 1), command(index, 2)]).collect();
         let answers: Vec<_> = batch.iter().map(|_| Ok(vec![1])).collect();
-        feed.push(&batch, &answers, &[]);
+        feed.push(&batch, &answers, &[], Journal::NONE);
     }
 
     #[tokio::test]
@@ -234,7 +298,12 @@ mod tests {
         push(&feed, 4..=5, 1);
         let middle = feed.follow(4);
         let command = Command::new(b"no", Context::new(6, SystemTime::UNIX_EPOCH)).with_key(b"key");
-        feed.push(&[command; 2], &[Err(Error::rejected("why")), Ok(Vec::new())], &[1]);
+        feed.push(
+            &[command; 2],
+            &[Err(Error::rejected("why")), Ok(Vec::new())],
+            &[1],
+            Journal::NONE,
+        );
         feed.close();
         let index = |change: Result<Change, Missed>| change.unwrap().context.index;
         assert_eq!(early.map(index).collect::<Vec<_>>().await, [4, 4, 5, 5, 6]);

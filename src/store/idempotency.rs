@@ -20,6 +20,7 @@ use super::digest::{DigestView, Internals, ReplyDigests};
 use super::feed::Feed;
 use super::skipping::{self, Handling, SkippedKey, SkippedKeys};
 use super::stream::{Capture, Snapshot};
+use super::wake::Journal;
 use super::{Command, SnapshotCheck, Store, panic_text};
 use crate::error::{Error, Result};
 use crate::types::digest::mix_bytes;
@@ -241,7 +242,8 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
         if whole.len() == batch.len() {
             self.refresh();
         }
-        self.feed.0.push(whole, &replies, &repeated);
+        repeated.sort_unstable();
+        self.feed.0.push(whole, &replies, &repeated, self.journal());
         replies
     }
 
@@ -339,6 +341,14 @@ impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
 
     fn dropped_fields(&self) -> Option<String> {
         self.store.internals()?.dropped_fields()
+    }
+
+    fn next_wake(&self) -> Result<Option<SystemTime>> {
+        self.store.internals().map_or(Ok(None), Internals::next_wake)
+    }
+
+    fn journal(&self) -> &Journal {
+        self.store.internals().map_or(Journal::NONE, Internals::journal)
     }
 }
 

@@ -1,0 +1,112 @@
+//! [`Cursor`], a position in the change feed that is valid on every node.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use super::token::{self, Token};
+use crate::error::{Error, Result};
+use crate::types::{Index, Term};
+
+/// In place of an offset: after everything in the entry.
+const END: u32 = u32::MAX;
+
+/// A position between two changes, from which a consumer resumes on any node of the cluster. Each
+/// typed change has one. A log index converts into the position after that entry.
+///
+/// Store it as text, as bytes or with serde. A later position compares greater.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct Cursor {
+    index: Index,
+    offset: u32,
+    /// The term of the entry, or 0 if it is unknown.
+    term: Term,
+}
+
+impl Cursor {
+    /// The length of a cursor in bytes.
+    pub const SIZE: usize = Token::SIZE;
+
+    /// The log entry that the position is in, or at the end of.
+    pub fn index(self) -> Index {
+        self.index
+    }
+
+    /// Encodes the cursor.
+    pub fn to_bytes(self) -> [u8; Self::SIZE] {
+        self.as_token().to_bytes()
+    }
+
+    /// The inverse of [`Cursor::to_bytes`].
+    pub fn from_bytes(bytes: [u8; Self::SIZE]) -> Self {
+        Self::after(Token::from_bytes(bytes))
+    }
+
+    /// The position after the change with this token.
+    pub(super) fn after(Token { term, index, offset }: Token) -> Self {
+        Self { index, offset, term }
+    }
+
+    /// The position after all changes of the same entry.
+    pub(super) fn end_of_entry(self) -> Self {
+        Self { offset: END, ..self }
+    }
+
+    /// Whether this position precedes `other`, whether or not their terms are known.
+    pub(super) fn is_before(self, other: Self) -> bool {
+        (self.index, self.offset) < (other.index, other.offset)
+    }
+
+    /// Whether no log can hold both positions, because terms never decrease along a log. One is
+    /// then from before a recovery that has lost its entry.
+    pub(super) fn conflicts_with(self, other: Self) -> bool {
+        let decreases = |a: Self, b: Self| a.index <= b.index && a.term > b.term && b.term > 0;
+        decreases(self, other) || decreases(other, self)
+    }
+
+    fn as_token(self) -> Token {
+        Token { term: self.term, index: self.index, offset: self.offset }
+    }
+}
+
+impl From<Index> for Cursor {
+    fn from(index: Index) -> Self {
+        Self { index, offset: END, term: 0 }
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.as_token(), f)
+    }
+}
+
+impl fmt::Debug for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Cursor({self})")
+    }
+}
+
+impl FromStr for Cursor {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        Token::parse(text).map(Self::after).ok_or_else(|| token::malformed("cursor"))
+    }
+}
+
+impl From<Cursor> for String {
+    fn from(cursor: Cursor) -> Self {
+        cursor.to_string()
+    }
+}
+
+impl TryFrom<String> for Cursor {
+    type Error = Error;
+
+    fn try_from(text: String) -> Result<Self> {
+        text.parse()
+    }
+}

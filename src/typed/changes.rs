@@ -1,0 +1,85 @@
+//! The change feed in the types of a state machine.
+
+use std::fmt;
+use std::task::{Poll, ready};
+
+use futures::stream::{self, Stream, StreamExt};
+
+use super::codec::decode_stored;
+use super::{Codec, Handle, Replicated};
+use crate::store::Context;
+use crate::store::cursor::Cursor;
+use crate::store::feed::{Missed, Record};
+
+/// A command that was applied, or a wake that has replied. [`Handle::changes`] returns them.
+#[non_exhaustive]
+pub struct Change<M: Replicated> {
+    /// The command, or None for a wake.
+    pub command: Option<M::Command>,
+    /// The reply, or the reason of the [`Error::Rejected`](crate::Error::Rejected) that the
+    /// proposer got in its place.
+    pub reply: Result<M::Reply, String>,
+    /// The context that `apply` or `wake` was called with.
+    pub context: Context,
+    /// The idempotency key of the command, if it has one.
+    pub key: Option<Vec<u8>>,
+    /// Pass it to [`Handle::changes`] to resume with the next change.
+    pub position: Cursor,
+}
+
+impl<M: Replicated> Change<M> {
+    /// # Errors
+    /// If the command does not decode.
+    pub(crate) fn decode<C: Codec>(record: Record) -> Result<Self, String> {
+        let Record { change, is_wake, position } = record;
+        let command = (!is_wake).then(|| decode_stored::<_, C>(&change.command)).transpose()?;
+        let reply = change.answer.and_then(|reply| {
+            decode_stored::<_, C>(&reply)
+                .map_err(|reason| format!("the reply cannot be decoded: {reason}"))
+        });
+        Ok(Self { command, reply, context: change.context, key: change.key, position })
+    }
+}
+
+impl<M: Replicated<Command: fmt::Debug, Reply: fmt::Debug>> fmt::Debug for Change<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Change")
+            .field("command", &self.command)
+            .field("reply", &self.reply)
+            .field("position", &self.position)
+            .finish_non_exhaustive()
+    }
+}
+
+impl<M: Replicated, C: Codec> Handle<M, C> {
+    /// Returns what this node applies after a position, in order: each command, and each wake that
+    /// replies. Repeats of an idempotency key and skipped commands are left out. `after` is the
+    /// [`Change::position`] of the last change that you have handled, on any node, or the index
+    /// that `read_indexed` has returned. The stream ends with the node.
+    ///
+    /// The node keeps the last 16 MiB of changes in memory, from the first call of this method or
+    /// of [`Mailbox::keep_changes`](crate::Mailbox::keep_changes) on. If it lacks one, the last
+    /// item is [`Missed`]: call `read_indexed`, and continue from its index. See
+    /// `docs/watching.md`.
+    #[doc(alias = "watch", alias = "subscribe")]
+    pub fn changes<P: Into<Cursor>>(
+        &self,
+        after: P,
+    ) -> impl Stream<Item = Result<Change<M>, Missed>> + Send + Unpin + use<M, C, P> {
+        let decode = |record: Record| {
+            // The Store has decoded these bytes, so only a codec that is not deterministic fails.
+            let missed = Missed { through: record.position.index() };
+            Change::decode::<C>(record).map_err(|_| missed)
+        };
+        let mut records = self.mailbox().records(after.into());
+        let mut has_ended = false;
+        stream::poll_fn(move |cx| {
+            if has_ended {
+                return Poll::Ready(None);
+            }
+            let next = ready!(records.poll_next_unpin(cx)).map(|r| r.and_then(decode));
+            has_ended = !matches!(next, Some(Ok(_)));
+            Poll::Ready(next)
+        })
+    }
+}
