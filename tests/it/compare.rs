@@ -101,6 +101,15 @@ async fn all(nodes: &[Mailbox], level: Level) {
     }
 }
 
+/// The level alone is not enough: a new leader is also at risk until every voter has answered.
+async fn all_report_a_difference(nodes: &[Mailbox]) {
+    for node in nodes {
+        let node = node.with_timeout(Duration::from_secs(10));
+        let status = node.wait_for(|_| node.difference().is_some()).await.unwrap();
+        assert_eq!(status.health().level, Level::AtRisk);
+    }
+}
+
 fn sides(node: &Mailbox) -> (Vec<u64>, Vec<Vec<u64>>) {
     let Difference { majority, others, .. } = node.difference().unwrap();
     (majority, others)
@@ -115,7 +124,7 @@ async fn a_reply_that_differs_names_its_node_and_entry_and_stops_nothing() {
         for _ in 0..200 {
             nodes[1].propose("y").await.unwrap();
         }
-        all(&nodes, Level::AtRisk).await;
+        all_report_a_difference(&nodes).await;
         for node in &nodes {
             assert_eq!(sides(node), (majority.to_vec(), vec![vec![wrong]]));
             let since = format!("since the replies to entry {index} ");
@@ -143,7 +152,7 @@ async fn the_periodic_comparison_finds_what_no_reply_shows_and_appends_nothing()
     let last = nodes[0].status().await.unwrap().last_index;
     stores[1].change(|state| state.hidden = 2);
     stores[2].change(|state| state.hidden = 3);
-    all(&nodes, Level::AtRisk).await;
+    all_report_a_difference(&nodes).await;
     assert_eq!(sides(&nodes[2]), (vec![], vec![vec![1], vec![2], vec![3]]));
     let found = format!("in the state at index {last}, and did not at index {}", equal.index);
     let status = nodes[0].status().await.unwrap();
