@@ -17,6 +17,7 @@
 //! cargo bench --bench cluster -- state --mb 1,100
 //! cargo bench --bench cluster -- transfer --gb 5          # a wiped node, a state in redb
 //! cargo bench --bench cluster -- transfer --gb 0.8 --jobs # the same with examples/jobs
+//! cargo bench --bench cluster -- digests                  # the cost of comparisons
 //! cargo bench --bench cluster -- guard                    # regression check
 //! ```
 //!
@@ -31,6 +32,7 @@ mod ceilings;
 mod certificates;
 mod control;
 mod database;
+mod digests;
 mod echo;
 mod guard;
 mod histogram;
@@ -112,6 +114,10 @@ enum What {
     },
     /// Wipes a node with a large database, and interrupts its snapshot transfer twice.
     Transfer(transfer::TransferArgs),
+    /// Measures the instructions and the memory that comparisons take. Needs valgrind.
+    Digests,
+    #[command(hide = true)]
+    DigestLoad { subject: digests::Subject, writes: u64 },
     /// Regression check: fails if the per-operation costs under load exceed their bounds.
     Guard,
     #[command(hide = true)]
@@ -143,6 +149,8 @@ fn main() {
         What::Restart => stress::restart(),
         What::State { mb } => stress::state(&mb),
         What::Transfer(args) => transfer::run(&args),
+        What::Digests => digests::run(),
+        What::DigestLoad { subject, writes } => digests::load(subject, writes),
         What::Guard => {
             if !guard::guard() {
                 std::process::exit(1);

@@ -1,0 +1,190 @@
+//! The cost of comparing replicas: instructions for the digests of replies, and memory for that of
+//! a large state.
+//!
+//! Three nodes and their clients share one thread, a network in memory and a log in memory. A real
+//! write also pays for sockets and files, so the share of the instructions is an upper bound.
+
+use std::collections::HashMap;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use raftline::transport::memory::MemoryNetwork;
+use raftline::typed::Machine;
+use raftline::{
+    Config, Context, Durability, Mailbox, Raft, Result, StateMachine, Store, async_trait,
+};
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+
+use crate::control::proc_field;
+
+const CLIENTS: u64 = 256;
+/// The writes of each client in the shorter run. Its count is subtracted from that of a run with
+/// twice as many, which leaves out the start.
+const WRITES: u64 = 100;
+const VALUE_BYTES: usize = 128;
+const STATE_MB: usize = 1000;
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Subject {
+    Uncompared,
+    Compared,
+    Typed,
+}
+
+/// Replies with the command.
+struct Echo {
+    is_comparable: bool,
+}
+
+#[async_trait]
+impl Store for Echo {
+    async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
+        Ok(command.to_vec())
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn restore(&mut self, _: &[u8]) -> Result<()> {
+        Ok(())
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        self.is_comparable
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct TypedEcho {}
+
+impl StateMachine for TypedEcho {
+    type Command = String;
+    type Reply = String;
+
+    fn apply(&mut self, command: String, _: &Context) -> String {
+        command
+    }
+}
+
+/// A command adds a megabyte, so that the log stays small.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Large(Arc<HashMap<usize, String>>);
+
+impl StateMachine for Large {
+    type Command = ();
+    type Reply = ();
+
+    fn apply(&mut self, (): (), _: &Context) {
+        let rows = Arc::make_mut(&mut self.0);
+        rows.extend((rows.len()..).take(1000).map(|key| (key, "v".repeat(1000))));
+    }
+
+    fn view(&self) -> Option<Self> {
+        Some(self.clone())
+    }
+}
+
+pub(crate) fn run() {
+    let [uncompared, compared, typed] = ["uncompared", "compared", "typed"].map(|subject| {
+        let [short, long] = [WRITES, 2 * WRITES].map(|writes| instructions(subject, writes));
+        (long - short) / (CLIENTS * WRITES) as f64
+    });
+    println!("instructions per write, on all three nodes, with {CLIENTS} clients:");
+    println!("Store, replies not compared  {uncompared:>7.0}");
+    let share = (compared / uncompared - 1.0) * 100.0;
+    println!("Store, replies compared      {compared:>7.0}  {share:+.1} %");
+    println!("StateMachine                 {typed:>7.0}");
+    compare_large_states();
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn compare_large_states() {
+    let machines = [(); 3].map(|()| Machine::<Large>::new(Large::default()));
+    let leader = start(&MemoryNetwork::new(1), machines.clone()).await;
+    let handle = machines[0].handle(leader.clone());
+    for _ in 0..STATE_MB {
+        handle.propose(()).await.unwrap();
+    }
+    leader.wait_for(|s| s.members.iter().all(|m| m.applied == Some(s.commit))).await.unwrap();
+    let kib = |name| proc_field(&std::fs::read_to_string("/proc/self/status").unwrap(), name);
+    // Resets the peak to the current size.
+    std::fs::write("/proc/self/clear_refs", "5").unwrap();
+    let (before, began) = (kib("VmRSS:"), Instant::now());
+    let comparison = leader.with_timeout(Duration::from_secs(600)).compare().await.unwrap();
+    assert_eq!(comparison.groups, [[1, 2, 3]]);
+    println!(
+        "a comparison of {STATE_MB} MB: {:.0} s, and {:.1} MiB above {} MiB for all three nodes",
+        began.elapsed().as_secs_f64(),
+        kib("VmHWM:").saturating_sub(before) as f64 / 1024.0,
+        before >> 10
+    );
+}
+
+fn instructions(subject: &str, writes: u64) -> f64 {
+    let report = tempfile::NamedTempFile::new().unwrap();
+    let output = Command::new("valgrind")
+        .args(["--tool=cachegrind", "--cache-sim=no"])
+        .arg(format!("--cachegrind-out-file={}", report.path().display()))
+        .arg(std::env::current_exe().unwrap())
+        .args(["digest-load", subject, &writes.to_string()])
+        .output()
+        .expect("this benchmark needs valgrind");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let report = std::fs::read_to_string(report).unwrap();
+    report.lines().find_map(|line| line.strip_prefix("summary: ")).unwrap().parse().unwrap()
+}
+
+/// The program that valgrind runs.
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn load(subject: Subject, writes: u64) {
+    let network = MemoryNetwork::new(1);
+    let mut clients = JoinSet::new();
+    if let Subject::Typed = subject {
+        let machines = [(); 3].map(|()| Machine::<TypedEcho>::new(TypedEcho {}));
+        let handle = machines[0].handle(start(&network, machines.clone()).await);
+        for handle in std::iter::repeat_n(handle, CLIENTS as usize) {
+            clients.spawn(async move {
+                for _ in 0..writes {
+                    handle.propose("v".repeat(VALUE_BYTES)).await.unwrap();
+                }
+            });
+        }
+    } else {
+        let is_comparable = matches!(subject, Subject::Compared);
+        let leader = start(&network, [(); 3].map(|()| Echo { is_comparable })).await;
+        for leader in std::iter::repeat_n(leader, CLIENTS as usize) {
+            clients.spawn(async move {
+                for _ in 0..writes {
+                    leader.propose(vec![0; VALUE_BYTES]).await.unwrap();
+                }
+            });
+        }
+    }
+    clients.join_all().await;
+}
+
+/// Starts a cluster, and returns the mailbox of node 1 once it leads.
+async fn start(network: &MemoryNetwork, stores: [impl Store; 3]) -> Mailbox {
+    let addrs = ["n1:1", "n2:1", "n3:1"];
+    let config =
+        Config { own_thread: false, durability: Durability::Volatile, ..Config::default() };
+    let mut nodes = Vec::new();
+    for ((id, addr), store) in (1..).zip(addrs).zip(stores) {
+        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let transport = Arc::new(network.endpoint(addr));
+        let node = Raft::with_transport(transport, addr, store, logger, config.clone()).unwrap();
+        nodes.push(node.mailbox());
+        tokio::spawn(node.start(id, addrs));
+    }
+    let first = nodes.swap_remove(0);
+    first.wait_for(|status| status.health().level == raftline::Level::Healthy).await.unwrap();
+    first.transfer_leadership(1).await.unwrap();
+    first
+}
