@@ -10,6 +10,8 @@
 
 mod changes;
 mod codec;
+#[cfg(any(feature = "redb", feature = "sqlite"))]
+pub(crate) mod database;
 mod depth;
 mod digest;
 mod dropped;
@@ -48,6 +50,8 @@ use crate::types::digest::mix;
 pub use changes::Change;
 pub use codec::MessagePack;
 use codec::{Subject, Unchecked, decode_as, decode_noting, decode_stored};
+#[cfg(any(feature = "redb", feature = "sqlite"))]
+pub use database::{Database, Reader};
 pub use handle::Handle;
 pub use replicated::{Queries, Queryable, Replicated};
 

@@ -11,7 +11,7 @@
 
 use async_trait::async_trait;
 
-use super::digest::DigestView;
+use super::digest::{DigestView, Internals};
 use super::skipping::Handling;
 use super::stream::{BoxError, Capture, Snapshot};
 use super::{Command, Store};
@@ -43,6 +43,11 @@ impl Mark {
         self.index & !PARTIAL
     }
 
+    /// Whether the state also holds the first commands of the next entry.
+    pub(crate) fn is_partial(self) -> bool {
+        self.index & PARTIAL != 0
+    }
+
     /// The mark of a state that holds everything up to `index`, and `commands` of the next entry.
     fn new(directory: Incarnation, index: Index, commands: u32) -> Self {
         let directory = u128::from_be_bytes(directory.to_bytes()) ^ u128::from(commands);
@@ -53,7 +58,7 @@ impl Mark {
     /// The inverse of [`Mark::new`]. None if the mark is of another directory.
     fn commands(self, directory: Incarnation) -> Option<u32> {
         let [own, other] = [self.directory, directory].map(|id| u128::from_be_bytes(id.to_bytes()));
-        u32::try_from(own ^ other).ok().filter(|count| (*count > 0) == (self.index & PARTIAL != 0))
+        u32::try_from(own ^ other).ok().filter(|count| (*count > 0) == self.is_partial())
     }
 
     /// Encodes the mark for storage.
@@ -184,6 +189,12 @@ pub trait DurableStore: Send + Sync + 'static {
         None
     }
 
+    /// Only the library's own adapters implement this.
+    #[doc(hidden)]
+    fn internals(&self) -> Option<&dyn Internals> {
+        None
+    }
+
     /// Validates a command before it enters the log. It must not block. See [`Store::check`].
     ///
     /// # Errors
@@ -233,9 +244,19 @@ impl<D: DurableStore> Durable<D> {
         let found = store.mark().map_err(error)?;
         let applied = found.map_or(0, Mark::index);
         // The number of commands is known only with the directory, in `belongs_to`.
-        let commands = found.is_some_and(|found| found.index & PARTIAL != 0).into();
+        let commands = found.is_some_and(Mark::is_partial).into();
         let directory = Incarnation::from_u128(0);
         Ok(Self { store, found, directory, applied, commands, has_failed: false })
+    }
+
+    #[cfg(any(feature = "redb", feature = "sqlite"))]
+    pub(crate) fn store(&self) -> &D {
+        &self.store
+    }
+
+    #[cfg(any(feature = "redb", feature = "sqlite"))]
+    pub(crate) fn store_mut(&mut self) -> &mut D {
+        &mut self.store
     }
 
     /// The applied index and the number of further commands, once this batch is applied.
@@ -338,6 +359,10 @@ impl<D: DurableStore> Store for Durable<D> {
 
     fn allows_split_entries(&self) -> bool {
         self.store.allows_split_entries()
+    }
+
+    fn internals(&self) -> Option<&dyn Internals> {
+        self.store.internals()
     }
 
     fn applied_commands(&self) -> Option<u32> {

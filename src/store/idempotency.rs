@@ -5,7 +5,7 @@
 //! command is a duplicate depends only on the log, not on how entries are batched or on the Store's
 //! replies.
 
-mod cache;
+pub(crate) mod cache;
 mod section;
 
 use std::collections::HashMap;

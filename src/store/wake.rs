@@ -6,7 +6,7 @@ use super::token::Token;
 use crate::types::Index;
 
 /// The wakes and the repeats in the last batch. The calls of a split entry count as one batch.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 #[expect(unnameable_types, reason = "it is a part of `Internals`")]
 pub struct Journal {
     /// The last entry of which the Store has been given a command.

@@ -68,6 +68,7 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
                 return Err(Error::Invalid(format!("the command cannot be encoded: {reason}")));
             }
         };
+        M::migrate(self).await?;
         let left = self.mailbox.await_versions(protocol, program).await?;
         Ok((self.mailbox.with_timeout(left), bytes))
     }

@@ -19,6 +19,17 @@ pub trait Replicated: Send + Sync + 'static {
 
     /// As [`StateMachine::needs`].
     fn required_version(command: &Self::Command) -> u32;
+
+    /// Brings the replicated schema up to date with this program. Called before each proposal, and
+    /// before each linearizable read once this node has caught up.
+    #[doc(hidden)]
+    fn migrate<C: Codec>(handle: &Handle<Self, C>) -> impl Future<Output = Result<()>> + Send
+    where
+        Self: Sized,
+    {
+        let _ = handle;
+        std::future::ready(Ok(()))
+    }
 }
 
 impl<M: StateMachine> Replicated for M {

@@ -17,18 +17,18 @@ use crate::pb::{self, kept::Answer};
 use crate::store::Command;
 
 /// Lifetime of a key, in agreed time. Documented in docs/guarantees.md.
-pub(super) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
 /// Above this many keys, the oldest are evicted early. Documented in docs/guarantees.md.
-pub(super) const MAX_KEYS: usize = 500_000;
+pub(crate) const MAX_KEYS: usize = 500_000;
 /// Above this total size, the oldest replies are evicted; their keys stay. Documented in
 /// docs/guarantees.md.
-pub(super) const MAX_REPLY_BYTES: u64 = 64 << 20;
+pub(crate) const MAX_REPLY_BYTES: u64 = 64 << 20;
 /// From this protocol version on, large keys and replies no longer evict small ones. All replicas
 /// must evict alike, so entries of version 2 keep the old rules.
 pub(super) const V3: u32 = 3;
 /// Longer keys are stored as hashes, and only longer replies are evicted. [`MAX_KEYS`] of this size
 /// take 61 MiB. Documented in docs/guarantees.md.
-pub(super) const SMALL_BYTES: usize = 128;
+pub(crate) const SMALL_BYTES: usize = 128;
 /// Below [`V3`], the oldest keys are evicted when all keys together exceed this size.
 pub(super) const MAX_KEY_BYTES: u64 = 64 << 20;
 pub(super) const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
@@ -194,7 +194,7 @@ fn large(size: u64) -> u64 {
 
 /// The stored form of a long key. The prefix distinguishes it from a short key that is the caller's
 /// own hash.
-fn hashed(key: &[u8]) -> Bytes {
+pub(crate) fn hashed(key: &[u8]) -> Bytes {
     [&section::MAGIC[..], &Sha256::digest(key)[..]].concat().into()
 }
 

@@ -1,0 +1,245 @@
+//! Idempotency keys and their replies, in the records of a database. The limits are those of a
+//! state in memory.
+//!
+//! Keys are numbered in the order of their first use. The records are:
+//! - [`HEAD`]: a [`Head`];
+//! - [`BY_KEY`] and a key: its number;
+//! - [`BY_NUMBER`] and a number: the agreed time and the key;
+//! - [`OUTCOME`] and a number: the reply or the refusal, unless it was evicted.
+//!
+//! Invariants:
+//! - Which keys are known depends only on the log. It never depends on a reply, whose bytes may
+//!   differ between equal replicas, so replies are left out of the digest.
+//! - A command removes only a few expired keys, so a lookup checks the time by itself.
+
+use std::borrow::Cow;
+use std::io;
+use std::time::SystemTime;
+
+use super::{Outcome, Records};
+use crate::error::legacy::ANSWER_DROPPED;
+use crate::error::{Error, Result};
+use crate::store::Command;
+use crate::store::digest::StateHasher;
+use crate::store::idempotency::cache::{KEY_TTL, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, hashed};
+
+const HEAD: u8 = b'h';
+const BY_KEY: u8 = b'k';
+const BY_NUMBER: u8 = b'n';
+const OUTCOME: u8 = b'o';
+
+/// The last byte of an outcome.
+const APPLIED: u8 = 0;
+const REFUSED: u8 = 1;
+
+/// How many expired keys a new key removes. Removing a whole day at once would cause a long pause.
+const EXPIRE_STEP: usize = 4;
+
+/// Adds a record to the digest of a state.
+pub(crate) fn hash_record(
+    hasher: &mut StateHasher<'_>,
+    key: &[u8],
+    value: &[u8],
+) -> io::Result<()> {
+    match key.first() {
+        Some(&(HEAD | OUTCOME)) => hasher.account(value.len()),
+        _ => hasher.unordered(&[key, value]),
+    }
+}
+
+/// The bounds and totals of the stored keys. Times are in milliseconds since 1970.
+#[derive(Clone, Copy, Debug, Default)]
+struct Head {
+    /// The number of the oldest key.
+    first: u64,
+    next: u64,
+    /// The time of the newest key.
+    newest: u64,
+    /// The agreed time was set back to `reset_time` before the key with this number. Older keys
+    /// count from that time.
+    reset_before: u64,
+    reset_time: u64,
+    /// The total size of the replies that are larger than [`SMALL_BYTES`].
+    large_bytes: u64,
+    /// The replies below this number are evicted or small.
+    evicted: u64,
+}
+
+impl Head {
+    fn fields(&mut self) -> [&mut u64; 7] {
+        let Self { first, next, newest, reset_before, reset_time, large_bytes, evicted } = self;
+        [first, next, newest, reset_before, reset_time, large_bytes, evicted]
+    }
+
+    fn load(records: &mut impl Records) -> Result<Self> {
+        let mut head = Self::default();
+        if let Some(bytes) = records.record(&[HEAD])? {
+            let mut rest = bytes.as_slice();
+            for field in head.fields() {
+                (*field, rest) = split_number(rest)?;
+            }
+        }
+        Ok(head)
+    }
+
+    /// The key with this number, and whether it has expired at `now`.
+    fn key(&self, records: &mut impl Records, number: u64, now: u64) -> Result<(Vec<u8>, bool)> {
+        let record = records.record(&numbered(BY_NUMBER, number))?.ok_or_else(damaged)?;
+        let (time, key) = split_number(&record)?;
+        let time = if number < self.reset_before { time.min(self.reset_time) } else { time };
+        Ok((key.to_vec(), u128::from(now.saturating_sub(time)) > KEY_TTL.as_millis()))
+    }
+
+    /// Removes the oldest keys if they have expired, or are too many.
+    fn expire(&mut self, records: &mut impl Records, now: u64) -> Result<()> {
+        for number in (self.first..self.next).take(EXPIRE_STEP) {
+            let (key, has_expired) = self.key(records, number, now)?;
+            if !has_expired && self.next - number <= MAX_KEYS as u64 {
+                break;
+            }
+            // A key that came again after it had expired has a newer number.
+            if number_of(records, &key)? == Some(number) {
+                records.remove_record(&by_key(&key))?;
+            }
+            records.remove_record(&numbered(BY_NUMBER, number))?;
+            self.remove_outcome(records, number, 0)?;
+            self.first += 1;
+        }
+        Ok(())
+    }
+
+    /// Removes an outcome, if it has at least `least` bytes.
+    fn remove_outcome(
+        &mut self,
+        records: &mut impl Records,
+        number: u64,
+        least: u64,
+    ) -> Result<()> {
+        let key = numbered(OUTCOME, number);
+        if let Some(size) = records.record(&key)?.map(|outcome| large(&outcome))
+            && size >= least
+        {
+            self.large_bytes = self.large_bytes.saturating_sub(size);
+            records.remove_record(&key)?;
+        }
+        Ok(())
+    }
+
+    /// Evicts the oldest large replies, but never the newest, until the size limit is met.
+    fn evict_replies(&mut self, records: &mut impl Records) -> Result<()> {
+        self.evicted = self.evicted.max(self.first);
+        while self.large_bytes > MAX_REPLY_BYTES && self.evicted + 1 < self.next {
+            self.remove_outcome(records, self.evicted, 1)?;
+            self.evicted += 1;
+        }
+        Ok(())
+    }
+}
+
+/// The keys, during one transaction.
+#[derive(Debug, Default)]
+pub(super) struct Keys {
+    /// None until a command has a key.
+    head: Option<Head>,
+}
+
+impl Keys {
+    fn head(&mut self, records: &mut impl Records) -> Result<&mut Head> {
+        let head = self.head.map_or_else(|| Head::load(records), Ok)?;
+        Ok(self.head.insert(head))
+    }
+
+    /// The outcome of the first command with this command's key, if there was one.
+    pub(super) fn recall(
+        &mut self,
+        records: &mut impl Records,
+        command: &Command<'_>,
+    ) -> Result<Option<Outcome>> {
+        let Some(key) = stored_key(command) else { return Ok(None) };
+        let Some(number) = number_of(records, &key)? else { return Ok(None) };
+        if self.head(records)?.key(records, number, millis(command))?.1 {
+            return Ok(None);
+        }
+        let Some(mut outcome) = records.record(&numbered(OUTCOME, number))? else {
+            return Ok(Some(Err(ANSWER_DROPPED.to_owned())));
+        };
+        match outcome.pop() {
+            Some(APPLIED) => Ok(Some(Ok(outcome))),
+            Some(REFUSED) => Ok(Some(Err(String::from_utf8(outcome).map_err(|_| damaged())?))),
+            _ => Err(damaged()),
+        }
+    }
+
+    /// Stores the outcome of a command that [`Keys::recall`] did not know, if it has a key.
+    pub(super) fn remember(
+        &mut self,
+        records: &mut impl Records,
+        command: &Command<'_>,
+        outcome: &Outcome,
+    ) -> Result<()> {
+        let Some(key) = stored_key(command) else { return Ok(()) };
+        let (head, now) = (self.head(records)?, millis(command));
+        let number = head.next;
+        if now < head.newest {
+            (head.reset_before, head.reset_time) = (number, now);
+        }
+        let outcome = match outcome {
+            Ok(reply) => [reply.as_slice(), &[APPLIED]].concat(),
+            Err(reason) => [reason.as_bytes(), &[REFUSED]].concat(),
+        };
+        records.set_record(&by_key(&key), &number.to_be_bytes())?;
+        records.set_record(&numbered(BY_NUMBER, number), &[&now.to_be_bytes(), &*key].concat())?;
+        records.set_record(&numbered(OUTCOME, number), &outcome)?;
+        (head.next, head.newest) = (number + 1, now);
+        head.large_bytes += large(&outcome);
+        head.expire(records, now)?;
+        head.evict_replies(records)
+    }
+
+    /// Call it before the commit.
+    pub(super) fn save(self, records: &mut impl Records) -> Result<()> {
+        let Some(mut head) = self.head else { return Ok(()) };
+        records.set_record(&[HEAD], head.fields().map(|field| field.to_be_bytes()).as_flattened())
+    }
+}
+
+fn stored_key<'a>(command: &Command<'a>) -> Option<Cow<'a, [u8]>> {
+    command
+        .key
+        .map(|key| if key.len() > SMALL_BYTES { hashed(key).to_vec().into() } else { key.into() })
+}
+
+fn number_of(records: &mut impl Records, key: &[u8]) -> Result<Option<u64>> {
+    records.record(&by_key(key))?.map(|number| Ok(split_number(&number)?.0)).transpose()
+}
+
+fn by_key(key: &[u8]) -> Vec<u8> {
+    [&[BY_KEY], key].concat()
+}
+
+fn numbered(kind: u8, number: u64) -> Vec<u8> {
+    [&[kind], &number.to_be_bytes()[..]].concat()
+}
+
+fn split_number(bytes: &[u8]) -> Result<(u64, &[u8])> {
+    let (number, rest) = bytes.split_first_chunk().ok_or_else(damaged)?;
+    Ok((u64::from_be_bytes(*number), rest))
+}
+
+/// How much a stored outcome adds to [`Head::large_bytes`].
+fn large(outcome: &[u8]) -> u64 {
+    let size = outcome.len().saturating_sub(1);
+    if size > SMALL_BYTES { size as u64 } else { 0 }
+}
+
+fn millis(command: &Command<'_>) -> u64 {
+    let time = command.context.time.duration_since(SystemTime::UNIX_EPOCH);
+    time.unwrap_or_default().as_millis() as u64
+}
+
+fn damaged() -> Error {
+    Error::fatal(
+        "the idempotency keys in the database are damaged: while the other members run, empty the \
+         database and the data directory of this node",
+    )
+}
