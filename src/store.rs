@@ -80,8 +80,8 @@ impl<'a> Command<'a> {
 }
 
 /// Metadata of a command that is identical on every replica. Use its time instead of the system
-/// clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// clock. The contexts of one log entry are equal, although their tokens differ.
+#[derive(Clone, Copy, Debug, Eq)]
 #[non_exhaustive]
 pub struct Context {
     /// Index of the log entry. Several commands can share an entry, and a batch does not end in the
@@ -100,6 +100,13 @@ pub struct Context {
     pub(crate) protocol: u32,
     /// As [`Token::offset`].
     pub(crate) offset: u32,
+}
+
+impl PartialEq for Context {
+    fn eq(&self, other: &Self) -> bool {
+        let entry = |c: &Self| (c.index, c.term, c.time, c.protocol);
+        entry(self) == entry(other)
+    }
 }
 
 impl Context {
