@@ -14,7 +14,7 @@ use raftline::typed::Machine;
 use raftline::{
     Config, Context, Durability, Mailbox, Raft, Result, StateMachine, Store, async_trait,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::task::JoinSet;
 
 use crate::control::proc_field;
@@ -74,8 +74,21 @@ impl StateMachine for TypedEcho {
 }
 
 /// A command adds a megabyte, so that the log stays small.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default)]
 struct Large(Arc<HashMap<usize, String>>);
+
+// serde derives these for an `Arc` only with its feature `rc`.
+impl Serialize for Large {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (*self.0).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Large {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        HashMap::deserialize(deserializer).map(|rows| Self(Arc::new(rows)))
+    }
+}
 
 impl StateMachine for Large {
     type Command = ();
