@@ -75,15 +75,20 @@ impl Store for Counter {
 
 /// Starts three nodes with these versions of the program, with node 1 as leader.
 async fn cluster(checks: Checks, versions: [u32; 3]) -> ([Mailbox; 3], [Counter; 3]) {
-    let (network, stores) = (MemoryNetwork::new(1), <[Counter; 3]>::default());
+    cluster_on(&MemoryNetwork::new(1), checks, versions).await
+}
+
+async fn cluster_on(
+    network: &MemoryNetwork,
+    checks: Checks,
+    versions: [u32; 3],
+) -> ([Mailbox; 3], [Counter; 3]) {
+    let stores = <[Counter; 3]>::default();
     let config = Config { own_thread: false, durability: Durability::Volatile, ..config() };
     let nodes = [0, 1, 2].map(|at| {
         let config = Config { program_version: versions[at], ..config.clone() };
         let (id, store) = (at as u64 + 1, stores[at].clone());
-        in_memory(&network, id, store, config)
-            .with_checks(checks)
-            .spawn_start(id, &addrs(3))
-            .mailbox
+        in_memory(network, id, store, config).with_checks(checks).spawn_start(id, &addrs(3)).mailbox
     });
     all(&nodes, Level::Healthy).await;
     nodes[0].transfer_leadership(1).await.unwrap();
@@ -158,6 +163,22 @@ async fn the_periodic_comparison_finds_what_no_reply_shows_and_appends_nothing()
     let status = nodes[0].status().await.unwrap();
     assert_contains(status.health, &["no quorum agrees", &found, "resync_from"]);
     assert_eq!(status.last_index, last);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_was_away_decides_the_majority_when_it_is_back() {
+    let network = MemoryNetwork::new(1);
+    let (nodes, stores) = cluster_on(&network, Checks::default().compare_every(None), [0; 3]).await;
+    for other in [0, 2] {
+        network.cut(&addrs(3)[1], &addrs(3)[other]);
+    }
+    // The leader forgets a member after two election timeouts.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    stores[2].change(|state| state.hidden = 3);
+    assert_eq!(nodes[0].compare().await.unwrap().groups, [[1], [3]]);
+    network.heal();
+    let leader = nodes[0].with_timeout(Duration::from_secs(10));
+    leader.wait_for(|_| sides(&leader) == (vec![1, 2], vec![vec![3]])).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -39,7 +39,8 @@ pub(super) struct Leader {
     rounds: u64,
     /// The callers that came after the current round began.
     pub(super) callers: Vec<Reply<Comparison>>,
-    /// Whether a member of a known difference has restarted or replaced its state.
+    /// Whether a comparison of states may change a known difference: a member is back, has
+    /// restarted or has replaced its state, or two classes were never compared.
     pub(super) recheck: bool,
 }
 
@@ -108,7 +109,7 @@ impl Leader {
             // A restarted member applies old entries again, perhaps with another program.
             member.cursor = Cursor::default();
             self.poll.iter_mut().for_each(|poll| poll.forget(from));
-            self.recheck |= verdict.class_of(from).is_some();
+            self.recheck |= verdict.has_difference();
             core.status_changed = true;
         }
         // The range of a first answer continues the former cursor.
@@ -166,6 +167,7 @@ impl Leader {
         if let Some(poll) = &mut self.poll
             && let Some(groups) = poll.evaluate(core)
         {
+            self.recheck |= verdict.lacks_evidence_for(&groups);
             verdict.split(&groups, poll.index, true);
         }
         let compares = |id| self.origin(id).is_some();

@@ -2,7 +2,8 @@
 //! copy, so that it survives a change of leader.
 //!
 //! Invariants:
-//! - Members are in different classes only if their digests at one index have differed.
+//! - A member gets a class of its own only if its digest has differed from another at one index.
+//!   It may still equal a class that took no part then; a comparison of states joins the two.
 //! - Equal replies never join two classes, because the states may still differ. Only equal states
 //!   and a replaced state do.
 
@@ -120,6 +121,14 @@ impl Verdict {
 
     pub(super) fn class_of(&self, id: RaftId) -> Option<usize> {
         self.classes.iter().position(|class| class.has(id))
+    }
+
+    /// Whether [`Self::split`] would add a class that may equal one that is not in these groups.
+    pub(super) fn lacks_evidence_for(&self, groups: &Groups) -> bool {
+        let is_new = |group: &Vec<RaftId>| group.iter().all(|id| self.class_of(*id).is_none());
+        groups.len() > 1
+            && groups.iter().any(is_new)
+            && self.classes.iter().any(|class| class.spread(groups).is_empty())
     }
 
     /// Records that these groups differ at `index`. It joins no classes.
@@ -316,6 +325,16 @@ mod tests {
             }
             assert_eq!(classes(&mut verdict), expected, "{steps}");
             assert_eq!(verdict.since, u64::from(!expected.is_empty()), "{steps}");
+        }
+    }
+
+    #[test]
+    fn a_new_class_lacks_evidence_if_another_class_took_no_part() {
+        let mut verdict = Verdict::default();
+        assert!(!verdict.lacks_evidence_for(&groups("1 3")));
+        verdict.split(&groups("1 3"), 1, true);
+        for (found, lacks) in [("1 2", true), ("12 3", false), ("1 2 3", false), ("12", false)] {
+            assert_eq!(verdict.lacks_evidence_for(&groups(found)), lacks, "{found}");
         }
     }
 
