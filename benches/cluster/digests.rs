@@ -26,22 +26,27 @@ const WRITES: u64 = 100;
 const VALUE_BYTES: usize = 128;
 const STATE_MB: usize = 1000;
 
-#[derive(Clone, Copy, clap::ValueEnum)]
-pub(crate) enum Subject {
-    Uncompared,
-    Compared,
-    Typed,
+/// One run under valgrind.
+#[derive(clap::Args)]
+pub(crate) struct Load {
+    #[arg(long)]
+    typed: bool,
+    #[arg(long)]
+    compared: bool,
+    reply_bytes: usize,
+    writes: u64,
 }
 
-/// Replies with the command.
+/// Replies with the first bytes of the command.
 struct Echo {
     is_comparable: bool,
+    reply_bytes: usize,
 }
 
 #[async_trait]
 impl Store for Echo {
     async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
-        Ok(command.to_vec())
+        Ok(command[..self.reply_bytes].to_vec())
     }
 
     async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
@@ -62,13 +67,14 @@ impl Store for Echo {
 }
 
 #[derive(Serialize, Deserialize)]
-struct TypedEcho {}
+struct TypedEcho(usize);
 
 impl StateMachine for TypedEcho {
     type Command = String;
     type Reply = String;
 
-    fn apply(&mut self, command: String, _: &Context) -> String {
+    fn apply(&mut self, mut command: String, _: &Context) -> String {
+        command.truncate(self.0);
         command
     }
 }
@@ -105,15 +111,16 @@ impl StateMachine for Large {
 }
 
 pub(crate) fn run() {
-    let [uncompared, compared, typed] = ["uncompared", "compared", "typed"].map(|subject| {
-        let [short, long] = [WRITES, 2 * WRITES].map(|writes| instructions(subject, writes));
-        (long - short) / (CLIENTS * WRITES) as f64
-    });
-    println!("instructions per write, on all three nodes, with {CLIENTS} clients:");
-    println!("Store, replies not compared  {uncompared:>7.0}");
-    let share = (compared / uncompared - 1.0) * 100.0;
-    println!("Store, replies compared      {compared:>7.0}  {share:+.1} %");
-    println!("StateMachine                 {typed:>7.0}");
+    println!("instructions per write of {VALUE_BYTES} bytes on three nodes, {CLIENTS} clients");
+    println!("bytes of a reply    Store  with digests           StateMachine");
+    for reply_bytes in [8, VALUE_BYTES] {
+        let [plain, compared, typed] = [&[][..], &["--compared"], &["--typed"]].map(|flags| {
+            let [short, long] = [WRITES, 2 * WRITES].map(|n| instructions(flags, reply_bytes, n));
+            (long - short) / (CLIENTS * WRITES) as f64
+        });
+        let share = (compared / plain - 1.0) * 100.0;
+        println!("{reply_bytes:>16} {plain:>8.0} {compared:>13.0} ({share:+.1} %) {typed:>13.0}");
+    }
     compare_large_states();
 }
 
@@ -140,13 +147,14 @@ async fn compare_large_states() {
     );
 }
 
-fn instructions(subject: &str, writes: u64) -> f64 {
+fn instructions(flags: &[&str], reply_bytes: usize, writes: u64) -> f64 {
     let report = tempfile::NamedTempFile::new().unwrap();
     let output = Command::new("valgrind")
         .args(["--tool=cachegrind", "--cache-sim=no"])
         .arg(format!("--cachegrind-out-file={}", report.path().display()))
         .arg(std::env::current_exe().unwrap())
-        .args(["digest-load", subject, &writes.to_string()])
+        .args(["digest-load", &reply_bytes.to_string(), &writes.to_string()])
+        .args(flags)
         .output()
         .expect("this benchmark needs valgrind");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -154,13 +162,13 @@ fn instructions(subject: &str, writes: u64) -> f64 {
     report.lines().find_map(|line| line.strip_prefix("summary: ")).unwrap().parse().unwrap()
 }
 
-/// The program that valgrind runs.
-#[tokio::main(flavor = "current_thread")]
-pub(crate) async fn load(subject: Subject, writes: u64) {
+/// The program that valgrind runs. Its clock is paused, so the count does not depend on the speed.
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+pub(crate) async fn load(Load { typed, compared, reply_bytes, writes }: Load) {
     let network = MemoryNetwork::new(1);
     let mut clients = JoinSet::new();
-    if let Subject::Typed = subject {
-        let machines = [(); 3].map(|()| Machine::<TypedEcho>::new(TypedEcho {}));
+    if typed {
+        let machines = [(); 3].map(|()| Machine::<TypedEcho>::new(TypedEcho(reply_bytes)));
         let handle = machines[0].handle(start(&network, machines.clone()).await);
         for handle in std::iter::repeat_n(handle, CLIENTS as usize) {
             clients.spawn(async move {
@@ -170,8 +178,8 @@ pub(crate) async fn load(subject: Subject, writes: u64) {
             });
         }
     } else {
-        let is_comparable = matches!(subject, Subject::Compared);
-        let leader = start(&network, [(); 3].map(|()| Echo { is_comparable })).await;
+        let leader =
+            start(&network, [(); 3].map(|()| Echo { is_comparable: compared, reply_bytes })).await;
         for leader in std::iter::repeat_n(leader, CLIENTS as usize) {
             clients.spawn(async move {
                 for _ in 0..writes {
@@ -197,7 +205,10 @@ async fn start(network: &MemoryNetwork, stores: [impl Store; 3]) -> Mailbox {
         tokio::spawn(node.start(id, addrs));
     }
     let first = nodes.swap_remove(0);
-    first.wait_for(|status| status.health().level == raftline::Level::Healthy).await.unwrap();
+    first.wait_for(|status| status.has_leader() && status.members.len() == 3).await.unwrap();
+    first.read_index().await.unwrap();
     first.transfer_leadership(1).await.unwrap();
+    // Lets the new leader hear from both followers, and raise the protocol version.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     first
 }

@@ -117,7 +117,7 @@ enum What {
     /// Measures the instructions and the memory that comparisons take. Needs valgrind.
     Digests,
     #[command(hide = true)]
-    DigestLoad { subject: digests::Subject, writes: u64 },
+    DigestLoad(digests::Load),
     /// Regression check: fails if the per-operation costs under load exceed their bounds.
     Guard,
     #[command(hide = true)]
@@ -150,7 +150,7 @@ fn main() {
         What::State { mb } => stress::state(&mb),
         What::Transfer(args) => transfer::run(&args),
         What::Digests => digests::run(),
-        What::DigestLoad { subject, writes } => digests::load(subject, writes),
+        What::DigestLoad(load) => digests::load(load),
         What::Guard => {
             if !guard::guard() {
                 std::process::exit(1);

@@ -11,11 +11,24 @@ pub(crate) const fn mix(hash: u64, value: u64) -> u64 {
 }
 
 /// Mixes bytes and their length into a hash.
+#[inline]
 pub(crate) fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
-    let (words, rest) = bytes.as_chunks();
-    let hash = words.iter().copied().map(u64::from_le_bytes).fold(hash, mix);
+    let (pairs, rest) = bytes.as_chunks();
+    let hash = pairs.iter().copied().map(u128::from_le_bytes).fold(hash, mix_pair);
+    let (hash, rest) = match rest.split_first_chunk() {
+        Some((word, rest)) => (mix(hash, u64::from_le_bytes(*word)), rest),
+        None => (hash, rest),
+    };
     let last = rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
     mix(hash.wrapping_add(bytes.len() as u64), last)
+}
+
+/// Mixes two words into a hash with one multiplication. The constants keep common words, such as
+/// zero, from cancelling the other factor.
+fn mix_pair(hash: u64, pair: u128) -> u64 {
+    let left = hash ^ pair as u64 ^ 0x243f_6a88_85a3_08d3;
+    let product = u128::from(left) * (pair >> 64 ^ 0x1319_8a2e_0370_7345);
+    product as u64 ^ (product >> 64) as u64
 }
 
 /// What a node must know about its program to compare its replica with the others.
@@ -48,6 +61,7 @@ impl ReplyDigest {
     }
 
     /// Adds the next reply of the entry: the hash of its content, or None for a rejection.
+    #[inline]
     pub(crate) fn then(self, content: Option<u64>) -> Self {
         let outcome = u32::from(content.is_some());
         Self {
@@ -89,4 +103,23 @@ pub(crate) struct RoundId {
     /// The log index at which the states are compared.
     #[prost(uint64, tag = "3")]
     pub(crate) index: Index,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_bit_and_the_length_change_the_hash_of_bytes() {
+        let mut seen = BTreeSet::new();
+        for (length, fill) in (1..50).flat_map(|length| [(length, 0), (length, 0xff)]) {
+            for bit in (0..length * 8).map(Some).chain([None]) {
+                let mut bytes = vec![fill; length];
+                bit.into_iter().for_each(|bit| bytes[bit / 8] ^= 1 << (bit % 8));
+                assert!(seen.insert(mix_bytes(0, &bytes)), "{bytes:?}");
+            }
+        }
+    }
 }
