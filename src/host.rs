@@ -14,7 +14,7 @@ mod view;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use slog::{Logger, info, warn};
 use tokio::sync::{Notify, watch};
@@ -56,6 +56,9 @@ pub(crate) struct Host {
     pub(crate) fatal: FatalSink,
     /// Receives the requests of peers during a bootstrap.
     pub(crate) bootstrap: BootstrapInbox,
+    /// The address at which this node serves clients, if it does. `:port` stands for the host of
+    /// the node's own address.
+    pub(crate) client_port: OnceLock<String>,
     phase: watch::Sender<Phase>,
     view: RwLock<Arc<View>>,
     caller: RwLock<Option<Caller>>,
@@ -80,6 +83,7 @@ impl Host {
             logger,
             fatal: FatalSink::default(),
             bootstrap: BootstrapInbox::default(),
+            client_port: OnceLock::new(),
             phase: watch::Sender::new(Phase::Idle),
             view: RwLock::default(),
             caller: RwLock::default(),
@@ -96,6 +100,16 @@ impl Host {
     /// The current identity, membership and peer addresses of this node.
     pub(crate) fn view(&self) -> Arc<View> {
         self.view.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The address at which clients reach this node. Empty if it serves none.
+    pub(crate) fn client_addr(&self) -> String {
+        let Some(addr) = self.client_port.get() else { return String::new() };
+        if !addr.starts_with(':') {
+            return addr.clone();
+        }
+        let own = &self.view().addr;
+        format!("{}{addr}", own.rsplit_once(':').map_or(own.as_str(), |(host, _)| host))
     }
 
     /// Sets the identity and the membership of the view.

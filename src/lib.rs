@@ -43,6 +43,7 @@
 //! | you want to | items |
 //! | --- | --- |
 //! | call a state machine in your own types | [`typed::Handle`] |
+//! | call a cluster from outside | `Client` and `Handle::serve_clients`, with the feature `client` |
 //! | choose how fresh a read must be | [`Consistency`], [`Answer`] |
 //! | follow what is applied | [`Mailbox::changes`], [`Change`], [`Missed`] |
 //! | keep your state in a database | [`DurableStore`], [`Durable`], [`Mark`] |
@@ -75,6 +76,8 @@ mod tasks;
 mod types;
 
 mod admin;
+#[cfg(feature = "client")]
+mod client;
 mod cluster;
 mod driver;
 mod host;
@@ -95,6 +98,8 @@ mod zoo;
 
 pub use admin::resync::Resynced;
 pub use async_trait::async_trait;
+#[cfg(feature = "client")]
+pub use client::{ChangesError, Client, ServeOptions};
 pub use config::{Checks, Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
 pub use logger::to_tracing::tracing_logger;
@@ -156,6 +161,8 @@ mod manual {
     struct Comparing;
     #[doc = include_str!("../docs/resync.md")]
     struct Resync;
+    #[doc = include_str!("../docs/clients.md")]
+    struct Clients;
     #[doc = include_str!("../docs/tls.md")]
     struct Certificates;
     #[doc = include_str!("../docs/testing.md")]

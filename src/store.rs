@@ -20,6 +20,8 @@ pub(crate) mod digest;
 pub(crate) mod durable;
 pub(crate) mod feed;
 pub(crate) mod idempotency;
+#[cfg(feature = "client")]
+pub(crate) mod key_window;
 pub(crate) mod skipping;
 pub(crate) mod stream;
 pub(crate) mod token;

@@ -17,6 +17,8 @@ mod digest;
 mod dropped;
 mod handle;
 mod narrow;
+#[cfg(feature = "client")]
+pub(crate) mod remote;
 mod replicated;
 mod scalar;
 mod schema;

@@ -32,6 +32,7 @@ const LAYERS: &[&[&str]] = &[
     &["admin"],
     &["raft", "status_page"],
     &["typed"],
+    &["client"],
     &["testing", "bin"],
 ];
 

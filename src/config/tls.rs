@@ -38,6 +38,10 @@ pub struct Tls {
     /// Names in the certificates of people and programs that may send requests and administer the
     /// cluster, but may not join it. Default: none.
     pub operators: Vec<String>,
+    /// A PEM file with the root CAs of clients, which `Handle::serve_clients` requires. They must
+    /// be separate from the CAs in [`Tls::ca`], so that a client can neither join nor administer
+    /// the cluster: a node refuses files in which they overlap. Default: none.
+    pub client_ca: Option<PathBuf>,
 }
 
 impl Tls {
@@ -62,9 +66,11 @@ impl Tls {
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cert, key, ca, allow_plain, names, operators } = self;
+        let Self { cert, key, ca, allow_plain, names, operators, client_ca } = self;
         let mut all = f.debug_struct("Tls");
-        for (field, path) in [("cert", cert), ("key", key), ("ca", ca)] {
+        let client_ca = client_ca.as_ref().map(|path| ("client_ca", path));
+        for (field, path) in [("cert", cert), ("key", key), ("ca", ca)].into_iter().chain(client_ca)
+        {
             all.field(field, if Self::is_content(path) { &"<not a path>" } else { path });
         }
         all.field("allow_plain", allow_plain)

@@ -46,6 +46,9 @@ pub(crate) const RESET_TIME: &str = "reset-time";
 /// milliseconds.
 pub(crate) const COMPARE: &str = "member-compare ";
 
+/// The command with which a member asks another one for its address for clients.
+pub(crate) const CLIENT_ADDR: &str = "member-client-addr";
+
 /// Serves the requests of the `admin` layer, which the driver cannot import.
 #[async_trait]
 pub(crate) trait Orders: Send + Sync {
@@ -205,6 +208,11 @@ impl PeerHandler {
         if request.order == RESET_TIME && !request.cluster_id.is_empty() {
             let Applied { index, .. } = self.ask(|reply| Event::ResetTime { reply }).await?;
             return Ok(Answer::Done(pb::Done { index, waits: None }));
+        }
+        if request.order == CLIENT_ADDR {
+            let node_id = self.group.host.view().identity.map_or(0, |i| i.node_id);
+            let addr = self.group.host.client_addr();
+            return Ok(Answer::Info(pb::InfoAnswer { node_id, addr, ..pb::InfoAnswer::default() }));
         }
         if let Some(millis) = request.order.strip_prefix(COMPARE.as_bytes())
             && !request.cluster_id.is_empty()

@@ -106,7 +106,11 @@ pub(super) async fn accept_all(
     }
 }
 
-async fn accept(listener: &TcpListener, logger: &Logger, throttle: &mut Throttle) -> TcpStream {
+pub(super) async fn accept(
+    listener: &TcpListener,
+    logger: &Logger,
+    throttle: &mut Throttle,
+) -> TcpStream {
     loop {
         match listener.accept().await {
             Ok((io, _)) => {

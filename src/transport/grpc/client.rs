@@ -236,7 +236,7 @@ impl Lane {
         }
     }
 
-    async fn exchange(&self, Dialled { mut client, at, state }: Dialled) -> End {
+    async fn exchange(&self, Dialled { mut client, at, state, .. }: Dialled) -> End {
         let (began, broke) = (Instant::now(), self.link.status.broke.notified());
         let batches = stream::unfold(self.outbox.begin(), async |mut session| {
             Some((session.batch().await?, session))

@@ -70,6 +70,9 @@ pub(super) struct Target<'a> {
 #[derive(Clone, Debug)]
 pub(super) struct Dialled {
     pub(super) client: RaftClient<Channel>,
+    /// The connection of `client`, for other services.
+    #[cfg(feature = "client")]
+    pub(super) channel: Channel,
     /// The resolved address.
     pub(super) at: SocketAddr,
     pub(super) state: Arc<State>,
@@ -169,10 +172,17 @@ async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<D
     // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
     let made = Channel::connect(Once(Some(io)), endpoint).await;
     let reason = |error| state.failure().map_or_else(|| chain(&error), str::to_owned);
-    let client = RaftClient::new(made.map_err(reason)?)
+    let channel = made.map_err(reason)?;
+    let client = RaftClient::new(channel.clone())
         .max_decoding_message_size(o.message_size)
         .max_encoding_message_size(o.message_size);
-    Ok(Dialled { client, at, state })
+    Ok(Dialled {
+        client,
+        #[cfg(feature = "client")]
+        channel,
+        at,
+        state,
+    })
 }
 
 /// Opens a connection for one snapshot call.

@@ -23,6 +23,8 @@ mod frames;
 mod names;
 mod options;
 mod outbox;
+#[cfg(feature = "client")]
+pub(crate) mod outside;
 mod peer_status;
 mod server;
 pub(crate) mod snapshot;

@@ -39,6 +39,16 @@ impl Security {
         Self { wanted: tls.is_some() }
     }
 
+    #[cfg(feature = "client")]
+    pub(super) fn for_client_port(tls: Option<Tls>, log: Logger) -> Self {
+        Self::new(tls, true, log)
+    }
+
+    #[cfg(feature = "client")]
+    pub(super) fn check_files(&self) -> Result<()> {
+        self.check()
+    }
+
     /// # Errors
     /// `Config` when TLS is configured.
     pub(super) fn check(&self) -> Result<()> {

@@ -74,6 +74,8 @@ pub(super) struct Trust {
     store: Arc<RootCertStore>,
     pub(super) servers: Arc<WebPkiServerVerifier>,
     pub(super) clients: Arc<dyn ClientCertVerifier>,
+    /// Only on the port for clients: the CAs behind `clients`, and the verifier of the members.
+    client_port: Option<(Vec<Certificate>, Arc<dyn ClientCertVerifier>)>,
 }
 
 impl Trust {
@@ -90,7 +92,27 @@ impl Trust {
         let clients = WebPkiClientVerifier::builder_with_provider(store.clone(), provider());
         // The names of a large bundle would not fit into a handshake message.
         let clients = clients.clear_root_hint_subjects().build().map_err(|e| e.to_string())?;
-        Ok(Self { roots, store, servers: servers.build().map_err(|e| e.to_string())?, clients })
+        let servers = servers.build().map_err(|e| e.to_string())?;
+        Ok(Self { roots, store, servers, clients, client_port: None })
+    }
+
+    /// Verifies incoming connections against the CAs of `clients` instead of these.
+    pub(super) fn accepting(self, clients: Self) -> Self {
+        Self { clients: clients.clients, client_port: Some((clients.roots, self.clients)), ..self }
+    }
+
+    pub(super) fn has_roots_of(&self, other: &Self) -> bool {
+        let [own, others] = [self, other].map(|t| t.client_port.as_ref().map(|(roots, _)| roots));
+        self.roots == other.roots && own == others
+    }
+
+    /// Whether this is the port for clients, and the port for members would accept this chain too.
+    pub(super) fn is_also_member(&self, chain: &[CertificateDer<'_>]) -> bool {
+        self.client_port.as_ref().zip(chain.split_first()).is_some_and(
+            |((_, members), (leaf, rest))| {
+                members.verify_client_cert(leaf, rest, UnixTime::now()).is_ok()
+            },
+        )
     }
 
     /// Verifies a chain as a handshake at this time does, except for the host name.

@@ -1,4 +1,4 @@
-//! Reads the three files of `Config::tls`, and decides which of their contents a running node
+//! Reads the files of `Config::tls`, and decides which of their contents a running node
 //! takes.
 //!
 //! Invariants:
@@ -6,6 +6,7 @@
 //!   this node;
 //! - a bad certificate does not hold back a good CA file, and a bad CA file does not hold back a
 //!   good certificate;
+//! - the CAs of members and those of clients never overlap (R39);
 //! - no error quotes a file, or a path that is itself a key.
 
 use std::fs::File;
@@ -34,12 +35,17 @@ const MAX_FILE: u64 = 4 << 20;
 /// A file `cert` with more certificates is refused.
 const MAX_CHAIN: usize = 32;
 
+/// The roles of the listener for clients, which never connects. It accepts the certificates of
+/// `client_ca` instead of those of `ca`.
+pub(super) const CLIENT_PORT: &[Role] = &[Role::Server];
+
 /// The bytes of each file, or why it cannot be read. Not `Debug`: it holds the key.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Files {
     cert: Result<Vec<u8>, String>,
     key: Result<Vec<u8>, String>,
     ca: Result<Vec<u8>, String>,
+    client_ca: Option<Result<Vec<u8>, String>>,
     /// A read failed for lack of file descriptors, so the files themselves may be fine.
     pub(super) out_of_files: bool,
 }
@@ -78,7 +84,8 @@ impl Files {
             }
         };
         let (cert, key, ca) = (one("cert", &tls.cert), one("key", &tls.key), one("ca", &tls.ca));
-        Self { cert, key, ca, out_of_files }
+        let client_ca = tls.client_ca.as_ref().map(|path| one("client_ca", path));
+        Self { cert, key, ca, client_ca, out_of_files }
     }
 
     fn identity(&self, tls: &Tls) -> Result<Arc<Identity>, String> {
@@ -115,10 +122,49 @@ impl Files {
         Ok(Arc::new(Identity { chain, names, key: Arc::new(CertifiedKey::new(ders, private)) }))
     }
 
-    fn trust(&self, tls: &Tls) -> Result<Arc<Trust>, String> {
-        let roots = certificates(&tls.ca, &parse(&tls.ca, &self.ca)?)?;
-        Trust::new(roots).map(Arc::new).map_err(|e| format!("{}: {e}", tls.ca.display()))
+    fn trust(&self, tls: &Tls, roles: &[Role]) -> Result<Arc<Trust>, String> {
+        let load = |path: &Path, bytes| {
+            let roots = certificates(path, &parse(path, bytes)?)?;
+            Trust::new(roots).map_err(|e| format!("{}: {e}", path.display()))
+        };
+        let members = load(&tls.ca, &self.ca)?;
+        let Some((path, bytes)) = tls.client_ca.as_ref().zip(self.client_ca.as_ref()) else {
+            return Ok(Arc::new(members));
+        };
+        let clients = load(path, bytes)?;
+        if let Some((subject, reason)) = overlap(&members.roots, &clients.roots) {
+            return Err(format!(
+                "the CA {subject:?} in {} (client_ca) {reason}, so clients might be able to join \
+                 or administer the cluster: give clients a root CA of their own, and keep it out \
+                 of {} (ca)",
+                path.display(),
+                tls.ca.display()
+            ));
+        }
+        Ok(Arc::new(if roles == CLIENT_PORT { members.accepting(clients) } else { members }))
     }
+}
+
+/// Finds a CA of clients whose certificates might verify as those of members. Returns its subject
+/// and the reason.
+fn overlap<'a>(
+    members: &[Certificate],
+    clients: &'a [Certificate],
+) -> Option<(&'a str, &'static str)> {
+    let is_root = |ca: &Certificate| ca.issuer == ca.subject;
+    clients.iter().find_map(|ca| {
+        let reason = if members.iter().any(|other| other.public_key == ca.public_key) {
+            "is also a CA of the members"
+        } else if !is_root(ca) {
+            // Its issuers are not in the file, and one of them may be a CA of the members.
+            "is not a self-signed root"
+        } else if members.iter().any(|other| !is_root(other) && other.issuer == ca.subject) {
+            "has issued a CA of the members"
+        } else {
+            return None;
+        };
+        Some((ca.subject.as_str(), reason))
+    })
 }
 
 fn parse(path: &Path, bytes: &Result<Vec<u8>, String>) -> Result<Pem, String> {
@@ -173,7 +219,7 @@ impl Requirements<'_> {
     /// # Errors
     /// The file, what is wrong with it, and what to do.
     pub(super) fn load(&self, files: &Files) -> Result<Loaded, String> {
-        let loaded = self.combine(files.identity(self.tls)?, files.trust(self.tls)?)?;
+        let loaded = self.combine(files.identity(self.tls)?, files.trust(self.tls, self.roles)?)?;
         let has_revocation_list = parse(&self.tls.ca, &files.ca)?.has_revocation_list();
         Ok(Loaded { source: Some(files.clone()), has_revocation_list, ..loaded })
     }
@@ -200,8 +246,8 @@ impl Requirements<'_> {
         let mixed = |identity, trust| self.combine(identity, trust).and_then(working).ok();
         // The new files cannot be used together. Try the new CA file alone first, because removing
         // a CA from it revokes certificates.
-        let trust = files.trust(self.tls).ok();
-        let is_current = trust.as_ref().is_some_and(|trust| trust.roots == current.trust.roots);
+        let trust = files.trust(self.tls, self.roles).ok();
+        let is_current = trust.as_ref().is_some_and(|trust| trust.has_roots_of(&current.trust));
         let identity = files.identity(self.tls).ok();
         let identity = identity.filter(|identity| identity.chain != current.identity.chain);
         let with_ca =

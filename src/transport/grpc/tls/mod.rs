@@ -92,6 +92,27 @@ impl Security {
     /// connections itself.
     pub(super) fn new(tls: Option<Tls>, listens: bool, log: Logger) -> Self {
         let roles: &[Role] = if listens { &[Role::Client, Role::Server] } else { &[Role::Client] };
+        Self::with_roles(tls, roles, log)
+    }
+
+    /// Like [`Security::new`], for the listener that serves clients.
+    #[cfg(feature = "client")]
+    pub(super) fn for_client_port(tls: Option<Tls>, log: Logger) -> Self {
+        Self::with_roles(tls, files::CLIENT_PORT, log)
+    }
+
+    /// Checks only that the files can be read. A client cannot verify its own certificate, because
+    /// it does not have the CA of clients.
+    ///
+    /// # Errors
+    /// `Config`, naming the invalid file.
+    #[cfg(feature = "client")]
+    pub(super) fn check_files(&self) -> Result<()> {
+        let loaded = self.tls.as_ref().map(|_| self.loaded()).transpose();
+        loaded.map(drop).map_err(|reason| Error::Config { field: "tls", reason })
+    }
+
+    fn with_roles(tls: Option<Tls>, roles: &'static [Role], log: Logger) -> Self {
         let loaded = match &tls {
             None => Err("Config::tls is not set".to_owned()),
             Some(tls) => {
@@ -149,6 +170,14 @@ impl Security {
         let accepted = TlsAcceptor::from(loaded.server.clone()).accept(io).await;
         let stream = accepted.inspect_err(|error| self.failed(from, error))?;
         let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        if loaded.trust.is_also_member(peer) {
+            let error = std::io::Error::other(
+                "the certificate of the client is also valid for members: issue it from a CA that \
+                 is only in client_ca (Config::tls)",
+            );
+            self.failed(from, &error);
+            return Err(error);
+        }
         let names = peer.first().map_or_else(Names::default, Names::of);
         let grant = self.grants.add(&loaded, Role::Server, peer, began);
         Ok((Io::Tls(Box::new(stream.into()), grant), PeerCertificate(Some(Arc::new(names)))))

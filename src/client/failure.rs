@@ -1,0 +1,113 @@
+//! Converts errors to and from gRPC statuses.
+//!
+//! Invariant: an error keeps its [`Outcome`](crate::Outcome) on the way. The kind travels in a
+//! trailer, because gRPC libraries and proxies produce status codes of their own.
+
+use prost::Message as _;
+use tonic::metadata::MetadataValue;
+use tonic::{Code, Status};
+
+use super::wire::{self, failure::Kind};
+use crate::error::Error;
+use crate::store::feed::Missed;
+use crate::types::Index;
+
+const TRAILER: &str = "raftline-failure-bin";
+/// Longer messages are truncated, in characters, because clients limit the size of trailers.
+const MAX_TEXT: usize = 500;
+const KEY_EXPIRED: &str = "the node cannot rule out that the cluster has forgotten the command's \
+    idempotency key since the first attempt, so it has not proposed the command";
+
+/// Why one attempt failed.
+#[derive(Debug)]
+pub(super) enum Failure {
+    Error(Error),
+    /// The command was applied despite the error, at or before this index.
+    Applied(Error, Index),
+    /// Not applied, because the key may be forgotten. Holds a current index.
+    KeyExpired(Index),
+    Missed(Missed),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Error(error)
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Error(error) | Failure::Applied(error, _) => error,
+            Failure::KeyExpired(_) => Self::NotReady { reason: KEY_EXPIRED.to_owned() },
+            Failure::Missed(missed) => Self::NotReady { reason: missed.to_string() },
+        }
+    }
+}
+
+impl From<Failure> for Status {
+    fn from(failure: Failure) -> Self {
+        let (kind, index, code) = match &failure {
+            Failure::Error(_) => (None, 0, None),
+            Failure::Applied(_, index) => (None, *index, None),
+            Failure::KeyExpired(index) => (Some(Kind::KeyExpired), *index, Some(Code::Aborted)),
+            Failure::Missed(missed) => (Some(Kind::Missed), missed.through, Some(Code::DataLoss)),
+        };
+        let error = Error::from(failure);
+        let code = code.unwrap_or(match error {
+            Error::WrongCluster(_) => Code::FailedPrecondition,
+            _ => error.grpc_code(),
+        });
+        let (own, text, [size, limit, node]) = describe(error);
+        let sent = wire::Failure { kind: kind.unwrap_or(own).into(), index, size, limit, node };
+        let mut status = Self::new(code, text.chars().take(MAX_TEXT).collect::<String>());
+        status.metadata_mut().insert_bin(TRAILER, MetadataValue::from_bytes(&sent.encode_to_vec()));
+        status
+    }
+}
+
+/// The kind, the text, and the fields `size`, `limit` and `node` of an error.
+fn describe(error: Error) -> (Kind, String, [u64; 3]) {
+    let text = error.to_string();
+    match error {
+        Error::Rejected(reason) => (Kind::Rejected, reason, [0; 3]),
+        Error::Invalid(reason) => (Kind::Invalid, reason, [0; 3]),
+        Error::NotReady { reason } => (Kind::NotReady, reason, [0; 3]),
+        Error::WrongCluster(reason) => (Kind::WrongCluster, reason, [0; 3]),
+        Error::Unknown { reason } => (Kind::Unknown, reason, [0; 3]),
+        Error::ReplyLost => (Kind::ReplyLost, text, [0; 3]),
+        Error::NoLeader | Error::NotLeader { .. } => (Kind::NoLeader, text, [0; 3]),
+        Error::Timeout => (Kind::Timeout, text, [0; 3]),
+        Error::TooLarge { size, limit } => (Kind::TooLarge, text, [size, limit, 0]),
+        Error::Overloaded { bound, .. } => (Kind::Overloaded, text, [0, bound, 0]),
+        Error::DiskFull { node, free, reserve } => (Kind::DiskFull, text, [free, reserve, node]),
+        // The rest concerns this node alone, so another one may succeed.
+        other if other.outcome_unknown() => (Kind::Unknown, text, [0; 3]),
+        _ => (Kind::NotReady, text, [0; 3]),
+    }
+}
+
+impl Failure {
+    /// None if the status does not come from the service.
+    pub(super) fn of(status: &Status) -> Option<Self> {
+        let bytes = status.metadata().get_bin(TRAILER)?.to_bytes().ok()?;
+        let sent = wire::Failure::decode(bytes).ok()?;
+        let wire::Failure { index, size, limit, node, .. } = sent;
+        let reason = status.message().to_owned();
+        Some(Self::Error(match sent.kind() {
+            Kind::Rejected => return Some(Self::Applied(Error::Rejected(reason), index)),
+            Kind::ReplyLost => return Some(Self::Applied(Error::ReplyLost, index)),
+            Kind::KeyExpired => return Some(Self::KeyExpired(index)),
+            Kind::Missed => return Some(Self::Missed(Missed { through: index })),
+            Kind::Unknown => Error::Unknown { reason },
+            Kind::Invalid => Error::Invalid(reason),
+            Kind::TooLarge => Error::TooLarge { size, limit },
+            Kind::NoLeader => Error::NoLeader,
+            Kind::NotReady => Error::NotReady { reason },
+            Kind::Timeout => Error::Timeout,
+            Kind::Overloaded => Error::Overloaded { what: "the node", bound: limit },
+            Kind::DiskFull => Error::DiskFull { node, free: size, reserve: limit },
+            Kind::WrongCluster => Error::WrongCluster(reason),
+        }))
+    }
+}

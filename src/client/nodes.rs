@@ -1,0 +1,297 @@
+//! What a client knows about its cluster, and the choice of a node.
+//!
+//! Invariants:
+//! - The first node that answers determines the cluster, unless the program has named it. No
+//!   request goes to a node of another cluster.
+//! - The node that failed longest ago is tried first, so every node gets its turn.
+//! - The configured addresses are never forgotten, and are resolved again for each connection.
+
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use super::failure::Failure;
+use super::wire::{self, cluster_client::ClusterClient};
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::system;
+use crate::transport::grpc::outside::{self, Dialer, Link};
+use crate::types::Index;
+
+/// How long a node may take to describe the cluster.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The next address is tried in parallel after this time, so that a silent node costs little.
+const NEXT_NODE_DELAY: Duration = Duration::from_millis(250);
+/// How long to wait for DNS if members are known anyway, and if none is.
+const RESOLVE_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
+/// The range in which a node may set the interval between two refreshes of the members.
+const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(10)];
+/// The most failed addresses that are remembered. Older ones count as untried.
+const MAX_FAILED: usize = 256;
+
+/// A connection to a member of the cluster.
+#[derive(Debug)]
+pub(super) struct Node {
+    link: Link,
+    pub(super) cluster_id: String,
+    pub(super) max_message_size: u64,
+    pub(super) interval: Duration,
+}
+
+impl Node {
+    pub(super) fn addr(&self) -> &str {
+        &self.link.addr
+    }
+
+    pub(super) fn service(&self) -> ClusterClient<Channel> {
+        service(&self.link)
+    }
+
+    pub(super) fn failure(&self, status: &Status) -> Failure {
+        failure(&self.link, status)
+    }
+}
+
+fn service(link: &Link) -> ClusterClient<Channel> {
+    ClusterClient::new(link.channel.clone()).max_decoding_message_size(usize::MAX)
+}
+
+fn failure(link: &Link, status: &Status) -> Failure {
+    Failure::of(status).unwrap_or_else(|| link.failure(status).into())
+}
+
+/// The state that the clones of a client share.
+#[derive(Debug)]
+pub(super) struct Nodes {
+    seeds: Vec<String>,
+    dialer: Dialer,
+    known: Mutex<Known>,
+    /// Held while connecting, so that concurrent calls share one connection.
+    connecting: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    cluster_id: Option<String>,
+    members: Vec<wire::Member>,
+    /// The applied index of the node that has listed `members`.
+    members_index: Index,
+    /// The highest index that any node has returned.
+    index: Index,
+    /// The addresses that have failed, the most recent one last.
+    failed: Vec<String>,
+    current: Option<Arc<Node>>,
+    refresher: Option<JoinHandle<()>>,
+}
+
+impl Drop for Known {
+    fn drop(&mut self) {
+        self.refresher.iter().for_each(JoinHandle::abort);
+    }
+}
+
+impl Nodes {
+    pub(super) fn new(seeds: Vec<String>, dialer: Dialer) -> Self {
+        Self { seeds, dialer, known: Mutex::default(), connecting: tokio::sync::Mutex::default() }
+    }
+
+    /// The same addresses without any state, for this cluster only.
+    pub(super) fn for_cluster(&self, id: String) -> Self {
+        let nodes = Self::new(self.seeds.clone(), self.dialer.clone());
+        lock(&nodes.known).cluster_id = Some(id);
+        nodes
+    }
+
+    /// An index that is committed.
+    pub(super) fn index(&self) -> Index {
+        lock(&self.known).index
+    }
+
+    pub(super) fn saw_index(&self, index: Index) {
+        let mut known = lock(&self.known);
+        known.index = known.index.max(index);
+    }
+
+    pub(super) fn members(&self) -> Vec<wire::Member> {
+        lock(&self.known).members.clone()
+    }
+
+    /// Returns the shared connection, and opens one if there is none.
+    ///
+    /// # Errors
+    /// As [`Nodes::open`].
+    pub(super) async fn current(self: &Arc<Self>) -> Result<Arc<Node>> {
+        let usable = || lock(&self.known).current.clone().filter(|node| node.link.is_usable());
+        if let Some(node) = usable() {
+            return Ok(node);
+        }
+        let _connecting = self.connecting.lock().await;
+        if let Some(node) = usable() {
+            return Ok(node);
+        }
+        let node = Arc::new(self.open(&[]).await?);
+        lock(&self.known).current = Some(node.clone());
+        Ok(node)
+    }
+
+    /// Moves on to another node. Calls in flight keep their connection.
+    pub(super) fn leave(&self, node: &Node) {
+        self.note_failure(node.addr());
+        lock(&self.known).current.take_if(|current| std::ptr::eq(&**current, node));
+    }
+
+    fn note_failure(&self, addr: &str) {
+        let failed = &mut lock(&self.known).failed;
+        failed.retain(|other| other != addr);
+        failed.push(addr.to_owned());
+        if failed.len() > MAX_FAILED {
+            failed.remove(0);
+        }
+    }
+
+    /// Opens a new connection to any member, except at these addresses.
+    ///
+    /// # Errors
+    /// `WrongCluster` if an address belongs to another cluster, otherwise `Unreachable`, with the
+    /// failure at each address.
+    pub(super) async fn open(self: &Arc<Self>, except: &[String]) -> Result<Node> {
+        let candidates = self.candidates().await;
+        let mut candidates = candidates.iter().filter(|addr| !except.contains(addr));
+        let (mut attempts, mut reasons) = (FuturesUnordered::new(), Vec::new());
+        let mut is_foreign = false;
+        loop {
+            let attempt = |addr| async move { (addr, self.connect(addr).await) };
+            attempts.extend(candidates.next().map(String::as_str).map(attempt));
+            let (addr, error) = match timeout(NEXT_NODE_DELAY, attempts.next()).await {
+                Ok(Some((_, Ok(node)))) => {
+                    self.keep_current(node.interval);
+                    return Ok(node);
+                }
+                Ok(Some((addr, Err(error)))) => (addr, error),
+                Ok(None) => break,
+                Err(_) => continue,
+            };
+            self.note_failure(addr);
+            is_foreign |= matches!(error, Error::WrongCluster(_));
+            reasons.push(match error {
+                Error::Unreachable { reason, .. }
+                | Error::Unknown { reason }
+                | Error::WrongCluster(reason) => format!("{addr}: {reason}"),
+                other => format!("{addr}: {other}"),
+            });
+        }
+        let reason = reasons.join("; ");
+        Err(if is_foreign { Error::WrongCluster(reason) } else { self.unreachable(reason) })
+    }
+
+    pub(super) fn unreachable(&self, reason: String) -> Error {
+        Error::Unreachable { addr: format!("the cluster at {}", self.seeds.join(", ")), reason }
+    }
+
+    /// The configured addresses in their order, then the other members; those that have failed come
+    /// last.
+    async fn candidates(&self) -> Vec<String> {
+        let members = self.members().into_iter().map(|member| member.addr);
+        let members: Vec<String> = members.filter(|addr| !addr.is_empty()).collect();
+        let limit = RESOLVE_TIMEOUTS[usize::from(members.is_empty())];
+        let seeds = join_all(self.seeds.iter().map(|seed| resolve(seed, limit))).await;
+        let mut all: Vec<String> = Vec::new();
+        for addr in seeds.into_iter().flatten().chain(members) {
+            if !all.contains(&addr) {
+                all.push(addr);
+            }
+        }
+        let known = lock(&self.known);
+        all.sort_by_key(|addr| known.failed.iter().position(|failed| failed == addr));
+        all
+    }
+
+    async fn connect(&self, addr: &str) -> Result<Node> {
+        let unreachable = |reason| Error::Unreachable { addr: addr.to_owned(), reason };
+        let link = self.dialer.connect(addr).await.map_err(unreachable)?;
+        let described = self.describe(&link).await?;
+        Ok(Node {
+            link,
+            cluster_id: described.cluster_id,
+            max_message_size: described.max_message_size,
+            interval: Duration::from_millis(described.interval_ms)
+                .clamp(INTERVALS[0], INTERVALS[1]),
+        })
+    }
+
+    /// Updates the members from this node. Returns whether it knows a leader.
+    pub(super) async fn refresh(&self, node: &Node) -> Result<bool> {
+        Ok(self.describe(&node.link).await?.leader_id != 0)
+    }
+
+    async fn describe(&self, link: &Link) -> Result<wire::DescribeResponse> {
+        let mut service = service(link);
+        let response = timeout(DESCRIBE_TIMEOUT, service.describe(wire::DescribeRequest {})).await;
+        let response = response.map_err(|_| Error::Unreachable {
+            addr: link.addr.clone(),
+            reason: format!("no response within {DESCRIBE_TIMEOUT:?}"),
+        })?;
+        let described = response.map_err(|status| failure(link, &status))?.into_inner();
+        let mut known = lock(&self.known);
+        let (ours, theirs) = (&mut known.cluster_id, &described.cluster_id);
+        let ours = ours.get_or_insert_with(|| theirs.clone());
+        if ours != theirs {
+            let reason = format!(
+                "it belongs to cluster {theirs}, and this client to {ours}; correct the address, \
+                 or create a new client if the cluster was bootstrapped again"
+            );
+            drop(known);
+            tracing::warn!(target: "raftline", addr = %link.addr, %reason, "skipping an address");
+            return Err(Error::WrongCluster(reason));
+        }
+        known.index = known.index.max(described.index);
+        if described.index >= known.members_index {
+            let mut members = described.members.clone();
+            // A node that has just started has not asked the others for their addresses yet.
+            for member in members.iter_mut().filter(|member| member.addr.is_empty()) {
+                let before = known.members.iter().find(|before| before.id == member.id);
+                member.addr = before.map(|before| before.addr.clone()).unwrap_or_default();
+            }
+            (known.members, known.members_index) = (members, described.index);
+        }
+        Ok(described)
+    }
+
+    /// Starts the task that follows the members while the client is idle, unless it is running.
+    fn keep_current(self: &Arc<Self>, interval: Duration) {
+        let mut known = lock(&self.known);
+        if known.refresher.as_ref().is_none_or(JoinHandle::is_finished) {
+            known.refresher = Some(tokio::spawn(follow(Arc::downgrade(self), interval)));
+        }
+    }
+}
+
+async fn follow(nodes: Weak<Nodes>, interval: Duration) {
+    loop {
+        sleep(interval).await;
+        let Some(nodes) = nodes.upgrade() else { return };
+        // No caller waits here, and the next call reports a failure that lasts.
+        let Ok(node) = nodes.current().await else { continue };
+        // A node without a leader may be cut off, and its list out of date.
+        if !matches!(nodes.refresh(&node).await, Ok(true)) {
+            nodes.leave(&node);
+        }
+    }
+}
+
+/// The machines behind an address, from a random one on, so that clients spread over them.
+async fn resolve(seed: &str, limit: Duration) -> Vec<String> {
+    // After a timeout, the attempt to connect reports the error.
+    let places = timeout(limit, outside::places(seed)).await;
+    let mut places = places.unwrap_or_else(|_| vec![seed.to_owned()]);
+    let first = system::random().unwrap_or_default() % places.len().max(1) as u64;
+    places.rotate_left(first as usize);
+    places
+}

@@ -1,0 +1,70 @@
+//! Learns the addresses at which the other members serve clients, by asking them.
+//!
+//! They are not replicated: so they need no leader, and leave the metadata of members to the program.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Mutex;
+
+use futures::future::join_all;
+use tokio::time::sleep;
+
+use crate::client::wire;
+use crate::driver::requests::handler::CLIENT_ADDR;
+use crate::host::Host;
+use crate::lock::lock;
+use crate::pb::{self, response::Kind as Answer};
+use crate::transport::Peer;
+use crate::types::RaftId;
+
+/// A member that has answered is asked again after this many election timeouts, because it may have
+/// restarted with another address. The others are asked after each.
+const REFRESH_ROUNDS: u64 = 10;
+
+/// The address of each peer that has answered. It is empty if the peer serves no clients.
+#[derive(Debug, Default)]
+pub(super) struct Addresses(Mutex<BTreeMap<RaftId, String>>);
+
+impl Addresses {
+    /// The members, by node id.
+    pub(super) fn members(&self, host: &Host) -> Vec<wire::Member> {
+        let Some(peers) = host.view().peers() else { return Vec::new() };
+        let known = lock(&self.0);
+        let others = peers.others.iter().map(|peer| wire::Member {
+            id: peer.node_id,
+            addr: known.get(&peer.raft_id).cloned().unwrap_or_default(),
+        });
+        let own = wire::Member { id: peers.identity.node_id, addr: host.client_addr() };
+        let mut all: Vec<_> = others.chain([own]).collect();
+        all.sort_by_key(|member| member.id);
+        all
+    }
+
+    pub(super) async fn follow(&self, host: &Host) -> Infallible {
+        let mut round = 0_u64;
+        loop {
+            let peers = host.view().peers().map(|peers| peers.others).unwrap_or_default();
+            lock(&self.0).retain(|id, _| peers.iter().any(|peer| peer.raft_id == *id));
+            let is_due = |peer: &&Peer| {
+                round.is_multiple_of(REFRESH_ROUNDS) || !lock(&self.0).contains_key(&peer.raft_id)
+            };
+            let asked: Vec<_> =
+                peers.iter().filter(is_due).map(|peer| self.ask(host, peer)).collect();
+            tokio::join!(join_all(asked), sleep(host.config.election_timeout()));
+            round += 1;
+        }
+    }
+
+    /// Keeps the last address if the peer does not answer.
+    async fn ask(&self, host: &Host, peer: &Peer) {
+        let Some((caller, (cluster, _))) = host.caller().zip(host.view().cluster()) else { return };
+        let request = pb::Request { order: CLIENT_ADDR.into(), ..pb::Request::default() };
+        let timeout = host.config.election_timeout();
+        let addr = match caller.send(&peer.addr, Some(cluster), request, timeout).await {
+            Ok(Some(Answer::Info(info))) if info.node_id == peer.node_id => info.addr,
+            // It runs an earlier release, or has not joined yet.
+            Ok(_) | Err(_) => return,
+        };
+        lock(&self.0).insert(peer.raft_id, addr);
+    }
+}

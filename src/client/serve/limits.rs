@@ -1,0 +1,301 @@
+//! Enforces the limits of [`ServeOptions`] on requests and responses (R39).
+//!
+//! Invariants:
+//! - A request counts from its headers on, and its bytes as they arrive, before they are decoded.
+//! - It counts until the node has finished with it, even if the client has cancelled it.
+//! - A response counts until the connection has written it.
+//! - Nothing waits for a limit: what exceeds one is refused.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::body::Frame;
+use slog::warn;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Sleep, sleep};
+use tonic::body::Body;
+use tonic::codegen::{Body as HttpBody, BoxFuture, Service, http};
+use tonic::{Code, Status};
+
+use super::ServeOptions;
+use super::metrics::{Limit, Metrics};
+use crate::client::failure::Failure;
+use crate::error::{Error, Result};
+use crate::host::Host;
+use crate::lock::lock;
+use crate::logger::Throttle;
+use crate::transport::grpc::outside::InUse;
+use crate::types::NodeId;
+
+/// The bytes that gRPC puts before a message.
+const GRPC_PREFIX: usize = 5;
+/// How often the gauges are updated.
+const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the clients of a node use now.
+#[derive(Debug)]
+pub(super) struct Limits {
+    pub(super) options: ServeOptions,
+    pub(super) metrics: Metrics,
+    pub(super) connections: Arc<Semaphore>,
+    watchers: Arc<Semaphore>,
+    calls: AtomicUsize,
+    request_bytes: AtomicUsize,
+    response_bytes: AtomicUsize,
+    host: Arc<Host>,
+    throttle: Mutex<Throttle>,
+}
+
+impl Limits {
+    pub(super) fn new(mut options: ServeOptions, host: Arc<Host>, node: NodeId) -> Self {
+        options.max_connections = options.max_connections.min(max_open_files() / 2);
+        Self {
+            metrics: Metrics::register(node),
+            connections: Arc::new(Semaphore::new(options.max_connections)),
+            watchers: Arc::new(Semaphore::new(options.max_watchers)),
+            calls: AtomicUsize::new(0),
+            request_bytes: AtomicUsize::new(0),
+            response_bytes: AtomicUsize::new(0),
+            options,
+            host,
+            throttle: Mutex::default(),
+        }
+    }
+
+    /// The part of a limit of the node that its clients may use. The leader also admits what the
+    /// clients of the other members propose, and half of its limit must stay free. A call may take
+    /// a second slot for a read barrier, so a single node counts as two.
+    fn share(&self, limit: u64) -> usize {
+        let members = self.host.view().membership.as_ref().map_or(0, |m| m.members.len());
+        usize::try_from(limit / 2 / members.max(2) as u64).unwrap_or(usize::MAX).max(1)
+    }
+
+    fn note(&self, limit: Limit, bound: usize) {
+        self.metrics.refused(limit);
+        let Some(suppressed) = lock(&self.throttle).admit() else { return };
+        warn!(self.host.logger, "refusing clients at a limit of ServeOptions";
+            "limit" => limit.name(), "bound" => bound, "left_out_before" => suppressed);
+    }
+
+    fn overloaded(&self, limit: Limit, bound: usize) -> Error {
+        self.note(limit, bound);
+        Error::Overloaded { what: limit.name(), bound: bound as u64 }
+    }
+
+    fn too_large(&self) -> Error {
+        let limit = self.options.max_message_size;
+        self.note(Limit::MessageSize, limit);
+        Error::Invalid(format!("the request is over the limit of {limit} bytes (max_message_size)"))
+    }
+
+    pub(super) fn refuse_connection(&self) {
+        self.note(Limit::Connections, self.options.max_connections);
+    }
+
+    pub(super) fn admit_watcher(&self) -> Result<OwnedSemaphorePermit> {
+        let permit = self.watchers.clone().try_acquire_owned();
+        permit.map_err(|_| self.overloaded(Limit::Watchers, self.options.max_watchers))
+    }
+
+    /// Fails while too many bytes wait for clients to read them.
+    pub(super) fn check_responses(&self) -> Result<()> {
+        let bound = self.options.max_response_bytes;
+        if self.response_bytes.load(Relaxed) >= bound {
+            return Err(self.overloaded(Limit::ResponseBytes, bound));
+        }
+        Ok(())
+    }
+
+    fn admit_call(self: &Arc<Self>) -> Result<Arc<Call>> {
+        self.check_responses()?;
+        let bound = self.options.max_calls.min(self.share(self.host.config.max_pending_requests));
+        let call = Call { limits: self.clone(), bytes: AtomicUsize::new(0) };
+        if self.calls.fetch_add(1, Relaxed) >= bound {
+            return Err(self.overloaded(Limit::Calls, bound));
+        }
+        Ok(Arc::new(call))
+    }
+
+    /// Keeps the gauges current.
+    pub(super) async fn publish(&self) -> Infallible {
+        let (options, metrics) = (&self.options, &self.metrics);
+        loop {
+            let connections = options.max_connections - self.connections.available_permits();
+            metrics.connections.set(connections as f64);
+            metrics.watchers.set((options.max_watchers - self.watchers.available_permits()) as f64);
+            metrics.calls.set(self.calls.load(Relaxed) as f64);
+            sleep(GAUGE_INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(unix)]
+fn max_open_files() -> usize {
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    limit.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+}
+
+#[cfg(not(unix))]
+fn max_open_files() -> usize {
+    usize::MAX
+}
+
+/// An extension of each request, which counts against the limits until it is dropped.
+#[derive(Debug)]
+pub(super) struct Call {
+    limits: Arc<Limits>,
+    bytes: AtomicUsize,
+}
+
+impl Call {
+    fn receive(&self, bytes: usize) -> Result<()> {
+        let Limits { options, host, request_bytes, .. } = &*self.limits;
+        let own = self.bytes.fetch_add(bytes, Relaxed) + bytes;
+        let all = request_bytes.fetch_add(bytes, Relaxed) + bytes;
+        if own > options.max_message_size + GRPC_PREFIX {
+            return Err(self.limits.too_large());
+        }
+        let share = self.limits.share(host.config.max_uncommitted_size);
+        let bound = options.max_request_bytes.min(share);
+        if all > bound && all > own {
+            return Err(self.limits.overloaded(Limit::RequestBytes, bound));
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        self.limits.calls.fetch_sub(1, Relaxed);
+        self.limits.request_bytes.fetch_sub(*self.bytes.get_mut(), Relaxed);
+    }
+}
+
+/// Applies the limits to a service.
+#[derive(Clone, Debug)]
+pub(super) struct Limited<S> {
+    service: S,
+    limits: Arc<Limits>,
+}
+
+impl<S> Limited<S> {
+    pub(super) fn new(service: S, limits: Arc<Limits>) -> Self {
+        Self { service, limits }
+    }
+}
+
+impl<S> Service<http::Request<Body>> for Limited<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
+    S::Future: Send + 'static,
+{
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Self::Response, Infallible>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.service.poll_ready(cx)
+    }
+
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        let limits = self.limits.clone();
+        let call = match limits.admit_call() {
+            Ok(call) => call,
+            Err(error) => return Box::pin(std::future::ready(Ok(status(error).into_http()))),
+        };
+        let _in_use = request.extensions_mut().remove::<InUse>();
+        request.extensions_mut().insert(call.clone());
+        let timer = Box::pin(sleep(limits.options.handshake_timeout));
+        let request = request.map(|body| Body::new(RequestBody { body, call, timer }));
+        let response = self.service.call(request);
+        Box::pin(async move {
+            let response = response.await?;
+            // tonic refuses a message by its announced length, before its bytes have arrived.
+            let refusal = Status::from_header_map(response.headers());
+            if refusal.is_some_and(|status| status.code() == Code::OutOfRange) {
+                return Ok(status(limits.too_large()).into_http());
+            }
+            Ok(response.map(|body| Body::new(ResponseBody { body, limits, _in_use })))
+        })
+    }
+}
+
+fn status(error: Error) -> Status {
+    Failure::from(error).into()
+}
+
+struct RequestBody {
+    body: Body,
+    call: Arc<Call>,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl HttpBody for RequestBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) else {
+            ready!(self.timer.as_mut().poll(cx));
+            return Poll::Ready(Some(Err(status(Error::Timeout))));
+        };
+        Poll::Ready(frame.map(|frame| {
+            let frame = frame?;
+            self.call.receive(frame.data_ref().map_or(0, Bytes::len)).map_err(status)?;
+            Ok(frame)
+        }))
+    }
+}
+
+struct ResponseBody {
+    body: Body,
+    limits: Arc<Limits>,
+    _in_use: Option<InUse>,
+}
+
+impl HttpBody for ResponseBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
+        let count = |bytes: Bytes| {
+            self.limits.response_bytes.fetch_add(bytes.len(), Relaxed);
+            Bytes::from_owner(Unsent { bytes, limits: self.limits.clone() })
+        };
+        Poll::Ready(frame.map(|frame| Ok(frame?.map_data(count))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+}
+
+/// A part of a response. The HTTP stack drops it once it is written, or its stream has ended.
+struct Unsent {
+    bytes: Bytes,
+    limits: Arc<Limits>,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        self.limits.response_bytes.fetch_sub(self.bytes.len(), Relaxed);
+    }
+}

@@ -1,0 +1,83 @@
+//! The metrics of the service for clients. `docs/clients.md` explains each.
+
+use metrics::{Counter, Gauge};
+
+use crate::types::NodeId;
+
+/// A method of the service.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Method {
+    Propose,
+    Query,
+    Watch,
+}
+
+/// A limit of [`ServeOptions`](super::ServeOptions).
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Limit {
+    Connections,
+    Calls,
+    Watchers,
+    MessageSize,
+    RequestBytes,
+    ResponseBytes,
+}
+
+impl Limit {
+    const NAMES: [&str; 6] = [
+        "max_connections",
+        "max_calls",
+        "max_watchers",
+        "max_message_size",
+        "max_request_bytes",
+        "max_response_bytes",
+    ];
+
+    pub(super) fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Metrics {
+    pub(super) connections: Gauge,
+    pub(super) calls: Gauge,
+    pub(super) watchers: Gauge,
+    ended: [[Counter; 2]; 3],
+    refused: [Counter; 6],
+}
+
+impl Metrics {
+    pub(super) fn register(node: NodeId) -> Self {
+        let gauge = |name: &'static str, help: &'static str| {
+            metrics::describe_gauge!(name, help);
+            metrics::gauge!(name, "node" => node.to_string())
+        };
+        let (ended, refused) = ("raftline_client_calls_total", "raftline_client_refused_total");
+        metrics::describe_counter!(ended, "Calls of clients, by method and result");
+        metrics::describe_counter!(refused, "Connections and calls of clients refused at a limit");
+        let by_result = |method: &'static str| {
+            ["ok", "error"].map(|result| {
+                let node = node.to_string();
+                metrics::counter!(ended, "node" => node, "method" => method, "result" => result)
+            })
+        };
+        Self {
+            connections: gauge("raftline_client_connections", "Open connections of clients"),
+            calls: gauge("raftline_client_calls_in_flight", "Calls of clients in progress"),
+            watchers: gauge("raftline_client_watchers", "Streams of changes to clients"),
+            ended: ["propose", "query", "watch"].map(by_result),
+            refused: Limit::NAMES.map(
+                |limit| metrics::counter!(refused, "node" => node.to_string(), "limit" => limit),
+            ),
+        }
+    }
+
+    pub(super) fn ended(&self, method: Method, has_failed: bool) {
+        self.ended[method as usize][usize::from(has_failed)].increment(1);
+    }
+
+    pub(super) fn refused(&self, limit: Limit) {
+        self.refused[limit as usize].increment(1);
+    }
+}

@@ -1,0 +1,313 @@
+//! The methods of `proto/client.proto`, as calls of the node's `Mailbox`.
+//!
+//! Invariants (R39):
+//! - The log gets a command as this node encodes it, never the bytes of a client, and only once
+//!   every member runs the versions that it needs.
+//! - A command with `since` is proposed only while the cluster surely remembers all later keys.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+use tonic::codegen::BoxStream;
+use tonic::{Request, Response, Status};
+
+use super::addresses::Addresses;
+use super::limits::{Call, Limits};
+use super::metrics::Method;
+use super::watch;
+use crate::client::failure::Failure;
+use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
+use crate::error::{Error, Outcome, Result};
+use crate::lock::lock;
+use crate::mailbox::Mailbox;
+use crate::node::event::Freshness;
+use crate::store::idempotency::cache;
+use crate::store::{key_window, panic_text};
+use crate::typed::remote::{self, Encoded};
+use crate::typed::{Codec, Handle, Queryable};
+use crate::types::Index;
+
+/// A longer timeout of a client is reduced to this, or to `Config::request_timeout` if that is more.
+const MAX_TIMEOUT: Duration = Duration::from_secs(60);
+/// A command is proposed only below this share of the limits on keys. The rest is the margin for
+/// the keys that are applied between the check and the command.
+const SAFE_SHARE: f64 = 0.5;
+/// That check needs a read barrier that began within this time. Otherwise a node that was paused or
+/// cut off would judge an abandoned attempt by an old state.
+const BARRIER_AGE: Duration = Duration::from_secs(1);
+
+// The cache imports the feed, so the feed's window cannot import the cache's limits.
+const _: () = assert!(key_window::MAX_KEYS <= cache::MAX_KEYS);
+const _: () = assert!(key_window::KEY_TTL.as_secs() <= cache::KEY_TTL.as_secs());
+
+/// The operations that depend on the types of the state.
+pub(super) trait Typed: Send + Sync {
+    /// Decodes the command of a client, and encodes it for the log.
+    fn transcode(&self, command: &[u8]) -> Result<Encoded>;
+
+    fn migrate(&self) -> BoxFuture<'_, Result<()>>;
+
+    /// Answers from the state of this node as it is.
+    fn answer<'a>(&'a self, query: &'a [u8]) -> BoxFuture<'a, Result<(Vec<u8>, Index)>>;
+}
+
+impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
+    fn transcode(&self, command: &[u8]) -> Result<Encoded> {
+        remote::encode_command::<M, C>(remote::decode_value::<_, C>("command", command)?)
+    }
+
+    fn migrate(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(M::migrate(self))
+    }
+
+    fn answer<'a>(&'a self, query: &'a [u8]) -> BoxFuture<'a, Result<(Vec<u8>, Index)>> {
+        Box::pin(async move {
+            let query = remote::decode_value::<M::Query, C>("query", query)?;
+            let (answer, index) = M::answer_locally(self, query).await?;
+            Ok((remote::encode_value::<_, C>("answer", answer)?, index))
+        })
+    }
+}
+
+pub(super) struct Service(Arc<Served>);
+
+struct Served {
+    mailbox: Mailbox,
+    typed: Box<dyn Typed>,
+    limits: Arc<Limits>,
+    addresses: Arc<Addresses>,
+    /// When the last successful read barrier began.
+    barrier: Mutex<Option<Instant>>,
+}
+
+impl Service {
+    pub(super) fn new(mailbox: Mailbox, typed: Box<dyn Typed>, limits: Arc<Limits>) -> Self {
+        let (addresses, barrier) = Default::default();
+        Self(Arc::new(Served { mailbox, typed, limits, addresses, barrier }))
+    }
+
+    pub(super) fn addresses(&self) -> Arc<Addresses> {
+        self.0.addresses.clone()
+    }
+
+    /// Runs a call in a task, so that it keeps its share of the limits if the client cancels it.
+    async fn run<R, T, F>(
+        &self,
+        method: Method,
+        request: Request<R>,
+        work: impl FnOnce(Arc<Served>, R) -> F,
+    ) -> Result<Response<T>, Status>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        let call = request.extensions().get::<Arc<Call>>().cloned();
+        let (served, (respond, response)) = (self.0.clone(), oneshot::channel());
+        let work = work(served.clone(), request.into_inner());
+        tokio::spawn(async move {
+            let result = work.await;
+            served.limits.metrics.ended(method, result.is_err());
+            let is_queued = matches!(result, Err(Failure::Error(Error::Unknown { .. })))
+                || matches!(result, Err(Failure::Error(Error::Timeout)));
+            // An error means that the client has cancelled the call.
+            let _ = respond.send(result);
+            if is_queued {
+                // The node may still hold the request. Without this wait, whatever its result, a
+                // client with short timeouts could fill the node's queues.
+                let _ = served.mailbox.read(None, Freshness::Linearizable).await;
+            }
+            drop(call);
+        });
+        let lost = |_| Failure::from(Error::unknown("the call panicked on the node"));
+        Ok(Response::new(response.await.map_err(lost)??))
+    }
+}
+
+impl Served {
+    /// Returns the id of this node's cluster, if it is the `expected` one or that is empty.
+    fn cluster(&self, expected: &str) -> Result<String> {
+        let status = self.mailbox.group.status.borrow();
+        if status.cluster_id.is_empty() || status.removed {
+            return Err(Error::NotReady { reason: status.health.clone() });
+        }
+        if !expected.is_empty() && expected != status.cluster_id {
+            return Err(Error::WrongCluster(format!(
+                "this node belongs to cluster {}; correct the address",
+                status.cluster_id
+            )));
+        }
+        Ok(status.cluster_id.clone())
+    }
+
+    fn deadline(&self, timeout_ms: u64) -> Instant {
+        let default = self.mailbox.timeout();
+        let asked = Duration::from_millis(timeout_ms).min(MAX_TIMEOUT.max(default));
+        Instant::now() + if timeout_ms == 0 { default } else { asked }
+    }
+
+    fn until(&self, deadline: Instant) -> Mailbox {
+        self.mailbox.with_timeout(deadline.saturating_duration_since(Instant::now()))
+    }
+
+    async fn read_index(&self, deadline: Instant) -> Result<Index> {
+        let began = Instant::now();
+        let index = self.until(deadline).read_index().await?;
+        let mut barrier = lock(&self.barrier);
+        *barrier = (*barrier).max(Some(began));
+        Ok(index)
+    }
+
+    /// An error of a migration says nothing about the client's command, which was not proposed.
+    async fn migrate(&self, deadline: Instant) -> Result<()> {
+        let migrated = timeout_at(deadline, self.typed.migrate()).await;
+        migrated.map_err(|_| Error::Timeout)?.map_err(|error| match error.outcome() {
+            Outcome::NotApplied => error,
+            Outcome::Applied | Outcome::Unknown => Error::NotReady { reason: error.to_string() },
+        })
+    }
+
+    async fn propose(
+        &self,
+        request: wire::ProposeRequest,
+    ) -> Result<wire::ProposeResponse, Failure> {
+        self.cluster(&request.cluster_id)?;
+        let (deadline, since) = (self.deadline(request.timeout_ms), request.since);
+        // Until every member runs the client's version, this node may misread the command.
+        self.until(deadline).await_versions(0, request.required_version).await?;
+        let transcode = AssertUnwindSafe(|| self.typed.transcode(&request.command));
+        let command = catch_unwind(transcode).map_err(|panic| panicked("command", &*panic))??;
+        self.migrate(deadline).await?;
+        self.until(deadline).await_versions(command.protocol, command.program).await?;
+        if since > 0 {
+            self.check_keys(since, deadline).await?;
+        }
+        let proposed = self.until(deadline).propose_once(&request.key, command.bytes).await;
+        let unconfirmed = |error| Error::unknown(format!("the result is unconfirmed: {error}"));
+        let (reply, index) = match proposed {
+            Ok(answer) => (Ok(answer.data), answer.index),
+            Err(error) if error.outcome() == Outcome::Applied => {
+                (Err(error), self.read_index(deadline).await.map_err(unconfirmed)?)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if since > 0 && request.is_retry {
+            let mailbox = self.until(deadline);
+            mailbox.read(None, Freshness::AtLeast(index)).await.map_err(unconfirmed)?;
+            if self.mailbox.group.feed.keys_used_since(since) >= 1.0 {
+                let reason = "the command was applied, perhaps twice: the cluster may have \
+                    forgotten its idempotency key between two attempts. Read the state";
+                return Err(Error::unknown(reason).into());
+            }
+        }
+        let reply = reply.map_err(|error| Failure::Applied(error, index))?;
+        Ok(wire::ProposeResponse { reply: reply.into(), index })
+    }
+
+    async fn check_keys(&self, since: Index, deadline: Instant) -> Result<(), Failure> {
+        let is_current = lock(&self.barrier).is_some_and(|began| began.elapsed() < BARRIER_AGE);
+        if !is_current {
+            self.read_index(deadline).await?;
+        }
+        if self.mailbox.group.feed.keys_used_since(since) >= SAFE_SHARE {
+            return Err(Failure::KeyExpired(self.read_index(deadline).await?));
+        }
+        Ok(())
+    }
+
+    async fn query(&self, request: wire::QueryRequest) -> Result<wire::QueryResponse, Failure> {
+        self.cluster(&request.cluster_id)?;
+        let deadline = self.deadline(request.timeout_ms);
+        let least = match request.at_least {
+            Some(0) => 0,
+            Some(index) => self.until(deadline).read(None, Freshness::AtLeast(index)).await?.index,
+            None => {
+                let index = self.read_index(deadline).await?;
+                self.migrate(deadline).await?;
+                index
+            }
+        };
+        // Let earlier answers reach their connections, so that the limit counts them.
+        tokio::task::yield_now().await;
+        self.limits.check_responses()?;
+        let answered = AssertUnwindSafe(self.typed.answer(&request.query)).catch_unwind().await;
+        let (answer, index) =
+            answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
+                match error.outcome() {
+                    Outcome::Applied => Failure::Applied(error, least),
+                    Outcome::NotApplied | Outcome::Unknown => Failure::Error(error),
+                }
+            })?;
+        Ok(wire::QueryResponse { answer: answer.into(), index: index.max(least) })
+    }
+
+    fn watch(&self, request: wire::WatchRequest) -> Result<BoxStream<wire::WatchResponse>> {
+        self.cluster(&request.cluster_id)?;
+        let after = match request.after {
+            Some(After::Index(index)) => index.into(),
+            Some(After::Position(position)) => position.parse()?,
+            None => return Err(Error::Invalid("a watch needs an index or a position".to_owned())),
+        };
+        watch::start(self.mailbox.clone(), self.limits.clone(), after)
+    }
+}
+
+fn panicked(what: &str, panic: &(dyn std::any::Any + Send)) -> Error {
+    Error::Invalid(format!("the program panicked at the {what}: {}", panic_text(panic)))
+}
+
+#[async_trait]
+impl Cluster for Service {
+    type WatchStream = BoxStream<wire::WatchResponse>;
+
+    async fn describe(
+        &self,
+        _: Request<wire::DescribeRequest>,
+    ) -> Result<Response<wire::DescribeResponse>, Status> {
+        let Served { mailbox, limits, addresses, .. } = &*self.0;
+        let cluster_id = self.0.cluster("").map_err(Failure::from)?;
+        let (host, status) = (&mailbox.group.host, &mailbox.group.status);
+        let (leader_id, index) = {
+            let status = status.borrow();
+            (status.leader_id, status.applied)
+        };
+        Ok(Response::new(wire::DescribeResponse {
+            cluster_id,
+            leader_id,
+            members: addresses.members(host),
+            index,
+            max_message_size: limits.options.max_message_size as u64,
+            interval_ms: host.config.election_timeout().as_millis() as u64,
+        }))
+    }
+
+    async fn propose(
+        &self,
+        request: Request<wire::ProposeRequest>,
+    ) -> Result<Response<wire::ProposeResponse>, Status> {
+        let work = |served: Arc<Served>, request| async move { served.propose(request).await };
+        self.run(Method::Propose, request, work).await
+    }
+
+    async fn query(
+        &self,
+        request: Request<wire::QueryRequest>,
+    ) -> Result<Response<wire::QueryResponse>, Status> {
+        let work = |served: Arc<Served>, request| async move { served.query(request).await };
+        self.run(Method::Query, request, work).await
+    }
+
+    async fn watch(
+        &self,
+        request: Request<wire::WatchRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        let stream = self.0.watch(request.into_inner());
+        self.0.limits.metrics.ended(Method::Watch, stream.is_err());
+        Ok(Response::new(stream.map_err(Failure::from)?))
+    }
+}

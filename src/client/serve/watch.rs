@@ -1,0 +1,124 @@
+//! Streams the changes of this node to a client.
+//!
+//! Invariants:
+//! - The stream responds at least once in each election timeout, and ends if this node has no
+//!   leader or its Store does not apply. So a client notices a node that would send nothing.
+//! - The position of a response is never ahead of a change that was not sent.
+
+use std::sync::Arc;
+
+use futures::stream::{self, BoxStream, StreamExt};
+use futures::{FutureExt, Stream};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::unconstrained;
+use tokio::time::{Instant, timeout_at};
+
+use super::limits::Limits;
+use crate::client::failure::Failure;
+use crate::client::wire::{self, change};
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::status::StoreState;
+use crate::store::cursor::Cursor;
+use crate::store::feed::{Missed, Record};
+use crate::types::Index;
+
+/// A response takes no further change once it has this many bytes.
+const BATCH_BYTES: usize = 64 << 10;
+
+struct Watcher {
+    mailbox: Mailbox,
+    limits: Arc<Limits>,
+    records: BoxStream<'static, Result<Record, Missed>>,
+    position: Cursor,
+    /// When the next response is due, even without a change.
+    due: Instant,
+    /// The end of the feed, which is reported after the changes before it.
+    end: Option<Failure>,
+    _permit: OwnedSemaphorePermit,
+}
+
+pub(super) fn start(
+    mailbox: Mailbox,
+    limits: Arc<Limits>,
+    position: Cursor,
+) -> Result<tonic::codegen::BoxStream<wire::WatchResponse>> {
+    let _permit = limits.admit_watcher()?;
+    let (records, due) = (mailbox.records(position).boxed(), Instant::now());
+    let watcher = Watcher { mailbox, limits, records, position, due, end: None, _permit };
+    Ok(Box::pin(responses(watcher)))
+}
+
+fn responses(watcher: Watcher) -> impl Stream<Item = Result<wire::WatchResponse, tonic::Status>> {
+    stream::try_unfold(watcher, |mut watcher| async move {
+        let response = watcher.next().await?;
+        Ok(Some((response, watcher)))
+    })
+}
+
+impl Watcher {
+    async fn next(&mut self) -> Result<wire::WatchResponse, Failure> {
+        if let Some(end) = self.end.take() {
+            return Err(end);
+        }
+        // One watcher that is far behind must not keep the thread from the other clients.
+        tokio::task::consume_budget().await;
+        let mut next = timeout_at(self.due, self.records.next()).await.ok();
+        // Read before the feed is drained, which then holds every change up to this index.
+        let applied = if next.is_none() { self.applied()? } else { 0 };
+        self.limits.check_responses()?;
+        self.due = Instant::now() + self.mailbox.group.host.config.election_timeout();
+        let (mut changes, mut bytes) = (Vec::new(), 0);
+        while bytes < BATCH_BYTES && self.end.is_none() {
+            // Without `unconstrained`, tokio may report a feed with changes as empty.
+            match next.take().or_else(|| unconstrained(self.records.next()).now_or_never()) {
+                Some(Some(Ok(record))) => {
+                    self.position = record.position;
+                    let change = to_wire(record);
+                    bytes += prost::Message::encoded_len(&change);
+                    changes.push(change);
+                }
+                Some(Some(Err(missed))) => self.end = Some(Failure::Missed(missed)),
+                Some(None) => self.end = Some(Error::ShuttingDown.into()),
+                None => {
+                    // Skip the entries without changes. A new member has none from before its
+                    // snapshot, and could not serve an older position.
+                    if applied > self.position.index() {
+                        self.position = applied.into();
+                    }
+                    break;
+                }
+            }
+        }
+        match self.end.take_if(|_| changes.is_empty()) {
+            Some(end) => Err(end),
+            None => Ok(wire::WatchResponse { changes, position: self.position.to_string() }),
+        }
+    }
+
+    /// The applied index, if this node follows the cluster.
+    fn applied(&self) -> Result<Index> {
+        let status = self.mailbox.group.status.borrow();
+        match status.store {
+            _ if !status.has_leader() => Err(Error::NoLeader),
+            StoreState::Current | StoreState::Behind => Ok(status.applied),
+            state @ (StoreState::Restoring | StoreState::Replaying | StoreState::Hanging) => {
+                Err(Error::NotReady { reason: format!("the Store of this node is {state}") })
+            }
+        }
+    }
+}
+
+fn to_wire(Record { change, is_wake, position }: Record) -> wire::Change {
+    wire::Change {
+        command: (!is_wake).then(|| change.command.into()),
+        result: Some(match change.answer {
+            Ok(reply) => change::Result::Reply(reply.into()),
+            Err(reason) => change::Result::Rejected(reason),
+        }),
+        key: change.key.map(Into::into),
+        token: change.context.token().to_string(),
+        time_ms: change.context.millis(),
+        position: position.to_string(),
+    }
+}

@@ -1,0 +1,11 @@
+//! The messages and the service for clients, generated from `proto/client.proto`.
+#![allow(
+    missing_docs,
+    unreachable_pub,
+    unnameable_types,
+    unused_qualifications,
+    dead_code,
+    clippy::all
+)]
+
+tonic::include_proto!("raftline.client.v1");

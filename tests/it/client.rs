@@ -1,0 +1,312 @@
+//! Clients outside the cluster, on loopback. The members use a network in memory.
+
+mod limits;
+mod proxy;
+mod tls;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{Stream, StreamExt};
+use raftline::testing::cluster::addr;
+use raftline::transport::memory::MemoryNetwork;
+use raftline::typed::{Change, Handle, Machine};
+use raftline::{
+    ChangesError, Client, Config, Consistency, Context, Error, Outcome, Queries, Raft,
+    ServeOptions, StateMachine,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::support::*;
+use proxy::{Mode, Proxy};
+
+#[allow(
+    dead_code,
+    missing_docs,
+    unreachable_pub,
+    unnameable_types,
+    unused_qualifications,
+    clippy::all
+)]
+mod wire {
+    tonic::include_proto!("raftline.client.v1");
+}
+
+/// A list of numbers. A command appends one, and the reply is the new length.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct List(Vec<u64>);
+
+/// A command that needs version 2 of the program.
+const NEW: u64 = u64::MAX;
+
+#[derive(Serialize, Deserialize)]
+enum Query {
+    All,
+    Zeros(usize),
+    Panic,
+}
+
+impl StateMachine for List {
+    type Command = u64;
+    type Reply = usize;
+
+    fn apply(&mut self, number: u64, _: &Context) -> usize {
+        self.0.push(number);
+        self.0.len()
+    }
+
+    fn needs(number: &u64) -> u32 {
+        if *number == NEW { 2 } else { 0 }
+    }
+}
+
+impl Queries for List {
+    type Query = Query;
+    type Answer = Vec<u64>;
+
+    fn query(&self, query: Query) -> Vec<u64> {
+        match query {
+            Query::All => self.0.clone(),
+            Query::Zeros(count) => vec![0; count],
+            Query::Panic => panic!("as asked"),
+        }
+    }
+}
+
+/// A running node, and its address for clients.
+struct Node {
+    running: Running,
+    handle: Handle<List>,
+    addr: String,
+}
+
+impl Node {
+    fn start(on: &MemoryNetwork, id: u64, via: u64, config: Config, options: ServeOptions) -> Self {
+        let machine = Machine::new(List::default());
+        let transport = Arc::new(on.endpoint(addr(id)));
+        let raft = Raft::with_transport(transport, addr(id), machine.clone(), logger(), config);
+        let raft = raft.unwrap();
+        let handle = machine.handle(raft.mailbox());
+        let served = handle.serve_clients(ANY_PORT, options).unwrap().to_string();
+        let running = if via == id { raft.spawn_lead(id) } else { raft.spawn_join(id, &addr(via)) };
+        Self { running, handle, addr: served }
+    }
+
+    async fn alone(config: Config, options: ServeOptions) -> Self {
+        let node = Self::start(&MemoryNetwork::new(1), 1, 1, config, options);
+        node.running.voters(1).await;
+        node
+    }
+
+    fn member(on: &MemoryNetwork, id: u64, via: u64) -> Self {
+        Self::start(on, id, via, volatile(), ServeOptions::default())
+    }
+
+    async fn trio(on: &MemoryNetwork) -> Vec<Self> {
+        let nodes = Vec::from([1, 2, 3].map(|id| Self::member(on, id, 1)));
+        one_cluster(nodes.iter().map(|node| &node.running), 3).await;
+        nodes
+    }
+
+    async fn list(&self) -> Vec<u64> {
+        self.handle.query(Query::All).await.unwrap()
+    }
+}
+
+/// Options for a node that clients reach only through this proxy.
+fn behind(proxy: &Proxy) -> ServeOptions {
+    let mut options = ServeOptions::default();
+    options.advertise_addr = Some(proxy.addr.clone());
+    options
+}
+
+fn client_of(addr: &str) -> Client<List> {
+    Client::new([addr], None).unwrap().with_timeout(Duration::from_secs(60))
+}
+
+/// The same client for a call that is expected to reach its deadline.
+fn impatient(client: &Client<List>) -> Client<List> {
+    client.with_timeout(Duration::from_millis(1500))
+}
+
+async fn until_members(client: &Client<List>, ids: &[u64]) {
+    let ids_of = |members: Vec<(u64, String)>| members.into_iter().map(|(id, _)| id);
+    within_limit(async { while !ids_of(client.members().await.unwrap()).eq(ids.to_vec()) {} }).await
+}
+
+async fn commands(
+    changes: impl Stream<Item = Result<Change<List>, ChangesError>>,
+    count: usize,
+) -> Vec<u64> {
+    within_limit(changes.take(count).map(|change| change.unwrap().command.unwrap()).collect()).await
+}
+
+#[tokio::test]
+async fn r39_each_append_is_applied_and_watched_once_while_all_nodes_are_replaced() {
+    let network = MemoryNetwork::new(1);
+    let mut nodes = Node::trio(&network).await;
+    let client = client_of(&nodes[0].addr);
+    let (_, start) = client.query_with(Query::All, Consistency::Linearizable).await.unwrap();
+    let watched = tokio::spawn(commands(client.changes(start), 3 * 40));
+    let mut replies = BTreeSet::new();
+    for id in 1..=3 {
+        until_members(&client, &[id, id + 1, id + 2]).await;
+        let old = nodes.remove(0);
+        let writer = |first: u64| {
+            let client = client.clone();
+            tokio::spawn(async move {
+                let mut replies = Vec::new();
+                for number in first..first + 10 {
+                    replies.push(client.propose(number).await.unwrap());
+                }
+                replies
+            })
+        };
+        let writers: Vec<_> = (0..4).map(|n| writer(id * 100 + n * 10)).collect();
+        let applied = old.running.watch().borrow().applied;
+        old.running.until(|status| status.applied > applied).await;
+        old.running.crash().await;
+        replies.extend(join_all(writers).await.into_iter().flat_map(Result::unwrap));
+        let survivor = &nodes[0].running;
+        within_limit(async { while survivor.remove(id).await.is_err() {} }).await;
+        nodes.push(Node::member(&network, id + 3, id + 1));
+        nodes[2].running.until(|s| s.members.iter().any(|m| m.id == id + 3 && m.voter)).await;
+    }
+    until_members(&client, &[4, 5, 6]).await;
+    let own = Consistency::AtLeast(client.last_index());
+    let (mut list, _) = client.query_with(Query::All, own).await.unwrap();
+    assert_eq!(watched.await.unwrap(), list);
+    list.sort_unstable();
+    assert_eq!(list, (100..140).chain(200..240).chain(300..340).collect::<Vec<_>>());
+    assert_eq!(replies, (1..=120).collect());
+}
+
+#[tokio::test]
+async fn r39_a_call_and_a_watcher_leave_a_node_that_falls_silent() {
+    let (network, proxy) = (MemoryNetwork::new(1), Proxy::new().await);
+    let first = Node::start(&network, 1, 1, volatile(), behind(&proxy));
+    proxy.lead_to(&first.addr);
+    let second = Node::member(&network, 2, 1);
+    one_cluster([&first.running, &second.running], 2).await;
+    let client = client_of(&proxy.addr);
+    until_members(&client, &[1, 2]).await;
+    assert_eq!(client.propose_once("key", 7).await.unwrap(), 1);
+    let mut changes = client.changes(0);
+    let seen = changes.next().await.unwrap().unwrap();
+    assert_eq!((seen.command, seen.reply), (Some(7), Ok(1)));
+    assert_eq!(seen.key.as_deref(), Some(&b"key"[..]));
+    let local = first.handle.changes(0).next().await.unwrap().unwrap();
+    assert_eq!((seen.context.token(), seen.position), (local.context.token(), local.position));
+    assert_eq!(seen.context.time, local.context.time);
+
+    proxy.set(Mode::LosesResponses);
+    let (reply, watched) = tokio::join!(client.propose(8), commands(&mut changes, 1));
+    assert_eq!((reply.unwrap(), watched), (2, vec![8]));
+    assert_eq!(client.propose_once("key", 7).await.unwrap(), 1);
+    assert_eq!(client.propose(9).await.unwrap(), 3);
+    assert_eq!(commands(changes, 1).await, [9]);
+    assert_eq!(commands(client.changes(seen.position), 2).await, [8, 9]);
+}
+
+/// Proposes 7, and loses the response once the node has applied it. Then the proxy refuses.
+async fn lose_a_reply(
+    client: &Client<List>,
+    node: &Node,
+    proxy: &Proxy,
+) -> tokio::task::JoinHandle<raftline::Result<usize>> {
+    client.with_timeout(Duration::from_secs(60)).query(Query::All).await.unwrap();
+    proxy.set(Mode::LosesResponses);
+    let client = client.clone();
+    let call = tokio::spawn(async move { client.propose(7).await });
+    assert_eq!(node.handle.changes(0).next().await.unwrap().unwrap().command, Some(7));
+    proxy.set(Mode::Refuses);
+    call
+}
+
+#[tokio::test]
+async fn r39_an_unknown_outcome_stays_unknown() {
+    let proxy = Proxy::new().await;
+    let node = Node::alone(volatile(), behind(&proxy)).await;
+    proxy.lead_to(&node.addr);
+    let client = impatient(&client_of(&proxy.addr));
+    let lost = lose_a_reply(&client, &node, &proxy).await;
+    let (lost, unsent) = (lost.await.unwrap().unwrap_err(), client.propose(8).await.unwrap_err());
+    assert_eq!(lost.outcome(), Outcome::Unknown, "{lost}");
+    assert_eq!(unsent.outcome(), Outcome::NotApplied, "{unsent}");
+    assert_eq!(node.list().await, [7]);
+}
+
+#[tokio::test]
+async fn r39_no_retry_is_proposed_if_the_key_may_be_forgotten() {
+    let (dir, proxy) = (tempfile::tempdir().unwrap(), Proxy::new().await);
+    let node = Node::alone(on_disk(&dir), behind(&proxy)).await;
+    proxy.lead_to(&node.addr);
+    let client = client_of(&proxy.addr);
+    let lost = lose_a_reply(&client.with_timeout(Duration::from_secs(2)), &node, &proxy).await;
+    // The restarted node cannot count the keys in its snapshot, and assumes full entries.
+    for number in 10..40 {
+        node.handle.propose(number).await.unwrap();
+    }
+    node.running.snapshot_now().await.unwrap();
+    node.running.stop().await;
+    let node = Node::alone(on_disk(&dir), behind(&proxy)).await;
+    proxy.lead_to(&node.addr);
+    proxy.set(Mode::Passes);
+    assert_eq!(client.propose(8).await.unwrap(), 32, "a new command is not affected");
+    let late = wire::ProposeRequest { since: 1, ..limits::append(9) };
+    let refused = limits::connect(&node.addr).await.propose(late).await.unwrap_err();
+    assert_eq!(limits::kind(&refused), wire::failure::Kind::KeyExpired);
+    let mut changes = client.changes(0);
+    assert_err!(changes.next().await.unwrap(), ChangesError::Missed(_));
+    assert!(changes.next().await.is_none());
+    assert_err!(lost.await.unwrap(), Error::Unknown { .. });
+}
+
+#[tokio::test]
+async fn a_watcher_asks_every_member_before_it_reports_a_gap() {
+    let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
+    let start = || Node::start(&network, 1, 1, on_disk(&dir), ServeOptions::default());
+    let (first, second) = (start(), Node::member(&network, 2, 1));
+    second.running.voters(2).await;
+    let (_, index) = second.handle.read_indexed(|_| ()).await.unwrap();
+    assert_eq!(client_of(&first.addr).propose(7).await.unwrap(), 1);
+    first.list().await;
+    first.running.snapshot_now().await.unwrap();
+    first.running.stop().await;
+    let first = start();
+    first.running.until(|status| status.has_leader() && status.applied > 0).await;
+    assert!(first.handle.changes(index).next().await.unwrap().is_err());
+    let client = Client::<List>::new([&first.addr, &second.addr], None).unwrap();
+    assert_eq!(commands(client.changes(index), 1).await, [7]);
+}
+
+#[tokio::test]
+async fn an_address_of_another_cluster_gets_no_command() {
+    let ours = Node::alone(volatile(), ServeOptions::default()).await;
+    let theirs = Node::alone(volatile(), ServeOptions::default()).await;
+    let id = ours.running.status().await.unwrap().cluster_id;
+    let both = Client::<List>::new([&theirs.addr, &ours.addr], None).unwrap().for_cluster(id);
+    assert_eq!(both.propose(7).await.unwrap(), 1);
+    ours.running.stop().await;
+    // If the closed connection is noticed only by this call, the outcome is unknown.
+    let error = impatient(&both).propose(8).await.unwrap_err();
+    assert_contains(error, &["wrong cluster", &theirs.addr]);
+    assert_eq!(theirs.list().await, [0; 0]);
+}
+
+#[tokio::test]
+async fn a_command_waits_for_its_version_whatever_the_client_claims() {
+    let node = Node::alone(volatile(), ServeOptions::default()).await;
+    let (client, mut raw) = (client_of(&node.addr), limits::connect(&node.addr).await);
+    assert_eq!(client.propose(7).await.unwrap(), 1);
+    let understated = wire::ProposeRequest { timeout_ms: 20, ..limits::append(NEW) };
+    let ahead = wire::ProposeRequest { required_version: 2, timeout_ms: 20, ..limits::append(8) };
+    for request in [understated, ahead] {
+        let status = raw.propose(request).await.unwrap_err();
+        assert_eq!(status.code(), tonic::Code::Unavailable);
+        assert_contains(status.message(), &["needs version 2 of the program"]);
+    }
+    assert_eq!(node.list().await, [7]);
+}

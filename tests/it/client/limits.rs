@@ -1,0 +1,175 @@
+//! The limits on clients, and malformed input.
+
+use bytes::Bytes;
+use prost::Message;
+use raftline::typed::{Codec, MessagePack};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tonic::Status;
+use tonic::codegen::http;
+use tonic::transport::Channel;
+
+use super::*;
+use wire::cluster_client::ClusterClient;
+use wire::failure::Kind;
+
+pub(super) async fn connect(addr: &str) -> ClusterClient<Channel> {
+    let endpoint = Channel::from_shared(format!("http://{addr}")).unwrap();
+    ClusterClient::new(endpoint.connect().await.unwrap())
+}
+
+pub(super) fn append(number: u64) -> wire::ProposeRequest {
+    let (command, key) = (MessagePack::encode(&number).unwrap().into(), number.to_string().into());
+    wire::ProposeRequest { command, key, ..Default::default() }
+}
+
+fn ask(query: &Query) -> wire::QueryRequest {
+    wire::QueryRequest { query: MessagePack::encode(query).unwrap().into(), ..Default::default() }
+}
+
+pub(super) fn kind(status: &Status) -> Kind {
+    let trailer = status.metadata().get_bin("raftline-failure-bin").expect(status.message());
+    wire::Failure::decode(trailer.to_bytes().unwrap()).unwrap().kind()
+}
+
+async fn limited(change: impl FnOnce(&mut ServeOptions)) -> Node {
+    let mut options = ServeOptions::default();
+    options.handshake_timeout = Duration::from_secs(600);
+    change(&mut options);
+    Node::alone(volatile(), options).await
+}
+
+/// Waits until the node closes the connection. Returns how many bytes it has sent.
+async fn closed(mut socket: TcpStream) -> usize {
+    let mut bytes = Vec::new();
+    // A reset also closes it.
+    let _ = within_limit(socket.read_to_end(&mut bytes)).await;
+    bytes.len()
+}
+
+/// Repeats a query until it is refused at this limit, or with None until it is answered.
+async fn until_refused(raw: &mut ClusterClient<Channel>, limit: Option<&str>) {
+    within_limit(async {
+        loop {
+            match (raw.query(ask(&Query::All)).await, limit) {
+                (Ok(_), None) => return,
+                (Err(status), Some(limit)) => {
+                    assert_contains(status.message(), &[limit]);
+                    return assert_eq!(kind(&status), Kind::Overloaded);
+                }
+                (Ok(_), Some(_)) | (Err(_), None) => {}
+            }
+        }
+    })
+    .await;
+}
+
+/// Sends these bytes of a request on a new connection, and never reads the response. Dropping the
+/// result cancels the request.
+async fn stall(addr: &str, method: &str, bytes: Vec<u8>, is_complete: bool) -> impl Sized + use<> {
+    let socket = TcpStream::connect(addr).await.unwrap();
+    let (sender, connection) = h2::client::handshake(socket).await.unwrap();
+    tokio::spawn(connection);
+    let request = http::Request::post(format!("http://node/raftline.client.v1.Cluster/{method}"));
+    let request = request.header("content-type", "application/grpc").body(()).unwrap();
+    let (response, mut body) = sender.ready().await.unwrap().send_request(request, false).unwrap();
+    body.send_data(bytes.into(), is_complete).unwrap();
+    (response, body)
+}
+
+/// The gRPC prefix of a message of this length, and then these bytes.
+fn framed(length: usize, bytes: &[u8]) -> Vec<u8> {
+    [&[0][..], &(length as u32).to_be_bytes(), bytes].concat()
+}
+
+#[tokio::test]
+async fn malformed_and_oversized_requests_are_refused_and_change_nothing() {
+    let node = limited(|options| options.max_message_size = 4096).await;
+    let mut raw = connect(&node.addr).await;
+    let with = |command: Vec<u8>| wire::ProposeRequest { command: command.into(), ..append(1) };
+    let keyless = wire::ProposeRequest { key: Bytes::new(), ..append(1) };
+    for request in [with(vec![]), with(vec![0xc1]), with(vec![0x91; 4000]), keyless] {
+        assert_eq!(kind(&raw.propose(request).await.unwrap_err()), Kind::Invalid);
+    }
+    for size in [5000, 5_000_000] {
+        let status = raw.propose(with(vec![0; size])).await.unwrap_err();
+        assert_eq!(kind(&status), Kind::Invalid);
+        assert_contains(status.message(), &["over the limit of 4096 bytes"]);
+    }
+    let foreign = wire::ProposeRequest { cluster_id: "another".to_owned(), ..append(1) };
+    assert_eq!(kind(&raw.propose(foreign).await.unwrap_err()), Kind::WrongCluster);
+    assert_eq!(kind(&raw.query(wire::QueryRequest::default()).await.unwrap_err()), Kind::Invalid);
+    assert_eq!(kind(&raw.watch(wire::WatchRequest::default()).await.unwrap_err()), Kind::Invalid);
+    let mut socket = TcpStream::connect(&node.addr).await.unwrap();
+    socket.write_all(b"GET / HTTP/1.1\r\nhost: node\r\n\r\n").await.unwrap();
+    closed(socket).await;
+
+    let client = client_of(&node.addr);
+    assert_err!(client.query(Query::Panic).await, Error::Invalid(_));
+    assert_fails(client.propose_once([0; 5000], 1).await, "max_message_size");
+    assert_eq!(client.propose(7).await.unwrap(), 1);
+
+    assert_fails(node.handle.serve_clients(ANY_PORT, ServeOptions::default()), "already");
+    assert_fails(Client::<List>::new(["no-port"], None), "does not end in a port");
+    assert_fails(Client::<List>::new([""; 0], None), "at least one node");
+}
+
+#[tokio::test]
+async fn r39_connections_and_watchers_over_the_limit_are_refused() {
+    let node = limited(|options| (options.max_connections, options.max_watchers) = (2, 1)).await;
+    let mut raw = connect(&node.addr).await;
+    let after = Some(wire::watch_request::After::Index(0));
+    let watch = wire::WatchRequest { after, ..Default::default() };
+    let _first = raw.watch(watch.clone()).await.unwrap();
+    assert_eq!(kind(&raw.watch(watch).await.unwrap_err()), Kind::Overloaded);
+    let _idle = TcpStream::connect(&node.addr).await.unwrap();
+    assert_eq!(closed(TcpStream::connect(&node.addr).await.unwrap()).await, 0);
+    assert_eq!(raw.propose(append(7)).await.unwrap().into_inner().reply, [1][..]);
+}
+
+#[tokio::test]
+async fn a_silent_connection_is_closed() {
+    let node = limited(|options| options.handshake_timeout = Duration::from_millis(50)).await;
+    closed(TcpStream::connect(&node.addr).await.unwrap()).await;
+}
+
+#[tokio::test]
+async fn r39_clients_get_only_a_share_of_the_calls_of_a_node() {
+    let mut options = ServeOptions::default();
+    options.handshake_timeout = Duration::from_secs(600);
+    let node = Node::alone(Config { max_pending_requests: 8, ..volatile() }, options).await;
+    let mut raw = connect(&node.addr).await;
+    let (mut stalled, mut is_refused) = (Vec::new(), false);
+    while !is_refused {
+        assert!(stalled.len() < 100, "no call was refused");
+        stalled.push(stall(&node.addr, "Propose", Vec::new(), false).await);
+        is_refused = raw.query(ask(&Query::All)).await.is_err_and(|status| {
+            assert_contains(status.message(), &["max_calls has reached its limit of 2"]);
+            true
+        });
+    }
+    assert_eq!(node.handle.propose(7).await.unwrap(), 1);
+    drop(stalled);
+    until_refused(&mut raw, None).await;
+}
+
+#[tokio::test]
+async fn r39_bytes_count_while_they_arrive_and_until_they_are_read() {
+    let node = limited(|o| (o.max_request_bytes, o.max_response_bytes) = (1000, 100_000)).await;
+    let mut raw = connect(&node.addr).await;
+    // A partial request is refused itself if its bytes arrive during a query, so send several.
+    let mut partials = Vec::new();
+    while raw.query(ask(&Query::All)).await.is_ok() {
+        assert!(partials.len() < 100, "no call was refused");
+        partials.push(stall(&node.addr, "Propose", framed(5000, &[0; 2000]), false).await);
+    }
+    until_refused(&mut raw, Some("max_request_bytes")).await;
+    drop(partials);
+    until_refused(&mut raw, None).await;
+
+    let large = ask(&Query::Zeros(200_000)).encode_to_vec();
+    let unread = stall(&node.addr, "Query", framed(large.len(), &large), true).await;
+    until_refused(&mut raw, Some("max_response_bytes")).await;
+    drop(unread);
+    until_refused(&mut raw, None).await;
+}
