@@ -31,6 +31,7 @@ use crate::status::comparison::Replicas;
 use crate::status::{Role, Status};
 use crate::store::feed::Feed;
 use crate::store::stream::Snapshot;
+use crate::transport::TransportError;
 pub(crate) use idempotency::KeyTracking;
 use outcomes::Outcomes;
 
@@ -204,8 +205,15 @@ impl Group {
         timeout: Duration,
     ) -> Result<Answer> {
         let caller = self.host.caller().ok_or(Error::ShuttingDown)?;
-        let cluster = self.host.view().cluster().map(|(cluster, _)| cluster);
-        let answer = caller.send(&to.addr, cluster, request, timeout).await;
+        let view = self.host.view();
+        let cluster = view.cluster().map(|(cluster, _)| cluster);
+        let mut answer = caller.send(&to.addr, cluster, request.clone(), timeout).await;
+        // Followers exchange no heartbeats, so nothing corrects a stale hint about another one.
+        if let Err(TransportError::Unreachable { .. } | TransportError::Refused(_)) = answer
+            && let Some(recorded) = view.overridden_addr(to)
+        {
+            answer = caller.send(recorded, cluster, request, timeout).await;
+        }
         forward::response(to, answer.map(|kind| pb::Response { kind }))
     }
 

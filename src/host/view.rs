@@ -43,6 +43,13 @@ impl View {
         self.addresses.reach(self.membership.as_ref(), leader)
     }
 
+    /// The address of this member in the membership, if `reached` has a hint in its place.
+    pub(crate) fn overridden_addr(&self, reached: &Leader) -> Option<&str> {
+        let member = self.membership.as_ref()?.by_node(reached.id)?;
+        let is_hint = self.addresses.addr(member) == reached.addr && member.addr != reached.addr;
+        is_hint.then_some(&member.addr)
+    }
+
     /// The argument for `Transport::set_peers`. None until the node belongs to a cluster.
     pub(crate) fn peers(&self) -> Option<Peers> {
         let identity = self.identity?;
