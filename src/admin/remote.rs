@@ -79,11 +79,10 @@ impl Remote {
                 info!(mailbox.group.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?action.join(" "));
                 Ok(Bytes::from(match *action {
                     ["compare"] => replicas::compare(&mailbox).await?,
-                    // The deadline of a resync limits only how long a member may be unreachable,
-                    // so it keeps the usual one.
-                    ["resync", id] => replicas::resync(&self.mailbox, number(id)?, None).await?,
-                    ["resync", id, from] => {
-                        replicas::resync(&self.mailbox, number(id)?, Some(number(from)?)).await?
+                    ["resync", id, ref from @ ..] if from.len() <= 1 => {
+                        let from = from.first().map(|from| number(from)).transpose()?;
+                        replicas::resync(&self.mailbox, number(id)?, from, mailbox.timeout())
+                            .await?
                     }
                     _ => self.act(mailbox, action).await?.to_string(),
                 }))

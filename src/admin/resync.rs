@@ -57,11 +57,12 @@ impl Mailbox {
     /// # Errors
     /// `Membership` if `node` is not a member. `Invalid` if no quorum agrees (use
     /// [`Mailbox::resync_from`]), or the Store of `node` cannot read the snapshot. `NotReady` if a
-    /// member runs an earlier release, the backup cannot be written, or the snapshot does not
-    /// arrive. Only after `Unknown` may the state have been replaced.
+    /// member runs an earlier release, the source is down, the backup cannot be written, or the
+    /// snapshot does not arrive. Only after `Unknown` may the state have been replaced.
     ///
     /// # Cancel safety
-    /// If the future is dropped, the resync either completes or changes nothing.
+    /// If the future is dropped, the resync either completes, or leaves the state as it is and
+    /// removes its backup.
     pub async fn resync(&self, node: NodeId) -> Result<Resynced> {
         self.resync_member(node, None).await
     }
@@ -84,26 +85,35 @@ impl Mailbox {
             wire::member(&self.group, id)?;
         }
         let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
-        let (_waits, dropped) = oneshot::channel::<()>();
+        let (number, (_waits, dropped)) = (random_number()?, oneshot::channel::<()>());
         let work = async move {
             tokio::select! {
                 biased;
-                ended = coordinate(mailbox, node, source) => ended,
-                _ = dropped => Err(Error::Timeout),
+                ended = coordinate(&mailbox, node, number, source) => return ended,
+                _ = dropped => {}
             }
+            // If this does not arrive, the target ends the resync when it misses the polls.
+            if mailbox.watch().borrow().id != node {
+                wire::send(&mailbox.group, node, number, Step::Cancel(true)).await?;
+            }
+            Err(Error::Timeout)
         };
         caller.run(work).await.ok_or_else(|| Error::unknown("this node has stopped"))?
     }
 }
 
 /// Starts the resync on the target, and waits for its end.
-async fn coordinate(mailbox: Mailbox, node: NodeId, source: Option<NodeId>) -> Result<Resynced> {
+async fn coordinate(
+    mailbox: &Mailbox,
+    node: NodeId,
+    number: u64,
+    source: Option<NodeId>,
+) -> Result<Resynced> {
     if mailbox.watch().borrow().id == node {
-        return target::run(mailbox, source).await;
+        return target::run(mailbox.clone(), source).await;
     }
-    let number = random_number()?;
     let start = Step::Start(source.unwrap_or(0));
-    let mut response = match wire::ask(&mailbox, node, number, start).await {
+    let mut response = match wire::ask(mailbox, node, number, start).await {
         Err(Error::Unreachable { reason, .. }) => {
             let reason = format!("node {node} does not answer ({reason}): start it, and try again");
             return Err(Error::NotReady { reason });
@@ -112,7 +122,7 @@ async fn coordinate(mailbox: Mailbox, node: NodeId, source: Option<NodeId>) -> R
     };
     while !response.is_done {
         tokio::time::sleep(mailbox.group.host.config.heartbeat).await;
-        response = match wire::ask(&mailbox, node, number, Step::Poll(true)).await {
+        response = match wire::ask(mailbox, node, number, Step::Poll(true)).await {
             Ok(response) => response,
             Err(error @ (Error::Invalid(_) | Error::NotReady { .. })) => return Err(error),
             Err(error) => {
@@ -159,6 +169,11 @@ impl Service {
                     "that node has restarted, or a newer resync has replaced this one",
                 ))
             }),
+            Step::Cancel(_) => {
+                lock(&self.resync).take_if(|session| session.number == number);
+                Ok(Response::default())
+            }
+            Step::Probe(_) => Ok(Response::default()),
             Step::Advance(above) => {
                 let step = |reply| Event::Resync(ResyncStep::Advance { above, reply });
                 Ok(Response { index: mailbox.ask(step).await?, ..Response::default() })

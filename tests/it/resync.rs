@@ -7,17 +7,22 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raftline::log::wal::{Wal, WalOptions};
+use raftline::testing::cluster::addr;
 use raftline::testing::vfs::FaultyVfs;
+use raftline::transport::Transport;
+use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::transport::memory::MemoryNetwork;
 use raftline::vfs::Vfs;
 use raftline::{
     BoxError, Capture, Command, Config, Durable, DurableStore, Error, Mailbox, Mark, Result,
-    Snapshot, Store, async_trait, offline,
+    Snapshot, Store, Tls, async_trait, offline, pb,
 };
+use tokio::sync::{Notify, RwLock};
 
+use crate::certificates::certificates;
 use crate::support::{
-    Calls, Running, Spawn, addrs, assert_contains, assert_err, assert_fails, cluster_of, config,
-    crash_all, in_memory, on_disk, one_cluster, volatile,
+    Calls, Journal, Running, Spawn, addrs, assert_contains, assert_err, assert_fails, cluster_of,
+    config, crash_all, in_memory, listen, on_disk, one_cluster, volatile, within_limit,
 };
 
 #[derive(Debug, Default)]
@@ -30,7 +35,14 @@ struct Contents {
 /// The concatenated commands, which a test can change behind the node's back. It is a Store in
 /// memory, and also a database.
 #[derive(Clone, Debug, Default)]
-struct Shared(Arc<Mutex<Contents>>);
+struct Shared(Arc<Mutex<Contents>>, Arc<Gate>);
+
+/// Holds up the snapshots of a Store in memory.
+#[derive(Debug, Default)]
+struct Gate {
+    open: RwLock<()>,
+    reached: Notify,
+}
 
 impl Shared {
     fn state(&self) -> Vec<u8> {
@@ -59,6 +71,10 @@ impl Store for Shared {
     }
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
+        if self.1.open.try_read().is_err() {
+            self.1.reached.notify_one();
+            drop(self.1.open.read().await);
+        }
         let fails = self.0.lock().unwrap().captures_fail;
         if fails { Err(Error::fatal("a page is unreadable")) } else { Ok(self.state()) }
     }
@@ -247,9 +263,100 @@ async fn a_snapshot_that_the_store_cannot_read_stops_no_node_and_leaves_no_backu
     let error = assert_err!(nodes[0].resync_from(2, 1).await, Error::Invalid(_));
     assert_contains(error, &["cannot read the snapshot of node 1", "unknown format"]);
     assert!(is_spoilt(&state_of(&nodes[1]).await));
-    let files = disk.list(Path::new("/data/snapshots")).unwrap();
-    assert!(!files.iter().any(|name| name.starts_with("before-resync")), "{files:?}");
+    assert!(!has_backup(&disk));
     crash_all(nodes).await;
+}
+
+fn has_backup(disk: &FaultyVfs) -> bool {
+    let files = disk.list(Path::new("/data/snapshots")).unwrap();
+    files.iter().any(|name| name.starts_with("before-resync"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancelled_resync_ends_its_pause_and_removes_its_backup() {
+    for caller in [0, 1] {
+        let (nodes, stores, disk) = pair(Shared::clone).await;
+        let closed = stores[0].1.open.write().await;
+        tokio::select! {
+            ended = nodes[caller].resync_from(2, 1) => panic!("{ended:?}"),
+            () = within_limit(stores[0].1.reached.notified()) => assert!(has_backup(&disk)),
+        }
+        // The target would notice the missing polls only after more than two request timeouts.
+        let removed = async {
+            while has_backup(&disk) {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(config().request_timeout, removed).await.unwrap();
+        drop(closed);
+        assert!(is_spoilt(&state_of(&nodes[1]).await));
+        crash_all(nodes).await;
+    }
+}
+
+/// The only voter cannot hand leadership over, so the error shows which step came first.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_source_must_answer_before_leadership_moves() {
+    let mut cluster = cluster_of(2, volatile(), |_| Shared::default()).await;
+    let first = cluster.mailbox(1).unwrap();
+    first.demote(2).await.unwrap();
+    first.put("a").await;
+    cluster.crash(2).await.unwrap();
+    let error = assert_err!(first.resync_from(1, 2).await, Error::NotReady { .. });
+    assert_contains(error, &["was not replaced", "the source does not answer (node 2: "]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_with_a_stale_hint_reaches_another_follower() {
+    let (root, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
+    let dir = |id: u64| root.path().join(id.to_string());
+    // With this election timeout, node 3 does not search for the members after its restart.
+    let start = |id, heartbeat| {
+        let config = Config { heartbeat, ..on_disk(dir(id)) };
+        in_memory(&network, id, Journal::default(), config).spawn_start(id, &addrs(3))
+    };
+    let [one, two, three] = [1, 2, 3].map(|id| start(id, config().heartbeat));
+    one_cluster([&one, &two, &three], 3).await;
+    one.put("a").await;
+    let backup = root.path().join("backup");
+    one.backup(std::fs::File::create(&backup).unwrap()).await.unwrap();
+    three.count().await;
+    three.stop().await;
+    one.put("b").await;
+    let follower = 3 - one.voters(3).await.leader_id;
+    offline::set_addresses(dir(3), &[(follower, addr(9))]).unwrap();
+    let three = start(3, Config::default().heartbeat);
+    assert_eq!(three.count().await, 2);
+    three.restore(&backup).await.unwrap();
+    assert_eq!(one.count().await, 1);
+    crash_all([one, two, three]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_tls_a_step_needs_a_certificate_of_the_ca() {
+    let root = tempfile::tempdir().unwrap();
+    let tls = certificates(&root.path().join("own"), "127.0.0.1");
+    let node = listen(Config { tls: Some(tls.clone()), ..volatile() }).spawn_lead(1);
+    node.put("a").await;
+    let call = async |tls: Option<Tls>, request| {
+        let client = GrpcTransport::mounted(GrpcOptions::from(&Config { tls, ..config() }));
+        client.call(&node.addr, request, config().request_timeout).await.map(|answer| answer.kind)
+    };
+    let kind = Some(pb::request::Kind::Info(Default::default()));
+    let info = call(Some(tls.clone()), pb::Request { kind, ..pb::Request::default() }).await;
+    let Ok(Some(pb::response::Kind::Info(info))) = info else { panic!("{info:?}") };
+    // The cluster id, the raft id, and the step that probes a source.
+    let rest = [0x10, info.raft_id as u8, 0x50, 1];
+    let order = [&b"resync-step\n\x0a\x10"[..], &info.cluster_id, &rest].concat().into();
+    let step = pb::Request { order, cluster_id: info.cluster_id, ..pb::Request::default() };
+    let mut foreign = certificates(&root.path().join("other"), "127.0.0.1");
+    foreign.ca.clone_from(&tls.ca);
+    for (tls, is_accepted) in [(Some(tls), true), (Some(foreign), false), (None, false)] {
+        let answer = call(tls, step.clone()).await;
+        let is_done = matches!(answer, Ok(Some(pb::response::Kind::Proposed(_))));
+        assert_eq!(is_done, is_accepted, "{answer:?}");
+    }
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,9 +1,11 @@
 //! The answers to `raftctl compare` and `raftctl resync`, as JSON.
 
+use std::time::Duration;
+
 use serde::Serialize;
 
 use crate::admin::overview::json;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::{Index, NodeId};
@@ -29,9 +31,27 @@ pub(super) async fn compare(mailbox: &Mailbox) -> Result<String> {
     Ok(json(&Compared { index, groups, left_out: left_out.into_iter().map(absent).collect() }))
 }
 
-pub(super) async fn resync(mailbox: &Mailbox, id: NodeId, from: Option<NodeId>) -> Result<String> {
-    Ok(json(&match from {
-        Some(source) => mailbox.resync_from(id, source).await?,
-        None => mailbox.resync(id).await?,
-    }))
+/// `limit` is for the whole resync. The deadline of `mailbox` limits only how long a member may be
+/// unreachable.
+pub(super) async fn resync(
+    mailbox: &Mailbox,
+    id: NodeId,
+    from: Option<NodeId>,
+    limit: Duration,
+) -> Result<String> {
+    let resync = async {
+        match from {
+            Some(source) => mailbox.resync_from(id, source).await,
+            None => mailbox.resync(id).await,
+        }
+    };
+    let Ok(resynced) = tokio::time::timeout(limit, resync).await else {
+        return Err(Error::unknown(format!(
+            "the resync of node {id} has not finished within {} s. It is cancelled, unless that \
+             node has already received the snapshot: see its log, or repeat the resync with a \
+             longer --timeout",
+            limit.as_secs()
+        )));
+    };
+    Ok(json(&resynced?))
 }

@@ -1,16 +1,21 @@
 //! The part of a resync that runs on the node whose state is replaced.
 //!
 //! Invariants:
+//! - A source has answered before the node gives up leadership, and again before the pause.
 //! - The backup of the old state is durable before the Store is paused.
 //! - The node gets a snapshot only after its file is durable and has passed
 //!   `Store::check_snapshot`.
-//! - If the future is dropped, the pause ends.
+//! - The backup stays if and only if the state may have been replaced, or the node stops. So the
+//!   work runs in a task that outlives its caller, and cannot be cancelled while a backup is renamed
+//!   or after the node has received the snapshot.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
 
-use futures::TryStreamExt;
+use futures::future::Shared;
+use futures::{FutureExt, TryStreamExt};
 use slog::{info, warn};
+use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::files::{self, Partial};
@@ -42,16 +47,29 @@ struct Target {
     /// The source that the operator has named.
     named: Option<NodeId>,
     backup: Option<PathBuf>,
+    /// Completes when the caller has gone away.
+    cancelled: Shared<oneshot::Receiver<()>>,
 }
 
-/// Replaces the state of this node. It must run in the node's runtime.
+/// Replaces the state of this node. Dropping the future cancels the resync.
 ///
 /// # Errors
 /// `Unknown` if the state may have been replaced; otherwise `Invalid` or `NotReady`.
 pub(super) async fn run(mailbox: Mailbox, named: Option<NodeId>) -> Result<Resynced> {
+    let caller = mailbox.group.host.caller().ok_or(Error::ShuttingDown)?;
+    let (_waits, cancelled) = oneshot::channel();
+    let ended = caller.run(replace(mailbox, named, cancelled)).await;
+    ended.ok_or_else(|| Error::unknown("the node has stopped during its resync"))?
+}
+
+async fn replace(
+    mailbox: Mailbox,
+    named: Option<NodeId>,
+    cancelled: oneshot::Receiver<()>,
+) -> Result<Resynced> {
     let (id, logger) = (mailbox.watch().borrow().id, mailbox.group.host.logger.clone());
     let mailbox = Mailbox::new(mailbox.group);
-    let mut target = Target { mailbox, id, named, backup: None };
+    let mut target = Target { mailbox, id, named, backup: None, cancelled: cancelled.shared() };
     let (index, source) = match target.retry().await {
         Ok(installing) => installing,
         Err(error) => {
@@ -86,7 +104,7 @@ impl Target {
             attempts += 1;
             let is_final =
                 matches!(error, Error::Invalid(_) | Error::Overloaded { .. } | Error::ShuttingDown);
-            if is_final || attempts == MAX_ATTEMPTS {
+            if is_final || attempts == MAX_ATTEMPTS || self.is_cancelled() {
                 return Err(error);
             }
             let host = &self.mailbox.group.host;
@@ -95,32 +113,53 @@ impl Target {
         }
     }
 
-    async fn attempt(&mut self, attempts: usize) -> Result<(Index, NodeId)> {
-        // A refusal should not move leadership.
-        self.sources()?;
+    fn is_cancelled(&self) -> bool {
+        self.cancelled.clone().now_or_never().is_some()
+    }
+
+    /// Runs `work`, and drops it if the caller goes away.
+    async fn unless_cancelled<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            biased;
+            _ = self.cancelled.clone() => {
+                Err(Error::NotReady { reason: "the resync was cancelled".to_owned() })
+            }
+            ended = work => ended,
+        }
+    }
+
+    /// Makes this node a follower whose Store has applied everything that it has proposed.
+    async fn step_down(&self, attempts: usize) -> Result<()> {
+        // A refusal should not move leadership. A leader without a known difference has no source
+        // yet: that will be its successor, which must be up to take over.
+        if !self.sources()?.is_empty() {
+            self.running_source(attempts).await?;
+        }
         files::require_space(&self.mailbox.group, 0).await?;
         self.mailbox.resign().await?;
         // A former leader must answer its proposers before its Store is paused. The new entry also
         // makes the backup a new snapshot, not an old file of the same index.
         let commit = self.mailbox.status().await?.commit;
-        await_applied(&self.mailbox, self.advance(commit).await?).await?;
+        await_applied(&self.mailbox, self.advance(commit).await?).await
+    }
+
+    async fn attempt(&mut self, attempts: usize) -> Result<(Index, NodeId)> {
+        self.unless_cancelled(self.step_down(attempts)).await?;
         if self.backup.is_none() && self.mailbox.group.host.config.durability == Durability::Fsync {
-            self.backup = Some(self.back_up().await.map_err(|error| Error::NotReady {
-                reason: format!(
-                    "its old state cannot be kept as a backup: {}. If that cannot be fixed, stop \
-                     the node, move its data directory and its Store aside, and start it again",
-                    wire::reason(error)
-                ),
-            })?);
+            let copy = async { self.copy_state().await.map_err(no_backup) };
+            let (mut file, number) = (self.unless_cancelled(copy).await?, random_number()? as u32);
+            let kept = file.take(move |dir, writer| dir.keep_replaced_state(writer, number));
+            self.backup = Some(kept.await.map_err(no_backup)?);
         }
-        let source = self.sources()?.into_iter().cycle().nth(attempts).ok_or(Error::NoLeader)?;
+        let source = self.unless_cancelled(self.running_source(attempts)).await?;
         let (ticket, (outcome, decided)) = (random_number()?, reply(None));
         let pause = |reply| Event::Resync(ResyncStep::Pause { ticket, outcome, reply });
         let paused = self.mailbox.ask(pause).await?;
         let mut index = 0;
         let transfer = async {
-            let above = self.advance(paused).await?;
-            index = self.download(source, ticket, above).await.map_err(|error| match error {
+            let above = self.unless_cancelled(self.advance(paused)).await?;
+            let download = self.unless_cancelled(self.download(source, ticket, above));
+            index = download.await.map_err(|error| match error {
                 Error::Invalid(_) | Error::ShuttingDown => error,
                 error => Error::NotReady {
                     reason: format!("no snapshot from node {source}: {}", wire::reason(error)),
@@ -146,6 +185,25 @@ impl Target {
         }
     }
 
+    /// The first possible source that answers. Each attempt begins with another one.
+    async fn running_source(&self, attempts: usize) -> Result<NodeId> {
+        let (sources, mut silent) = (self.sources()?, Vec::new());
+        for &source in sources.iter().cycle().skip(attempts).take(sources.len()) {
+            let answer = wire::send(&self.mailbox.group, source, 0, Step::Probe(true)).await;
+            match answer.and_then(wire::decode_result) {
+                Ok(_) => return Ok(source),
+                Err(Error::ShuttingDown) => return Err(Error::ShuttingDown),
+                Err(error) => silent.push(format!("node {source}: {}", wire::reason(error))),
+            }
+        }
+        if silent.is_empty() {
+            return Err(Error::NoLeader);
+        }
+        let silent = silent.join("; ");
+        let reason = format!("the source does not answer ({silent}): start it, and try again");
+        Err(Error::NotReady { reason })
+    }
+
     /// Returns an index above `above` that the leader's log has reached.
     async fn advance(&self, above: Index) -> Result<Index> {
         let group = &self.mailbox.group;
@@ -166,8 +224,8 @@ impl Target {
         }
     }
 
-    /// Copies a new snapshot of the Store to a file that is never deleted automatically.
-    async fn back_up(&self) -> Result<PathBuf> {
+    /// Copies a new snapshot of the Store to a temporary file.
+    async fn copy_state(&self) -> Result<Partial> {
         let (group, reader) = (&self.mailbox.group, self.mailbox.open_newest_snapshot().await?);
         // The backup, the snapshot of the source, and the copy that a database restores it into.
         files::require_space(group, reader.file_len().saturating_mul(3)).await?;
@@ -177,8 +235,7 @@ impl Target {
         while let Some(chunk) = body.try_next().await.map_err(unreadable)? {
             file.write(chunk).await?;
         }
-        let number = random_number()? as u32;
-        file.take(move |dir, writer| dir.keep_replaced_state(writer, number)).await
+        Ok(file)
     }
 
     /// Removes the backup of a state that was not replaced, so that failures do not fill the disk.
@@ -250,4 +307,13 @@ impl Target {
             (Ok(()), None) => Ok(()),
         }
     }
+}
+
+fn no_backup(error: Error) -> Error {
+    let reason = format!(
+        "its old state cannot be kept as a backup: {}. If that cannot be fixed, stop the node, \
+         move its data directory and its Store aside, and start it again",
+        wire::reason(error)
+    );
+    Error::NotReady { reason }
 }

@@ -24,6 +24,8 @@ pub(in crate::admin) const ORDER: &[u8] = b"resync-step\n";
 
 /// A session ends if it is not polled for this long, plus two request timeouts.
 const IDLE: Duration = Duration::from_secs(10);
+/// A member that does not answer a probe or a cancellation within this time counts as down.
+const PROMPT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Request {
@@ -35,7 +37,7 @@ pub(super) struct Request {
     /// The random id of a resync, or the ticket of a download.
     #[prost(uint64, tag = "3")]
     pub(super) number: u64,
-    #[prost(oneof = "Step", tags = "4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "Step", tags = "4, 5, 6, 7, 8, 9, 10, 11")]
     pub(super) step: Option<Step>,
 }
 
@@ -59,6 +61,12 @@ pub(super) enum Step {
     /// To the source: return the chunk of the snapshot's body at this offset.
     #[prost(uint64, tag = "9")]
     Read(u64),
+    /// To the source: answer, to show that it is running.
+    #[prost(bool, tag = "10")]
+    Probe(bool),
+    /// To the target: end this resync, unless it has already received the snapshot.
+    #[prost(bool, tag = "11")]
+    Cancel(bool),
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -144,15 +152,12 @@ pub(super) async fn send(group: &Group, node: NodeId, number: u64, step: Step) -
     let request = Request { cluster, to: raft_id, number, step: Some(step) };
     let order = [ORDER, &request.encode_to_vec()].concat().into();
     let request = pb::Request { order, ..pb::Request::default() };
-    let (recorded, timeout) = (Leader { id: node, addr }, group.host.config.request_timeout);
-    let known = view.reach(recorded.clone());
-    match group.send(&known, request.clone(), timeout).await {
-        // Followers rarely contact each other, so the address that one has announced may be stale.
-        Err(Error::Unreachable { .. }) if known.addr != recorded.addr => {
-            group.send(&recorded, request, timeout).await
-        }
-        answer => answer,
-    }
+    let config = &group.host.config;
+    let timeout = match step {
+        Step::Probe(_) | Step::Cancel(_) => config.request_timeout.min(PROMPT),
+        _ => config.request_timeout,
+    };
+    group.send(&view.reach(Leader { id: node, addr }), request, timeout).await
 }
 
 /// Decodes an order, and checks that it is meant for this member.

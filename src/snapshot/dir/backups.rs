@@ -46,7 +46,11 @@ impl SnapshotDir {
     ) -> Result<PathBuf, StorageError> {
         let index = writer.meta.position.index;
         let path = self.shared.dir.join(format!("{REPLACED_PREFIX}{index}-{number:08x}{SUFFIX}"));
-        writer.finish_as(Some(path.clone())).map(|_| path)
+        match writer.finish_as(Some(path.clone())) {
+            Ok(_) => Ok(path),
+            // The file may have its name already, if only the sync of the directory has failed.
+            Err(error) => self.drop_replaced_state(&path).and(Err(error)),
+        }
     }
 
     /// Removes a file of [`SnapshotDir::keep_replaced_state`].
