@@ -15,7 +15,9 @@ use raftline::{Checks, Config, Error, Raft, Result, Store, async_trait, offline}
 use slog::Level;
 
 use crate::durable::Disk;
-use crate::support::{Calls, Journal, Lines, Running, Spawn, assert_contains, on_disk};
+use crate::support::{
+    Calls, Journal, Lines, Running, Spawn, addrs, assert_contains, crash_all, on_disk, one_cluster,
+};
 
 const SEGMENT: usize = 64 << 10;
 const MARKER: &[u8] = b"a byte of this command flips";
@@ -117,6 +119,54 @@ async fn r36_a_store_in_a_database_replaces_its_files() {
     ];
     join_all(cases.iter().map(|(damage, disk)| survives(*damage, || disk.open()))).await;
     assert_eq!(cases[1].1.captures(), 0, "a sync is enough to compact the log");
+}
+
+/// Damages the same kind of file on the leader and on a follower, while the third member is down.
+/// That one then needs a snapshot of a repaired node.
+async fn three_survive(is_snapshot: bool) {
+    let (root, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
+    let dir = |id: u64| root.path().join(id.to_string());
+    let logs: [Lines; 3] = Default::default();
+    let start = |id: u64| {
+        let config = Config { snapshot_trailing_entries: 0, ..small_segments(&dir(id)) };
+        let (transport, logger) = (network.endpoint(addr(id)), logs[id as usize - 1].logger());
+        let store = Journal::default();
+        let raft = Raft::with_transport(Arc::new(transport), addr(id), store, logger, config);
+        raft.unwrap().with_checks(continuous(0)).spawn_start(id, &addrs(3))
+    };
+    let [one, two, three] = [1, 2, 3].map(start);
+    one_cluster([&one, &two, &three], 3).await;
+    three.stop().await;
+    one.put(MARKER).await;
+    for node in [&one, &two] {
+        assert_eq!(node.count().await, 1);
+        if is_snapshot {
+            node.snapshot_now().await.unwrap();
+        }
+        flip(&marked(&dir(node.id).join(if is_snapshot { "snapshots" } else { "" })));
+    }
+    for log in &logs[..2] {
+        log.until(Level::Info, REPLACED).await;
+    }
+    two.put("more").await;
+    let three = start(3);
+    assert_eq!(three.query("0").await.unwrap(), MARKER);
+    assert!(!logs[2].has(Level::Error, "damaged"));
+    crash_all([one, two, three]).await;
+    for id in 1..=3 {
+        let report = offline::inspect(dir(id)).unwrap();
+        assert!(report.damage.is_empty(), "{report}");
+    }
+    let nodes = [1, 2, 3].map(start);
+    for node in &nodes {
+        assert_eq!(node.count().await, 2);
+    }
+    crash_all(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r36_a_leader_and_a_follower_replace_their_files_while_a_member_is_down() {
+    join_all([false, true].map(three_survive)).await;
 }
 
 /// A Store whose snapshots fail while the flag is set.

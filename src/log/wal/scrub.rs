@@ -4,20 +4,22 @@
 //! check was created. They do not change until their segment is freed. Invariants:
 //! - The writer publishes that a segment is freed before it reuses or removes the file. So an error
 //!   counts only if the segment is still needed after the read.
-//! - A damaged segment gets no more writes, and its file is never reused.
+//! - The file of a segment whose check has failed is never reused. Once its repair has begun, the
+//!   segment gets no more writes.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use super::frame::{FRAME_HEADER, FrameHeader, Salt};
 use super::identity::{self, Stored};
 use super::replay::Segment;
+use super::scrubbing::Shared;
 use super::segment::{SEGMENT_HEADER, SegmentHeader, Start};
 use super::writer::Writer;
 use super::{Wal, corrupt, io_error, sync_dir};
 use crate::error::StorageError;
+use crate::lock::lock;
 use crate::log::{FileCheck, Repair};
 use crate::vfs::Vfs;
 use crate::zoo::{self, Bug};
@@ -36,7 +38,7 @@ impl Wal {
         for segment in writer.segments() {
             let check = SegmentCheck {
                 vfs: vfs.clone(),
-                freed: writer.scrubbing.freed.clone(),
+                shared: writer.scrubbing.shared.clone(),
                 salt: Salt::of(stored.identity.incarnation),
                 segment,
                 cursor: Cursor::default(),
@@ -150,7 +152,7 @@ impl FileCheck for IdentityCheck {
 #[derive(Debug)]
 struct SegmentCheck {
     vfs: Arc<dyn Vfs>,
-    freed: Arc<AtomicU64>,
+    shared: Arc<Mutex<Shared>>,
     salt: Salt,
     segment: Segment,
     cursor: Cursor,
@@ -177,26 +179,26 @@ struct Payload {
 impl FileCheck for SegmentCheck {
     fn step(&mut self, max: usize) -> Result<usize, StorageError> {
         let left = self.segment.end.saturating_sub(self.cursor.offset);
-        if left == 0 || self.is_freed() {
+        let generation = self.segment.generation;
+        if left == 0 || generation <= lock(&self.shared).freed {
+            lock(&self.shared).suspects.remove(&generation);
             return Ok(0);
         }
         let count = max.max(SEGMENT_HEADER).min(usize::try_from(left).unwrap_or(usize::MAX));
-        match self.verify(count) {
-            Ok(()) => Ok(count),
-            Err(_) if self.is_freed() => Ok(0),
-            Err(error) => {
-                self.cursor = Cursor::default();
-                Err(error)
-            }
+        let Err(error) = self.verify(count) else { return Ok(count) };
+        self.cursor = Cursor::default();
+        let mut shared = lock(&self.shared);
+        if generation <= shared.freed {
+            return Ok(0);
         }
+        if !error.is_out_of_files() {
+            shared.suspects.insert(generation);
+        }
+        Err(error)
     }
 }
 
 impl SegmentCheck {
-    fn is_freed(&self) -> bool {
-        self.segment.generation <= self.freed.load(Ordering::SeqCst)
-    }
-
     /// Verifies the next `count` bytes, except for a frame header that they hold only in part.
     fn verify(&mut self, count: usize) -> Result<(), StorageError> {
         let Self { vfs, salt, segment: Segment { path, generation, end, .. }, cursor, .. } = self;

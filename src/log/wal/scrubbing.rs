@@ -1,25 +1,46 @@
 //! What the writer shares with the checks of its segments (R36).
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use super::replay::Segment;
+use crate::lock::lock;
+use crate::vfs::Vfs;
+
+/// The state that the writer and the checks share. One lock covers both fields, so a check either
+/// sees that its segment is freed, or the writer sees that the check has failed.
+#[derive(Debug, Default)]
+pub(super) struct Shared {
+    /// The generation of the newest segment that was freed.
+    pub(super) freed: u64,
+    /// The segments whose last check has failed. The order to repair one comes some ticks later.
+    pub(super) suspects: BTreeSet<u64>,
+}
 
 /// What the writer knows about the verification of its segments.
 #[derive(Debug, Default)]
 pub(super) struct Scrubbing {
-    /// The generation of the newest segment that was freed. The checks share it.
-    pub(super) freed: Arc<AtomicU64>,
-    /// The damaged segments whose files are not removed yet, by generation.
+    pub(super) shared: Arc<Mutex<Shared>>,
+    /// The damaged segments whose files are not durably removed yet, by generation.
     pub(super) damaged: Vec<(u64, PathBuf)>,
 }
 
 impl Scrubbing {
     /// Publishes that a segment is freed. Returns whether its file may be recycled.
-    pub(super) fn free(&self, segment: &Segment) -> bool {
-        self.freed.fetch_max(segment.generation, Ordering::SeqCst);
-        !self.is_damaged(segment.generation)
+    pub(super) fn free(&mut self, vfs: &dyn Vfs, segment: &Segment) -> bool {
+        let Segment { generation, path, .. } = segment;
+        let mut shared = lock(&self.shared);
+        shared.freed = shared.freed.max(*generation);
+        let is_suspect = shared.suspects.remove(generation);
+        drop(shared);
+        if is_suspect && !self.is_damaged(*generation) {
+            self.damaged.push((*generation, path.clone()));
+            // No repair follows if the check has not reported yet. A repair repeats the removal and
+            // reports its error. Otherwise a file that stays is unused until the next start.
+            drop(vfs.remove(path));
+        }
+        !self.is_damaged(*generation)
     }
 
     pub(super) fn is_damaged(&self, generation: u64) -> bool {

@@ -31,6 +31,7 @@ mod replay;
 mod resync;
 mod retries;
 mod script;
+mod scrub;
 mod snapshots;
 mod status;
 mod successor;

@@ -127,3 +127,31 @@ fn r36_the_identity_is_rewritten_unless_it_is_that_of_another_directory() {
         assert_eq!(recovered(&vfs.crash(CrashStyle::LoseAll)).identity, Some(identity(1)));
     }
 }
+
+#[test]
+fn r36_a_segment_that_is_freed_between_its_check_and_its_repair_is_not_reused() {
+    for is_missing in [false, true] {
+        let (vfs, mut wal) = new_log(SEGMENT, singles(1..=6, 300));
+        let path = segments(&vfs).remove(0);
+        match is_missing {
+            true => vfs.remove(&path).unwrap(),
+            false => edit(&vfs, &path, |bytes| bytes[100] ^= 1),
+        }
+        assert_eq!(damaged(&mut wal, 4096), [1]);
+        fill_and_compact(&mut wal, [], 6);
+        singles(7..=20, 300).for_each(|batch| wal.append(&[batch]).unwrap());
+        assert!(!segments(&vfs).contains(&path));
+        assert_eq!(wal.repair(1).unwrap(), Repair::Done);
+    }
+}
+
+#[test]
+fn r36_a_power_loss_does_not_bring_a_retired_segment_back() {
+    let vfs = FaultyVfs::new();
+    let mut wal = rotten(&vfs);
+    let path = segments(&vfs).remove(0);
+    assert_eq!(wal.repair(1).unwrap(), Repair::CompactThrough(3));
+    fill_and_compact(&mut wal, [], 3);
+    assert_eq!(wal.repair(1).unwrap(), Repair::Done);
+    assert!(!segments(&vfs.crash(CrashStyle::LoseAll)).contains(&path));
+}
