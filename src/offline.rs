@@ -81,7 +81,7 @@ pub fn inspect(dir: impl AsRef<Path>) -> Result<Report> {
 /// # Errors
 /// `Storage` if a node is using the directory or the log is damaged, `DataDir` if there is no log.
 pub fn entries(dir: impl AsRef<Path>, range: impl RangeBounds<Index>) -> Result<Entries> {
-    entries::read(&RealVfs, dir.as_ref(), range)
+    entries::read(real(), dir.as_ref(), range)
 }
 
 /// Inspects the data directories that are left of one cluster, and compares them.

@@ -1,8 +1,9 @@
 //! Decodes the entries in the log of a data directory for an operator. It changes nothing.
 
 use std::fmt;
-use std::ops::RangeBounds;
+use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -10,32 +11,34 @@ use bytes::Bytes;
 use super::{inspect, refuse};
 use crate::error::Result;
 use crate::log::wal::examine;
+use crate::log::wal::stream::Stream;
 use crate::node::envelope::{self, Envelope};
 use crate::protocol::NEWEST;
 use crate::types::preview::{Form, Preview};
 use crate::types::{Entry, EntryKind, Index, Term};
-use crate::vfs::Vfs;
+use crate::vfs::{Vfs, VfsLock};
 
-/// The requested entries of a log, in order. Each is decoded when the iterator reaches it.
+/// The requested entries of a log, in order. It reads one segment file at a time, and ends after
+/// an error. The directory stays locked until it is dropped.
 #[derive(Debug)]
 pub struct Entries {
-    held: std::ops::RangeInclusive<Index>,
-    commit: Index,
-    entries: std::vec::IntoIter<Entry>,
+    stream: Stream,
+    _lock: Option<Box<dyn VfsLock>>,
 }
 
 impl Entries {
     /// The indices that the log holds. Lower ones were compacted.
-    pub fn held(&self) -> std::ops::RangeInclusive<Index> {
-        self.held.clone()
+    pub fn held(&self) -> RangeInclusive<Index> {
+        self.stream.held.clone()
     }
 }
 
 impl Iterator for Entries {
-    type Item = LogEntry;
+    type Item = Result<LogEntry>;
 
-    fn next(&mut self) -> Option<LogEntry> {
-        self.entries.next().map(|entry| LogEntry::decode(&entry, self.commit))
+    fn next(&mut self) -> Option<Self::Item> {
+        let entry = self.stream.next()?.map_err(Into::into);
+        Some(entry.map(|entry| LogEntry::decode(&entry, self.stream.commit)))
     }
 }
 
@@ -69,16 +72,29 @@ pub struct LogCommand {
     pub data: Bytes,
 }
 
-pub(super) fn read(vfs: &dyn Vfs, dir: &Path, range: impl RangeBounds<Index>) -> Result<Entries> {
-    inspect::require_dir(vfs, dir)?;
-    let _lock = examine::lock(vfs, dir)?;
-    let Some(examined) = examine::examine(vfs, dir)? else {
-        return Err(refuse(dir, "it holds no log; check the path"));
+pub(super) fn read(
+    vfs: Arc<dyn Vfs>,
+    dir: &Path,
+    range: impl RangeBounds<Index>,
+) -> Result<Entries> {
+    inspect::require_dir(&*vfs, dir)?;
+    let no_log = || refuse(dir, "it holds no log; check the path");
+    if !examine::exists(&*vfs, dir)? {
+        return Err(no_log());
+    }
+    // No entry has the index 0 or the highest one, so saturation changes no result.
+    let first = match range.start_bound() {
+        Bound::Included(index) => *index,
+        Bound::Excluded(index) => index.saturating_add(1),
+        Bound::Unbounded => 0,
     };
-    let mut log = examined.recovered;
-    let held = log.compacted.index + 1..=log.last_position().index;
-    log.entries.retain(|entry| range.contains(&entry.index));
-    Ok(Entries { held, commit: log.hard_state.commit, entries: log.entries.into_iter() })
+    let last = match range.end_bound() {
+        Bound::Included(index) => *index,
+        Bound::Excluded(index) => index.saturating_sub(1),
+        Bound::Unbounded => Index::MAX,
+    };
+    let _lock = examine::lock(&*vfs, dir)?;
+    Ok(Entries { stream: Stream::open(vfs, dir, first..=last)?.ok_or_else(no_log)?, _lock })
 }
 
 impl LogEntry {

@@ -39,7 +39,10 @@ pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path, lost: Option<Identity>) ->
     inspect_snapshots(vfs, &mut report, log.as_ref());
     let empty = report.log.segments.is_empty() && report.snapshots.is_empty();
     if report.identity.is_none() && empty {
-        let why = report.damage.first().map_or_else(String::new, |e| format!(" ({e})"));
+        // The error about unrelated files advises how to start a node there.
+        let has_log = examine::exists(&**vfs, dir)?;
+        let damage = report.damage.first().filter(|_| has_log);
+        let why = damage.map_or_else(String::new, |e| format!(" ({e})"));
         return Err(refuse(dir, format!("it holds nothing of a node; check the path{why}")));
     }
     Ok(report)
@@ -48,6 +51,11 @@ pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path, lost: Option<Identity>) ->
 pub(super) fn require_dir(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
     vfs.list(dir).map(drop).map_err(|e| match e.kind() {
         ErrorKind::NotFound => refuse(dir, "there is no such directory"),
+        ErrorKind::NotADirectory => refuse(
+            dir,
+            "it is a file: name the data directory of a node. To check and describe a backup, use \
+             `raftctl verify` or offline::inspect_backup; a backup holds no log entries",
+        ),
         _ => StorageError::io("list", dir)(e).into(),
     })
 }

@@ -173,3 +173,19 @@ async fn an_empty_variable_is_unset_and_a_wrong_address_is_named() {
     raftctl(dir.path(), &format!("{at},no-port"), "members", 2).await;
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_wrong_path_or_range_is_explained() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("backup"), "anything").unwrap();
+    for (line, code, words) in [
+        ("inspect backup", 1, "`raftctl verify`"),
+        ("entries backup", 1, "`raftctl verify`"),
+        ("inspect .", 1, "holds nothing of a node; check the path"),
+        ("entries .", 1, "holds no log; check the path"),
+        ("entries . --from 5 --to 2", 2, "--from 5 is greater than --to 2"),
+    ] {
+        let error = raftctl(dir.path(), "", line, code).await["error"].to_string();
+        assert!(error.contains(words) && !error.contains("empty data directory"), "{error}");
+    }
+}

@@ -1,9 +1,11 @@
 //! The command `entries`, which prints the log of a stopped node entry by entry.
 
-use std::io::{self, BufWriter, ErrorKind, Write};
+use std::io::{BufWriter, ErrorKind, Write};
 use std::path::PathBuf;
 
 use raftline::{BoxError, Index, offline};
+
+use super::connection::Usage;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -19,6 +21,9 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: Args, json: bool, out: &mut impl Write) -> Result<u8, BoxError> {
     let Args { dir, from, to } = args;
+    if let Some((from, to)) = from.zip(to).filter(|(from, to)| from > to) {
+        return Err(Usage(format!("--from {from} is greater than --to {to}: swap them")).into());
+    }
     let entries = offline::entries(dir, from.unwrap_or(0)..=to.unwrap_or(Index::MAX))?;
     let held = entries.held();
     let mut entries = entries.peekable();
@@ -30,10 +35,15 @@ pub(crate) fn run(args: Args, json: bool, out: &mut impl Write) -> Result<u8, Bo
         return Err(format!("the log has no entry in this range: {holds}").into());
     }
     let mut out = BufWriter::new(out);
-    let printed: io::Result<()> = entries.try_for_each(|entry| match json {
-        true => writeln!(out, "{}", entry.to_json()),
-        false => writeln!(out, "{entry}"),
-    });
+    let mut printed = Ok(());
+    while printed.is_ok()
+        && let Some(entry) = entries.next().transpose()?
+    {
+        printed = match json {
+            true => writeln!(out, "{}", entry.to_json()),
+            false => writeln!(out, "{entry}"),
+        };
+    }
     match printed.and_then(|()| out.flush()) {
         // A reader such as `head` has seen enough.
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),

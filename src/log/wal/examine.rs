@@ -80,17 +80,25 @@ pub(super) fn read(
     low_space: bool,
     speaks: u32,
 ) -> Result<Read, StorageError> {
-    let segments = identity::survey(vfs, dir, true)?;
+    let incarnation = stored.identity.incarnation;
+    let salt = Salt::of(incarnation);
+    let recovery = Recovery { vfs, incarnation, salt, low_space, speaks, discards_entries: false };
+    read_with(recovery, dir, stored)
+}
+
+pub(super) fn read_with(
+    recovery: Recovery<'_>,
+    dir: &Path,
+    stored: &Stored,
+) -> Result<Read, StorageError> {
+    let segments = identity::survey(recovery.vfs, dir, true)?;
     if stored.has_log && segments.is_empty() {
         return Err(corrupt(dir, 0, "the files of the log are missing"));
     }
     let next_slot = segments.last().map_or(1, |(slot, _)| slot.saturating_add(1));
     let paths: Vec<PathBuf> = segments.into_iter().map(|(_, path)| path).collect();
-    let incarnation = stored.identity.incarnation;
-    let salt = Salt::of(incarnation);
-    let mut found = Recovery { vfs, incarnation, salt, low_space, speaks }.run(&paths)?;
-    let entries = std::mem::take(&mut found.entries);
-    let (state, entries) = recovery::complete(&found.state, entries, &found.pending, dir)?;
+    let mut found = recovery.run(&paths)?;
+    let (state, entries) = recovery::complete(&mut found, dir)?;
     // Refuse segment and write numbers near the limit: later writes use higher ones, and a reader
     // rejects numbers above `MAX_NUMBER`.
     if found.next_generation.max(found.next_write) > frame::MAX_NUMBER / 2 {
@@ -167,6 +175,15 @@ fn examine_stored(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<Examined
 /// The same errors as for a start.
 pub(crate) fn identity(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Identity>, StorageError> {
     Ok(identity::read(vfs, dir)?.map(|stored| stored.identity))
+}
+
+/// Whether a directory has an identity file or a segment, intact or not.
+///
+/// # Errors
+/// The errors of the file system.
+pub(crate) fn exists(vfs: &dyn Vfs, dir: &Path) -> Result<bool, StorageError> {
+    let names = vfs.list(dir).map_err(|e| io_error("list", dir)(explain(e)))?;
+    Ok(names.iter().any(|name| name == identity::FILE || slot_of(name).is_some()))
 }
 
 /// Reads every file of a log on its own, and returns them in the order in which they were written.

@@ -31,6 +31,7 @@ mod scan;
 mod scrub;
 mod scrubbing;
 mod segment;
+pub(crate) mod stream;
 #[cfg(test)]
 mod tests;
 mod writer;

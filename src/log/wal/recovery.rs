@@ -24,7 +24,7 @@ use super::{corrupt, io_error};
 use crate::error::StorageError;
 use crate::log::LogBatch;
 use crate::protocol::{self, Release};
-use crate::types::{Entry, Incarnation};
+use crate::types::{Entry, Incarnation, Index};
 use crate::vfs::{OpenMode, Vfs, read_full};
 use crate::zoo::{self, Bug};
 
@@ -47,6 +47,8 @@ pub(super) struct Found {
     pub(super) state: State,
     /// The log's entries after all writes that are known to be synced.
     pub(super) entries: Vec<Entry>,
+    /// The segments hold the entries above this index.
+    pub(super) floor: Index,
     /// The batches to write again into the next segment: those of the last write, which may not be
     /// synced, or all of the newest segment if it is nearly empty and disk space is low.
     pub(super) pending: Vec<LogBatch>,
@@ -91,6 +93,8 @@ pub(super) struct Recovery<'a> {
     pub(super) low_space: bool,
     /// The newest protocol version that this program reads.
     pub(super) speaks: u32,
+    /// Whether [`Found::entries`] stays empty.
+    pub(super) discards_entries: bool,
 }
 
 impl Recovery<'_> {
@@ -276,7 +280,7 @@ impl Recovery<'_> {
         torn: &[Listed],
     ) -> Result<Found, StorageError> {
         let mut found = Found { next_write: 1, low_space: self.low_space, ..Found::default() };
-        let mut replay = Replay::default();
+        let mut replay = Replay { discards_entries: self.discards_entries, ..Replay::default() };
         for (file, link) in &chain {
             self.replay_closed(&mut replay, file, *link)?;
             found.note_slack(&file.path, link.end, file.length);
@@ -321,7 +325,7 @@ impl Recovery<'_> {
             files.push((file.path, file.length));
         }
         found.state = replay.state;
-        found.entries = replay.entries;
+        (found.entries, found.floor) = (replay.entries, replay.floor);
         found.closed = replay.closed;
         Ok(found)
     }
@@ -418,22 +422,19 @@ fn replay_newest(
 }
 
 /// Applies the `pending` batches of the last write to the state and entries that are known to be
-/// synced, and checks that no entry is missing.
-pub(super) fn complete(
-    found_state: &State,
-    entries: Vec<Entry>,
-    pending: &[LogBatch],
-    dir: &Path,
-) -> Result<(State, Vec<Entry>), StorageError> {
-    let floor = entries.first().map_or(found_state.last, |e| e.index.saturating_sub(1));
-    let mut replay =
-        Replay { state: found_state.clone(), entries, floor, closed: Vec::new(), begun: true };
-    for batch in pending {
+/// synced, and checks that no entry is missing. It takes the entries out of `found`. If those were
+/// discarded, it returns only the ones of the last write.
+pub(super) fn complete(found: &mut Found, dir: &Path) -> Result<(State, Vec<Entry>), StorageError> {
+    let (state, entries) = (found.state.clone(), std::mem::take(&mut found.entries));
+    let floor = entries.first().map_or(state.last, |e| e.index.saturating_sub(1));
+    let mut replay = Replay { state, entries, floor, begun: true, ..Replay::default() };
+    for batch in &found.pending {
         replay.batch(batch.clone()).map_err(|reason| corrupt(dir, 0, reason))?;
     }
-    if replay.floor > replay.state.compacted.index {
+    let floor = replay.floor.min(found.floor);
+    if floor > replay.state.compacted.index {
         let first = replay.state.compacted.index.saturating_add(1);
-        let reason = format!("entries {first} to {} are missing", replay.floor);
+        let reason = format!("entries {first} to {floor} are missing");
         return Err(corrupt(dir, 0, reason));
     }
     Ok((replay.state, replay.entries))

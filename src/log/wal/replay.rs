@@ -35,6 +35,8 @@ pub(super) struct Replay {
     pub(super) closed: Vec<Segment>,
     /// Whether the first record of the oldest segment, which holds the initial state, was replayed.
     pub(super) begun: bool,
+    /// Whether `entries` stays empty, so that the memory does not grow with the log.
+    pub(super) discards_entries: bool,
 }
 
 impl Replay {
@@ -105,7 +107,9 @@ impl Replay {
             if let Some(current) = self.closed.last_mut() {
                 current.max = self.state.last;
             }
-            self.entries.extend(batch.entries);
+            if !self.discards_entries {
+                self.entries.extend(batch.entries);
+            }
         }
         self.state.adopt(batch.hard_state, batch.membership, batch.snapshot);
         Ok(())

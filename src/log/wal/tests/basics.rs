@@ -97,7 +97,14 @@ fn recovery_only_reads() {
     let (paths, before) = (segments(&vfs), image(&vfs));
     let incarnation = identity(1).incarnation;
     let salt = Salt::of(incarnation);
-    let recovery = Recovery { vfs: &vfs, incarnation, salt, low_space: false, speaks: 2 };
+    let recovery = Recovery {
+        vfs: &vfs,
+        incarnation,
+        salt,
+        low_space: false,
+        speaks: 2,
+        discards_entries: false,
+    };
     let (first, second) = (recovery.run(&paths).unwrap(), recovery.run(&paths).unwrap());
     assert_eq!(first, second);
     assert_eq!(image(&vfs), before);

@@ -10,6 +10,7 @@ mod flips;
 mod full_disk;
 mod resources;
 mod scrub;
+mod stream;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
