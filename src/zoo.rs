@@ -28,7 +28,7 @@ macro_rules! bugs {
 }
 
 #[cfg(any(test, feature = "internal"))]
-use Layer::{CrashStates, Flips, IoFaults, Lean, Lifecycle, Sim};
+use Layer::{CrashStates, Flips, IoFaults, Lean, Lifecycle, Sim, Skips};
 
 bugs! {
     // What leaves, and when.
@@ -70,6 +70,11 @@ bugs! {
     LeaderCopyAnnounces "leader-copy-announces" "R18" Lifecycle(1000), "a copy of the leader's directory may change the address of the leader";
     RecoveredServes "recovered-serves" "L5" Lifecycle(300), "a recovered node serves although its list names another cluster";
     DamagedSegmentKept "damaged-segment-kept" "R36" Lifecycle(300), "a damaged segment counts as repaired while it is still written";
+
+    // Skipping a command.
+    SkipWithoutQuorum "skip-without-quorum" "R35" Skips(500), "a command is skipped although only a minority has failed at it";
+    AppliedSkipped "applied-skipped" "R35" Skips(5000), "a command is skipped that a running member has applied";
+    FailedAppliesAtOnce "failed-applies-at-once" "R35" Skips(500), "a node that has failed at an entry applies it without waiting for the members";
 
     // Reads.
     ReadContextReused "read-context-reused" "H3" Sim(1000), "all ReadIndex rounds share a context";
@@ -180,6 +185,8 @@ pub enum Layer {
     Lean(u64, &'static str),
     /// The simulation of whole nodes, within so many seeds.
     Lifecycle(u64),
+    /// The simulation of skips, within so many seeds.
+    Skips(u64),
     /// Crash states of the files, within so many.
     CrashStates(u64),
     /// Every failing call of the file layer.

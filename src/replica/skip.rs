@@ -19,6 +19,7 @@ use super::suspects::{Culprit, Note};
 use crate::error::{Error, Result};
 use crate::node::effect::Committed;
 use crate::types::{Index, NodeId};
+use crate::zoo::{self, Bug};
 
 /// The first protocol version whose entries every member can skip in part.
 pub(crate) const BY_COMMAND: u32 = 3;
@@ -49,6 +50,9 @@ pub(crate) struct Standing {
     /// Its Store has failed in a call with this entry, at this command. 0: at an unknown one.
     #[prost(uint32, optional, tag = "6")]
     failed: Option<u32>,
+    /// The next entry above this one of which it has skipped commands.
+    #[prost(uint64, optional, tag = "7")]
+    next_skip: Option<Index>,
 }
 
 impl Standing {
@@ -113,6 +117,9 @@ pub(crate) struct Skips {
     pub(crate) whole: BTreeSet<Index>,
     /// The first and last entry of the call in which the last run failed, and the command.
     failure: Option<(Index, Index, u32)>,
+    /// No member has skipped an entry of that call below this index, so the members need not be
+    /// asked about each of them.
+    unskipped_below: Index,
     held: Held,
     /// The listed entry that the Store is given although nothing of it is skipped.
     trial: Option<Index>,
@@ -211,7 +218,17 @@ impl Skips {
     pub(crate) fn concerns(&self, index: Index) -> bool {
         self.is_listed(index)
             || self.recorded.contains_key(&index)
-            || self.failure.is_some_and(|(first, last, _)| first == index && last == index)
+            || self.failure.is_some_and(|(first, last, _)| {
+                (first.max(self.unskipped_below)..=last).contains(&index)
+            })
+    }
+
+    /// Takes note of the answers that have led to the verdict on an entry.
+    pub(crate) fn learn(&mut self, index: Index, poll: &Poll) {
+        if self.failure.is_some_and(|(first, ..)| first <= index) {
+            let skips = poll.answers.iter().filter_map(|(_, standing)| standing.next_skip);
+            self.unskipped_below = skips.min().unwrap_or(Index::MAX);
+        }
     }
 
     /// How many of these entries, from the first on, may be in one batch.
@@ -233,6 +250,7 @@ impl Skips {
             is_listed: self.is_listed(index) || (is_covered && self.accepted.contains(&index)),
             is_unsure: may_have_applied || self.is_on_trial(index),
             failed: failure.filter(|_| !has_applied && !is_covered).map(|(.., at)| at),
+            next_skip: self.recorded.keys().copied().find(|skipped| *skipped > index),
         }
     }
 
@@ -252,7 +270,8 @@ impl Skips {
         let all = || poll.answers.iter().map(|(_, standing)| standing).chain([&own]);
         let skipped: Positions = all().flat_map(|s| &s.skipped).copied().collect();
         if !self.is_listed(index) {
-            return Ok(match poll.awaited.filter(|_| skipped.is_empty()) {
+            let waits = skipped.is_empty() && !zoo::has(Bug::FailedAppliesAtOnce);
+            return Ok(match poll.awaited.filter(|_| waits) {
                 Some(node) => Verdict::Wait(format!("node {node} has not answered")),
                 None => Verdict::Skip(skipped),
             });
@@ -267,7 +286,7 @@ impl Skips {
                 s.is_past() && !theirs.contains(&ALL) && !theirs.is_superset(&ours.collect())
             }
         };
-        if let Some(node) = poll.find(has_applied) {
+        if let Some(node) = poll.find(has_applied).filter(|_| !zoo::has(Bug::AppliedSkipped)) {
             return Err(refusal(index, &format!("node {node} has applied it")));
         }
         let failure = own.failure_beyond(&skipped);
@@ -299,7 +318,7 @@ fn culprit(index: Index, own: &Standing, skipped: &Positions, poll: &Poll) -> Re
         all.filter_map(|(node, s)| Some((node, s.failure_beyond(skipped)?))).collect();
     let has_quorum = |counts: fn(u32) -> bool| {
         let votes = failures.iter().filter(|(node, at)| poll.voters.contains(node) && counts(*at));
-        votes.count() > poll.voters.len() / 2
+        votes.count() > poll.voters.len() / 2 || zoo::has(Bug::SkipWithoutQuorum)
     };
     let mut exact = failures.iter().filter(|(_, at)| !matches!(*at, 0 | ALL));
     let Some((one, position)) = exact.next() else {

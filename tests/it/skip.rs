@@ -5,10 +5,13 @@ use std::io::Read as _;
 use std::sync::{Arc, Mutex};
 
 use futures::future::select_all;
+use raftline::testing::cluster::addr;
+use raftline::testing::sim::skips;
+use raftline::transport::Transport;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::{
     BoxError, Capture, Command, Config, Durable, DurableStore, Error, Index, Mark, Result,
-    Snapshot, Store, async_trait,
+    Snapshot, Store, async_trait, pb,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -335,4 +338,29 @@ async fn a_retry_with_the_key_is_rejected_also_after_a_snapshot() {
         assert_eq!(nodes[1].propose_once("other", "b").await.unwrap().data, b"ab");
         crash_all(nodes).await;
     }
+}
+
+#[test]
+fn r35_simulated_members_skip_the_same_commands_in_any_order_of_restarts() {
+    let with_skips = skips::check(0..2000).unwrap();
+    assert!(with_skips > 1000, "{with_skips}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_answers_no_question_that_is_meant_for_another() {
+    let site = Site::new(1, false);
+    let node = site.bootstrap().await.remove(0);
+    node.put("a").await;
+    let (client, limit) = (site.network.endpoint(addr(2)), Config::default().request_timeout);
+    let call = async |request| client.call(&node.addr, request, limit).await.unwrap().kind;
+    let kind = Some(pb::request::Kind::Info(Default::default()));
+    let info = call(pb::Request { kind, ..pb::Request::default() }).await;
+    let Some(pb::response::Kind::Info(info)) = info else { panic!("{info:?}") };
+    for to in [info.raft_id, info.raft_id + 1] {
+        let order = [&b"standing "[..], &7u64.to_le_bytes(), &to.to_le_bytes()].concat().into();
+        let cluster_id = info.cluster_id.clone();
+        let answer = call(pb::Request { order, cluster_id, ..pb::Request::default() }).await;
+        assert_eq!(matches!(answer, Some(pb::response::Kind::Proposed(_))), to == info.raft_id);
+    }
+    node.stop().await;
 }

@@ -94,6 +94,7 @@ fn budget(layer: Layer) -> String {
         Layer::Sim(seeds) => format!("sim, {seeds} seeds"),
         Layer::Lean(seeds, _) => format!("sim leaning, {seeds} seeds"),
         Layer::Lifecycle(seeds) => format!("lifecycle, {seeds} seeds"),
+        Layer::Skips(seeds) => format!("skips, {seeds} seeds"),
         Layer::CrashStates(states) => format!("crash-states, {states}"),
         Layer::IoFaults => "io-faults, all".to_owned(),
         Layer::Flips => "flips, all".to_owned(),
@@ -121,7 +122,7 @@ fn choose(args: &Args) -> Result<Vec<&'static Entry>, String> {
 fn weight(layer: Layer) -> u64 {
     match layer {
         Layer::Sim(seeds) | Layer::Lean(seeds, _) | Layer::Lifecycle(seeds) => seeds * 100,
-        Layer::CrashStates(states) => states,
+        Layer::CrashStates(cases) | Layer::Skips(cases) => cases,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
 }
@@ -226,6 +227,10 @@ fn child(name: &str, first: u64) -> ExitCode {
             let report = sim::lifecycle::check(first..first + seeds, 1, false);
             (report.cases, first_line(report))
         }
+        Layer::Skips(seeds) => match sim::skips::check(first..first + seeds) {
+            Ok(_) => (seeds, String::new()),
+            Err((seed, violation)) => (seed - first + 1, violation),
+        },
         Layer::CrashStates(states) => {
             let report = crash_states::crash_states(&Options { states, ..options });
             (report.distinct, first_line(report))

@@ -20,16 +20,21 @@ use crate::replica::skip::{ALL, Poll, Positions, Standing, Verdict};
 use crate::store::Store;
 use crate::types::{Index, Member, MemberRole};
 
-/// A question is this order and the index of the entry, as u64 LE.
+/// A question is this order, the index of the entry and the raft id of the receiver, as u64 LE.
+/// After members have swapped addresses, the answer of one must not count for another.
 const QUESTION: &[u8] = b"standing ";
 /// For how many election timeouts a skip waits for members that do not answer. Afterwards a quorum
 /// is enough.
 const PATIENCE: u32 = 3;
 
-/// Answers the question of a member. None if the order is something else, or the node has not
-/// started yet.
+/// Answers the question of a member. None if the order is something else, is meant for another
+/// member, or the node has not started yet.
 pub(crate) fn answer(group: &Group, order: &[u8]) -> Option<response::Kind> {
-    let index = Index::from_le_bytes(order.strip_prefix(QUESTION)?.try_into().ok()?);
+    let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
+    let (index, (_, me)) = (Index::from_le_bytes(*index), group.host.view().cluster()?);
+    if to != me.to_le_bytes() {
+        return None;
+    }
     // The index is read first: a skip is published before the Store moves past its entry.
     let applied = group.status.borrow().applied;
     let standing = lock(&group.skips).as_ref()?.standing(index, applied);
@@ -39,8 +44,10 @@ pub(crate) fn answer(group: &Group, order: &[u8]) -> Option<response::Kind> {
 }
 
 /// None if the member does not answer, or runs an older release.
-async fn ask(group: &Group, member: Leader, index: Index) -> Option<Standing> {
-    let order = Bytes::from([QUESTION, &index.to_le_bytes()].concat());
+async fn ask(group: &Group, member: &Member, index: Index) -> Option<Standing> {
+    let to = member.raft_id.to_le_bytes();
+    let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to].concat());
+    let member = group.host.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
     let request = pb::Request { order, ..pb::Request::default() };
     let answer = group.send(&member, request, group.host.config.election_timeout()).await;
     let response::Kind::Proposed(mut answer) = answer.ok()? else { return None };
@@ -57,16 +64,14 @@ async fn poll(group: &Group, index: Index, is_patient: bool) -> Poll {
     };
     let votes = |m: &&Member| membership.role(m.raft_id) == Some(MemberRole::Voter);
     let voters = membership.members.iter().filter(votes).map(|m| m.node_id).collect();
-    let others: Vec<Leader> = (membership.members.iter())
-        .filter(|m| m.node_id != own && m.has_joined())
-        .map(|m| view.reach(Leader { id: m.node_id, addr: m.addr.clone() }))
-        .collect();
-    let asked: Vec<_> = others.iter().map(|other| ask(group, other.clone(), index)).collect();
+    let others: Vec<&Member> =
+        membership.members.iter().filter(|m| m.node_id != own && m.has_joined()).collect();
+    let asked: Vec<_> = others.iter().map(|other| ask(group, other, index)).collect();
     let mut poll = Poll { own, voters, ..Poll::default() };
     for (other, answer) in others.iter().zip(join_all(asked).await) {
         match answer {
-            Some(standing) => poll.answers.push((other.id, standing)),
-            None => poll.awaited = is_patient.then_some(other.id),
+            Some(standing) => poll.answers.push((other.node_id, standing)),
+            None => poll.awaited = is_patient.then_some(other.node_id),
         }
     }
     poll
@@ -109,7 +114,7 @@ impl<S: Store> Task<S> {
         Ok(true)
     }
 
-    async fn verdict(&self, index: Index, is_whole: bool) -> Result<Option<Positions>> {
+    async fn verdict(&mut self, index: Index, is_whole: bool) -> Result<Option<Positions>> {
         if let Some(positions) = self.skips.settled(index) {
             return Ok(Some(positions));
         }
@@ -119,7 +124,10 @@ impl<S: Store> Task<S> {
         while !queue.covers(index) {
             let poll = poll(group, index, Instant::now() < deadline).await;
             let reason = match self.skips.decide(index, is_whole, &poll)? {
-                Verdict::Skip(positions) => return Ok(Some(positions)),
+                Verdict::Skip(positions) => {
+                    self.skips.learn(index, &poll);
+                    return Ok(Some(positions));
+                }
                 Verdict::Wait(_) if queue.is_closed() => return Err(Error::ShuttingDown),
                 Verdict::Wait(reason) => reason,
             };

@@ -114,3 +114,21 @@ fn r35_the_skips_of_release_0_2_stay_whole() {
     let unlisted = Skips::new(&[], &[], Held { floor: 1, ..old });
     assert_eq!(verdict(&own, true, &[(&unlisted, 7)]), "because node 2 has applied it");
 }
+
+#[test]
+fn r35_a_node_that_has_failed_in_a_batch_waits_for_the_members_and_follows_them() {
+    let batch = Note::Failed { first: 5, last: 9, unapplied: 5, culprit: Culprit::Unknown };
+    let mut own = Skips::new(&[], &[batch], HELD);
+    let concerned = |own: &Skips| Vec::from_iter((4..=10).filter(|index| own.concerns(*index)));
+    assert_eq!(concerned(&own), [5, 6, 7, 8, 9]);
+    let mut poll = Poll { own: 1, voters: vec![1, 2, 3], answers: Vec::new(), awaited: Some(2) };
+    assert!(matches!(own.decide(5, false, &poll), Ok(Verdict::Wait(_))));
+    let done = listed(&[skipped(2)]);
+    (poll.answers, poll.awaited) = (vec![(2, done.standing(5, 9))], None);
+    own.learn(5, &poll);
+    assert_eq!(concerned(&own), [7, 8, 9]);
+    assert_eq!(verdict(&own, false, &[(&done, 9)]), "{2}");
+    poll.answers = vec![(2, done.standing(7, 9))];
+    own.learn(7, &poll);
+    assert!(!own.concerns(8));
+}

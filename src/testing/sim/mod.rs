@@ -112,6 +112,9 @@ mod releases;
 mod report;
 mod resync;
 mod schedule;
+#[cfg(any(test, feature = "internal"))]
+#[doc(hidden)]
+pub mod skips;
 mod states;
 mod stopping;
 mod subject;
