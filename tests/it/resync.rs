@@ -333,7 +333,7 @@ async fn a_follower_with_a_stale_hint_reaches_another_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_tls_a_step_needs_a_certificate_of_the_ca() {
+async fn with_tls_a_step_needs_a_certificate_of_the_ca_and_names_its_receiver() {
     let root = tempfile::tempdir().unwrap();
     let tls = certificates(&root.path().join("own"), "127.0.0.1");
     let node = listen(Config { tls: Some(tls.clone()), ..volatile() }).spawn_lead(1);
@@ -345,14 +345,21 @@ async fn with_tls_a_step_needs_a_certificate_of_the_ca() {
     let kind = Some(pb::request::Kind::Info(Default::default()));
     let info = call(Some(tls.clone()), pb::Request { kind, ..pb::Request::default() }).await;
     let Ok(Some(pb::response::Kind::Info(info))) = info else { panic!("{info:?}") };
-    // The cluster id, the raft id, and the step that probes a source.
-    let rest = [0x10, info.raft_id as u8, 0x50, 1];
-    let order = [&b"resync-step\n\x0a\x10"[..], &info.cluster_id, &rest].concat().into();
-    let step = pb::Request { order, cluster_id: info.cluster_id, ..pb::Request::default() };
+    // Encoded steps: one probes a source, and one opens a download for node 1.
+    let (own, probe, open) = (info.raft_id as u8, &[0x50, 1][..], &[0x3a, 2, 0x08, 1][..]);
     let mut foreign = certificates(&root.path().join("other"), "127.0.0.1");
     foreign.ca.clone_from(&tls.ca);
-    for (tls, is_accepted) in [(Some(tls), true), (Some(foreign), false), (None, false)] {
-        let answer = call(tls, step.clone()).await;
+    for (tls, to, step, is_accepted) in [
+        (Some(tls.clone()), own, probe, true),
+        (Some(foreign), own, probe, false),
+        (None, own, probe, false),
+        (Some(tls.clone()), own + 1, probe, false),
+        // Node 1 does not confirm a download that it has not asked for.
+        (Some(tls), own, open, false),
+    ] {
+        let cluster_id = info.cluster_id.clone();
+        let order = [&b"resync-step\n\x0a\x10"[..], &cluster_id, &[0x10, to], step].concat().into();
+        let answer = call(tls, pb::Request { order, cluster_id, ..pb::Request::default() }).await;
         let is_done = matches!(answer, Ok(Some(pb::response::Kind::Proposed(_))));
         assert_eq!(is_done, is_accepted, "{answer:?}");
     }

@@ -150,7 +150,7 @@ async fn three_survive(is_snapshot: bool) {
     }
     two.put("more").await;
     let three = start(3);
-    assert_eq!(three.query("0").await.unwrap(), MARKER);
+    assert_eq!(three.query("0".into()).await.unwrap(), MARKER);
     assert!(!logs[2].has(Level::Error, "damaged"));
     crash_all([one, two, three]).await;
     for id in 1..=3 {

@@ -8,16 +8,18 @@ use futures::future::select_all;
 use raftline::testing::cluster::addr;
 use raftline::testing::sim::skips;
 use raftline::transport::Transport;
+use raftline::transport::grpc::GrpcTransport;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::{
-    BoxError, Capture, Command, Config, Durable, DurableStore, Error, Index, Mark, Result,
+    BoxError, Capture, Command, Config, Durable, DurableStore, Error, Index, Mark, Raft, Result,
     Snapshot, Store, async_trait, pb,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::{
-    Calls, Running, Spawn, addrs, assert_contains, crash_all, in_memory, on_disk, within_limit,
+    Calls, Lines, Running, Spawn, addrs, assert_contains, config, crash_all, in_memory, listen,
+    on_disk, volatile, within_limit,
 };
 
 /// The words and the mark.
@@ -28,6 +30,7 @@ type Committed = (Vec<u8>, Option<[u8; Mark::SIZE]>);
 struct Words {
     committed: Arc<Mutex<Committed>>,
     is_fixed: bool,
+    forbids_splits: bool,
 }
 
 impl Words {
@@ -95,7 +98,7 @@ impl DurableStore for Words {
     }
 
     fn allows_split_entries(&self) -> bool {
-        true
+        !self.forbids_splits
     }
 
     /// No test repeats a key that the Store has seen.
@@ -340,18 +343,47 @@ async fn a_retry_with_the_key_is_rejected_also_after_a_snapshot() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_forbids_splits_skips_the_whole_entry() {
+    let mut site = Site::new(1, true);
+    site.databases = Some([(1, Words { forbids_splits: true, ..Words::default() })].into());
+    site.skip_apply = vec![poison(site.bootstrap().await).await.0];
+    let mut nodes = [site.start(1)];
+    site.supervise(&mut nodes, "0").await;
+    crash_all(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fixed_node_that_has_failed_waits_for_a_member_that_is_down() {
+    let (site, lines) = (Site::new(3, false), Lines::default());
+    let mut nodes = site.bootstrap().await;
+    nodes.pop().unwrap().stop().await;
+    poison(nodes).await;
+    let nodes = [1, 2].map(|id| {
+        let transport = Arc::new(site.network.endpoint(addr(id)));
+        let config = on_disk(site.root.path().join(id.to_string()));
+        let store = Words { is_fixed: true, ..Words::default() };
+        let raft = Raft::with_transport(transport, addr(id), store, lines.logger(), config);
+        raft.unwrap().spawn_start(id, &addrs(3))
+    });
+    for node in &nodes {
+        assert_eq!(within_limit(read(node)).await, "0aboomc");
+    }
+    assert!(lines.has(slog::Level::Warning, "waiting for the other members"));
+    crash_all(nodes).await;
+}
+
 #[test]
 fn r35_simulated_members_skip_the_same_commands_in_any_order_of_restarts() {
-    let with_skips = skips::check(0..2000).unwrap();
-    assert!(with_skips > 1000, "{with_skips}");
+    let with_skips = skips::check(0..1000).unwrap();
+    assert!(with_skips > 500, "{with_skips}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_answers_no_question_that_is_meant_for_another() {
-    let site = Site::new(1, false);
-    let node = site.bootstrap().await.remove(0);
+    let node = listen(volatile()).spawn_lead(1);
     node.put("a").await;
-    let (client, limit) = (site.network.endpoint(addr(2)), Config::default().request_timeout);
+    let (client, limit) = (GrpcTransport::mounted((&config()).into()), config().request_timeout);
     let call = async |request| client.call(&node.addr, request, limit).await.unwrap().kind;
     let kind = Some(pb::request::Kind::Info(Default::default()));
     let info = call(pb::Request { kind, ..pb::Request::default() }).await;

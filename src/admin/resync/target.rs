@@ -6,8 +6,8 @@
 //! - The node gets a snapshot only after its file is durable and has passed
 //!   `Store::check_snapshot`.
 //! - The backup stays if and only if the state may have been replaced, or the node stops. So the
-//!   work runs in a task that outlives its caller, and cannot be cancelled while a backup is renamed
-//!   or after the node has received the snapshot.
+//!   work runs in a task that outlives its caller, and cannot be cancelled while a backup is
+//!   renamed or after the node has received the snapshot.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
