@@ -86,6 +86,8 @@ mod mailbox;
 mod node;
 pub mod offline;
 mod raft;
+#[cfg(feature = "redb")]
+pub mod redb;
 mod snapshot;
 mod status_page;
 #[cfg(any(test, feature = "testing"))]
@@ -141,6 +143,9 @@ mod manual {
     struct Reference;
     #[doc = include_str!("../docs/stores.md")]
     struct Stores;
+    #[cfg(feature = "redb")]
+    #[doc = include_str!("../docs/databases.md")]
+    struct Databases;
     #[doc = include_str!("../docs/bootstrap.md")]
     struct Bootstrap;
     #[doc = include_str!("../docs/guarantees.md")]

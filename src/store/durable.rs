@@ -93,7 +93,8 @@ impl Mark {
 /// panic, the node stops without calling the Store again, and its next start resumes from the last
 /// [`Mark`].
 ///
-/// Wrap it in [`Durable`] and pass that to [`Raft::new`](crate::Raft::new).
+/// Wrap it in [`Durable`] and pass that to [`Raft::new`](crate::Raft::new). For SQLite and redb, the
+/// modules `sqlite` and `redb` implement all of this.
 pub trait DurableStore: Send + Sync + 'static {
     /// Returns the last mark written, or `None` if the database is empty. Called by
     /// [`Durable::new`], and after [`DurableStore::sync_through`].
@@ -132,8 +133,7 @@ pub trait DurableStore: Send + Sync + 'static {
     fn capture(&self) -> Result<Capture, BoxError>;
 
     /// Replaces the whole state with a snapshot and writes `mark`, atomically. For a large state,
-    /// fill new tables in short transactions, then swap them in together with the mark, as
-    /// `examples/jobs` does.
+    /// fill new tables in short transactions, then swap them in together with the mark.
     ///
     /// # Errors
     /// An error stops this node. The next start restores the snapshot again.
@@ -154,8 +154,7 @@ pub trait DurableStore: Send + Sync + 'static {
     }
 
     /// Whether this Store keeps the reply to each command with an idempotency key
-    /// ([`Command::key`]). See [`Store::remembers_answers`], and `examples/jobs` for an
-    /// implementation.
+    /// ([`Command::key`]). See [`Store::remembers_answers`].
     #[doc(alias = "idempotency")]
     fn remembers_answers(&self) -> bool {
         false

@@ -21,9 +21,9 @@ use crate::types::Index;
 /// thousands of states.
 const MAX_STATE_BYTES: usize = 64 << 10;
 
-/// Whether this Store is the adapter of a `StateMachine`.
+/// Whether this Store is the adapter of a `StateMachine` in memory.
 pub(super) fn is_typed(store: &dyn Store) -> bool {
-    store.internals().is_some()
+    store.internals().is_some() && store.applied().is_none()
 }
 
 /// Encodes a command as `Handle::propose` does.

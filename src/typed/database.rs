@@ -6,8 +6,6 @@
 //!   node, and nothing of its batch is committed.
 //! - What an entry does depends only on the state before it, not on how entries are batched.
 
-#![allow(dead_code, unused_imports, reason = "the backends follow")]
-
 mod backend;
 mod batch;
 mod keys;
@@ -213,12 +211,6 @@ impl<T: super::Replicated, C: Codec> Handle<T, C> {
     /// `Config::program_version`.
     pub(crate) async fn propose_reserved(&self, payload: &[u8], program: u32) -> Result<Vec<u8>> {
         let left = self.mailbox.await_versions(0, program).await?;
-        self.mailbox.with_timeout(left).propose(reserved(payload)).await
+        self.mailbox.with_timeout(left).propose([RESERVED, payload].concat()).await
     }
-}
-
-/// The bytes in the log of a command for [`Transaction::apply_reserved`].
-#[cfg(feature = "sqlite")]
-pub(crate) fn reserved(payload: &[u8]) -> Vec<u8> {
-    [RESERVED, payload].concat()
 }

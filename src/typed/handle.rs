@@ -68,8 +68,9 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
                 return Err(Error::Invalid(format!("the command cannot be encoded: {reason}")));
             }
         };
-        M::migrate(self).await?;
         let left = self.mailbox.await_versions(protocol, program).await?;
+        // After the gate, so that a command follows the migration that it needs.
+        M::migrate(self).await?;
         Ok((self.mailbox.with_timeout(left), bytes))
     }
 

@@ -26,6 +26,7 @@ mod parts;
 mod ported;
 mod raftctl;
 mod reach;
+mod redb;
 mod rejoin;
 mod released;
 mod restart;

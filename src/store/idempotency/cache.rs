@@ -31,7 +31,7 @@ pub(super) const V3: u32 = 3;
 pub(crate) const SMALL_BYTES: usize = 128;
 /// Below [`V3`], the oldest keys are evicted when all keys together exceed this size.
 pub(super) const MAX_KEY_BYTES: u64 = 64 << 20;
-pub(super) const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
+pub(crate) const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
     If that command was yours, read the state; otherwise use a new key";
 
 /// The cached keys and their replies, oldest first. Records are numbered consecutively from
@@ -200,7 +200,7 @@ pub(crate) fn hashed(key: &[u8]) -> Bytes {
 
 /// Hashes a command, to detect a reused key. CRC-32 would give the same value for all commands that
 /// end with their own CRC-32.
-pub(super) fn fingerprint(command: &[u8]) -> u64 {
+pub(crate) fn fingerprint(command: &[u8]) -> u64 {
     let mut hasher = fnv::FnvHasher::default();
     hasher.write(command);
     hasher.finish()

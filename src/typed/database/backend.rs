@@ -7,12 +7,12 @@
 use std::io::Write;
 use std::time::SystemTime;
 
-use super::Link;
+use super::{Link, Outcome};
 use crate::error::{Error, Result};
-use crate::store::Context;
 use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
+use crate::store::{Command, Context};
 use crate::typed::Replicated;
 
 /// The marker type of a database, as in `Handle<Redb<M>>`. A value of it holds a handle's [`Link`].
@@ -80,16 +80,26 @@ pub(crate) trait Records {
     fn set_record(&mut self, key: &[u8], value: &[u8]) -> Result<()>;
 
     fn remove_record(&mut self, key: &[u8]) -> Result<()>;
+
+    /// The outcome for this command's key that an earlier Store has left outside of the records.
+    fn recall_elsewhere(&mut self, _command: &Command<'_>) -> Result<Option<Outcome>> {
+        Ok(None)
+    }
+
+    /// Returns true if it has stored the outcome where an earlier Store did.
+    fn remember_elsewhere(&mut self, _command: &Command<'_>, _outcome: &Outcome) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Whether a known key is refused if it comes with other bytes.
+    fn repeats_are_equal(&self) -> bool {
+        false
+    }
 }
 
 /// A write transaction, which holds a batch of commands. Any error stops the node, unless a method
 /// documents otherwise.
 pub(crate) trait Transaction<T: Backend>: Records {
-    /// Called once for each entry, before its wake and its first command.
-    fn begin_entry(&mut self, _context: &Context) -> Result<()> {
-        Ok(())
-    }
-
     /// Runs the user's `apply`. `Error::Rejected` is a refusal: the backend has undone the changes
     /// of this command or is aborted, and has made sure that the cause was not the disk or another
     /// local fault.

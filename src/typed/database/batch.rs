@@ -85,9 +85,6 @@ impl<X> Attempt<'_, X> {
     {
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let Some(first) = entry.first() else { continue };
-            if self.progress.journal.entry != first.context.index {
-                self.tx.begin_entry(&first.context)?;
-            }
             if let Some(context) = self.progress.journal.wake_before(first, self.progress.deadline)
             {
                 self.wake::<T, C>(context)?;

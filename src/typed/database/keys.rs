@@ -3,7 +3,7 @@
 //!
 //! Keys are numbered in the order of their first use. The records are:
 //! - [`HEAD`]: a [`Head`];
-//! - [`BY_KEY`] and a key: its number;
+//! - [`BY_KEY`] and a key: its number, and the fingerprint of its command;
 //! - [`BY_NUMBER`] and a number: the agreed time and the key;
 //! - [`OUTCOME`] and a number: the reply or the refusal, unless it was evicted.
 //!
@@ -21,7 +21,9 @@ use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
 use crate::store::Command;
 use crate::store::digest::StateHasher;
-use crate::store::idempotency::cache::{KEY_TTL, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, hashed};
+use crate::store::idempotency::cache::{
+    KEY_REUSED, KEY_TTL, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, fingerprint, hashed,
+};
 
 const HEAD: u8 = b'h';
 const BY_KEY: u8 = b'k';
@@ -98,7 +100,7 @@ impl Head {
                 break;
             }
             // A key that came again after it had expired has a newer number.
-            if number_of(records, &key)? == Some(number) {
+            if find(records, &key)?.is_some_and(|(newest, _)| newest == number) {
                 records.remove_record(&by_key(&key))?;
             }
             records.remove_record(&numbered(BY_NUMBER, number))?;
@@ -156,9 +158,15 @@ impl Keys {
         command: &Command<'_>,
     ) -> Result<Option<Outcome>> {
         let Some(key) = stored_key(command) else { return Ok(None) };
-        let Some(number) = number_of(records, &key)? else { return Ok(None) };
+        if let Some(outcome) = records.recall_elsewhere(command)? {
+            return Ok(Some(outcome));
+        }
+        let Some((number, first)) = find(records, &key)? else { return Ok(None) };
         if self.head(records)?.key(records, number, millis(command))?.1 {
             return Ok(None);
+        }
+        if records.repeats_are_equal() && first != fingerprint(command.data) {
+            return Ok(Some(Err(KEY_REUSED.to_owned())));
         }
         let Some(mut outcome) = records.record(&numbered(OUTCOME, number))? else {
             return Ok(Some(Err(ANSWER_DROPPED.to_owned())));
@@ -178,6 +186,9 @@ impl Keys {
         outcome: &Outcome,
     ) -> Result<()> {
         let Some(key) = stored_key(command) else { return Ok(()) };
+        if records.remember_elsewhere(command, outcome)? {
+            return Ok(());
+        }
         let (head, now) = (self.head(records)?, millis(command));
         let number = head.next;
         if now < head.newest {
@@ -187,7 +198,8 @@ impl Keys {
             Ok(reply) => [reply.as_slice(), &[APPLIED]].concat(),
             Err(reason) => [reason.as_bytes(), &[REFUSED]].concat(),
         };
-        records.set_record(&by_key(&key), &number.to_be_bytes())?;
+        let first = [number, fingerprint(command.data)].map(u64::to_be_bytes);
+        records.set_record(&by_key(&key), first.as_flattened())?;
         records.set_record(&numbered(BY_NUMBER, number), &[&now.to_be_bytes(), &*key].concat())?;
         records.set_record(&numbered(OUTCOME, number), &outcome)?;
         (head.next, head.newest) = (number + 1, now);
@@ -209,8 +221,11 @@ fn stored_key<'a>(command: &Command<'a>) -> Option<Cow<'a, [u8]>> {
         .map(|key| if key.len() > SMALL_BYTES { hashed(key).to_vec().into() } else { key.into() })
 }
 
-fn number_of(records: &mut impl Records, key: &[u8]) -> Result<Option<u64>> {
-    records.record(&by_key(key))?.map(|number| Ok(split_number(&number)?.0)).transpose()
+/// The number of a key, and the fingerprint of its command.
+fn find(records: &mut impl Records, key: &[u8]) -> Result<Option<(u64, u64)>> {
+    let Some(record) = records.record(&by_key(key))? else { return Ok(None) };
+    let (number, rest) = split_number(&record)?;
+    Ok(Some((number, split_number(rest)?.0)))
 }
 
 fn by_key(key: &[u8]) -> Vec<u8> {
@@ -243,3 +258,7 @@ fn damaged() -> Error {
          database and the data directory of this node",
     )
 }
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;

@@ -1,0 +1,237 @@
+//! The write transaction that a state machine sees, and how a refused command is undone.
+//!
+//! A batch of commands shares one transaction of redb, which has no savepoints inside. So `insert`
+//! and `remove` note the old row. After any other change, only aborting the transaction undoes the
+//! command.
+//!
+//! Invariant: every mutable access to a table is either noted or marks the command as untracked.
+
+use std::borrow::Borrow;
+use std::cell::{OnceCell, RefCell};
+use std::fmt;
+use std::ops::{Deref, DerefMut};
+
+use redb::{
+    AccessGuard, Key, MultimapTableDefinition, MultimapTableHandle, StorageError, TableDefinition,
+    TableError, TableHandle, Value, WriteTransaction,
+};
+
+use super::tables::{self, AnyTable, Tables};
+use crate::error::{Error, Result};
+
+/// The memory for the old rows of one command, in bytes. A command that needs more is untracked.
+const MAX_UNDO_BYTES: usize = 4 << 20;
+
+/// The transaction in which a command is applied. The library commits it.
+pub struct Transaction {
+    pub(super) tx: WriteTransaction,
+    tables: Tables,
+    undo: RefCell<Undo>,
+    /// Why a table could not be opened, even if the state machine has ignored that.
+    fault: OnceCell<String>,
+}
+
+/// The changes of the current command.
+#[derive(Default)]
+struct Undo {
+    rows: Vec<OldRow>,
+    bytes: usize,
+    is_untracked: bool,
+}
+
+struct OldRow {
+    table: &'static dyn AnyTable,
+    key: Vec<u8>,
+    value: Option<Vec<u8>>,
+}
+
+impl Transaction {
+    pub(super) fn new(tx: WriteTransaction, tables: Tables) -> Self {
+        Self { tx, tables, undo: RefCell::default(), fault: OnceCell::new() }
+    }
+
+    /// Opens a table.
+    ///
+    /// # Errors
+    /// A fatal error if `TABLES` does not list it with these types, or if it is open already.
+    #[track_caller]
+    pub fn open_table<K: Key + 'static, V: Value + 'static>(
+        &self,
+        definition: TableDefinition<'_, K, V>,
+    ) -> Result<Table<'_, K, V>> {
+        let listed = self.listed(definition.name())?;
+        let table = self.tx.open_table(definition).map_err(|error| self.failed(&error))?;
+        Ok(Table { table, listed, undo: &self.undo })
+    }
+
+    /// Opens a multimap table.
+    ///
+    /// # Errors
+    /// As [`Transaction::open_table`].
+    #[track_caller]
+    pub fn open_multimap_table<K: Key + 'static, V: Key + 'static>(
+        &self,
+        definition: MultimapTableDefinition<'_, K, V>,
+    ) -> Result<MultimapTable<'_, K, V>> {
+        self.listed(definition.name())?;
+        let table: Result<_, TableError> = self.tx.open_multimap_table(definition);
+        Ok(MultimapTable { table: table.map_err(|error| self.failed(&error))?, undo: &self.undo })
+    }
+
+    fn listed(&self, name: &str) -> Result<&'static dyn AnyTable> {
+        tables::find(self.tables.iter().copied(), name).map_err(|reason| self.failed(&reason))
+    }
+
+    fn failed(&self, reason: &dyn fmt::Display) -> Error {
+        Error::fatal(self.fault.get_or_init(|| reason.to_string()).as_str())
+    }
+
+    /// Runs a method of the state machine, and tracks its changes. After an error of the disk, redb
+    /// refuses the commit, so that error cannot become a reply either.
+    pub(super) fn run<R>(&self, method: impl FnOnce(&Self) -> Result<R>) -> Result<R> {
+        self.undo.take();
+        let result = method(self);
+        self.fault.get().map_or(result, |fault| Err(Error::fatal(fault.as_str())))
+    }
+
+    /// Whether the last [`Transaction::run`] may have changed a table.
+    pub(super) fn has_written(&self) -> bool {
+        let undo = self.undo.borrow();
+        undo.is_untracked || !undo.rows.is_empty()
+    }
+
+    /// Undoes the last [`Transaction::run`]. Returns false if only an abort can do that.
+    pub(super) fn undo(&self) -> Result<bool> {
+        let undo = self.undo.take();
+        if undo.is_untracked {
+            return Ok(false);
+        }
+        for OldRow { table, key, value } in undo.rows.iter().rev() {
+            match value {
+                Some(value) => {
+                    let mut row = std::iter::once((key.as_slice(), value.as_slice()));
+                    table.fill(&self.tx, table.table_name(), &mut row)?;
+                }
+                None => table.erase(&self.tx, key)?,
+            }
+        }
+        Ok(true)
+    }
+}
+
+impl Undo {
+    fn note<K: Key + 'static, V: Value + 'static>(
+        &mut self,
+        table: &'static dyn AnyTable,
+        key: &K::SelfType<'_>,
+        old: Option<&AccessGuard<'_, V>>,
+    ) {
+        if self.is_untracked {
+            return;
+        }
+        let key = K::as_bytes(key).as_ref().to_vec();
+        let value = old.map(|old| V::as_bytes(&old.value()).as_ref().to_vec());
+        self.bytes += size_of::<OldRow>() + key.len() + value.as_ref().map_or(0, Vec::len);
+        self.rows.push(OldRow { table, key, value });
+        self.is_untracked = self.bytes > MAX_UNDO_BYTES;
+    }
+}
+
+/// An open table. It has all methods of [`redb::Table`].
+///
+/// A refusal undoes every change. That is cheap after [`Table::insert`] and [`Table::remove`].
+/// After any other change the library applies the whole batch again without the refused command, so
+/// make frequent refusals before such a change.
+pub struct Table<'a, K: Key + 'static, V: Value + 'static> {
+    table: redb::Table<'a, K, V>,
+    listed: &'static dyn AnyTable,
+    undo: &'a RefCell<Undo>,
+}
+
+impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
+    /// Inserts or replaces a row, and returns the old value.
+    ///
+    /// # Errors
+    /// As [`redb::Table::insert`].
+    pub fn insert<'k, 'v>(
+        &mut self,
+        key: impl Borrow<K::SelfType<'k>>,
+        value: impl Borrow<V::SelfType<'v>>,
+    ) -> Result<Option<AccessGuard<'_, V>>, StorageError> {
+        let key: &K::SelfType<'k> = key.borrow();
+        let old = self.table.insert(key, value)?;
+        self.undo.borrow_mut().note::<K, V>(self.listed, key, old.as_ref());
+        Ok(old)
+    }
+
+    /// Removes a row, and returns its value.
+    ///
+    /// # Errors
+    /// As [`redb::Table::remove`].
+    pub fn remove<'k>(
+        &mut self,
+        key: impl Borrow<K::SelfType<'k>>,
+    ) -> Result<Option<AccessGuard<'_, V>>, StorageError> {
+        let key: &K::SelfType<'k> = key.borrow();
+        let old = self.table.remove(key)?;
+        self.undo.borrow_mut().note::<K, V>(self.listed, key, old.as_ref());
+        Ok(old)
+    }
+}
+
+impl<'a, K: Key + 'static, V: Value + 'static> Deref for Table<'a, K, V> {
+    type Target = redb::Table<'a, K, V>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.table
+    }
+}
+
+impl<K: Key + 'static, V: Value + 'static> DerefMut for Table<'_, K, V> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        self.undo.borrow_mut().is_untracked = true;
+        &mut self.table
+    }
+}
+
+/// An open multimap table. It has all methods of [`redb::MultimapTable`].
+///
+/// A refusal after a change applies the whole batch again without the refused command, so make
+/// frequent refusals first.
+pub struct MultimapTable<'a, K: Key + 'static, V: Key + 'static> {
+    table: redb::MultimapTable<'a, K, V>,
+    undo: &'a RefCell<Undo>,
+}
+
+impl<'a, K: Key + 'static, V: Key + 'static> Deref for MultimapTable<'a, K, V> {
+    type Target = redb::MultimapTable<'a, K, V>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.table
+    }
+}
+
+impl<K: Key + 'static, V: Key + 'static> DerefMut for MultimapTable<'_, K, V> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        self.undo.borrow_mut().is_untracked = true;
+        &mut self.table
+    }
+}
+
+impl fmt::Debug for Transaction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Transaction").finish_non_exhaustive()
+    }
+}
+
+impl<K: Key + 'static, V: Value + 'static> fmt::Debug for Table<'_, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Table").field(&self.table.name()).finish()
+    }
+}
+
+impl<K: Key + 'static, V: Key + 'static> fmt::Debug for MultimapTable<'_, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("MultimapTable").field(&self.table.name()).finish()
+    }
+}
