@@ -1,13 +1,9 @@
 //! The Store of `examples/jobs`, and a command for it.
 
-#[path = "../../examples/jobs/once.rs"]
-mod once;
+#[path = "../../examples/jobs/first.rs"]
+mod first;
 #[path = "../../examples/jobs/queue.rs"]
 mod queue;
-#[path = "../../examples/jobs/shrinking.rs"]
-mod shrinking;
-#[path = "../../examples/jobs/smooth.rs"]
-pub(crate) mod smooth;
 #[path = "../../examples/jobs/store.rs"]
 mod store;
 

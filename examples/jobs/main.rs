@@ -1,5 +1,5 @@
-//! A replicated job queue over HTTP whose state is in a database: the template for a Store that is
-//! larger than the memory.
+//! A replicated job queue over HTTP whose state is in a database, so it can be larger than
+//! memory.
 //!
 //! ```text
 //! jobs cluster                     three processes that process jobs while they are killed in turn
@@ -10,10 +10,9 @@
 //! curl -X POST '127.0.0.1:8003/jobs/finish?id=1&lease=1'
 //! ```
 //!
-//! `store.rs` keeps the jobs in the database, and `smooth.rs` and `shrinking.rs` keep its commits
-//! short. `queue.rs` executes the commands, `once.rs` stores the responses for idempotency keys,
-//! `upgrade.rs` enables features that older versions of this program lack, and `http.rs` serves the
-//! requests. The other modules are those of the kv example.
+//! `queue.rs` executes the commands, `store.rs` makes them a state machine in redb, and `http.rs`
+//! serves the requests. `first.rs` and `upgrade.rs` keep the program compatible with its earlier
+//! versions. The other modules are those of the kv example.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 #[path = "../kv/answers.rs"]
@@ -26,6 +25,7 @@ mod client;
 mod cluster;
 #[path = "../kv/failure.rs"]
 mod failure;
+mod first;
 mod http;
 #[path = "../kv/key.rs"]
 mod key;
@@ -35,12 +35,9 @@ mod members;
 mod metrics;
 #[path = "../kv/node.rs"]
 mod node;
-mod once;
 #[path = "../kv/process.rs"]
 mod process;
 mod queue;
-mod shrinking;
-mod smooth;
 mod store;
 mod upgrade;
 

@@ -2,9 +2,17 @@
 
 use std::time::SystemTime;
 
-use raftline::{BoxError, Context};
-use redb::{ReadableTable, Table};
+use raftline::redb::{ReadTransaction, ReadableTable, Table, TableDefinition, Transaction};
+use raftline::{Context, Error, Result};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+/// Jobs as JSON, by their ids.
+pub(crate) const JOBS: TableDefinition<u64, &[u8]> = TableDefinition::new("jobs");
+/// [`Counters::next`], unless it is 1.
+pub(crate) const NEXT: TableDefinition<(), u64> = TableDefinition::new("next");
+/// [`Counters::unique`] as JSON, unless it is None.
+pub(crate) const UNIQUE: TableDefinition<(), &[u8]> = TableDefinition::new("unique");
 
 /// From this log index on, ids and leases are at least the index. A cluster that is bootstrapped
 /// from a backup starts above it.
@@ -54,6 +62,35 @@ pub(crate) struct Unique {
 }
 
 impl Counters {
+    pub(crate) fn load(tx: &Transaction) -> Result<Self> {
+        Self::read(&*tx.open_table(NEXT)?, &*tx.open_table(UNIQUE)?)
+    }
+
+    pub(crate) fn of_view(tx: &ReadTransaction) -> Result<Self> {
+        Self::read(&tx.open_table(NEXT)?, &tx.open_table(UNIQUE)?)
+    }
+
+    fn read(
+        next: &impl ReadableTable<(), u64>,
+        unique: &impl ReadableTable<(), &'static [u8]>,
+    ) -> Result<Self> {
+        let unique = unique.get(())?.map_or(Ok(None), |json| parse(json.value()))?;
+        Ok(Self { next: next.get(())?.map_or(1, |next| next.value()), unique })
+    }
+
+    pub(crate) fn save(self, tx: &Transaction) -> Result<()> {
+        let (mut next, mut unique) = (tx.open_table(NEXT)?, tx.open_table(UNIQUE)?);
+        match self.next {
+            1 => next.remove(())?,
+            id => next.insert((), id)?,
+        };
+        match &self.unique {
+            None => unique.remove(())?,
+            Some(some) => unique.insert((), to_json(some)?.as_slice())?,
+        };
+        Ok(())
+    }
+
     /// The counters after a state with these has been replaced by a backup. They never go back,
     /// because workers may still hold numbers from before.
     pub(crate) fn replaced_by(self, snapshot: Self) -> Self {
@@ -104,70 +141,55 @@ pub(crate) struct Job {
     pub(crate) lease: u64,
 }
 
-/// Inserts or replaces a job. Returns its size in bytes.
-pub(crate) fn put(jobs: &mut Table<'_, u64, &[u8]>, job: &Job) -> Result<usize, BoxError> {
-    let json = serde_json::to_vec(job)?;
-    jobs.insert(job.id, json.as_slice())?;
-    Ok(json.len())
+/// Decodes a row. A failure is fatal, because it means that this database is damaged.
+pub(crate) fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T> {
+    serde_json::from_slice(json).map_err(Error::fatal)
 }
 
-/// Decodes a command. If that fails in `apply`, the node must stop: a refusal would leave it with
-/// another state than the newer programs that know the command.
-pub(crate) fn decode(command: &[u8]) -> Result<Command, BoxError> {
-    serde_json::from_slice(command).map_err(|e| {
-        format!(
-            "cannot decode the command ({e}): if a newer program proposed it, upgrade this node"
-        )
-        .into()
-    })
+fn to_json(row: &impl Serialize) -> Result<Vec<u8>> {
+    serde_json::to_vec(row).map_err(Error::fatal)
 }
 
-/// Executes a command. The outer error stops the node; the inner one rejects the command.
-pub(crate) fn run(
-    jobs: &mut Table<'_, u64, &'static [u8]>,
-    counters: &mut Counters,
-    command: &raftline::Command<'_>,
-) -> Result<Result<Vec<u8>, String>, BoxError> {
+/// Executes a command, and returns the job that it has added, taken or finished.
+pub(crate) fn run(tx: &Transaction, command: Command, at: &Context) -> Result<Option<Job>> {
+    let (mut jobs, mut counters) = (tx.open_table(JOBS)?, Counters::load(tx)?);
     // The time that all nodes agree on. Their clocks differ.
-    let time = command.context.time.duration_since(SystemTime::UNIX_EPOCH)?;
-    let (now, at) = (time.as_secs(), &command.context);
-    let job = match decode(command.data)? {
+    let time = at.time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let now = time.as_secs();
+    let job = match command {
         Command::Enqueue { text } => {
             Some(Job { id: counters.next_id(at), text, until: 0, taken: None, lease: 0 })
         }
         Command::Take { seconds } => {
             let is_free = |job: &Job| job.until <= now || job.taken > Some(now);
-            let mut free = all(jobs)?.filter(|job| job.as_ref().map_or(true, is_free));
+            let mut free = all(&jobs)?.filter(|job| job.as_ref().map_or(true, is_free));
             let (until, taken) = (now.saturating_add(seconds), counters.unique.map(|_| now));
             let job = free.next().transpose()?;
             job.map(|job| Job { until, taken, lease: counters.next_lease(at, &job), ..job })
         }
         Command::Finish { id, lease } => {
-            let job = jobs.get(id)?.map(|job| serde_json::from_slice::<Job>(job.value()));
-            let Some(job) = job.transpose()?.filter(|job| job.lease == lease) else {
-                return Ok(Err(format!("job {id} was finished, or taken again by somebody else")));
-            };
-            jobs.remove(id)?;
-            return Ok(Ok(serde_json::to_vec(&job)?));
+            let job = jobs.remove(id)?.map(|job| parse::<Job>(job.value())).transpose()?;
+            // A refusal undoes the removal.
+            let gone = || format!("job {id} was finished, or taken again by somebody else");
+            return Ok(Some(job.filter(|job| job.lease == lease).ok_or_else(gone)?));
         }
         Command::Upgrade if counters.unique.is_none() => {
             // Jobs are taken in the order of their ids.
             let mut taken =
-                all(jobs)?.take_while(|job| job.as_ref().map_or(true, |job| job.lease > 0));
+                all(&jobs)?.take_while(|job| job.as_ref().map_or(true, |job| job.lease > 0));
             let lease = taken.try_fold(0, |last, job| job.map(|job| job.lease.max(last)))?;
-            counters.unique = Some(Unique { lease, origin: time.as_micros().try_into()? });
+            counters.unique = Some(Unique { lease, origin: time.as_micros() as u64 });
             None
         }
         Command::Upgrade => None,
     };
     if let Some(job) = &job {
-        put(jobs, job)?;
+        jobs.insert(job.id, to_json(job)?.as_slice())?;
     }
-    Ok(Ok(serde_json::to_vec(&job)?))
+    counters.save(tx)?;
+    Ok(job)
 }
 
-fn all(
-    jobs: &Table<'_, u64, &'static [u8]>,
-) -> Result<impl Iterator<Item = Result<Job, BoxError>>, BoxError> {
-    Ok(jobs.iter()?.map(|job| Ok(serde_json::from_slice(job?.1.value())?)))
+fn all(jobs: &Table<'_, u64, &'static [u8]>) -> Result<impl Iterator<Item = Result<Job>>> {
+    Ok(jobs.iter()?.map(|job| parse(job?.1.value())))
 }

@@ -6,7 +6,7 @@ use super::*;
 use queue::RAISED_INDEX;
 
 struct Replica {
-    jobs: Durable<Jobs>,
+    jobs: Queue,
     index: Index,
     term: u64,
     /// The cluster time (`Context::time`), in seconds.
@@ -50,7 +50,7 @@ impl Replica {
     }
 
     async fn restore(&mut self, index: Index, bytes: &[u8]) {
-        Durable::<Jobs>::check_snapshot(&mut snapshot(index, bytes)).unwrap();
+        Queue::check_snapshot(&mut snapshot(index, bytes)).unwrap();
         self.jobs.restore_from(&mut snapshot(index, bytes)).await.unwrap();
         self.index = index;
     }
@@ -59,7 +59,7 @@ impl Replica {
 #[tokio::test]
 async fn a_command_that_does_not_decode_is_refused_before_the_log_and_fatal_in_it() {
     for data in [&b"{"[..], br#"{"Pause":{}}"#, br#"{"Take":{"seconds":1,"queue":"mail"}}"#] {
-        let refused = Durable::<Jobs>::check(data);
+        let refused = Queue::check(data);
         assert!(matches!(refused, Err(raftline::Error::Rejected(_))), "{refused:?}");
         let applied = Replica::new().await.apply(data, None).await;
         assert!(applied.as_ref().is_err_and(|e| !matches!(e, raftline::Error::Rejected(_))));
@@ -141,7 +141,7 @@ async fn a_snapshot_holds_keyed_commands_and_answers_at_their_own_size() {
     assert_eq!(other.apply(&add, Some(b"add")).await.unwrap(), added);
     assert_eq!(other.apply(&finish, Some(b"finish")).await.unwrap_err().to_string(), refused);
     for wrong in [&bytes[..bytes.len() - 1], &bytes[..15_000], b"", b"\x01\0\0\0\0\0\0\0"] {
-        Durable::<Jobs>::check_snapshot(&mut snapshot(9, wrong)).unwrap_err();
+        Queue::check_snapshot(&mut snapshot(9, wrong)).unwrap_err();
     }
 }
 
@@ -163,4 +163,40 @@ async fn keys_stay_and_leases_end_when_the_agreed_time_is_set_back() {
     replica.time = 1001;
     assert_eq!(replica.apply(&add, Some(b"add")).await.unwrap(), added);
     assert_eq!(replica.run(Command::Take { seconds: 9 }).await["lease"], 2);
+}
+
+#[tokio::test]
+async fn a_key_from_before_the_upgrade_counts_for_its_two_days() {
+    let mut replica = Replica::new().await;
+    let add = |text| format!(r#"{{"Enqueue":{{"text":"{text}"}}}}"#).into_bytes();
+    let old = replica.apply(&add("old"), Some(b"old")).await.unwrap();
+    replica.time += 40 * 3600;
+    assert_eq!(replica.apply(&add("old"), Some(b"old")).await.unwrap(), old);
+    replica.run(Command::Upgrade).await;
+    assert_eq!(replica.apply(&add("old"), Some(b"old")).await.unwrap(), old);
+    replica.apply(&add("new"), Some(b"new")).await.unwrap();
+    for key in [b"old", b"new"] {
+        let reused = replica.apply(&add("other"), Some(key)).await;
+        crate::support::assert_fails(reused, "another command");
+    }
+    replica.time += 8 * 3600;
+    assert_ne!(replica.apply(&add("old"), Some(b"old")).await.unwrap(), old);
+}
+
+#[tokio::test]
+async fn a_snapshot_with_binary_answers_is_read() {
+    let take = br#"{"Take":{"seconds":9}}"#;
+    let field = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
+    let parts: [&[u8]; 6] = [
+        b"{\"next\":7,\"unique\":{\"lease\":4,\"origin\":1}}\n",
+        &field(&[&[0], &*field(take), b"null"].concat()),
+        &field(b"k"),
+        &0_u64.to_be_bytes(),
+        &field(b""),
+        br#"{"id":6,"text":"job","until":0,"lease":0}"#,
+    ];
+    let mut replica = Replica::new().await;
+    replica.restore(9, &parts.concat()).await;
+    assert_eq!(replica.apply(take, Some(b"k")).await.unwrap(), b"null");
+    assert_eq!(replica.work().await, [7, 5]);
 }
