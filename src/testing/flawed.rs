@@ -2,7 +2,7 @@
 //! simulator.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -25,8 +25,10 @@ pub(super) enum Flaw {
     NoDigest,
     /// Not a flaw: it has no digest, and its snapshots iterate a `HashMap`.
     UnsortedSnapshots,
-    /// Not a flaw: it has no digest, and holds an encoded `HashMap` that each command rewrites.
-    EncodedMap,
+    /// Not a flaw: it has no digest, and each command appends an encoded `HashMap`.
+    EncodedMaps,
+    /// Not a flaw: the same, with snapshots in JSON.
+    EncodedMapsInJson,
     IgnoresKeys,
     /// It ignores keys, and its replies do not show it.
     IgnoresKeysSilently,
@@ -36,6 +38,7 @@ pub(super) enum Flaw {
     KeysSurviveRestore,
     /// It appends lines in the order of a `HashSet`.
     Order,
+    /// The same. Its snapshots are JSON, with the number of each line.
     OrderWithoutDigest,
     /// Its replies iterate a `HashSet`.
     UnsortedReplies,
@@ -48,7 +51,13 @@ pub(super) enum Flaw {
     DigestIsLive,
 }
 
-type Answers = BTreeMap<Vec<u8>, Result<Vec<u8>, String>>;
+type Answer = Result<Vec<u8>, String>;
+type Answers = BTreeMap<Vec<u8>, Answer>;
+/// A snapshot in JSON: the count, the lines with or without their numbers, and the answers.
+type JsonRows = (u64, Vec<(Option<usize>, u8)>, Vec<(Vec<u8>, Answer)>);
+
+/// The first byte of any other snapshot.
+const BINARY: u8 = 0;
 
 /// What a [`Journal`] has committed.
 #[derive(Clone, Default)]
@@ -91,6 +100,10 @@ impl Journal {
         vec![first, first + 1]
     }
 
+    fn writes_json(&self) -> bool {
+        matches!(self.flaw, Flaw::OrderWithoutDigest | Flaw::EncodedMapsInJson)
+    }
+
     fn run(&self, tables: &mut Tables, command: &[u8]) -> Result<Vec<u8>, String> {
         if command == b"ab" && tables.count.is_multiple_of(2) {
             return Err("not now".to_owned());
@@ -98,8 +111,10 @@ impl Journal {
         tables.count += 1;
         let unsorted: Vec<u8> = HashSet::<&u8>::from_iter(command).into_iter().copied().collect();
         match self.flaw {
-            Flaw::Order | Flaw::OrderWithoutDigest => tables.lines.extend(&unsorted),
-            Flaw::EncodedMap => tables.lines.clone_from(&unsorted),
+            Flaw::Order
+            | Flaw::OrderWithoutDigest
+            | Flaw::EncodedMaps
+            | Flaw::EncodedMapsInJson => tables.lines.extend(&unsorted),
             _ => tables.lines.extend(command),
         }
         Ok(match self.flaw {
@@ -149,7 +164,13 @@ impl DurableStore for Journal {
             Flaw::LinesNotInSnapshot => lines.clear(),
             _ => {}
         }
-        let mut bytes = bincode::serialize(&(count, lines, answers))?;
+        if self.writes_json() {
+            let number = |n| (self.flaw == Flaw::OrderWithoutDigest).then_some(n);
+            let lines = lines.into_iter().enumerate().map(|(n, line)| (number(n), line));
+            let rows: JsonRows = (count, lines.collect(), answers.into_iter().collect());
+            return Ok(serde_json::to_vec(&rows)?.into());
+        }
+        let mut bytes = bincode::serialize(&(BINARY, count, lines, answers))?;
         if self.flaw == Flaw::UnsortedSnapshots {
             // Two items are the most likely to keep their order by chance.
             bytes.extend((0..count.min(2) as u8).collect::<HashSet<_>>());
@@ -158,7 +179,16 @@ impl DurableStore for Journal {
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
-        let (count, lines, mut answers): (_, _, Answers) = bincode::deserialize_from(snapshot)?;
+        let mut bytes = Vec::new();
+        snapshot.read_to_end(&mut bytes)?;
+        let (count, lines, mut answers): (_, _, Answers) = match bytes.split_first() {
+            Some((&BINARY, rows)) => bincode::deserialize(rows)?,
+            _ if self.writes_json() => {
+                let (count, lines, answers): JsonRows = serde_json::from_slice(&bytes)?;
+                (count, lines.into_iter().map(|line| line.1).collect(), Answers::from_iter(answers))
+            }
+            _ => return Err("unknown format".into()),
+        };
         let mut tables = self.tables.lock().unwrap();
         if self.flaw == Flaw::KeysSurviveRestore {
             answers.append(&mut tables.answers);
@@ -181,7 +211,8 @@ impl DurableStore for Journal {
         let extra = match flaw {
             Flaw::NoDigest
             | Flaw::UnsortedSnapshots
-            | Flaw::EncodedMap
+            | Flaw::EncodedMaps
+            | Flaw::EncodedMapsInJson
             | Flaw::OrderWithoutDigest => return Ok(None),
             Flaw::DigestCounts => self.digests.fetch_add(1, Ordering::Relaxed).to_string().into(),
             Flaw::DigestOfMark => view.mark.map_or(Vec::new(), |mark| mark.to_bytes().to_vec()),

@@ -46,8 +46,8 @@
 //! If its [`Store::remembers_answers`] is true, it also gets idempotency keys. They are repeated in
 //! the same entry, in later ones, after a crash and after a restore, within a minute of agreed time.
 //!
-//! States are compared by the queries and by [`Store::digest`]. Without a digest, the suite compares
-//! snapshots, as far as the Store writes the same bytes again after a restore.
+//! States are compared by the queries and by [`Store::digest`]. Without a digest, the suite also
+//! compares snapshots, but ignores the order of their bytes, which may be that of a `HashMap`.
 //!
 //! The worst mistake in a Store that keeps its state on disk is a missing [`Store::applied`]: every
 //! start then applies the log again. [`check`] detects this if the closure opens the same files
@@ -67,6 +67,7 @@
 //! this variable is set, [`check`] and [`check_durable`] use its seed instead of their arguments.
 
 mod files;
+mod json;
 mod replica;
 mod script;
 mod suite;

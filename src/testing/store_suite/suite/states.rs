@@ -1,12 +1,13 @@
 //! Finds differences between states that no query shows, by their snapshots.
 //!
-//! Equal states may write different bytes, for example because a snapshot iterates a `HashMap`. So
-//! a difference counts only if the Store reproduces the bytes that it has restored.
+//! Equal states may write different bytes: a snapshot may iterate a `HashMap`, or hold one that
+//! `apply` has encoded. So the order of the bytes never counts by itself, and a difference counts
+//! only if the Store reproduces the bytes that it has restored.
 
 use std::time::{Duration, Instant};
 
+use super::super::json::unordered_digest;
 use super::super::replica::Fault;
-use super::super::script::Entry;
 use super::{Law, Suite};
 use crate::store::Store;
 use crate::testing::text::shown_pair;
@@ -67,15 +68,22 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         store.snapshot().await
     }
 
-    /// For a Store without a digest: compares the snapshots after each entry byte for byte.
+    /// For a Store without a digest whose snapshots are JSON: finds values that are in different
+    /// rows after the same entry. In another format, that looks like an encoded `HashMap`.
     pub(super) async fn same_snapshots(&mut self, first: &[Vec<u8>]) -> Result<(), Fault> {
+        if !first.iter().all(|snapshot| unordered_digest(snapshot).is_some()) {
+            return Ok(());
+        }
         for _ in 0..LIVES {
             let second = self.snapshots().await?;
             let mut pairs = first.iter().zip(&second).enumerate();
             let Some((cut, (one, other))) = pairs.find(|(_, (a, b))| a != b) else { continue };
             // If even empty Stores differ, their snapshots hold something local.
-            if cut == 0 || !self.is_lasting([one, other], cut).await? {
-                return Ok(());
+            let Some(before) = cut.checked_sub(1).and_then(|n| first.get(n)) else { break };
+            let has_moved = counts(one) == counts(other)
+                && unordered_digest(other).is_some_and(|d| Some(d) != unordered_digest(one));
+            if !has_moved || !self.is_lasting(before, [one, other], cut).await? {
+                break;
             }
             self.at(cut);
             let doubt = ". If these bytes mean the same state, implement digest, which the suite \
@@ -86,24 +94,27 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     }
 
     /// Whether the difference between two snapshots is in the state: every restore reproduces it,
-    /// and it remains when the last entry is applied again. That rewrites a value that the Store
-    /// keeps as an encoded `HashMap`.
-    async fn is_lasting(&mut self, snapshots: [&[u8]; 2], cut: usize) -> Result<bool, Fault> {
-        let commands = self.slice(cut - 1, cut).iter().flat_map(|e| e.commands.clone()).collect();
-        let again = [Entry { index: self.index(cut) + 1, commands }];
-        let mut later = [Vec::new(), Vec::new()];
+    /// and their last entry, applied to the snapshot `before`, only ever moves bytes. A `HashMap`
+    /// that is compressed or in Base64 would change them.
+    async fn is_lasting(
+        &mut self,
+        before: &[u8],
+        snapshots: [&[u8]; 2],
+        cut: usize,
+    ) -> Result<bool, Fault> {
         for _ in 0..REPRODUCTIONS {
-            for (snapshot, later) in snapshots.iter().zip(&mut later) {
-                let mut store = self.restore_new(snapshot, cut).await?;
-                if store.snapshot().await? != *snapshot {
+            for snapshot in snapshots {
+                if self.restore_new(snapshot, cut).await?.snapshot().await? != snapshot {
                     return Ok(false);
                 }
-                store.batch(&again).await?;
-                later.push(store.snapshot().await?);
+                let mut store = self.restore_new(before, cut - 1).await?;
+                store.batch(self.slice(cut - 1, cut)).await?;
+                if counts(&store.snapshot().await?) != counts(snapshot) {
+                    return Ok(false);
+                }
             }
         }
-        let [one, other] = later;
-        Ok(!one.iter().any(|snapshot| other.contains(snapshot)))
+        Ok(true)
     }
 }
 

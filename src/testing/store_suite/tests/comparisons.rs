@@ -18,8 +18,9 @@ fn assert_caught(cases: &[(Flaw, Law, &str)]) {
 
 #[test]
 fn correct_stores_pass_whatever_order_they_write() {
-    use Flaw::{EncodedMap, NoDigest, TakesNoKeys, UnsortedSnapshots};
-    for flaw in [Flaw::None, TakesNoKeys, NoDigest, UnsortedSnapshots, EncodedMap] {
+    use Flaw::{EncodedMaps, EncodedMapsInJson, NoDigest, TakesNoKeys, UnsortedSnapshots};
+    let unordered = [UnsortedSnapshots, EncodedMaps, EncodedMapsInJson];
+    for flaw in [Flaw::None, TakesNoKeys, NoDigest].into_iter().chain(unordered) {
         found(flaw).unwrap_or_else(|broken| panic!("{flaw:?}: {broken}"));
     }
 }
