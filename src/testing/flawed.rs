@@ -1,5 +1,5 @@
-//! A durable Store and a `StateMachine` with one flaw each, for the tests of the suite and of the
-//! simulator.
+//! A durable Store and a `StateMachine` with one flaw each, for the tests of the suite, the
+//! simulator and recordings.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io::{Read as _, Write as _};
@@ -49,6 +49,17 @@ pub(super) enum Flaw {
     DigestCounts,
     DigestOfMark,
     DigestIsLive,
+    CountNotRestored,
+    /// It rejects the command `double`, which it does not know, instead of failing.
+    RejectsUnknown,
+    /// A later version that knows the command `double`, and has reworded its rejection.
+    Doubles,
+    /// A later version that writes other lines.
+    OtherLines,
+    /// A later version that stores keys in another form.
+    OtherKeys,
+    /// A later version that reads both formats of snapshots, and writes JSON.
+    WritesJson,
 }
 
 type Answer = Result<Vec<u8>, String>;
@@ -101,20 +112,25 @@ impl Journal {
     }
 
     fn writes_json(&self) -> bool {
-        matches!(self.flaw, Flaw::OrderWithoutDigest | Flaw::EncodedMapsInJson)
+        matches!(self.flaw, Flaw::OrderWithoutDigest | Flaw::EncodedMapsInJson | Flaw::WritesJson)
     }
 
     fn run(&self, tables: &mut Tables, command: &[u8]) -> Result<Vec<u8>, String> {
-        if command == b"ab" && tables.count.is_multiple_of(2) {
-            return Err("not now".to_owned());
+        match (command, self.flaw) {
+            (b"ab", flaw) if tables.count.is_multiple_of(2) => {
+                return Err(if flaw == Flaw::Doubles { "later" } else { "not now" }.to_owned());
+            }
+            (b"double", Flaw::Doubles) => tables.count *= 2,
+            (b"double", _) => return Err("unknown command".to_owned()),
+            _ => tables.count += 1,
         }
-        tables.count += 1;
         let unsorted: Vec<u8> = HashSet::<&u8>::from_iter(command).into_iter().copied().collect();
         match self.flaw {
             Flaw::Order
             | Flaw::OrderWithoutDigest
             | Flaw::EncodedMaps
             | Flaw::EncodedMapsInJson => tables.lines.extend(&unsorted),
+            Flaw::OtherLines => tables.lines.extend(command.iter().rev()),
             _ => tables.lines.extend(command),
         }
         Ok(match self.flaw {
@@ -137,15 +153,20 @@ impl DurableStore for Journal {
         let mut tables = self.tables.lock().unwrap();
         let mut answers = Vec::new();
         for command in batch {
+            let reads_double = matches!(self.flaw, Flaw::Doubles | Flaw::RejectsUnknown);
+            if command.data == b"double" && !reads_double {
+                return Err("unknown command".into());
+            }
             let key = match self.flaw {
                 Flaw::TakesNoKeys if command.key.is_some() => return Err("a key".into()),
                 Flaw::IgnoresKeys | Flaw::IgnoresKeysSilently => None,
-                _ => command.key,
+                Flaw::OtherKeys => command.key.map(<[u8]>::to_ascii_uppercase),
+                _ => command.key.map(<[u8]>::to_vec),
             };
-            let known = key.and_then(|key| tables.answers.get(key).cloned());
+            let known = key.as_ref().and_then(|key| tables.answers.get(key).cloned());
             let answer = known.unwrap_or_else(|| self.run(&mut tables, command.data));
             if answer.is_ok() || self.flaw != Flaw::ForgetsRejections {
-                tables.answers.extend(key.map(|key| (key.to_vec(), answer.clone())));
+                tables.answers.extend(key.map(|key| (key, answer.clone())));
             }
             answers.push(if self.flaw == Flaw::IgnoresKeysSilently { Ok(vec![]) } else { answer });
         }
@@ -193,8 +214,13 @@ impl DurableStore for Journal {
         if self.flaw == Flaw::KeysSurviveRestore {
             answers.append(&mut tables.answers);
         }
+        let count = if self.flaw == Flaw::CountNotRestored { 0 } else { count };
         *tables = Tables { count, lines, answers, mark: Some(mark) };
         Ok(())
+    }
+
+    fn check(command: &[u8]) -> Result<(), BoxError> {
+        if command.is_empty() { Err("an empty command".into()) } else { Ok(()) }
     }
 
     fn remembers_answers(&self) -> bool {
