@@ -22,6 +22,8 @@ const DRAWS: usize = 1000;
 pub(super) struct Proposal {
     data: Vec<u8>,
     pub(super) key: Option<Vec<u8>>,
+    /// Its position in the entry as drawn, from 1. Inserting repeats must not change its token.
+    offset: u32,
 }
 
 /// A log entry. Its commands are applied together or not at all.
@@ -39,9 +41,10 @@ impl Entry {
 
     pub(super) fn committed(&self) -> impl Iterator<Item = Command<'_>> {
         let context = Context::at(self.index, 1, self.time().as_millis() as u64);
-        self.commands
-            .iter()
-            .map(move |p| Command { key: p.key.as_deref(), ..Command::new(&p.data, context) })
+        self.commands.iter().map(move |p| Command {
+            key: p.key.as_deref(),
+            ..Command::new(&p.data, Context { offset: p.offset, ..context })
+        })
     }
 }
 
@@ -77,9 +80,11 @@ fn draw_entries<S: Store>(
     for _ in 0..2 + rng.below(ENTRIES - 1) {
         // Leave gaps, as the empty entries of new leaders and membership changes do.
         index += 1 + if rng.one_in(4) { rng.below(3) } else { 0 };
-        let count = 1 + rng.below(COMMANDS);
-        let commands =
-            (0..count).map(|_| draw_command::<S>(rng, seed, command)).collect::<Result<_, _>>()?;
+        let count = 1 + rng.below(COMMANDS) as u32;
+        let draw = |offset| {
+            draw_command::<S>(rng, seed, command).map(|data| Proposal { data, key: None, offset })
+        };
+        let commands = (1..=count).map(draw).collect::<Result<_, _>>()?;
         entries.push(Entry { index, commands });
     }
     Ok(entries)
@@ -96,7 +101,7 @@ fn draw_command<S: Store>(
     rng: &mut Rng,
     seed: u64,
     command: &mut impl FnMut(&mut Rng) -> Vec<u8>,
-) -> Result<Proposal, Broken> {
+) -> Result<Vec<u8>, Broken> {
     for _ in 0..DRAWS {
         let bytes = command(rng);
         let (first, second) = (S::check(&bytes).is_ok(), S::check(&bytes).is_ok());
@@ -110,7 +115,7 @@ fn draw_command<S: Store>(
         }
         if first {
             note_command(&bytes);
-            return Ok(Proposal { data: bytes, key: None });
+            return Ok(bytes);
         }
     }
     let detail = format!("check refused {DRAWS} random commands in a row");
