@@ -71,7 +71,7 @@ groups:
           differ: >-
             {{ range printf "max by (member) (raftline_member_differs{job=%q}) == 1" $labels.job | query | sortByLabel "member" }}node
             {{ .Labels.member }}; {{ else }}see raftctl status{{ end }}
-          remedy: Run raftctl status, which names the command that repairs them, and find the cause.
+          remedy: Find the cause first, because the quorum can be wrong. raftctl status names the command that repairs them.
       - alert: RaftlineNotCompared
         # Six times the default of Checks::compare_every. A single node has nothing to compare with.
         expr: >-
