@@ -6,8 +6,11 @@
 //! - a field of a stored value, unless it lies in the stack frames of the walk, as a temporary does;
 //! - the items of a stored collection that iterates over itself and yields references.
 //!
+//! A cached list, or one behind a temporary `Box`, that a hand-written `Serialize` passes as a field
+//! cannot be told from a stored one, so its order counts. `docs/encoding.md` has the remedy.
+//!
 //! Invariants:
-//! - A value in doubt is not stored. The digest then ignores its order, which can hide a difference
+//! - Any other value in doubt is not stored. The digest then ignores its order, which can hide a difference
 //!   but never invent one.
 //! - The decision depends only on the program's types and code. It never depends on capacities or
 //!   on where a value was allocated, which differ after a restore.
