@@ -24,8 +24,8 @@ pub(crate) const RESOURCE_REMEDY: &str = "The disk or another resource has faile
     some space or fix the resource, then restart: the log still holds the entry";
 const BATCH_REMEDY: &str = "Any entry of the batch may be the cause. Restart: the node then applies them one at a \
     time, and names the entry if the Store fails again. Naming the command may take one more restart";
-const ENTRY_REMEDY: &str = "Any command of the entry may be the cause. Restart: the node then applies them one at a \
-    time, and names the command if the Store fails again";
+const ENTRY_REMEDY: &str = "Any command of the entry may be the cause. Restart: if the Store allows split \
+    entries, the node then applies them one at a time, and names the command if the Store fails again";
 const REPLAY_REMEDY: &str = "This node may have applied the entry in an earlier run, or its \
     disk failed at that entry. Check that this is the right program \
     and version and that its disk works, or fix the Store; then \
