@@ -61,6 +61,10 @@ impl Kind {
         self.wording().level
     }
 
+    pub(crate) fn summary(self) -> &'static str {
+        self.wording().summary
+    }
+
     fn wording(self) -> &'static Wording {
         &WORDINGS[self as usize]
     }

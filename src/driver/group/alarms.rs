@@ -48,7 +48,8 @@ impl Group {
         match (&before, &detail) {
             _ if before == detail => return,
             (None, Some(reason)) if kind.level() != Level::Unavailable => {
-                warn!(self.host.logger, "this node has a health problem"; "reason" => reason)
+                warn!(self.host.logger, "this node has a health problem: {}", kind.summary();
+                    "reason" => reason)
             }
             (None, Some(reason)) => {
                 warn!(self.host.logger, "this node is unavailable"; "reason" => reason)
