@@ -6,6 +6,7 @@ mod basics;
 mod bootstrap;
 mod calls;
 mod certificates;
+mod changing;
 mod client;
 mod common_name;
 mod compare;

@@ -97,14 +97,19 @@ fn is_quorum(group: &Value, members: &[Value]) -> bool {
 /// How to repair the members that differ from a quorum. None: no quorum agrees.
 fn remedy(minority: Option<&[Value]>) -> String {
     let Some(minority) = minority else {
-        return "no quorum agrees. Usually apply is not deterministic: fix that, choose the node \
-                whose state is right, and run `raftctl resync NODE --from CHOSEN` for each other \
-                node (docs/comparing.md)"
+        return "no quorum agrees. If a member is down, start it and compare again. Otherwise \
+                apply is usually not deterministic: fix that, choose the node whose state is \
+                right, and run `raftctl resync NODE --from CHOSEN` for each other node \
+                (docs/comparing.md)"
             .to_owned();
     };
     let commands: Vec<_> =
         minority.iter().map(|id| format!("`raftctl resync {}`", text(id))).collect();
-    format!("run {}, and find the cause (docs/comparing.md)", commands.join(", then "))
+    format!(
+        "find the cause first, because the quorum can be wrong (docs/comparing.md). If it is \
+         right, run {}",
+        commands.join(", then ")
+    )
 }
 
 /// How to make a member that was left out take part.

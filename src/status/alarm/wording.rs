@@ -90,11 +90,11 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "replica-differs",
         level: Level::AtRisk,
         summary: "the replicas differ",
-        remedy: "call Mailbox::resync for each node that differs, and find the cause: \
-            docs/comparing.md",
+        remedy: "find the cause first, because the quorum can be wrong; if it is right, call \
+            Mailbox::resync for each node that differs: docs/comparing.md",
         command: Some(
-            "run raftctl resync for each node that differs, and find the cause: \
-            docs/comparing.md",
+            "find the cause first, because the quorum can be wrong; if it is right, run raftctl \
+            resync for each node that differs: docs/comparing.md",
         ),
     },
     Wording {
@@ -102,11 +102,13 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "no-quorum-agrees",
         level: Level::AtRisk,
         summary: "the replicas differ, and no quorum agrees",
-        remedy: "usually apply is not deterministic: fix it, choose the node whose state is right, \
-            and call Mailbox::resync_from for each other node: docs/comparing.md",
+        remedy: "if a member is down, start it and call Mailbox::compare; otherwise apply is \
+            usually not deterministic: fix it, choose the node whose state is right, and call \
+            Mailbox::resync_from for each other node: docs/comparing.md",
         command: Some(
-            "usually apply is not deterministic: fix it, choose the node whose state is right, \
-            and run raftctl resync --from for each other node: docs/comparing.md",
+            "if a member is down, start it and run raftctl compare; otherwise apply is usually \
+            not deterministic: fix it, choose the node whose state is right, and run raftctl \
+            resync --from for each other node: docs/comparing.md",
         ),
     },
     Wording {

@@ -149,7 +149,7 @@ async fn compared(roles: &[&str], groups: Value, left_out: Value, code: i32) -> 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_quorum_of_the_voters_counts_as_right() {
     let text = compared(&["voter", "learner", "learner"], json!([[2, 3], [1]]), json!([]), 3).await;
-    assert_contains(text, &["run `raftctl resync 2`, then `raftctl resync 3`, and"]);
+    assert_contains(text, &["run `raftctl resync 2`, then `raftctl resync 3`\n"]);
     for (roles, groups) in [
         (["voter"; 4], json!([[1, 2], [3, 4]])),
         (["voter", "voter", "outgoing", "incoming"], json!([[1, 3], [2, 4]])),
