@@ -186,3 +186,38 @@ fn r34_a_leader_in_the_minority_is_no_source() {
     let refusal = sources(Some(&known(&[])), 3, 1).expect_err("no majority");
     assert!(refusal.to_string().contains("resync_from"), "{refusal}");
 }
+
+#[test]
+fn r34_the_sessions_of_the_source_are_installed_with_its_snapshot() {
+    let mut c = differing(false);
+    let (_, _decided) = pause(&mut c);
+    write(&mut c, "b");
+    let (file, sessions) = offer(&mut c);
+    assert!(!sessions.is_blank());
+    let index = deliver(&mut c, (file, sessions.clone()));
+    let step = |reply| Event::Resync(ResyncStep::Sessions { index, reply });
+    assert_eq!(ask(&mut c, 3, step).expect("its sessions"), sessions);
+}
+
+#[test]
+fn r34_a_snapshot_of_another_log_or_beyond_a_stalled_log_is_refused() {
+    for (is_stalled, text) in [(false, "does not belong"), (true, "does not reach")] {
+        let mut c = differing(false);
+        let (_, mut decided) = pause(&mut c);
+        if is_stalled {
+            c.isolate(3);
+        }
+        write(&mut c, "b");
+        let (mut file, sessions) = offer(&mut c);
+        file.meta.position.term += u64::from(!is_stalled);
+        let (meta, sessions) = (Box::new(file.meta), Box::new(sessions));
+        let install = ResyncStep::Install { ticket: TICKET, source: 1, meta, sessions };
+        c.event(3, Event::Resync(install));
+        for _ in 0..11 * c.core(3).limits.election_tick {
+            c.tick_leader(1);
+            c.tick(3);
+        }
+        let error = decided.answer().expect("it ends").expect_err("without an installation");
+        assert!(error.to_string().contains(text), "{error}");
+    }
+}
