@@ -6,7 +6,7 @@ use std::time::Duration;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::{
     Checks, Config, Difference, DigestView, Durability, Error, LeftOut, Level, Mailbox, Result,
-    Store, async_trait,
+    Status, Store, async_trait,
 };
 
 use crate::support::{Spawn, addrs, assert_contains, assert_fails, config, in_memory};
@@ -110,8 +110,8 @@ async fn all(nodes: &[Mailbox], level: Level) {
 async fn all_report_a_difference(nodes: &[Mailbox]) {
     for node in nodes {
         let node = node.with_timeout(Duration::from_secs(10));
-        let status = node.wait_for(|_| node.difference().is_some()).await.unwrap();
-        assert_eq!(status.health().level, Level::AtRisk);
+        let is_at_risk = |status: &Status| status.health().level == Level::AtRisk;
+        node.wait_for(|status| node.difference().is_some() && is_at_risk(status)).await.unwrap();
     }
 }
 
