@@ -1,0 +1,232 @@
+//! One `Client` appends numbers and watches them, while the processes of three nodes are killed,
+//! paused and replaced. No call may fail, and each number must be there exactly once.
+//!
+//! ```sh
+//! cargo run --release --example appends -- --seconds 600
+//! cargo run --release --example appends -- --seconds 20 --idle 10000   # needs `ulimit -n` above that
+//! ```
+#![expect(clippy::print_stdout, reason = "a command-line program")]
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use clap::Parser;
+use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use raftline::{
+    BoxError, Client, Config, Consistency, Context, Queries, Raft, ServeOptions, StateMachine,
+};
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
+use tokio::time::{sleep, timeout};
+
+type Result<T> = std::result::Result<T, BoxError>;
+
+const WRITERS: usize = 16;
+/// The time between two faults, and the duration of a pause.
+const PAUSE: Duration = Duration::from_secs(3);
+/// How long a node may take to start, and the cluster to become whole again.
+const LIMIT: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Parser)]
+struct Cli {
+    /// How long to run.
+    #[arg(long, default_value_t = 60)]
+    seconds: u64,
+    /// Instead of causing faults, keep opening this many silent connections to one node, and fail
+    /// if there is an election.
+    #[arg(long)]
+    idle: Option<usize>,
+    /// Run one node: its id, directory, and the addresses of other members.
+    #[arg(long, hide = true, num_args = 2..)]
+    node: Vec<String>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct List(Vec<u64>);
+
+impl StateMachine for List {
+    type Command = u64;
+    /// The term, which shows elections.
+    type Reply = u64;
+
+    fn apply(&mut self, number: u64, context: &Context) -> u64 {
+        self.0.push(number);
+        context.term
+    }
+}
+
+impl Queries for List {
+    type Query = ();
+    type Answer = Vec<u64>;
+
+    fn query(&self, (): ()) -> Vec<u64> {
+        self.0.clone()
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let cli = Cli::parse();
+    match &cli.node[..] {
+        [id, dir, peers @ ..] => run_node(id.parse()?, dir.into(), peers).await,
+        _ => run(&cli).await,
+    }
+}
+
+/// Prints its two addresses once it is one of at most three members, and all of them vote. A node
+/// that replaces another one removes that first. Ends when its standard input is closed.
+async fn run_node(id: u64, dir: PathBuf, peers: &[String]) -> Result<()> {
+    let config = Config { data_dir: Some(dir), ..Config::default() };
+    let logger = raftline::tracing_logger();
+    let (raft, list) = Raft::typed("127.0.0.1:0", List::default(), logger, config)?;
+    let clients = list.serve_clients("127.0.0.1:0", ServeOptions::default())?;
+    let addrs = format!("{} {clients}", raft.listen_addr().ok_or("the node has no address")?);
+    let mailbox = raft.mailbox().with_timeout(LIMIT);
+    let program = async {
+        mailbox.wait_for(|s| s.members.iter().any(|m| m.id == id && m.voter)).await?;
+        while mailbox.members().await?.iter().any(|member| member.node_id + 3 == id) {
+            if mailbox.remove(id - 3).await.is_err() {
+                sleep(Duration::from_millis(100)).await;
+            }
+        }
+        println!("{addrs}");
+        Ok(tokio::io::stdin().read(&mut [0]).await.map(drop)?)
+    };
+    Ok(raft.start_with(id, peers, program).await?)
+}
+
+struct Node {
+    id: u64,
+    process: Child,
+    for_members: String,
+    for_clients: SocketAddr,
+}
+
+impl Node {
+    async fn start(id: u64, root: &Path, peers: &[Node]) -> Result<Self> {
+        let mut process = Command::new(std::env::current_exe()?)
+            .args(["--node", &id.to_string()])
+            .arg(root.join(id.to_string()))
+            .args(peers.iter().map(|peer| &peer.for_members))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()?;
+        let mut lines = BufReader::new(process.stdout.take().ok_or("no output")?).lines();
+        let line = timeout(LIMIT, lines.next_line()).await??.ok_or("the node has ended")?;
+        let (for_members, for_clients) = line.split_once(' ').ok_or("no addresses")?;
+        Ok(Self { id, process, for_members: for_members.into(), for_clients: for_clients.parse()? })
+    }
+
+    /// Stops the process for a while. Its connections stay open. Does nothing on Windows.
+    async fn pause(&self) -> Result<()> {
+        #[cfg(unix)]
+        {
+            use rustix::process::{Pid, Signal, kill_process};
+            let id = self.process.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+            let id = id.ok_or("the node has ended")?;
+            kill_process(id, Signal::STOP)?;
+            sleep(PAUSE).await;
+            kill_process(id, Signal::CONT)?;
+        }
+        Ok(())
+    }
+}
+
+/// Pauses the oldest node, kills and restarts the next one, and replaces the oldest one.
+async fn cause_faults(nodes: &mut Vec<Node>, root: &Path, end: Instant) -> Result<()> {
+    while Instant::now() < end {
+        sleep(PAUSE).await;
+        nodes[0].pause().await?;
+        sleep(PAUSE).await;
+        let mut killed = nodes.remove(1);
+        killed.process.kill().await?;
+        nodes.insert(1, Node::start(killed.id, root, nodes).await?);
+        sleep(PAUSE).await;
+        let mut killed = nodes.remove(0);
+        killed.process.kill().await?;
+        nodes.push(Node::start(killed.id + 3, root, nodes).await?);
+        println!("node {} has replaced node {}", killed.id + 3, killed.id);
+    }
+    Ok(())
+}
+
+/// Opens `count` connections again and again. Most stay silent, and some send garbage.
+async fn crowd(addr: SocketAddr, count: usize, end: Instant) -> Result<()> {
+    let connect = |number: usize| async move {
+        let mut socket = TcpStream::connect(addr).await?;
+        if number.is_multiple_of(100) {
+            // The node may have closed the connection already.
+            let _ = socket.write_all(&[0xff; 4096]).await;
+        }
+        std::io::Result::Ok(socket)
+    };
+    while Instant::now() < end {
+        let sockets: Vec<_> =
+            stream::iter(0..count).map(connect).buffered(64).try_collect().await?;
+        println!("holding {} connections", sockets.len());
+        sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+async fn run(cli: &Cli) -> Result<()> {
+    let (root, mut nodes) = (tempfile::tempdir()?, Vec::new());
+    for id in 1..=3 {
+        nodes.push(Node::start(id, root.path(), &nodes).await?);
+    }
+    let first = nodes[0].for_clients;
+    let client = Client::<List>::new([first.to_string()], None)?;
+    let (_, index) = client.query_with((), Consistency::Linearizable).await?;
+    let (next, is_over) = (AtomicU64::new(1), AtomicBool::new(false));
+    let first_term = client.propose(0).await?;
+    let end = Instant::now() + Duration::from_secs(cli.seconds);
+    let faults = async {
+        match cli.idle {
+            Some(count) => crowd(first, count, end).await?,
+            None => cause_faults(&mut nodes, root.path(), end).await?,
+        }
+        is_over.store(true, Relaxed);
+        Result::Ok(())
+    };
+    let write = |_| async {
+        let mut slowest = Duration::ZERO;
+        while !is_over.load(Relaxed) {
+            let began = Instant::now();
+            client.propose(next.fetch_add(1, Relaxed)).await?;
+            slowest = slowest.max(began.elapsed());
+        }
+        Result::Ok(slowest)
+    };
+    let writes = async {
+        let slowest = try_join_all((0..WRITERS).map(write)).await?.into_iter().max();
+        Result::Ok((slowest.unwrap_or_default(), client.propose(u64::MAX).await?))
+    };
+    let watch = async {
+        let numbers = client.changes(index).map_ok(|change| change.command.unwrap_or_default());
+        let numbers = numbers.try_take_while(|number| std::future::ready(Ok(*number != u64::MAX)));
+        Result::Ok(numbers.try_collect::<Vec<_>>().await?)
+    };
+    let ((), (slowest, last_term), watched) = tokio::try_join!(faults, writes, watch)?;
+
+    let (mut list, count) = (client.query(()).await?, next.load(Relaxed));
+    if list.pop() != Some(u64::MAX) || list != watched {
+        return Err("the watcher has seen other appends than the state has".into());
+    }
+    list.sort_unstable();
+    if !list.into_iter().eq(0..count) {
+        return Err("an append is missing, or was applied twice".into());
+    }
+    let terms = last_term - first_term;
+    println!("{count} appends, each once; {terms} new terms; the slowest took {slowest:.1?}");
+    if cli.idle.is_some() && terms > 0 {
+        return Err("there was an election".into());
+    }
+    Ok(())
+}
