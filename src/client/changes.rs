@@ -70,7 +70,7 @@ impl Follower {
     async fn response(&mut self) -> Result<wire::WatchResponse, ChangesError> {
         let deadline = Instant::now() + self.timeout;
         let (mut lacking, mut missed, mut attempts) = (Vec::new(), None, 0);
-        let mut last = None;
+        let (mut last, mut grace) = (None, deadline);
         loop {
             attempts += 1;
             let (node, stream) = match self.open.take() {
@@ -79,7 +79,11 @@ impl Follower {
                     Ok(Ok(node)) => (node, None),
                     Ok(Err(error)) => {
                         last = Some(error);
-                        if missed.is_none() && pause(attempts, deadline).await {
+                        // A member that was not asked yet may be busy, or its address unknown.
+                        let members = self.nodes.members();
+                        let has_hope =
+                            missed.is_none() || members.iter().any(|m| !lacking.contains(&m.addr));
+                        if has_hope && pause(attempts, grace).await {
                             continue;
                         }
                         break;
@@ -97,6 +101,7 @@ impl Follower {
                 }
                 Err(Failure::Missed(gap)) => {
                     missed = Some(gap);
+                    grace = deadline.min(Instant::now() + node.interval * SILENT_INTERVALS);
                     lacking.push(node.addr().to_owned());
                     continue;
                 }

@@ -167,10 +167,15 @@ impl Nodes {
         let (mut attempts, mut reasons) = (FuturesUnordered::new(), Vec::new());
         let mut is_foreign = false;
         loop {
-            let attempt = |addr| async move { (addr, self.connect(addr).await) };
+            let attempt = |addr| async move {
+                // It counts as failed until it succeeds, because the caller may give up first.
+                self.note_failure(addr);
+                (addr, self.connect(addr).await)
+            };
             attempts.extend(candidates.next().map(String::as_str).map(attempt));
             let (addr, error) = match timeout(NEXT_NODE_DELAY, attempts.next()).await {
-                Ok(Some((_, Ok(node)))) => {
+                Ok(Some((addr, Ok(node)))) => {
+                    lock(&self.known).failed.retain(|failed| failed != addr);
                     self.keep_current(node.interval);
                     return Ok(node);
                 }
@@ -178,7 +183,6 @@ impl Nodes {
                 Ok(None) => break,
                 Err(_) => continue,
             };
-            self.note_failure(addr);
             is_foreign |= matches!(error, Error::WrongCluster(_));
             reasons.push(match error {
                 Error::Unreachable { reason, .. }

@@ -2,6 +2,7 @@
 //! or take a connection from a member (R39).
 
 mod addresses;
+mod barrier;
 mod limits;
 mod metrics;
 mod service;
@@ -60,7 +61,8 @@ pub struct ServeOptions {
     /// The time from a new connection to its first request, and from the headers of a request to
     /// its last byte. Default 5 s.
     pub handshake_timeout: Duration,
-    /// A connection without calls is closed after one to two times this duration. Default 60 s.
+    /// A connection without calls is closed after one to two times this duration. So is one that
+    /// leaves a large response unread for this long. Default 60 s.
     pub idle_timeout: Duration,
 }
 

@@ -216,13 +216,26 @@ async fn lose_a_reply(
     node: &Node,
     proxy: &Proxy,
 ) -> tokio::task::JoinHandle<raftline::Result<usize>> {
-    client.with_timeout(Duration::from_secs(60)).query(Query::All).await.unwrap();
-    proxy.set(Mode::LosesResponses);
-    let client = client.clone();
-    let call = tokio::spawn(async move { client.propose(7).await });
-    assert_eq!(node.handle.changes(0).next().await.unwrap().unwrap().command, Some(7));
-    proxy.set(Mode::Refuses);
-    call
+    let mut changes = node.handle.changes(0);
+    // On a busy machine, a call with a short timeout may end before the command is applied.
+    within_limit(async {
+        loop {
+            proxy.set(Mode::Passes);
+            client.with_timeout(Duration::from_secs(60)).query(Query::All).await.unwrap();
+            proxy.set(Mode::LosesResponses);
+            let client = client.clone();
+            let mut call = tokio::spawn(async move { client.propose_once("key", 7).await });
+            tokio::select! {
+                biased;
+                _ = changes.next() => {
+                    proxy.set(Mode::Refuses);
+                    return call;
+                }
+                _ = &mut call => {}
+            }
+        }
+    })
+    .await
 }
 
 #[tokio::test]
@@ -254,6 +267,8 @@ async fn r39_no_retry_is_proposed_if_the_key_may_be_forgotten() {
     let node = Node::alone(on_disk(&dir), behind(&proxy)).await;
     proxy.lead_to(&node.addr);
     proxy.set(Mode::Passes);
+    let snapshot = node.running.until(|s| s.snapshot > 0 && s.applied >= s.snapshot).await.snapshot;
+    assert!(client.query_with(Query::All, Consistency::Stale).await.unwrap().1 >= snapshot);
     assert_eq!(client.propose(8).await.unwrap(), 32, "a new command is not affected");
     let late = wire::ProposeRequest { since: 1, ..limits::append(9) };
     let refused = limits::connect(&node.addr).await.propose(late).await.unwrap_err();

@@ -14,9 +14,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use hyper::body::Frame;
 use slog::warn;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinHandle;
 use tokio::time::{Sleep, sleep};
 use tonic::body::Body;
 use tonic::codegen::{Body as HttpBody, BoxFuture, Service, http};
@@ -34,6 +36,8 @@ use crate::types::NodeId;
 
 /// The bytes that gRPC puts before a message.
 const GRPC_PREFIX: usize = 5;
+/// A smaller part of a response counts as this many bytes, for its stream and its buffer.
+const SMALL_RESPONSE: usize = 16 << 10;
 /// How often the gauges are updated.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -111,6 +115,18 @@ impl Limits {
         Ok(())
     }
 
+    /// Counts these bytes until they are dropped. If they are many, and that takes longer than the
+    /// idle timeout, it closes the connection, so that one slow reader cannot block all clients.
+    pub(super) fn unsent(self: &Arc<Self>, bytes: Bytes, connection: Option<&InUse>) -> Bytes {
+        let counted = bytes.len().max(SMALL_RESPONSE);
+        self.response_bytes.fetch_add(counted, Relaxed);
+        let timer = connection.filter(|_| counted > SMALL_RESPONSE).cloned().map(|connection| {
+            let timeout = sleep(self.options.idle_timeout);
+            tokio::spawn(timeout.map(move |()| connection.close()))
+        });
+        Bytes::from_owner(Unsent { bytes, counted, timer, limits: self.clone() })
+    }
+
     fn admit_call(self: &Arc<Self>) -> Result<Arc<Call>> {
         self.check_responses()?;
         let bound = self.options.max_calls.min(self.share(self.host.config.max_pending_requests));
@@ -154,12 +170,17 @@ pub(super) struct Call {
 
 impl Call {
     fn receive(&self, bytes: usize) -> Result<()> {
+        if self.bytes.load(Relaxed) + bytes > self.limits.options.max_message_size + GRPC_PREFIX {
+            return Err(self.limits.too_large());
+        }
+        self.charge(bytes)
+    }
+
+    /// Counts more bytes for this request, such as those that a command gains when it is encoded.
+    pub(super) fn charge(&self, bytes: usize) -> Result<()> {
         let Limits { options, host, request_bytes, .. } = &*self.limits;
         let own = self.bytes.fetch_add(bytes, Relaxed) + bytes;
         let all = request_bytes.fetch_add(bytes, Relaxed) + bytes;
-        if own > options.max_message_size + GRPC_PREFIX {
-            return Err(self.limits.too_large());
-        }
         let share = self.limits.share(host.config.max_uncommitted_size);
         let bound = options.max_request_bytes.min(share);
         if all > bound && all > own {
@@ -208,7 +229,7 @@ where
             Ok(call) => call,
             Err(error) => return Box::pin(std::future::ready(Ok(status(error).into_http()))),
         };
-        let _in_use = request.extensions_mut().remove::<InUse>();
+        let in_use = request.extensions_mut().remove::<InUse>();
         request.extensions_mut().insert(call.clone());
         let timer = Box::pin(sleep(limits.options.handshake_timeout));
         let request = request.map(|body| Body::new(RequestBody { body, call, timer }));
@@ -220,7 +241,7 @@ where
             if refusal.is_some_and(|status| status.code() == Code::OutOfRange) {
                 return Ok(status(limits.too_large()).into_http());
             }
-            Ok(response.map(|body| Body::new(ResponseBody { body, limits, _in_use })))
+            Ok(response.map(|body| Body::new(ResponseBody { body, limits, in_use })))
         })
     }
 }
@@ -258,7 +279,7 @@ impl HttpBody for RequestBody {
 struct ResponseBody {
     body: Body,
     limits: Arc<Limits>,
-    _in_use: Option<InUse>,
+    in_use: Option<InUse>,
 }
 
 impl HttpBody for ResponseBody {
@@ -270,10 +291,7 @@ impl HttpBody for ResponseBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
-        let count = |bytes: Bytes| {
-            self.limits.response_bytes.fetch_add(bytes.len(), Relaxed);
-            Bytes::from_owner(Unsent { bytes, limits: self.limits.clone() })
-        };
+        let count = |bytes| self.limits.unsent(bytes, self.in_use.as_ref());
         Poll::Ready(frame.map(|frame| Ok(frame?.map_data(count))))
     }
 
@@ -285,6 +303,8 @@ impl HttpBody for ResponseBody {
 /// A part of a response. The HTTP stack drops it once it is written, or its stream has ended.
 struct Unsent {
     bytes: Bytes,
+    counted: usize,
+    timer: Option<JoinHandle<()>>,
     limits: Arc<Limits>,
 }
 
@@ -296,6 +316,7 @@ impl AsRef<[u8]> for Unsent {
 
 impl Drop for Unsent {
     fn drop(&mut self) {
-        self.limits.response_bytes.fetch_sub(self.bytes.len(), Relaxed);
+        self.limits.response_bytes.fetch_sub(self.counted, Relaxed);
+        self.timer.iter().for_each(JoinHandle::abort);
     }
 }

@@ -6,25 +6,25 @@
 //! - A command with `since` is proposed only while the cluster surely remembers all later keys.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::addresses::Addresses;
+use super::barrier::Barrier;
 use super::limits::{Call, Limits};
 use super::metrics::Method;
 use super::watch;
 use crate::client::failure::Failure;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
 use crate::error::{Error, Outcome, Result};
-use crate::lock::lock;
 use crate::mailbox::Mailbox;
 use crate::node::event::Freshness;
 use crate::store::idempotency::cache;
@@ -38,9 +38,9 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 /// A command is proposed only below this share of the limits on keys. The rest is the margin for
 /// the keys that are applied between the check and the command.
 const SAFE_SHARE: f64 = 0.5;
-/// That check needs a read barrier that began within this time. Otherwise a node that was paused or
-/// cut off would judge an abandoned attempt by an old state.
-const BARRIER_AGE: Duration = Duration::from_secs(1);
+/// The most queries of clients that run at once; the others wait. A database has twice as many
+/// readers, so that the program's own reads find one.
+const MAX_QUERIES: usize = 8;
 
 // The cache imports the feed, so the feed's window cannot import the cache's limits.
 const _: () = assert!(key_window::MAX_KEYS <= cache::MAX_KEYS);
@@ -82,14 +82,15 @@ struct Served {
     typed: Box<dyn Typed>,
     limits: Arc<Limits>,
     addresses: Arc<Addresses>,
-    /// When the last successful read barrier began.
-    barrier: Mutex<Option<Instant>>,
+    barrier: Arc<Barrier>,
+    queries: Semaphore,
 }
 
 impl Service {
     pub(super) fn new(mailbox: Mailbox, typed: Box<dyn Typed>, limits: Arc<Limits>) -> Self {
         let (addresses, barrier) = Default::default();
-        Self(Arc::new(Served { mailbox, typed, limits, addresses, barrier }))
+        let queries = Semaphore::new(MAX_QUERIES);
+        Self(Arc::new(Served { mailbox, typed, limits, addresses, barrier, queries }))
     }
 
     pub(super) fn addresses(&self) -> Arc<Addresses> {
@@ -101,25 +102,30 @@ impl Service {
         &self,
         method: Method,
         request: Request<R>,
-        work: impl FnOnce(Arc<Served>, R) -> F,
+        work: impl FnOnce(Arc<Served>, R, Arc<Call>) -> F,
     ) -> Result<Response<T>, Status>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         let call = request.extensions().get::<Arc<Call>>().cloned();
+        let call = call.ok_or_else(|| Status::internal("invariant: a request was admitted"))?;
+        let began = Instant::now();
         let (served, (respond, response)) = (self.0.clone(), oneshot::channel());
-        let work = work(served.clone(), request.into_inner());
+        let work = work(served.clone(), request.into_inner(), call.clone());
         tokio::spawn(async move {
             let result = work.await;
             served.limits.metrics.ended(method, result.is_err());
-            let is_queued = matches!(result, Err(Failure::Error(Error::Unknown { .. })))
-                || matches!(result, Err(Failure::Error(Error::Timeout)));
+            let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
+            let has_timed_out = matches!(result, Err(Failure::Error(Error::Timeout)));
             // An error means that the client has cancelled the call.
             let _ = respond.send(result);
-            if is_queued {
-                // The node may still hold the request. Without this wait, whatever its result, a
-                // client with short timeouts could fill the node's queues.
+            // The node may still hold the request, in its log or in a queue. Without these waits, a
+            // client with short timeouts could fill both.
+            if is_unknown {
+                sleep_until(began + served.mailbox.timeout()).await;
+            } else if has_timed_out {
+                // Only the end of the barrier matters, not its result.
                 let _ = served.mailbox.read(None, Freshness::Linearizable).await;
             }
             drop(call);
@@ -156,11 +162,7 @@ impl Served {
     }
 
     async fn read_index(&self, deadline: Instant) -> Result<Index> {
-        let began = Instant::now();
-        let index = self.until(deadline).read_index().await?;
-        let mut barrier = lock(&self.barrier);
-        *barrier = (*barrier).max(Some(began));
-        Ok(index)
+        self.barrier.read_index(&self.until(deadline)).await
     }
 
     /// An error of a migration says nothing about the client's command, which was not proposed.
@@ -175,6 +177,7 @@ impl Served {
     async fn propose(
         &self,
         request: wire::ProposeRequest,
+        call: &Call,
     ) -> Result<wire::ProposeResponse, Failure> {
         self.cluster(&request.cluster_id)?;
         let (deadline, since) = (self.deadline(request.timeout_ms), request.since);
@@ -182,10 +185,15 @@ impl Served {
         self.until(deadline).await_versions(0, request.required_version).await?;
         let transcode = AssertUnwindSafe(|| self.typed.transcode(&request.command));
         let command = catch_unwind(transcode).map_err(|panic| panicked("command", &*panic))??;
+        call.charge(command.bytes.len().saturating_sub(request.command.len()))?;
         self.migrate(deadline).await?;
         self.until(deadline).await_versions(command.protocol, command.program).await?;
         if since > 0 {
             self.check_keys(since, deadline).await?;
+        }
+        // The process may have been paused since the check.
+        if Instant::now() >= deadline {
+            return Err(Error::Timeout.into());
         }
         let proposed = self.until(deadline).propose_once(&request.key, command.bytes).await;
         let unconfirmed = |error| Error::unknown(format!("the result is unconfirmed: {error}"));
@@ -210,10 +218,8 @@ impl Served {
     }
 
     async fn check_keys(&self, since: Index, deadline: Instant) -> Result<(), Failure> {
-        let is_current = lock(&self.barrier).is_some_and(|began| began.elapsed() < BARRIER_AGE);
-        if !is_current {
-            self.read_index(deadline).await?;
-        }
+        // A node that was paused or cut off would judge an abandoned attempt by an old state.
+        self.barrier.check_current(&self.until(deadline)).await?;
         if self.mailbox.group.feed.keys_used_since(since) >= SAFE_SHARE {
             return Err(Failure::KeyExpired(self.read_index(deadline).await?));
         }
@@ -224,7 +230,7 @@ impl Served {
         self.cluster(&request.cluster_id)?;
         let deadline = self.deadline(request.timeout_ms);
         let least = match request.at_least {
-            Some(0) => 0,
+            Some(0) => self.until(deadline).read(None, Freshness::Stale).await?.index,
             Some(index) => self.until(deadline).read(None, Freshness::AtLeast(index)).await?.index,
             None => {
                 let index = self.read_index(deadline).await?;
@@ -232,8 +238,10 @@ impl Served {
                 index
             }
         };
-        // Let earlier answers reach their connections, so that the limit counts them.
-        tokio::task::yield_now().await;
+        let turn = timeout_at(deadline, self.queries.acquire()).await;
+        let _turn = turn.map_err(|_| Error::Timeout)?.map_err(|_| Error::ShuttingDown)?;
+        // A state in memory knows only the index of its last command, not that of a snapshot.
+        let least = least.max(self.mailbox.group.status.borrow().applied);
         self.limits.check_responses()?;
         let answered = AssertUnwindSafe(self.typed.answer(&request.query)).catch_unwind().await;
         let (answer, index) =
@@ -243,7 +251,10 @@ impl Served {
                     Outcome::NotApplied | Outcome::Unknown => Failure::Error(error),
                 }
             })?;
-        Ok(wire::QueryResponse { answer: answer.into(), index: index.max(least) })
+        Ok(wire::QueryResponse {
+            answer: self.limits.unsent(answer.into(), None),
+            index: index.max(least),
+        })
     }
 
     fn watch(&self, request: wire::WatchRequest) -> Result<BoxStream<wire::WatchResponse>> {
@@ -253,7 +264,7 @@ impl Served {
             Some(After::Position(position)) => position.parse()?,
             None => return Err(Error::Invalid("a watch needs an index or a position".to_owned())),
         };
-        watch::start(self.mailbox.clone(), self.limits.clone(), after)
+        watch::start(self.mailbox.clone(), self.limits.clone(), self.barrier.clone(), after)
     }
 }
 
@@ -290,7 +301,9 @@ impl Cluster for Service {
         &self,
         request: Request<wire::ProposeRequest>,
     ) -> Result<Response<wire::ProposeResponse>, Status> {
-        let work = |served: Arc<Served>, request| async move { served.propose(request).await };
+        let work = |served: Arc<Served>, request, call: Arc<Call>| async move {
+            served.propose(request, &call).await
+        };
         self.run(Method::Propose, request, work).await
     }
 
@@ -298,7 +311,7 @@ impl Cluster for Service {
         &self,
         request: Request<wire::QueryRequest>,
     ) -> Result<Response<wire::QueryResponse>, Status> {
-        let work = |served: Arc<Served>, request| async move { served.query(request).await };
+        let work = |served: Arc<Served>, request, _| async move { served.query(request).await };
         self.run(Method::Query, request, work).await
     }
 

@@ -1,11 +1,12 @@
 //! Streams the changes of this node to a client.
 //!
 //! Invariants:
-//! - The stream responds at least once in each election timeout, and ends if this node has no
-//!   leader or its Store does not apply. So a client notices a node that would send nothing.
+//! - The stream responds at least once in each election timeout, and ends if this node does not
+//!   follow the cluster. So a client notices a node that would send nothing.
 //! - The position of a response is never ahead of a change that was not sent.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt};
 use futures::{FutureExt, Stream};
@@ -13,22 +14,25 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
+use super::barrier::Barrier;
 use super::limits::Limits;
 use crate::client::failure::Failure;
 use crate::client::wire::{self, change};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
-use crate::status::StoreState;
 use crate::store::cursor::Cursor;
 use crate::store::feed::{Missed, Record};
 use crate::types::Index;
 
 /// A response takes no further change once it has this many bytes.
 const BATCH_BYTES: usize = 64 << 10;
+/// An idle stream waits an election timeout for a read barrier, but at least this long.
+const MIN_BARRIER_TIMEOUT: Duration = Duration::from_millis(500);
 
 struct Watcher {
     mailbox: Mailbox,
     limits: Arc<Limits>,
+    barrier: Arc<Barrier>,
     records: BoxStream<'static, Result<Record, Missed>>,
     position: Cursor,
     /// When the next response is due, even without a change.
@@ -41,11 +45,12 @@ struct Watcher {
 pub(super) fn start(
     mailbox: Mailbox,
     limits: Arc<Limits>,
+    barrier: Arc<Barrier>,
     position: Cursor,
 ) -> Result<tonic::codegen::BoxStream<wire::WatchResponse>> {
     let _permit = limits.admit_watcher()?;
     let (records, due) = (mailbox.records(position).boxed(), Instant::now());
-    let watcher = Watcher { mailbox, limits, records, position, due, end: None, _permit };
+    let watcher = Watcher { mailbox, limits, barrier, records, position, due, end: None, _permit };
     Ok(Box::pin(responses(watcher)))
 }
 
@@ -65,7 +70,7 @@ impl Watcher {
         tokio::task::consume_budget().await;
         let mut next = timeout_at(self.due, self.records.next()).await.ok();
         // Read before the feed is drained, which then holds every change up to this index.
-        let applied = if next.is_none() { self.applied()? } else { 0 };
+        let applied = if next.is_none() { applied(&self.mailbox, &self.barrier).await? } else { 0 };
         self.limits.check_responses()?;
         self.due = Instant::now() + self.mailbox.group.host.config.election_timeout();
         let (mut changes, mut bytes) = (Vec::new(), 0);
@@ -95,18 +100,13 @@ impl Watcher {
             None => Ok(wire::WatchResponse { changes, position: self.position.to_string() }),
         }
     }
+}
 
-    /// The applied index, if this node follows the cluster.
-    fn applied(&self) -> Result<Index> {
-        let status = self.mailbox.group.status.borrow();
-        match status.store {
-            _ if !status.has_leader() => Err(Error::NoLeader),
-            StoreState::Current | StoreState::Behind => Ok(status.applied),
-            state @ (StoreState::Restoring | StoreState::Replaying | StoreState::Hanging) => {
-                Err(Error::NotReady { reason: format!("the Store of this node is {state}") })
-            }
-        }
-    }
+/// The applied index, if this node follows the cluster.
+async fn applied(mailbox: &Mailbox, barrier: &Barrier) -> Result<Index> {
+    let timeout = mailbox.group.host.config.election_timeout().max(MIN_BARRIER_TIMEOUT);
+    barrier.check_current(&mailbox.with_timeout(timeout)).await?;
+    Ok(mailbox.group.status.borrow().applied)
 }
 
 fn to_wire(Record { change, is_wake, position }: Record) -> wire::Change {

@@ -146,7 +146,9 @@ struct Usage {
     ended: AtomicUsize,
     /// A newer connection has replaced this one, which closes as soon as it is idle.
     over: AtomicBool,
-    /// Wakes the connection when `over` is set.
+    /// The connection closes even if it is in use.
+    aborted: AtomicBool,
+    /// Wakes the connection when `over` or `aborted` is set.
     waker: AtomicWaker,
 }
 
@@ -178,6 +180,14 @@ impl Drop for HangUp {
         let usage = &self.0.usage;
         usage.over.store(true, Ordering::Release);
         usage.waker.wake();
+    }
+}
+
+#[cfg(feature = "client")]
+impl Busy {
+    pub(super) fn abort(&self) {
+        self.0.usage.aborted.store(true, Ordering::Release);
+        self.0.usage.waker.wake();
     }
 }
 
@@ -258,6 +268,9 @@ impl Connection {
         }
         let usage = &self.activity.usage;
         usage.waker.register(cx.waker());
+        if usage.aborted.load(Ordering::Acquire) {
+            return aborted("the client does not read its response");
+        }
         if usage.over.load(Ordering::Acquire) && !usage.busy() {
             if self.leaving {
                 return aborted("replaced by a newer connection");

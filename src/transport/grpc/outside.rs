@@ -39,8 +39,13 @@ const KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// An extension of each request. Its connection does not count as idle while a clone exists.
 #[derive(Clone, Debug)]
-pub(crate) struct InUse {
-    _busy: Arc<Busy>,
+pub(crate) struct InUse(Arc<Busy>);
+
+impl InUse {
+    /// Closes the connection, with all calls on it.
+    pub(crate) fn close(&self) {
+        self.0.abort();
+    }
 }
 
 /// A bound socket for clients.
@@ -144,7 +149,7 @@ fn admit(
     if security.admit(&activity.shown, None).is_err() {
         return Err(Status::unauthenticated("this node requires TLS with a client certificate"));
     }
-    request.extensions_mut().insert(InUse { _busy: Arc::new(activity.begin()) });
+    request.extensions_mut().insert(InUse(Arc::new(activity.begin())));
     Ok(request)
 }
 

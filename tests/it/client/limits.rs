@@ -5,6 +5,7 @@ use prost::Message;
 use raftline::typed::{Codec, MessagePack};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::task::JoinHandle;
 use tonic::Status;
 use tonic::codegen::http;
 use tonic::transport::Channel;
@@ -64,17 +65,22 @@ async fn until_refused(raw: &mut ClusterClient<Channel>, limit: Option<&str>) {
     .await;
 }
 
-/// Sends these bytes of a request on a new connection, and never reads the response. Dropping the
-/// result cancels the request.
-async fn stall(addr: &str, method: &str, bytes: Vec<u8>, is_complete: bool) -> impl Sized + use<> {
+/// Sends these bytes of a request on a new connection, and never reads the response. Returns the
+/// task of the connection, and a value whose drop cancels the request.
+async fn stall(
+    addr: &str,
+    method: &str,
+    bytes: Vec<u8>,
+    is_complete: bool,
+) -> (JoinHandle<bool>, impl Sized + use<>) {
     let socket = TcpStream::connect(addr).await.unwrap();
     let (sender, connection) = h2::client::handshake(socket).await.unwrap();
-    tokio::spawn(connection);
+    let connection = tokio::spawn(async { connection.await.is_ok() });
     let request = http::Request::post(format!("http://node/raftline.client.v1.Cluster/{method}"));
     let request = request.header("content-type", "application/grpc").body(()).unwrap();
     let (response, mut body) = sender.ready().await.unwrap().send_request(request, false).unwrap();
     body.send_data(bytes.into(), is_complete).unwrap();
-    (response, body)
+    (connection, (response, body))
 }
 
 /// The gRPC prefix of a message of this length, and then these bytes.
@@ -172,4 +178,16 @@ async fn r39_bytes_count_while_they_arrive_and_until_they_are_read() {
     until_refused(&mut raw, Some("max_response_bytes")).await;
     drop(unread);
     until_refused(&mut raw, None).await;
+}
+
+#[tokio::test]
+async fn a_watcher_that_does_not_read_is_disconnected() {
+    let node = limited(|options| options.idle_timeout = Duration::from_millis(50)).await;
+    let propose = |number: u8| node.handle.propose_once([number; 1000], number.into());
+    futures::future::try_join_all((0..200).map(propose)).await.unwrap();
+    let after = Some(wire::watch_request::After::Index(0));
+    let watch = wire::WatchRequest { after, ..Default::default() }.encode_to_vec();
+    let (connection, _request) =
+        stall(&node.addr, "Watch", framed(watch.len(), &watch), true).await;
+    within_limit(connection).await.unwrap();
 }
