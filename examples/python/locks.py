@@ -1,4 +1,4 @@
-"""Takes a lock of examples/locks, reads it, and watches it expire: locks.py HOST:PORT..."""
+"""Takes a lock of examples/locks, releases it, and watches that: locks.py HOST:PORT..."""
 
 import sys
 import time
@@ -26,10 +26,11 @@ def propose(command: object) -> tuple[ClusterStub, pb.ProposeResponse]:
     raise TimeoutError("no node has replied, and the command may have been applied")
 
 
-node, acquired = propose({"Acquire": {"name": "report", "owner": "python", "seconds": 3}})
-print("token:", msgpack.unpackb(acquired.reply)["Acquired"])
+node, acquired = propose({"Acquire": {"name": "report", "owner": "python", "seconds": 60}})
+token = msgpack.unpackb(acquired.reply)["Acquired"]
 held = node.Query(pb.QueryRequest(query=msgpack.packb("locks/")), timeout=10)
 print("held:", msgpack.unpackb(held.answer))
+node, _ = propose({"Release": {"name": "report", "token": token}})
 responses = node.Watch(pb.WatchRequest(index=acquired.index), timeout=60)
 change = next(change for response in responses for change in response.changes)
-print("next change:", msgpack.unpackb(change.reply))
+print("next change:", msgpack.unpackb(change.command))
