@@ -7,6 +7,7 @@
 //! - dropping the future of a call abandons its answer, never the node.
 
 mod changes;
+mod leading;
 pub(crate) mod listing;
 mod many;
 mod members;

@@ -53,6 +53,10 @@ bugs! {
 
     ClockUnchecked "clock-unchecked" "R29" Lean(200, "wrong_clock=1 old=0"), "a leader stamps its own clock, however wrong";
 
+    // Timers.
+    WakeOnlyByCalls "wake-only-by-calls" "R38" Lean(100, "timers=1 old=0"), "a due deadline waits for the next command";
+    WakeEarly "wake-early" "R38" Lean(100, "timers=1 old=0"), "a leader appends no-ops for a deadline that is not due";
+
     // Comparing replicas.
     RepliesUncompared "replies-uncompared" "R33" Sim(100), "replicas compare which commands were rejected, but not the replies";
     HistoryFromZero "history-from-zero" "R33" Sim(300), "a node answers for replies that its Store gave in an earlier run";

@@ -54,9 +54,9 @@ use crate::replica::skip::{self, BY_COMMAND, Held, Skips};
 use crate::replica::suspects::Suspects;
 use crate::reply::Reply;
 use crate::snapshot::dir::SnapshotDir;
-use crate::store::Store;
 use crate::store::digest::of_last_batch;
 use crate::store::skipping::resumes;
+use crate::store::{Store, wake};
 use crate::types::Index;
 use capture::SnapshotSlot;
 use notes::{Note, Notes};
@@ -138,6 +138,7 @@ impl Applier {
             store: Arc::new(store),
             blocks,
             applied,
+            deadline: None,
             skips: Skips::new(&host.config.skip_apply, &found, held),
             suspects: Suspects::new(&found, last),
             notes,
@@ -223,6 +224,8 @@ struct Task<S> {
     blocks: bool,
     is_durable: bool,
     applied: Index,
+    /// The deadline that was last reported to the node.
+    deadline: Option<u64>,
     skips: Skips,
     suspects: Suspects,
     notes: Notes,
@@ -244,6 +247,7 @@ impl<S: Store> Task<S> {
     async fn run(&mut self) -> Result<()> {
         self.report_interrupted();
         self.publish_skips();
+        self.report_deadline()?;
         while let Some(job) = self.shared.queue.next().await {
             match job {
                 Job::Apply(entries) => self.apply(entries).await?,
@@ -311,7 +315,7 @@ impl<S: Store> Task<S> {
         };
         let (answers, failure) = examine(&proposals, answers);
         self.work += proposals.len();
-        let digests = if proposals.is_empty() { &[] } else { of_last_batch(&*self.store) };
+        let was_called = !proposals.is_empty();
         drop(proposals);
         let failed = failure.as_ref().map(|failed| failed.failure.first);
         answer(entries, &counts, answers, &self.skips.whole, failed);
@@ -324,9 +328,20 @@ impl<S: Store> Task<S> {
             self.note_success().await;
             return Err(skip::needless(first));
         }
+        self.report_deadline()?;
+        let digests = if was_called { of_last_batch(&*self.store) } else { &[] };
         self.shared.group.inbox.applied(last, digests);
         self.yield_if_busy().await;
         Ok(counts.len())
+    }
+
+    /// Call it whenever the state has changed, before the node learns of the new index (R38).
+    fn report_deadline(&mut self) -> Result<()> {
+        let deadline = wake::deadline(&*self.store, self.applied)?;
+        if std::mem::replace(&mut self.deadline, deadline) != deadline {
+            self.shared.group.inbox.deadline(deadline);
+        }
+        Ok(())
     }
 
     async fn query(&mut self, reads: Vec<Read>) {

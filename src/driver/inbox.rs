@@ -62,6 +62,11 @@ impl Inbox {
         }
     }
 
+    /// Posts the deadline of the Store without waking the loop, which looks at it only in a tick.
+    pub(crate) fn deadline(&self, deadline: Option<u64>) {
+        lock(&self.state).input.completions.push(Event::Deadline(deadline));
+    }
+
     /// Records that the node has replayed its log, so a new applied index no longer wakes the loop.
     pub(crate) fn end_replay(&self) {
         if !self.replayed.load(Ordering::Relaxed) {

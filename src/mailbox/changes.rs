@@ -6,7 +6,7 @@ use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
 use super::Mailbox;
 use crate::error::Result;
-use crate::node::event::{Applied, Freshness};
+use crate::node::event::{Applied, Event, Freshness};
 use crate::reply::Waiter;
 use crate::retry::Retry;
 use crate::store::cursor::Cursor;
@@ -46,7 +46,7 @@ impl Mailbox {
         &self,
         after: Cursor,
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
-        let (mut changes, mailbox) = (self.group.feed.records(after).fuse(), self.clone());
+        let (mut changes, mailbox) = (self.follow(after).fuse(), self.clone());
         let after = after.index();
         // Start the read barrier now, not at the first poll. It detects an `after` that the cluster
         // has not reached, and by the first poll the log may have grown past `after`.
@@ -64,6 +64,35 @@ impl Mailbox {
             stream::iter(first).chain(changes).right_stream()
         };
         Box::pin(stream::once(checked).flatten())
+    }
+
+    /// Reads the feed. A snapshot or a restart leaves a gap in it, which is no loss if the entries
+    /// in the gap have no commands.
+    fn follow(
+        &self,
+        after: Cursor,
+    ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
+        let state = (self.clone(), self.group.feed.records(after), after);
+        Box::pin(stream::unfold(state, |(mailbox, mut records, mut after)| async move {
+            loop {
+                match records.next().await? {
+                    Err(Missed { through }) if mailbox.is_empty_gap(after, through).await => {
+                        after = through.into();
+                        records = mailbox.group.feed.records(after);
+                    }
+                    item => {
+                        after = item.as_ref().map_or(after, |record| record.position);
+                        return Some((item, (mailbox, records, after)));
+                    }
+                }
+            }
+        }))
+    }
+
+    /// False also if the node does not answer: the subscriber then begins again, which is safe.
+    async fn is_empty_gap(&self, after: Cursor, through: Index) -> bool {
+        let ask = |reply| Event::HasNoCommands { after: after.whole_entries(), through, reply };
+        after.index() < through && matches!(self.ask(ask).await, Ok(true))
     }
 
     fn post_barrier(&self) -> Result<Waiter<Applied>> {

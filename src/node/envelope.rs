@@ -4,7 +4,8 @@
 //!
 //! ```text
 //! byte 0      protocol version
-//! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 state replacement, 5 agreed time
+//! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 state replacement, 5 agreed time,
+//!             6 wake
 //! commands:   from version 2 on: length of all commands, u32 LE
 //!             { length u32 LE, bytes } *
 //!             from version 2 on: the top bit of a length marks an idempotency key (`with_key`)
@@ -13,13 +14,14 @@
 //! raise:      u32 LE, the first release that reads the version (`protocol::Release`)
 //! replacement: two u64 LE, the fields of [`BackupId`]
 //! agreed time: from version 3 on: u64 LE, milliseconds since 1970
+//! wake:       from version 3 on: u64 LE, the timestamp
 //! ```
 
 use bytes::Bytes;
 use prost::Message as _;
 
 use crate::pb;
-use crate::protocol::{self, Release, VITALS};
+use crate::protocol::{self, Release, VITALS, WAKES};
 use crate::types::{BackupId, sessions};
 
 const COMMANDS: u8 = 1;
@@ -27,6 +29,7 @@ const MEMBERSHIP: u8 = 2;
 const RAISE: u8 = 3;
 const REPLACE: u8 = 4;
 const TIME: u8 = 5;
+const WAKE: u8 = 6;
 /// The size of an entry's header: one byte for the protocol version, and one for the kind.
 const HEADER: usize = 2;
 /// Protocol version 2, which adds sessions, idempotency keys and timestamps to commands.
@@ -38,6 +41,10 @@ const LENGTH: usize = 4;
 const KEYED: u32 = 1 << 31;
 /// The maximum size of an idempotency key, in bytes.
 pub(crate) const MAX_KEY: usize = 1024;
+
+/// The packed commands that the Store gets for an [`Envelope::Wake`]: one that is marked as having a
+/// key, and is empty. [`read`] refuses that in any entry, so no caller can propose it.
+pub(crate) const NO_OP: &[u8] = &KEYED.to_le_bytes();
 
 /// The content of a normal entry.
 #[derive(Debug, PartialEq)]
@@ -55,6 +62,8 @@ pub(crate) enum Envelope {
     Replace(BackupId),
     /// Sets the replicated clock (the agreed time) back to this value, in milliseconds since 1970.
     Time(u64),
+    /// A no-op with this timestamp, for a typed state whose deadline is due (R38).
+    Wake(u64),
 }
 
 /// Packs commands into one payload.
@@ -169,6 +178,11 @@ pub(crate) fn set_time(millis: u64) -> Bytes {
     payload(VITALS, TIME, &millis.to_le_bytes())
 }
 
+/// The payload of a no-op with this timestamp.
+pub(crate) fn wake(millis: u64) -> Bytes {
+    payload(WAKES, WAKE, &millis.to_le_bytes())
+}
+
 /// The `N` little-endian numbers in `body`. None if it has another length.
 fn numbers<const N: usize>(body: &[u8]) -> Option<[u64; N]> {
     let (chunks, []) = body.as_chunks() else { return None };
@@ -212,6 +226,10 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
         (VITALS.., TIME) => {
             let [millis] = numbers(&body).ok_or("the entry's timestamp is damaged")?;
             Ok(Envelope::Time(millis))
+        }
+        (WAKES.., WAKE) => {
+            let [millis] = numbers(&body).ok_or("the entry's timestamp is damaged")?;
+            Ok(Envelope::Wake(millis))
         }
         (protocol::OLDEST, COMMANDS) => {
             count_commands(&body, false)?;
@@ -344,6 +362,8 @@ mod tests {
             (&[2, 1, 5, 0, 0, 0, 1], "end early"),
             (&[2, 1, 0, 0, 0, 0, 1], "notes"),
             (&[2, 1, 7, 0, 0, 0, 3, 0, 0, 128, 2, 0, 7], "the key of a command is damaged"),
+            (&[3, 1, 4, 0, 0, 0, 0, 0, 0, 128], "the key of a command is damaged"),
+            (&[2, 6, 0, 0, 0, 0, 0, 0, 0, 0], "has no kind 6"),
             (&[1, 1, 3, 0, 0, 128, 1, 0, 7], "end early"),
             (&[2, 1, 0, 0, 0, 0, 10, 2, 48, 1], "do not fit its 0 commands"),
         ] {

@@ -51,6 +51,11 @@ pub(crate) enum Event {
     Applied { index: Index },
     /// The digest of the Store's replies to this entry. It comes before the `Applied` of the entry.
     Replied { index: Index, digest: ReplyDigest },
+    /// The Store is next to be woken at this agreed time, in milliseconds since 1970. It comes
+    /// before the `Applied` or `Installed` of the state that has this deadline.
+    Deadline(Option<u64>),
+    /// Asks whether it is certain that no entry above `after` and up to `through` has a command.
+    HasNoCommands { after: Index, through: Index, reply: Reply<bool> },
     /// The result of a `Job::Digest`.
     Digested { round: RoundId, digested: Digested },
     /// Asks the leader to compare the states of all members.

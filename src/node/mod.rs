@@ -51,6 +51,7 @@ mod start;
 mod successor;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod validate;
 mod vitals;
 
@@ -79,6 +80,7 @@ pub(crate) struct Node {
     resync: resync::Resync,
     scrub: scrub::Scrub,
     apply_progress: apply_progress::ApplyProgress,
+    timers: timers::Timers,
     vitals: vitals::Vitals,
     comparer: comparison::Comparer,
     published: report::Published,
@@ -135,6 +137,10 @@ impl Node {
                 comparer.on_applied(index);
             }
             E::Replied { index, digest } => comparer.on_replied(index, digest),
+            E::Deadline(deadline) => self.timers.on_deadline(deadline),
+            E::HasNoCommands { after, through, reply } => {
+                reply.send(Ok(core.sessions.has_no_commands(after, through)));
+            }
             E::Digested { round, digested } => comparer.on_digested(core, round, digested),
             E::Compare { reply } => comparer.request(core, reply),
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
@@ -277,6 +283,7 @@ impl Node {
         failure_detector::expire(core);
         vitals.tick(core);
         self.comparer.tick(core);
+        self.timers.tick(core);
         self.published.tick(core, self.inbound.refused);
     }
 
@@ -304,6 +311,7 @@ impl Node {
         }
         self.leadership.on_role_change(core);
         self.comparer.on_role_change(core);
+        self.timers.on_role_change();
     }
 
     /// Takes every Ready that the engine has.

@@ -267,6 +267,10 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
             core.sessions.current.set_time(millis);
             Content { is_control: true, ..Content::default() }
         }
+        Envelope::Wake(time) => {
+            let notes = pb::Notes { time, ..pb::Notes::default() };
+            Content { commands: Bytes::from_static(envelope::NO_OP), notes, ..Content::default() }
+        }
     })
 }
 

@@ -70,6 +70,7 @@ impl Node {
         let alarms = [self.vitals.alarms(&self.core), self.comparer.alarms(&self.core)];
         let mut alarms = alarms.concat();
         alarms.extend(self.scrub.alarm(&self.core));
+        alarms.extend(self.timers.alarm());
         status.set_alarms(&alarms);
         status
     }
@@ -78,7 +79,8 @@ impl Node {
     pub(super) fn cluster_health(&mut self) -> Level {
         let tick = self.core.tick;
         let cached = self.published.health.filter(|(at, _)| *at == tick).map(|(_, level)| level);
-        let alarms = || self.vitals.alarms(&self.core);
+        let alarms =
+            || [self.vitals.alarms(&self.core), Vec::from_iter(self.timers.alarm())].concat();
         let compute = || self.facts().health_for(Audience::Program, &alarms()).level;
         let level = cached.unwrap_or_else(compute);
         self.published.health = Some((tick, level));

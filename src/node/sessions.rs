@@ -30,6 +30,8 @@ pub(super) struct SessionLog {
     bytes: u64,
     /// The index of the newest snapshot, where a copy is saved as well.
     snapshot: Index,
+    /// The index at which the last resync of this run has replaced the state.
+    resynced: Index,
 }
 
 impl SessionLog {
@@ -37,8 +39,14 @@ impl SessionLog {
     pub(super) fn new(sessions: Sessions, compacted: Index, snapshot: Index, c: &Config) -> Self {
         let kept = c.snapshot_entries.saturating_add(c.snapshot_trailing_entries);
         let interval = ((kept / COPIES).max(1), c.snapshot_trailing_bytes / 4);
-        let mut log =
-            Self { current: sessions, saved: LiteMap::new(), interval, bytes: 0, snapshot };
+        let mut log = Self {
+            current: sessions,
+            saved: LiteMap::new(),
+            interval,
+            bytes: 0,
+            snapshot,
+            resynced: 0,
+        };
         log.save(compacted);
         log
     }
@@ -66,6 +74,7 @@ impl SessionLog {
 
     /// Saves the sessions that another member had at an earlier index, for its snapshot (R34).
     pub(super) fn insert(&mut self, index: Index, sessions: Sessions) {
+        self.resynced = index;
         if !sessions.is_blank() {
             self.saved.insert(index, sessions);
         }
@@ -85,6 +94,14 @@ impl SessionLog {
     /// The last index up to `limit` at which the sessions are known.
     pub(super) fn last_saved(&self, limit: Index) -> Index {
         self.saved.keys().copied().rfind(|index| *index <= limit).unwrap_or(limit)
+    }
+
+    /// Whether it is certain that no entry above `after` and up to `through` holds a command, and
+    /// that no backup or resync has replaced the state there. `through` must be committed.
+    pub(super) fn has_no_commands(&self, after: Index, through: Index) -> bool {
+        let saved = self.saved.iter().find(|(index, _)| **index >= through);
+        let sessions = saved.map_or(&self.current, |(_, sessions)| sessions);
+        self.resynced <= after && sessions.lacks_nothing(after)
     }
 
     /// Drops the copies that a log compaction has made unnecessary.

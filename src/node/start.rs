@@ -186,6 +186,7 @@ impl Node {
             resync: Default::default(),
             scrub: Default::default(),
             apply_progress: Default::default(),
+            timers: Default::default(),
             vitals: Default::default(),
             comparer: Comparer::new(nonce, install.as_ref().map(|meta| meta.position.index)),
             published: Published::new(boot.dropped_tail.unwrap_or_default()),

@@ -50,7 +50,7 @@ pub struct LogEntry {
     pub index: Index,
     /// The term of the leader that appended it.
     pub term: Term,
-    /// `commands`, `empty`, `membership`, `protocol`, `restore`, `time` or `unreadable`.
+    /// `commands`, `empty`, `membership`, `protocol`, `restore`, `time`, `wake` or `unreadable`.
     pub kind: &'static str,
     /// The leader's timestamp, if the entry has one.
     pub time: Option<SystemTime>,
@@ -107,6 +107,7 @@ impl LogEntry {
             Some(Ok(Envelope::Raise(_))) => ("protocol", 0, Vec::new()),
             Some(Ok(Envelope::Replace(_))) => ("restore", 0, Vec::new()),
             Some(Ok(Envelope::Time(millis))) => ("time", millis, Vec::new()),
+            Some(Ok(Envelope::Wake(millis))) => ("wake", millis, Vec::new()),
             Some(Ok(Envelope::Commands(body, notes))) => ("commands", notes.time, commands(&body)),
             Some(Err(_)) => ("unreadable", 0, Vec::new()),
         };

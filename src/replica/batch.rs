@@ -61,9 +61,11 @@ impl<'a> Batch<'a> {
                     protocol: entry.protocol,
                     ..Context::at(index, entry.term, entry.time)
                 };
+                let is_no_op = entry.data == envelope::NO_OP;
                 // Offsets are assigned before any command is skipped or found to repeat a key.
                 let command = |((key, data), offset)| store::Command {
                     key,
+                    is_no_op,
                     ..store::Command::new(data, Context { offset, ..context })
                 };
                 batch.proposals.extend(envelope::keyed_commands(&entry.data).zip(1..).map(command));

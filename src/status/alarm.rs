@@ -50,6 +50,8 @@ pub(crate) enum Kind {
     DigestFails,
     /// The program has dropped fields of a snapshot.
     FieldsDropped,
+    /// The deadline of a typed state has passed, and stays due.
+    TimerOverdue,
     /// A file in the data directory is damaged, and is not replaced yet.
     FileDamaged,
 }

@@ -54,6 +54,11 @@ impl Cursor {
         Self { offset: END, ..self }
     }
 
+    /// The last entry that lies before this position completely.
+    pub(crate) fn whole_entries(self) -> Index {
+        self.index.saturating_sub((self.offset != END).into())
+    }
+
     /// Whether this position precedes `other`, whether or not their terms are known.
     pub(super) fn is_before(self, other: Self) -> bool {
         (self.index, self.offset) < (other.index, other.offset)

@@ -33,6 +33,10 @@ const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempot
     wait until a day has passed since the last command with a key, apply another command, and call \
     Mailbox::snapshot_now on every node";
 
+const NOT_TYPED: &str = "Run the program that wrote the entry, and pass its typed state to Raft \
+    without a wrapper. Before you change to a Store of bytes, call Mailbox::snapshot_now on every \
+    node while no deadline is set";
+
 /// Wraps the user's Store: filters out duplicates by idempotency key, and publishes to the change
 /// feed.
 #[derive(Debug)]
@@ -126,6 +130,13 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
 
     /// Applies commands to the user's Store, and records the digests of its replies.
     async fn apply_to_store(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        // Other replicas wake their state at a no-op, and this Store would take it for a command.
+        let mut no_ops = batch.iter().filter(|c| c.is_no_op && c.handling != Handling::Skipped);
+        if let Some(no_op) = self.store.internals().is_none().then(|| no_ops.next()).flatten() {
+            let index = no_op.context.index;
+            let reason = format!("entry {index} wakes a typed state, and this Store is none");
+            return vec![Err(Error::StoreFailed { index, reason, remedy: NOT_TYPED })];
+        }
         let replies = skipping::apply(&mut *self.store, batch).await;
         match (&mut self.digests, self.store.internals()) {
             (None, _) => {}

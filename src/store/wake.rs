@@ -1,8 +1,12 @@
-//! What a typed layer reports about a batch besides its replies: the wakes, and the repeats of a
+//! What a typed layer reports besides its replies: its deadline, its wakes, and the repeats of a
 //! key (R38).
 
-use super::Context;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::SystemTime;
+
 use super::token::Token;
+use super::{Context, Store, panic_text};
+use crate::error::{Error, Result};
 use crate::types::Index;
 
 /// The wakes and the repeats in the last batch. The calls of a split entry count as one batch.
@@ -20,4 +24,28 @@ pub struct Journal {
 
 impl Journal {
     pub(crate) const NONE: &Self = &Self { entry: 0, wakes: Vec::new(), repeats: Vec::new() };
+}
+
+/// The deadline of a Store that has applied the log up to `index`, in milliseconds since 1970. It
+/// is rounded up, so that an agreed time that reaches it has reached the exact one.
+///
+/// # Errors
+/// `StoreFailed`, which stops the node.
+pub(crate) fn deadline(store: &dyn Store, index: Index) -> Result<Option<u64>> {
+    let Some(typed) = store.internals() else { return Ok(None) };
+    let reason = match catch_unwind(AssertUnwindSafe(|| typed.next_wake())) {
+        Ok(Ok(deadline)) => return Ok(deadline.map(rounded_up)),
+        Ok(Err(error)) => format!("next_wake failed: {error}"),
+        Err(panic) => format!("next_wake panicked: {}", panic_text(&*panic)),
+    };
+    Err(Error::StoreFailed {
+        index,
+        reason,
+        remedy: "Fix `next_wake` or its database, and restart",
+    })
+}
+
+fn rounded_up(time: SystemTime) -> u64 {
+    let nanos = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_nanos();
+    u64::try_from(nanos.div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }

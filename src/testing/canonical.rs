@@ -6,16 +6,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use async_trait::async_trait;
 
 use super::text::shown_pair;
 use crate::error::{Error, Result};
 use crate::lock::lock;
-use crate::store::digest::DigestView;
+use crate::store::digest::{DigestView, Internals, ReplyDigests};
 use crate::store::stream::{Capture, Snapshot};
+use crate::store::wake::Journal;
 use crate::store::{Command, Store};
 use crate::types::Index;
+use crate::types::digest::mix_bytes;
 
 /// A larger state is compared by its digest alone, and a failure does not show it. A run has
 /// thousands of states.
@@ -120,14 +123,55 @@ pub(super) async fn digest_of(store: &dyn Store) -> Result<Option<u64>> {
 /// The adapter of a `StateMachine`, with canonical replies. It answers every query with the whole
 /// state, as `Handle::read` shows it, so that the simulator can check reads.
 pub(super) struct CanonicalMachine {
-    pub(super) machine: Box<dyn Store>,
-    pub(super) canonical: Arc<Canonical>,
+    machine: Box<dyn Store>,
+    canonical: Arc<Canonical>,
+    /// Of the whole batch, which the machine gets in several calls.
+    replies: ReplyDigests,
+}
+
+impl CanonicalMachine {
+    pub(super) fn new(machine: Box<dyn Store>, canonical: Arc<Canonical>) -> Self {
+        Self { machine, canonical, replies: ReplyDigests::default() }
+    }
+}
+
+impl Internals for CanonicalMachine {
+    fn schema(&self) -> u64 {
+        0
+    }
+
+    fn reply_digests(&self) -> &ReplyDigests {
+        &self.replies
+    }
+
+    fn dropped_fields(&self) -> Option<String> {
+        None
+    }
+
+    fn next_wake(&self) -> Result<Option<SystemTime>> {
+        self.machine.internals().map_or(Ok(None), Internals::next_wake)
+    }
+
+    /// The simulator has no change feed.
+    fn journal(&self) -> &Journal {
+        Journal::NONE
+    }
 }
 
 #[async_trait]
 impl Store for CanonicalMachine {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        self.canonical.apply(&mut *self.machine, batch).await
+        let replies = self.canonical.apply(&mut *self.machine, batch).await;
+        self.replies.clear();
+        for (command, reply) in batch.iter().zip(&replies) {
+            let content = reply.as_ref().ok().map(|reply| mix_bytes(0, reply));
+            self.replies.add(command.context.index, content);
+        }
+        replies
+    }
+
+    fn internals(&self) -> Option<&dyn Internals> {
+        Some(self)
     }
 
     async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {

@@ -41,5 +41,6 @@ mod status;
 mod strangers;
 mod support;
 mod synced;
+mod timers;
 mod tls;
 mod typed;

@@ -174,6 +174,7 @@ impl<S: Store> Task<S> {
             return Ok(Restored::Failed(failed));
         }
         self.applied = index;
+        self.report_deadline()?;
         let dropped = self.store.internals().and_then(|internals| internals.dropped_fields());
         self.shared.group.set_alarm(Kind::FieldsDropped, dropped);
         Ok(Restored::Whole(size))

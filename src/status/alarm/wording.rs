@@ -138,6 +138,14 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         command: None,
     },
     Wording {
+        kind: Kind::TimerOverdue,
+        code: "timer-overdue",
+        level: Level::Degraded,
+        summary: "a timer of the state machine is overdue",
+        remedy: "remove that cause, and the timer runs by itself: docs/timers.md",
+        command: None,
+    },
+    Wording {
         kind: Kind::FileDamaged,
         code: "file-damaged",
         level: Level::Degraded,

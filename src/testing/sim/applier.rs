@@ -122,6 +122,7 @@ impl World {
             let (counts, last) = (batch.counts.clone(), batch.last);
             let entries = rest.iter().take(counts.len()).map(|entry| entry.index);
             self.oracle.emitted(id, entries, &batch, &mut self.marks);
+            self.timers.check(&batch.proposals);
             let answers = match store_fault {
                 Some(StoreFault::Panic) => Err(Box::new("injected fault") as Box<_>),
                 Some(StoreFault::Fail) => Ok(vec![Err(Error::fatal("injected fault"))]),
@@ -156,6 +157,7 @@ impl World {
             let replied = comparison::replied(m.speaks, &*r.store);
             r.input.completions.extend(replied);
             self.compare_state(id, "after applying commands");
+            self.report_deadline(id);
             self.complete(id, epoch, Event::Applied { index: last });
             rest = rest.get_mut(counts.len()..).unwrap_or_default();
         }
@@ -279,6 +281,7 @@ impl World {
             self.oracle.restored(id, index, states.map(|s| s.map_or(0, |s| mix(DIGEST, s))));
         }
         self.compare_state(id, "after restoring a snapshot");
+        self.report_deadline(id);
         self.note(|| format!("the Store of node {id} restores the snapshot at {index}"));
         self.hit(Mark::SnapshotInstalled);
         self.complete(id, epoch, Event::Installed { index });

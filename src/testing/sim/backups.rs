@@ -74,6 +74,7 @@ impl World {
         r.applied = index;
         self.note(|| format!("the Store of node {id} restores a backup at {index}"));
         self.hit(Mark::StateReplaced);
+        self.report_deadline(id);
         self.complete(id, epoch, Event::Applied { index });
         Ok(())
     }

@@ -40,7 +40,7 @@ impl Clock {
 
 impl World {
     /// The true time, in milliseconds since 1970.
-    fn true_time(&self) -> u64 {
+    pub(super) fn true_time(&self) -> u64 {
         2 * JUMP + self.now() / 1000
     }
 

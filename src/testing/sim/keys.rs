@@ -80,7 +80,10 @@ impl World {
             let context = Context::at(index, 1, 1000);
             let keyed = commands.iter().take(count as usize);
             let batch: Vec<_> = keyed
-                .map(|(key, data)| Command::new(data, context).with_key(key.as_bytes()))
+                .zip(1..)
+                .map(|((key, data), offset)| {
+                    Command::new(data, Context { offset, ..context }).with_key(key.as_bytes())
+                })
                 .collect();
             for (command, answer) in batch.iter().zip(self.apply_batch(store, index, &batch)) {
                 firsts.check_or_blame(command, &answer, flaw);

@@ -195,6 +195,7 @@ impl World {
         let running = self.assemble(id, opened)?;
         self.at(id).life = Life::Running(Box::new(running));
         self.compare_state(id, "after a start");
+        self.report_deadline(id);
         Ok(())
     }
 

@@ -120,6 +120,7 @@ mod stopping;
 mod subject;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod trace;
 mod transfers;
 mod values;
@@ -146,7 +147,7 @@ use crate::testing::watch::{Calls, patience, watched};
 /// # Errors
 /// The rule that was broken.
 pub fn run(plan: &Plan) -> Result<Report, Box<Failure>> {
-    run_traced(plan, subject::mixed(plan), Trace::default())
+    run_traced(plan, timers::own_subject(plan), Trace::default())
 }
 
 /// The same with a trace of everything that happens, in the failure or next to the report.
@@ -154,7 +155,7 @@ pub fn run(plan: &Plan) -> Result<Report, Box<Failure>> {
 /// # Errors
 /// The rule that was broken.
 pub fn replay(plan: &Plan) -> Result<(Report, String), Box<Failure>> {
-    replay_with(plan, subject::mixed(plan))
+    replay_with(plan, timers::own_subject(plan))
 }
 
 /// Runs a plan with a user's Store and workload.

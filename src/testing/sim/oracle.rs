@@ -41,7 +41,7 @@ pub(super) struct Oracle {
     /// For each committed entry, the term of the first node that knew it to be committed. Leaders
     /// of earlier terms need not hold it, even if their votes arrive late.
     known_in: BTreeMap<Index, Term>,
-    /// The commands of each committed entry that a Store was given.
+    /// The commands of each committed entry that a Store was given. A no-op has none.
     pub(super) log: BTreeMap<Index, Vec<Bytes>>,
     /// The state in each backup, by its number.
     pub(super) backups: BTreeMap<u64, Vec<u8>>,
@@ -351,7 +351,7 @@ impl Oracle {
         for p in &batch.proposals {
             let data = Bytes::copy_from_slice(p.data);
             let data = p.key.and_then(|key| envelope::with_key(key, p.data).ok()).unwrap_or(data);
-            entries.entry(p.context.index).or_default().push(data);
+            entries.entry(p.context.index).or_default().extend((!p.is_no_op).then_some(data));
         }
         for (index, commands) in entries {
             let Some(disk) = self.disks.get(&id) else { continue };

@@ -27,6 +27,7 @@ impl World {
         self.run_until(self.plan.get(Knob::Seconds) * SECOND);
         self.heal();
         self.demand_progress();
+        self.demand_wakes();
         self.demand_rest();
         self.demand_answers();
         self.mark_releases(&self.members_up());

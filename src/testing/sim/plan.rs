@@ -108,6 +108,7 @@ knobs! {
     WrongClock "wrong_clock" 0 "0: all clocks are right; n: the clock of node n jumps an hour ahead and behind.";
     Weights "weights" 0 "1: the founding members have different leader weights; 0: none has one.";
     Resync "resync" 0 "Mean milliseconds between resyncs, in which a node takes the state of another one.";
+    Timers "timers" 0 "1: the simulator's own Store is a typed state with leases that expire; no seed draws it.";
 }
 
 /// The knobs that are faults. Each can be off.

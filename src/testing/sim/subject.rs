@@ -95,7 +95,7 @@ impl Subject {
                 return as_on_a_node(store);
             }
             note_state_machine();
-            as_on_a_node(CanonicalMachine { machine: Box::new(store), canonical: shared.clone() })
+            as_on_a_node(CanonicalMachine::new(Box::new(store), shared.clone()))
         };
         let command = move |rng: &mut Rng, _| {
             let command = command(rng);

@@ -101,7 +101,7 @@ impl World {
     }
 
     /// I12, second half: the answers are those of one replica.
-    fn replay(&self, replica: &mut dyn Store) {
+    fn replay<'a>(&'a self, replica: &mut dyn Store) {
         let mut writes: BTreeMap<Index, Vec<&Record>> = BTreeMap::new();
         let mut reads: BTreeMap<Index, Vec<&Record>> = BTreeMap::new();
         for record in &self.clients.done {
@@ -134,7 +134,13 @@ impl World {
             };
             let context = self.oracle.contexts.get(index).copied();
             let context = context.unwrap_or_else(|| Context::at(*index, 0, 0));
-            let batch: Vec<_> = commands.iter().map(|c| self.clients.command(c, context)).collect();
+            let command = |(c, offset): (&'a Bytes, _)| {
+                self.clients.command(c, Context { offset, ..context })
+            };
+            let mut batch: Vec<_> = commands.iter().zip(1..).map(command).collect();
+            if batch.is_empty() {
+                batch.push(Command { is_no_op: true, ..Command::new(&[], context) });
+            }
             let answers = self.apply_batch(replica, *index, &batch);
             batch.iter().zip(&answers).for_each(|(command, answer)| firsts.check(command, answer));
             let asked = writes.remove(index).unwrap_or_default();

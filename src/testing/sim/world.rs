@@ -22,6 +22,7 @@ use super::report::Stats;
 use super::schedule::{MS, Schedule, Time};
 use super::stopping::Cause;
 use super::subject::Subject;
+use super::timers::Timers;
 use super::trace::Trace;
 use super::transfers::Transfers;
 use crate::config::Config;
@@ -97,6 +98,7 @@ pub(super) struct World {
     pub(super) churn: Churn,
     pub(super) nemesis: Nemesis,
     pub(super) oracle: Oracle,
+    pub(super) timers: Timers,
     pub(super) marks: Marks,
     pub(super) stats: Stats,
     pub(super) trace: Trace,
@@ -126,6 +128,7 @@ impl World {
             churn: Churn::default(),
             nemesis: Nemesis::default(),
             oracle: Oracle::default(),
+            timers: Timers::default(),
             marks: Marks::default(),
             stats: Stats::default(),
             trace,
