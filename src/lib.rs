@@ -45,7 +45,8 @@
 //! | call a state machine in your own types | [`typed::Handle`] |
 //! | call a cluster from outside | `Client` and `Handle::serve_clients`, with the feature `client` |
 //! | choose how fresh a read must be | [`Consistency`], [`Answer`] |
-//! | follow what is applied | [`Mailbox::changes`], [`Change`], [`Missed`] |
+//! | follow what is applied | [`Mailbox::changes`], [`Change`], [`Missed`]; typed: [`typed::Handle::changes`], [`Cursor`] |
+//! | act at a time, fence, or work on the leader | [`StateMachine::wake`], [`Token`], [`Mailbox::while_leading`] |
 //! | keep your state in a database | [`DurableStore`], [`Durable`], [`Mark`] |
 //! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`], [`BoxError`] |
 //! | see how the cluster is | [`Status`], [`MemberStatus`], [`Health`], [`Level`], [`Problem`], [`Role`], [`StatusPage`] |
@@ -152,6 +153,10 @@ mod manual {
     struct Guarantees;
     #[doc = include_str!("../docs/election.md")]
     struct Election;
+    #[doc = include_str!("../docs/timers.md")]
+    struct Timers;
+    #[doc = include_str!("../docs/watching.md")]
+    struct Watching;
     #[doc = include_str!("../docs/operations.md")]
     struct Operations;
     #[doc = include_str!("../docs/monitoring.md")]

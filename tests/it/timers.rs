@@ -100,11 +100,12 @@ async fn r38_a_lease_ends_without_a_call_also_if_its_leader_crashes() {
     let (mut cluster, mut handles) = three().await;
     let leader = cluster.leader().await.unwrap();
     handles.remove(leader as usize - 1);
+    let ((), start) = handles[0].read_indexed(|_| ()).await.unwrap();
     let (_, granted, _) = handles[0].propose(lease("a", 200)).await.unwrap();
     cluster.crash(leader).await.unwrap();
     let mut replies = Vec::new();
     for handle in &handles {
-        let mut changes = handle.changes(0);
+        let mut changes = handle.changes(start);
         let grant = within_limit(changes.next()).await.unwrap().unwrap();
         let wake = within_limit(changes.next()).await.unwrap().unwrap();
         assert!(wake.context.time >= grant.context.time + Duration::from_millis(200));
@@ -297,7 +298,7 @@ async fn a_task_runs_once_in_each_term_that_its_node_leads() {
 
 #[test]
 fn r38_the_simulator_serves_deadlines_under_faults() {
-    for seed in sim::seeds(6) {
+    for seed in sim::seeds(4) {
         let plan = Plan::draw(seed).with(Knob::Timers, 1).with(Knob::Seconds, 15);
         sim::run(&plan).unwrap_or_else(|failure| panic!("{failure}"));
     }

@@ -41,7 +41,7 @@ async fn a_consumer_resumes_on_any_node_also_in_the_middle_of_an_entry() {
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_restart_only_a_consumer_that_lacks_a_change_has_missed_one() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, handle) = single(on_disk(&dir));
+    let (node, handle) = single::<false>(on_disk(&dir));
     node.until(|s| s.protocol >= 3).await;
     propose_together(&node, &["a", "b"]).await;
     let (_, middle) = next(&handle, 0).await.unwrap();
@@ -53,7 +53,7 @@ async fn after_a_restart_only_a_consumer_that_lacks_a_change_has_missed_one() {
     let through = node.snapshot_now().await.unwrap();
     assert!(through > end.index());
     node.stop().await;
-    let (node, handle) = single(on_disk(&dir));
+    let (node, handle) = single::<false>(on_disk(&dir));
     handle.propose(lease("c", HOUR)).await.unwrap();
     assert_eq!(next(&handle, end).await.unwrap().0, "c");
     assert_eq!(next(&handle, middle).await, Err(Missed { through }));
@@ -67,14 +67,15 @@ async fn r37_after_a_recovery_a_lost_position_is_refused_and_tokens_still_grow()
     handle.propose(lease("kept", HOUR)).await.unwrap();
     node.stop().await;
     copy(dir.path(), survivor.path());
-    let (node, handle) = single(on_disk(&dir));
+    let (node, handle) = single::<false>(on_disk(&dir));
     for _ in 0..10 {
         handle.propose(lease("lost", HOUR)).await.unwrap();
     }
     let lost = handle.changes(0).skip(10).next().await.unwrap().unwrap();
     node.stop().await;
-    offline::recover(&survivor, &RecoverOptions::default()).unwrap();
-    let (node, handle) = single(on_disk(&survivor));
+    offline::recover(&survivor, &RecoverOptions { force: true, ..RecoverOptions::default() })
+        .unwrap();
+    let (node, handle) = single::<false>(on_disk(&survivor));
     let (_, token, _) = handle.propose(lease("new", HOUR)).await.unwrap();
     assert!(node.read_index().await.unwrap() < lost.context.index, "indices are used again");
     assert!(token > lost.context.token());
