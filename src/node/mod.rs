@@ -58,6 +58,7 @@ mod vitals;
 use self::core::Core;
 use crate::error::Leader;
 use crate::reply::Reply;
+use crate::types::Index;
 use crate::zoo::{self, Bug};
 use effect::{Effect, Forward, Job};
 use event::{Applied, Event, Read};
@@ -132,10 +133,7 @@ impl Node {
             E::Unreachable { peer } => core.raw.report_unreachable(peer),
             E::Links(links) => self.vitals.links = links,
             E::Persisted { number } => self.on_persisted(number),
-            E::Applied { index } => {
-                core.store.applied = core.store.applied.max(index);
-                comparer.on_applied(index);
-            }
+            E::Applied { index } => self.on_applied(index),
             E::Replied { index, digest } => comparer.on_replied(index, digest),
             E::Deadline(deadline) => self.timers.on_deadline(deadline),
             E::HasNoCommands { after, through, reply } => {
@@ -146,10 +144,7 @@ impl Node {
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
             E::FreeSpace(space) => backpressure::on_log_measured(core, space),
             E::Resources(resources) => self.on_resources(resources),
-            E::Installed { index } => {
-                snapshots::on_installed(core, index);
-                comparer.on_installed(index);
-            }
+            E::Installed { index } => self.on_installed(index),
             E::SnapshotBuilt { meta } => snapshots.on_built(core, meta),
             E::SnapshotFailed { reason } => self.on_snapshot_failed(reason),
             E::CaptureReplaced => snapshots.on_capture_replaced(),
@@ -207,6 +202,16 @@ impl Node {
             self.checked.check(&mut self.core);
         }
         self.core.take_effects(out);
+    }
+
+    fn on_applied(&mut self, index: Index) {
+        self.core.store.applied = self.core.store.applied.max(index);
+        self.comparer.on_applied(index);
+    }
+
+    fn on_installed(&mut self, index: Index) {
+        snapshots::on_installed(&mut self.core, index);
+        self.comparer.on_installed(index);
     }
 
     fn on_read(&mut self, read: Read) {
