@@ -129,7 +129,8 @@ async fn r38_one_entry_serves_a_deadline_and_an_idle_node_appends_none() {
     let bytes = node.changes(0);
     node.stop().await;
     assert_eq!(bytes.count().await, 2, "the feed of bytes has only the commands");
-    let kinds: Vec<_> = offline::entries(&dir, ..).unwrap().map(|entry| entry.kind).collect();
+    let kinds: Vec<_> =
+        offline::entries(&dir, ..).unwrap().map(|entry| entry.unwrap().kind).collect();
     assert!(kinds.ends_with(&["commands", "commands", "wake"]), "{kinds:?}");
 }
 

@@ -56,7 +56,9 @@ impl World {
     pub(super) fn report_deadline(&mut self, id: NodeId) {
         let found = self.deadline_of(id).filter(|_| !self.timers.is_off);
         self.timers.deadlines.extend(found);
-        if let Some(r) = self.at(id).running() {
+        // A run without deadlines gets no such event, which would change what its seed does.
+        let has_deadlines = !self.timers.deadlines.is_empty();
+        if let Some(r) = self.at(id).running().filter(|_| has_deadlines) {
             r.input.completions.push(Event::Deadline(found.map(|(_, deadline)| deadline)));
         }
     }
