@@ -130,8 +130,7 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
         for table in tables::replicated(M::TABLES) {
             table.swap_in(&batch.tx.tx)?;
         }
-        // After a crash, a backup can be restored again over a later state. The log then repeats
-        // what followed it.
+        // The hook needs the state from before the backup, not a later one.
         let is_behind = read_mark::<M>(&old)?.is_some_and(|own| own.index() < mark.index());
         if let Some(hooks) = M::PREDECESSOR.filter(|_| is_behind && !snapshot.is_of_replica()) {
             batch.tx.run(|new| Ok(hooks.restored_backup(&old, new)?))?;

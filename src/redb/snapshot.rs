@@ -164,6 +164,10 @@ impl Rows<'_> {
         key: Vec<u8>,
         value: Vec<u8>,
     ) -> Result<(), BoxError> {
+        if !table.check(&key, &value) {
+            let name = table.table_name();
+            return Err(format!("a row of the table {name:?} does not decode as its types").into());
+        }
         self.bytes += size_of::<Row>() + key.len() + value.len();
         self.pending.push(Row { table, key, value });
         if self.bytes < SYNC_BYTES { Ok(()) } else { self.flush() }

@@ -3,6 +3,8 @@
 //! Invariant: after [`prepare`], the database has exactly the listed tables and those of the
 //! library. So no row can be missing from a snapshot.
 
+use std::panic::catch_unwind;
+
 use redb::{
     Key, MultimapTableDefinition, MultimapTableHandle, ReadTransaction, ReadableMultimapTable,
     ReadableTable, ReadableTableMetadata, TableDefinition, TableHandle, Value, WriteTransaction,
@@ -44,6 +46,9 @@ pub(super) trait Untyped {
     /// Inserts rows into the table with this name and these types, which it creates if necessary.
     fn fill(&self, tx: &WriteTransaction, name: &str, rows: Pairs<'_, '_>) -> Result<(), BoxError>;
 
+    /// Whether these bytes are a row of its types.
+    fn check(&self, key: &[u8], value: &[u8]) -> bool;
+
     /// Removes the rows with this key.
     fn erase(&self, tx: &WriteTransaction, key: &[u8]) -> Result<(), BoxError>;
 
@@ -75,6 +80,10 @@ impl<K: Key, V: Value> Untyped for TableDefinition<'static, K, V> {
             table.insert(K::from_bytes(key), V::from_bytes(value))?;
         }
         Ok(())
+    }
+
+    fn check(&self, key: &[u8], value: &[u8]) -> bool {
+        decodes::<K>(key) && decodes::<V>(value)
     }
 
     fn erase(&self, tx: &WriteTransaction, key: &[u8]) -> Result<(), BoxError> {
@@ -115,6 +124,10 @@ impl<K: Key, V: Key> Untyped for MultimapTableDefinition<'static, K, V> {
         Ok(())
     }
 
+    fn check(&self, key: &[u8], value: &[u8]) -> bool {
+        decodes::<K>(key) && decodes::<V>(value)
+    }
+
     fn erase(&self, tx: &WriteTransaction, key: &[u8]) -> Result<(), BoxError> {
         tx.open_multimap_table(*self)?.remove_all(K::from_bytes(key))?;
         Ok(())
@@ -125,6 +138,12 @@ impl<K: Key, V: Key> Untyped for MultimapTableDefinition<'static, K, V> {
         let name = staged(self.name());
         Ok(tx.rename_multimap_table(MultimapTableDefinition::<K, V>::new(&name), *self)?)
     }
+}
+
+/// redb's decoders have no errors: they panic.
+fn decodes<V: Value>(bytes: &[u8]) -> bool {
+    V::fixed_width().is_none_or(|width| width == bytes.len())
+        && catch_unwind(|| drop(V::from_bytes(bytes))).is_ok()
 }
 
 pub(super) fn staged(table: &str) -> String {

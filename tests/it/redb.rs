@@ -267,6 +267,9 @@ async fn rows_in_a_table_that_is_not_listed_with_its_types_are_refused() {
     Stored::<Other<0>>::check_snapshot(&mut snapshot(1, &bytes)).unwrap();
     let retyped = Stored::<Other<1>>::check_snapshot(&mut snapshot(1, &bytes));
     assert_fails(retyped, "maps u64 to u64 in the snapshot, and u64 to &str in this program");
+    // The value of the only row is cut from eight bytes to seven.
+    let short = [&bytes[..bytes.len() - 10], &[7; 8], &[0]].concat();
+    assert_fails(<Stored>::check_snapshot(&mut snapshot(1, &short)), "does not decode");
     drop(bank.store);
     // Empty tables are no reason to refuse.
     raftline::redb::open(bank.dir.path(), Other::<0>).unwrap();

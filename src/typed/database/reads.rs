@@ -34,7 +34,8 @@ impl<R> Pool<R> {
     }
 }
 
-/// A handle's link to a database. It is weak, so the database is closed when its node has stopped.
+/// A handle's link to a database. It is weak, so the database is closed once its node has stopped
+/// and the running reads have returned.
 pub(crate) type Link<R> = Weak<Pool<R>>;
 
 /// A backend whose state machine answers queries.
