@@ -90,6 +90,8 @@ mod raft;
 #[cfg(feature = "redb")]
 pub mod redb;
 mod snapshot;
+#[cfg(feature = "sqlite")]
+pub mod sqlite;
 mod status_page;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -147,6 +149,9 @@ mod manual {
     #[cfg(feature = "redb")]
     #[doc = include_str!("../docs/databases.md")]
     struct Databases;
+    #[cfg(feature = "sqlite")]
+    #[doc = include_str!("../docs/sqlite.md")]
+    struct Sqlite;
     #[doc = include_str!("../docs/bootstrap.md")]
     struct Bootstrap;
     #[doc = include_str!("../docs/guarantees.md")]

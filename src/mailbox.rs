@@ -159,6 +159,12 @@ impl Mailbox {
         Ok(self.await_proposal(waiter, left).await.map_err(legacy::keyed_error)?.into())
     }
 
+    /// [`Status::program_version`], without a call to the event loop.
+    #[cfg(feature = "sqlite")]
+    pub(crate) fn program_version(&self) -> u32 {
+        self.group.status.borrow().program_version
+    }
+
     /// Waits until every member knows these versions of the protocol and of the user's program.
     /// Returns what is left of the deadline.
     pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {

@@ -397,7 +397,8 @@ impl SnapshotWriter {
         self.finish_as(None)
     }
 
-    fn finish_as(mut self, path: Option<PathBuf>) -> Result<SnapshotMeta, StorageError> {
+    /// As [`SnapshotWriter::finish`], under another name in the same directory if `path` is set.
+    pub(crate) fn finish_as(mut self, path: Option<PathBuf>) -> Result<SnapshotMeta, StorageError> {
         if self.received {
             self.cursor.check_end(&self.meta).map_err(|why| self.mismatch(why))?;
         }

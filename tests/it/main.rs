@@ -37,6 +37,7 @@ mod resync;
 mod scrub;
 mod skip;
 mod slow_store;
+mod sqlite;
 mod status;
 mod strangers;
 mod support;

@@ -1,0 +1,166 @@
+//! Replaces the SQL functions whose results would differ between replicas.
+//!
+//! The functions are overridden rather than denied by the authorizer, which does not see the
+//! defaults of columns. Their results are part of the replicated state, so they must never change
+//! from one release to the next.
+
+use std::cell::OnceCell;
+
+use rusqlite::functions::{self, FunctionFlags};
+use rusqlite::types::{Value, ValueRef};
+use rusqlite::{Connection, Result, params_from_iter};
+
+use super::guard::{Agreed, Guard};
+
+/// The date functions, with the position of the first time value and the number of time values.
+/// Modifiers follow them.
+pub(super) const DATES: &[(&str, usize, usize)] = &[
+    ("date", 0, 1),
+    ("time", 0, 1),
+    ("datetime", 0, 1),
+    ("julianday", 0, 1),
+    ("unixepoch", 0, 1),
+    ("strftime", 1, 1),
+    ("timediff", 0, 2),
+];
+/// The functions behind `CURRENT_DATE` and the like, and the date function that each stands for.
+const CURRENT: &[(&str, &str)] =
+    &[("current_date", "date"), ("current_time", "time"), ("current_timestamp", "datetime")];
+/// Functions that describe this process, build or file.
+const LOCAL: &[&str] = &[
+    "fts5_source_id",
+    "load_extension",
+    "sqlite_compileoption_get",
+    "sqlite_compileoption_used",
+    "sqlite_offset",
+    "sqlite_source_id",
+    "sqlite_version",
+    "total_changes",
+];
+/// The largest result of `randomblob`. A larger argument refuses the command.
+const MAX_RANDOM_BYTES: i64 = 16 << 20;
+
+const VARYING: FunctionFlags = FunctionFlags::SQLITE_UTF8.union(FunctionFlags::SQLITE_INNOCUOUS);
+/// Indexes and generated columns accept only such functions.
+const DETERMINISTIC: FunctionFlags = VARYING.union(FunctionFlags::SQLITE_DETERMINISTIC);
+
+pub(super) fn install(db: &Connection, guard: &Guard) -> Result<()> {
+    for &name in LOCAL {
+        let guard = guard.clone();
+        db.create_scalar_function(name, -1, VARYING, move |_| -> Result<bool> {
+            Err(guard.violate(format!("{name}() differs between replicas: use it in reads only")))
+        })?;
+    }
+    let own = guard.clone();
+    db.create_scalar_function("random", 0, VARYING, move |_| {
+        let mut bytes = [0; 8];
+        with_agreed(&own, "random()", |agreed| agreed.fill(&mut bytes))?;
+        // As in SQLite, `abs(random())` never overflows.
+        Ok(i64::from_le_bytes(bytes).max(-i64::MAX))
+    })?;
+    let own = guard.clone();
+    db.create_scalar_function("randomblob", 1, VARYING, move |call| {
+        let length = call.get::<Option<i64>>(0)?.unwrap_or(1).max(1);
+        if length > MAX_RANDOM_BYTES {
+            return Err(own.violate(format!("randomblob() is limited to {MAX_RANDOM_BYTES} bytes")));
+        }
+        let mut bytes = vec![0; length as usize];
+        with_agreed(&own, "randomblob()", |agreed| agreed.fill(&mut bytes))?;
+        Ok(bytes)
+    })?;
+    for &(name, first, count) in DATES {
+        let builtin = Builtin { name, guard: guard.clone(), db: OnceCell::new() };
+        db.create_scalar_function(name, -1, DETERMINISTIC, move |call| {
+            builtin.with_agreed_time(call, first, count)
+        })?;
+    }
+    for &(keyword, name) in CURRENT {
+        let builtin = Builtin { name, guard: guard.clone(), db: OnceCell::new() };
+        db.create_scalar_function(keyword, 0, VARYING, move |_| {
+            builtin.evaluate(&[builtin.now()?])
+        })?;
+    }
+    Ok(())
+}
+
+fn with_agreed<T>(guard: &Guard, what: &str, read: impl FnOnce(&mut Agreed) -> T) -> Result<T> {
+    let value = guard.call().agreed.as_mut().map(read);
+    value.ok_or_else(|| guard.violate(format!("{what} is not available in next_wake")))
+}
+
+/// One of SQLite's own date functions. An override hides it, so it runs on another connection.
+struct Builtin {
+    name: &'static str,
+    guard: Guard,
+    db: OnceCell<Connection>,
+}
+
+impl Builtin {
+    fn query(&self, sql: &str, arguments: &[Value]) -> Result<Value> {
+        let db = match self.db.get() {
+            Some(db) => db,
+            None => Connection::open_in_memory().map(|db| self.db.get_or_init(|| db))?,
+        };
+        db.prepare_cached(sql)?.query_row(params_from_iter(arguments), |row| row.get(0))
+    }
+
+    fn evaluate(&self, arguments: &[Value]) -> Result<Value> {
+        let sql = format!("SELECT {}({})", self.name, vec!["?"; arguments.len()].join(","));
+        self.query(&sql, arguments)
+    }
+
+    /// The agreed time as a time value.
+    fn now(&self) -> Result<Value> {
+        let millis = with_agreed(&self.guard, "the current time", |agreed| agreed.millis)?;
+        let sql = "SELECT strftime('%Y-%m-%d %H:%M:%f', ? / 1000.0, 'unixepoch')";
+        self.query(sql, &[Value::Integer(millis)])
+    }
+
+    fn with_agreed_time(
+        &self,
+        call: &functions::Context<'_>,
+        first: usize,
+        count: usize,
+    ) -> Result<Value> {
+        let mut arguments: Vec<_> = (0..call.len()).map(|n| owned(call.get_raw(n))).collect();
+        if arguments.len() == first {
+            arguments.push(Value::Text("now".to_owned()));
+        }
+        if arguments.iter().skip(first + count).any(|value| is(value, &["localtime", "utc"])) {
+            let reason = "'localtime' and 'utc' depend on the time zone of a node: store UTC, and \
+                convert it in reads";
+            return Err(self.guard.violate(reason.to_owned()));
+        }
+        let is_now = |value: &Value| is(value, &["now", "subsec", "subsecond"]);
+        if !arguments.iter().skip(first).take(count).any(is_now) {
+            return self.evaluate(&arguments);
+        }
+        let now = self.now()?;
+        self.guard.call().used_now.insert(self.name);
+        if count == 1 && arguments.get(first).is_some_and(|value| !is(value, &["now"])) {
+            arguments.push(Value::Text("subsec".to_owned()));
+        }
+        let times = arguments.iter_mut().skip(first).take(count);
+        times.filter(|value| is_now(value)).for_each(|value| value.clone_from(&now));
+        self.evaluate(&arguments)
+    }
+}
+
+/// The date functions read a blob as text.
+fn owned(value: ValueRef<'_>) -> Value {
+    match value {
+        ValueRef::Null => Value::Null,
+        ValueRef::Integer(integer) => Value::Integer(integer),
+        ValueRef::Real(real) => Value::Real(real),
+        ValueRef::Text(bytes) | ValueRef::Blob(bytes) => {
+            Value::Text(String::from_utf8_lossy(bytes).into_owned())
+        }
+    }
+}
+
+/// Whether SQLite reads this argument as one of these words.
+fn is(value: &Value, words: &[&str]) -> bool {
+    let Value::Text(text) = value else { return false };
+    let text = text.split('\0').next().unwrap_or_default();
+    words.iter().any(|word| word.eq_ignore_ascii_case(text))
+}

@@ -1,0 +1,255 @@
+//! Restricts the SQL of a program to what is the same on every replica.
+//!
+//! Invariants:
+//! - The program never ends the library's transaction, and never changes a connection's settings.
+//! - A violation is recorded, so it refuses the command even if the program ignores the error.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::UNIX_EPOCH;
+
+use rusqlite::Connection;
+use rusqlite::hooks::{Action, AuthAction, AuthContext, Authorization};
+use sha2::{Digest as _, Sha256};
+
+use super::errors::note_rollback;
+use crate::store::Context;
+
+/// The names of the library's tables and savepoints begin with this.
+const RESERVED: &str = "raftline_";
+
+/// Pragmas that describe the schema. Their argument is a name, not a new value.
+const DESCRIBING: &[&str] = &[
+    "foreign_key_check",
+    "foreign_key_list",
+    "index_info",
+    "index_list",
+    "index_xinfo",
+    "table_info",
+    "table_xinfo",
+];
+/// Pragmas that the FTS and R-tree modules read.
+const OF_MODULES: &[&str] = &["data_version", "page_size"];
+/// Tables that expose the layout of the file, or the state of the connection.
+const LOCAL_TABLES: &[&str] = &["dbstat", "sqlite_dbpage", "sqlite_memstat", "sqlite_stmt"];
+
+/// The origin of the SQL that a connection is running.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Mode {
+    #[default]
+    Library,
+    Migration,
+    /// `apply`, `wake` or `next_wake`.
+    Command,
+    /// A read on another connection. Its result is not replicated.
+    Read,
+}
+
+/// The time and the random numbers of one command.
+#[derive(Debug)]
+pub(super) struct Agreed {
+    pub(super) millis: i64,
+    seed: u64,
+    /// The number of random blocks that were drawn.
+    drawn: u64,
+}
+
+impl Agreed {
+    pub(super) fn new(context: &Context) -> Self {
+        let millis = context.time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        Self { millis: i64::try_from(millis).unwrap_or(i64::MAX), seed: context.seed(), drawn: 0 }
+    }
+
+    /// The bytes become part of the state, so this must never change.
+    pub(super) fn fill(&mut self, bytes: &mut [u8]) {
+        for chunk in bytes.chunks_mut(32) {
+            let input = [self.seed.to_le_bytes(), self.drawn.to_le_bytes()];
+            let block = Sha256::digest(input.as_flattened());
+            chunk.iter_mut().zip(block).for_each(|(byte, random)| *byte = random);
+            self.drawn += 1;
+        }
+    }
+}
+
+/// The state of one call into the program.
+#[derive(Debug, Default)]
+pub(super) struct Call {
+    pub(super) mode: Mode,
+    /// None if the call has no log entry.
+    pub(super) agreed: Option<Agreed>,
+    /// The date functions that were evaluated with the current time.
+    pub(super) used_now: BTreeSet<&'static str>,
+    /// The first violation.
+    pub(super) violation: Option<String>,
+    /// Whether SQLite has rolled the whole transaction back.
+    pub(super) is_aborted: bool,
+}
+
+/// Shared between a connection's callbacks and its owner.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Guard(Arc<Mutex<Call>>);
+
+impl Guard {
+    pub(super) fn install(db: &mut Connection) -> rusqlite::Result<Self> {
+        let guard = Self::default();
+        let own = guard.clone();
+        db.authorizer(Some(move |context: AuthContext<'_>| {
+            let mut call = own.call();
+            match forbidden(call.mode, &context.action) {
+                Some(reason) => {
+                    call.violation.get_or_insert(reason);
+                    Authorization::Deny
+                }
+                None => Authorization::Allow,
+            }
+        }))
+        .into_result()?;
+        // After `OR ROLLBACK`, a further statement of the command would commit by itself.
+        let own = guard.clone();
+        db.commit_hook(Some(move || matches!(own.call().mode, Mode::Migration | Mode::Command)))
+            .into_result()?;
+        let own = guard.clone();
+        db.rollback_hook(Some(move || {
+            if !std::mem::replace(&mut own.call().is_aborted, true) {
+                note_rollback();
+            }
+        }))
+        .into_result()?;
+        let own = guard.clone();
+        db.update_hook(Some(move |action, _: &str, table: &str, rowid| {
+            if rowid == i64::MAX && action != Action::SQLITE_DELETE {
+                own.violate(largest_rowid(table));
+            }
+        }))
+        .into_result()?;
+        Ok(guard)
+    }
+
+    pub(super) fn call(&self) -> MutexGuard<'_, Call> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a violation, and returns it as the error of an SQL function.
+    pub(super) fn violate(&self, reason: String) -> rusqlite::Error {
+        self.call().violation.get_or_insert_with(|| reason.clone());
+        rusqlite::Error::UserFunctionError(reason.into())
+    }
+
+    /// Runs `work` with the restrictions of `mode`, and returns what was recorded meanwhile.
+    pub(super) fn restrict<T>(
+        &self,
+        mode: Mode,
+        agreed: Option<Agreed>,
+        work: impl FnOnce() -> T,
+    ) -> (T, Call) {
+        /// Lifts the restrictions after a panic too, so that the library can roll back.
+        struct Lift<'a>(&'a Guard);
+        impl Drop for Lift<'_> {
+            fn drop(&mut self) {
+                self.0.call().mode = Mode::Library;
+            }
+        }
+        *self.call() = Call { mode, agreed, ..Call::default() };
+        let _lift = Lift(self);
+        let result = work();
+        let call = std::mem::take(&mut *self.call());
+        (result, call)
+    }
+}
+
+/// The methods that install hooks return `()` in older versions of rusqlite.
+trait IntoResult {
+    fn into_result(self) -> rusqlite::Result<()>;
+}
+
+impl IntoResult for () {
+    fn into_result(self) -> rusqlite::Result<()> {
+        Ok(())
+    }
+}
+
+impl IntoResult for rusqlite::Result<()> {
+    fn into_result(self) -> Self {
+        self
+    }
+}
+
+pub(super) fn largest_rowid(table: &str) -> String {
+    format!(
+        "a row of {table} has the largest possible rowid, after which SQLite picks rowids at \
+         random: use a smaller one, or a table WITHOUT ROWID"
+    )
+}
+
+pub(super) fn is_reserved(name: &str) -> bool {
+    name.get(..RESERVED.len()).is_some_and(|start| start.eq_ignore_ascii_case(RESERVED))
+}
+
+fn is_one_of(name: &str, names: &[&str]) -> bool {
+    names.iter().any(|listed| listed.eq_ignore_ascii_case(name))
+}
+
+/// Why this action is not allowed, or None if it is.
+fn forbidden(mode: Mode, action: &AuthAction<'_>) -> Option<String> {
+    use AuthAction as A;
+    let reserved = |name: &str| {
+        is_reserved(name).then(|| format!("{name} is reserved, as is every name with {RESERVED}"))
+    };
+    let schema_change = |name: &str| match mode {
+        Mode::Migration => reserved(name),
+        _ => Some(format!("the schema of {name} can only be changed by a migration")),
+    };
+    if mode == Mode::Library {
+        return None;
+    }
+    match *action {
+        A::Select | A::Recursive | A::Function { .. } | A::Reindex { .. } => None,
+        A::Read { table_name, column_name } => {
+            // `DROP` reads the root page.
+            let is_root = column_name == "rootpage" && table_name.starts_with("sqlite_");
+            let is_local =
+                is_one_of(table_name, LOCAL_TABLES) || (is_root && mode == Mode::Command);
+            match is_local && mode != Mode::Read {
+                true => {
+                    Some(format!("{table_name} differs between replicas: use it in reads only"))
+                }
+                false => reserved(table_name),
+            }
+        }
+        A::Insert { table_name } | A::Update { table_name, .. } | A::Delete { table_name } => {
+            reserved(table_name)
+        }
+        A::Savepoint { savepoint_name, .. } => reserved(savepoint_name),
+        A::CreateTable { table_name: name }
+        | A::CreateVtable { table_name: name, .. }
+        | A::CreateIndex { table_name: name, .. }
+        | A::CreateTrigger { table_name: name, .. }
+        | A::CreateView { view_name: name }
+        | A::AlterTable { table_name: name, .. }
+        | A::DropTable { table_name: name }
+        | A::DropVtable { table_name: name, .. }
+        | A::DropIndex { table_name: name, .. }
+        | A::DropTrigger { table_name: name, .. }
+        | A::DropView { view_name: name } => schema_change(name),
+        A::Pragma { pragma_name, pragma_value } => {
+            let reads = is_one_of(pragma_name, DESCRIBING)
+                || (pragma_value.is_none() && is_one_of(pragma_name, OF_MODULES))
+                // `ALTER TABLE` runs it.
+                || (mode != Mode::Command && is_one_of(pragma_name, &["quick_check"]))
+                || (mode == Mode::Read && is_one_of(pragma_name, &["integrity_check"]));
+            (!reads).then(|| format!("PRAGMA {pragma_name} is not allowed: it is not replicated"))
+        }
+        A::Transaction { .. } => {
+            Some("BEGIN, COMMIT and ROLLBACK are not allowed: use a SAVEPOINT".to_owned())
+        }
+        A::Analyze { .. } => Some(
+            "ANALYZE is not allowed: its statistics depend on the build of SQLite, and change the \
+             order of rows"
+                .to_owned(),
+        ),
+        _ => Some(TEMPORARY.to_owned()),
+    }
+}
+
+pub(super) const TEMPORARY: &str =
+    "temporary objects and attached databases are not allowed: they are not replicated";

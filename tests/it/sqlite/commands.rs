@@ -1,0 +1,160 @@
+//! What a command may do, and what a refused one leaves behind.
+
+use raftline::{Error, sqlite};
+
+use super::{Program, Replica, assert_refused};
+use crate::support::assert_contains;
+
+#[tokio::test]
+async fn a_refused_command_rolls_back_alone_however_entries_are_batched() {
+    let add = |name: &str| format!("INSERT INTO items(name) VALUES('{name}') RETURNING id");
+    let after = |sql: &str| format!("INSERT INTO texts VALUES('undone'); {sql}");
+    let duplicate = "INSERT OR ROLLBACK INTO items(name) VALUES('a')";
+    let steps = [
+        (add("a"), Ok("1")),
+        (after(&add("a")), Err("UNIQUE")),
+        ("INSERT INTO texts VALUES('kept')".to_owned(), Ok("")),
+        ("SELECT last_insert_rowid(), changes()".to_owned(), Ok("0 0")),
+        (after(duplicate), Err("UNIQUE")),
+        (add("b"), Ok("2")),
+        (after(&add("forbidden")), Err("forbidden name")),
+        // The second statement runs outside of any transaction.
+        (format!("try {duplicate}; try INSERT INTO days VALUES(1)"), Err("UNIQUE")),
+        (format!("try {duplicate}; SAVEPOINT mine; INSERT INTO days VALUES(1)"), Err("UNIQUE")),
+        (after("INSERT INTO parts VALUES(3)"), Err("FOREIGN KEY")),
+        (format!("INSERT INTO parts VALUES(3); {}", add("c")), Ok("3")),
+        (after("SELECT json('{')"), Err("malformed JSON")),
+        (after("SELECT nothing FROM"), Err("syntax error")),
+        ("SELECT last_insert_rowid(), changes()".to_owned(), Ok("0 0")),
+    ];
+    let scripts: Vec<_> = steps.iter().map(|(script, _)| script.as_str()).collect();
+    let mut digests = Vec::new();
+    for size in [1, 3, steps.len()] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut replica = Replica::<1>::open(dir.path()).await;
+        for (scripts, steps) in scripts.chunks(size).zip(steps.chunks(size)) {
+            for (reply, (script, expected)) in replica.batch(scripts).await.into_iter().zip(steps) {
+                match expected {
+                    Ok(rows) => assert_eq!(reply.unwrap(), *rows, "{script}"),
+                    Err(part) => assert_refused(&reply, part),
+                }
+            }
+        }
+        let all =
+            "SELECT * FROM audit; SELECT * FROM texts; SELECT * FROM parts; SELECT * FROM days";
+        assert_eq!(replica.read(all).await, "a b c kept 3");
+        digests.push(replica.digest().await);
+    }
+    assert_eq!(digests, [digests[0]; 3]);
+}
+
+#[tokio::test]
+async fn time_and_random_numbers_are_agreed() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut a = Replica::<1>::open(&dir.path().join("a")).await;
+    let mut b = Replica::<1>::open(&dir.path().join("b")).await;
+    let random = "INSERT INTO stamps DEFAULT VALUES RETURNING n; SELECT random(), randomblob(2)";
+    let first = a.apply(random).await.unwrap();
+    assert_eq!(first, b.apply(random).await.unwrap());
+    assert_ne!(first, a.apply(random).await.unwrap());
+    // Stored states depend on these numbers.
+    assert_eq!(first, "6083480812485006945 -2007560553944164493 [71, 183]");
+    for (sql, expected) in [
+        ("at, secs FROM stamps LIMIT 1", "2001-09-09 01:46:40 1000000000"),
+        (
+            "CURRENT_DATE, CURRENT_TIME, date(), time('NOW')",
+            "2001-09-09 01:46:40 2001-09-09 01:46:40",
+        ),
+        ("unixepoch('subsec'), strftime('%f')", "1000000000.25 40.250"),
+        ("datetime(CAST('now' AS BLOB), '+1 day')", "2001-09-10 01:46:40"),
+        ("timediff('2001-09-10', 'now')", "+0000-00-00 22:13:19.750"),
+        ("date(86400, 'unixepoch'), date('never'), date(NULL)", "1970-01-02 null null"),
+        ("julianday(CURRENT_DATE)", "2452161.5"),
+    ] {
+        assert_eq!(a.apply(&format!("SELECT {sql}")).await.unwrap(), expected, "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn sql_that_cannot_be_replicated_is_refused_even_if_its_error_is_ignored() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut replica = Replica::<1>::open(dir.path()).await;
+    let before = replica.digest().await;
+    for (sql, part) in [
+        ("COMMIT", "SAVEPOINT"),
+        ("RELEASE raftline_command", "reserved"),
+        ("ATTACH ':memory:' AS other", "attached"),
+        ("CREATE TEMP TABLE t(a)", "temporary"),
+        ("CREATE TABLE t(a)", "migration"),
+        ("PRAGMA reverse_unordered_selects = ON", "PRAGMA"),
+        ("SELECT * FROM pragma_page_count", "PRAGMA"),
+        ("ANALYZE", "sqlite_stat1"),
+        ("DELETE FROM RAFTLINE_RECORDS", "reserved"),
+        ("SELECT count(*) FROM raftline_mark", "reserved"),
+        ("SELECT rootpage FROM sqlite_master", "differs"),
+        ("SELECT count(*) FROM dbstat", "differs"),
+        ("SELECT sqlite_version()", "differs"),
+        ("SELECT total_changes()", "differs"),
+        ("SELECT datetime(0, 'LocalTime')", "time zone"),
+        ("INSERT INTO days VALUES('now')", "index"),
+        ("INSERT INTO days(rowid) VALUES(9223372036854775807)", "largest"),
+    ] {
+        let script = format!("INSERT INTO audit VALUES(1); try {sql}");
+        assert_refused(&replica.apply(&script).await, part);
+    }
+    assert_refused(&replica.apply("DELETE FROM texts_data").await, "may not be modified");
+    assert_eq!(replica.digest().await, before);
+    let own = "SAVEPOINT mine; INSERT INTO audit VALUES(1); ROLLBACK TO mine; SELECT * FROM audit";
+    assert_eq!(replica.apply(own).await.unwrap(), "");
+}
+
+#[tokio::test]
+async fn a_due_wake_runs_before_the_next_command() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut replica = Replica::<1>::open(dir.path()).await;
+    let scripts = ["INSERT INTO timers VALUES(5), (2000000000)", "SELECT * FROM timers"];
+    assert_eq!(replica.batch(&scripts).await.remove(1).unwrap(), "2000000000");
+}
+
+#[tokio::test]
+async fn sql_for_a_newer_schema_stops_the_node_instead_of_being_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    drop(Replica::<1>::open(dir.path()).await);
+    let mut replica = Replica::<2>::of(sqlite::open(dir.path(), Program).unwrap()).await;
+    assert_refused(&replica.apply("INSERT INTO parts VALUES(1)").await, "FOREIGN KEY");
+    assert_eq!(replica.apply("try INSERT INTO audit VALUES(json('{'))").await.unwrap(), "");
+    assert_refused(&replica.apply("v2 SELECT price FROM items").await, "needs migration 2");
+    assert_refused(&replica.apply("SELECT json('{')").await, "malformed JSON");
+    let error = replica.apply("try SELECT json('{'); SELECT * FROM rebuilt").await.unwrap_err();
+    assert!(!matches!(error, Error::Rejected(_)), "{error}");
+    assert_contains(error, &["Transaction::schema_version"]);
+}
+
+#[tokio::test]
+async fn a_full_disk_stops_the_node_even_if_its_error_is_ignored() {
+    struct Small;
+    impl sqlite::StateMachine for Small {
+        type Command = ();
+        type Reply = bool;
+        const MIGRATIONS: &[(u32, &str)] = &[(1, "CREATE TABLE t(a)")];
+
+        fn apply(
+            &self,
+            tx: &sqlite::Transaction,
+            (): (),
+            _: &raftline::Context,
+        ) -> raftline::Result<bool> {
+            Ok(tx.execute("INSERT INTO t VALUES(zeroblob(1000000))", []).is_ok())
+        }
+
+        fn extend(connection: &rusqlite::Connection) -> rusqlite::Result<()> {
+            connection.query_row("PRAGMA max_page_count = 20", [], |_| Ok(()))
+        }
+    }
+    use raftline::Store as _;
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = sqlite::open_migrated(dir.path(), Small).unwrap();
+    let context = raftline::Context::new(1, std::time::UNIX_EPOCH);
+    let reply = store.apply_commands(&[raftline::Command::new(&[0xc0], context)]).await.remove(0);
+    assert!(matches!(&reply, Err(Error::Fatal(e)) if e.to_string().contains("full")), "{reply:?}");
+}
