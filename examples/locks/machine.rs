@@ -1,0 +1,90 @@
+//! Locks with leases, and configuration values.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use raftline::sqlite::{Queries, StateMachine, Transaction};
+use raftline::{Context, Result, Token};
+use rusqlite::OptionalExtension;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Serialize, Deserialize, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Take a lock, or renew it. Its fencing token is greater than that of every earlier holder.
+    Acquire { name: String, owner: String, seconds: u32 },
+    /// Release a lock.
+    Release { name: String, token: Token },
+    /// Set a configuration value, or delete it.
+    Set { key: String, value: Option<String> },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Reply {
+    Acquired(Token),
+    Done,
+    Expired(Vec<String>),
+}
+
+pub(crate) struct Locks;
+
+impl StateMachine for Locks {
+    type Command = Command;
+    type Reply = Reply;
+    const MIGRATIONS: &[(u32, &str)] = &[(
+        1,
+        "CREATE TABLE locks(name TEXT PRIMARY KEY, owner TEXT, token TEXT, expires INTEGER);
+         CREATE INDEX by_expiry ON locks(expires);
+         CREATE TABLE config(key TEXT PRIMARY KEY, value TEXT)",
+    )];
+
+    fn apply(&self, tx: &Transaction, command: Command, context: &Context) -> Result<Reply> {
+        match command {
+            Command::Acquire { name, owner, seconds } => {
+                let sql =
+                    "INSERT INTO locks VALUES(?1, ?2, ?3, unixepoch() + ?4 + 1) ON CONFLICT DO
+                    UPDATE SET expires = excluded.expires WHERE owner = ?2 RETURNING token";
+                let values = (name, owner, context.token().to_string(), seconds);
+                let token = tx.query_row(sql, values, |row| row.get(0)).optional()?;
+                return Ok(Reply::Acquired(token.ok_or("the lock has another owner")?));
+            }
+            Command::Release { name, token } => {
+                let sql = "DELETE FROM locks WHERE name = ? AND token = ?";
+                if tx.execute(sql, [name, token.to_string()])? == 0 {
+                    return Err("the lock is not held with this token".into());
+                }
+            }
+            Command::Set { key, value: Some(value) } => {
+                tx.execute("REPLACE INTO config VALUES(?, ?)", [key, value])?;
+            }
+            Command::Set { key, value: None } => {
+                tx.execute("DELETE FROM config WHERE key = ?", [key])?;
+            }
+        }
+        Ok(Reply::Done)
+    }
+
+    fn next_wake(&self, tx: &Transaction) -> Result<Option<SystemTime>> {
+        let due: Option<i64> = tx.query_row("SELECT min(expires) FROM locks", [], |r| r.get(0))?;
+        Ok(due.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds.unsigned_abs())))
+    }
+
+    fn wake(&self, tx: &Transaction, _: &Context) -> Result<Option<Reply>> {
+        let mut due =
+            tx.prepare("DELETE FROM locks WHERE expires <= unixepoch() RETURNING name")?;
+        let names = due.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+        Ok(Some(Reply::Expired(names)))
+    }
+}
+
+/// The query is a prefix. The answer maps `locks/NAME` to an owner, and `config/KEY` to a value.
+impl Queries for Locks {
+    type Query = String;
+    type Answer = BTreeMap<String, String>;
+
+    fn query(&self, tx: &Transaction, prefix: String) -> Result<Self::Answer> {
+        let sql = "SELECT * FROM (SELECT 'locks/' || name AS path, owner FROM locks
+            UNION ALL SELECT 'config/' || key, value FROM config) WHERE instr(path, ?) = 1";
+        let mut select = tx.prepare_cached(sql)?;
+        Ok(select.query_map([prefix], |row| row.try_into())?.collect::<Result<_, _>>()?)
+    }
+}
