@@ -47,7 +47,7 @@
 //! | choose how fresh a read must be | [`Consistency`], [`Answer`] |
 //! | follow what is applied | [`Mailbox::changes`], [`Change`], [`Missed`]; typed: [`typed::Handle::changes`], [`Cursor`] |
 //! | act at a time, fence, or work on the leader | [`StateMachine::wake`], [`Token`], [`Mailbox::while_leading`] |
-//! | keep your state in a database | [`DurableStore`], [`Durable`], [`Mark`] |
+//! | keep your state in a database | `sqlite` and `redb`, with the features of those names; for any other, [`DurableStore`], [`Durable`], [`Mark`] |
 //! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`], [`BoxError`] |
 //! | see how the cluster is | [`Status`], [`MemberStatus`], [`Health`], [`Level`], [`Problem`], [`Role`], [`StatusPage`] |
 //! | check that the replicas are equal | [`Mailbox::compare`], [`Comparison`], [`Difference`], [`Checks`], [`DigestView`] |
