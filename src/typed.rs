@@ -237,6 +237,29 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         Self::sharing(Arc::new(RwLock::new(state)))
     }
 
+    /// Replaces the state, and its index if that is known.
+    fn replace(&mut self, snapshot: &[u8], index: Option<Index>) -> Result<()> {
+        let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
+        {
+            let mut applied = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            (applied.machine, applied.deadline) = (state, OnceLock::new());
+            applied.index = index.unwrap_or(applied.index);
+        }
+        self.journal = Journal::default();
+        self.state.clear_poison();
+        if !dropped.is_empty() {
+            // A field that this program writes too is not lost. If the state cannot be encoded,
+            // the next snapshot reports that.
+            let unread =
+                || encode_state::<M, C>(&self.read().ok()?.machine).ok()?.unread_fields::<M, C>();
+            if let Ok(Some(unread)) = catch_unwind(AssertUnwindSafe(unread)) {
+                dropped.remove(&unread);
+            }
+        }
+        self.dropped = dropped;
+        Ok(())
+    }
+
     /// Returns a handle to this state machine. `mailbox` must belong to the node that runs it.
     pub fn handle(&self, mailbox: Mailbox) -> Handle<M, C> {
         Handle { mailbox, shared: self.clone() }
@@ -369,24 +392,12 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
-        {
-            let mut applied = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            (applied.machine, applied.deadline) = (state, OnceLock::new());
-        }
-        self.journal = Journal::default();
-        self.state.clear_poison();
-        if !dropped.is_empty() {
-            // A field that this program writes too is not lost. If the state cannot be encoded,
-            // the next snapshot reports that.
-            let unread =
-                || encode_state::<M, C>(&self.read().ok()?.machine).ok()?.unread_fields::<M, C>();
-            if let Ok(Some(unread)) = catch_unwind(AssertUnwindSafe(unread)) {
-                dropped.remove(&unread);
-            }
-        }
-        self.dropped = dropped;
-        Ok(())
+        self.replace(snapshot, None)
+    }
+
+    async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
+        let bytes = snapshot.read_all().await?;
+        self.replace(&bytes, Some(snapshot.index()))
     }
 
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {

@@ -5,7 +5,7 @@
 //! Invariants:
 //! - A no-op is appended only if the agreed time of its entry reaches the reported deadline.
 //! - The Store has applied every earlier no-op by then, also those of earlier leaders.
-//! - There is at most one for each tick, and ever fewer while the deadline stays the same.
+//! - There is at most one for each tick, and ever fewer while `wake` leaves the deadline due.
 //! - A deadline that stays overdue raises an alarm, whatever the cause.
 
 use super::core::Core;
@@ -28,6 +28,8 @@ pub(super) struct Timers {
     deadline: Option<u64>,
     /// None until this leader has found the deadline due.
     due: Option<Due>,
+    /// The timestamp of the last no-op that this node has appended.
+    last_no_op: u64,
     /// The tick since which the deadline has been overdue without a break.
     late_since: Option<u64>,
     /// Why it is overdue, once that has lasted long enough for an alarm.
@@ -70,7 +72,9 @@ impl Delay {
 
 impl Timers {
     pub(super) fn on_deadline(&mut self, deadline: Option<u64>) {
-        if std::mem::replace(&mut self.deadline, deadline) != deadline {
+        let has_changed = std::mem::replace(&mut self.deadline, deadline) != deadline;
+        // A deadline that the last no-op had reached already is no progress, even if it is new.
+        if has_changed && deadline.is_none_or(|deadline| deadline > self.last_no_op) {
             self.due = None;
         }
     }
@@ -90,9 +94,10 @@ impl Timers {
             self.due = None;
             return self.track(core, None);
         }
+        let is_unmoved = deadline <= self.last_no_op;
         let delay = self.serve(core, timestamp);
         let is_late = now.saturating_sub(deadline) > core.limits.millis(core.limits.election_tick);
-        self.track(core, is_late.then_some(delay));
+        self.track(core, (is_late || is_unmoved).then_some(delay));
     }
 
     /// Appends a no-op for a due deadline if it may. Returns what to blame if it stays due.
@@ -114,6 +119,7 @@ impl Timers {
             {
                 return Delay::Waiting;
             }
+            self.last_no_op = timestamp;
             let pause = 2_u64.saturating_pow(due.attempts);
             due.not_before = core.tick + pause.min(MAX_PAUSE_TIMEOUTS * core.limits.election_tick);
             (due.barrier, due.attempts) = (core.last_index(), due.attempts.saturating_add(1));

@@ -1,6 +1,8 @@
 //! [`Cursor`], a position in the change feed that is valid on every node.
 
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -15,8 +17,9 @@ const END: u32 = u32::MAX;
 /// A position between two changes, from which a consumer resumes on any node of the cluster. Each
 /// typed change has one. A log index converts into the position after that entry.
 ///
-/// Store it as text, as bytes or with serde. A later position compares greater.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// Store it as text, as bytes or with serde; these forms do not sort. Cursors compare by their
+/// place in the log, so a later one is greater, except across a recovery.
+#[derive(Clone, Copy, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Cursor {
     index: Index,
@@ -59,9 +62,9 @@ impl Cursor {
         self.index.saturating_sub((self.offset != END).into())
     }
 
-    /// Whether this position precedes `other`, whether or not their terms are known.
-    pub(super) fn is_before(self, other: Self) -> bool {
-        (self.index, self.offset) < (other.index, other.offset)
+    /// Whether this is the position of a change, and was not made from an index.
+    pub(super) fn has_term(self) -> bool {
+        self.term > 0
     }
 
     /// Whether no log can hold both positions, because terms never decrease along a log. One is
@@ -73,6 +76,31 @@ impl Cursor {
 
     fn as_token(self) -> Token {
         Token { term: self.term, index: self.index, offset: self.offset }
+    }
+}
+
+/// It ignores the term, so the position of the last change of an entry equals that of its index.
+impl Ord for Cursor {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (self.index, self.offset).cmp(&(other.index, other.offset))
+    }
+}
+
+impl PartialOrd for Cursor {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Cursor {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Hash for Cursor {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.index, self.offset).hash(state);
     }
 }
 

@@ -224,7 +224,7 @@ impl Buffer {
 
     fn insert(&mut self, record: Record) {
         // The buffer begins after an entry that an earlier run has applied in part.
-        if !self.begin.is_before(record.position) {
+        if record.position <= self.begin {
             return;
         }
         self.bytes += record.size();
@@ -239,14 +239,19 @@ impl Buffer {
 
     /// Returns the changes from `after` to the end of the first entry that has any.
     fn entry_after(&self, after: Cursor) -> Result<VecDeque<Arc<Record>>, Missed> {
-        if after.is_before(self.begin) {
+        if after < self.begin {
             return Err(Missed { through: self.begin.index() });
         }
-        let first = self.records.partition_point(|record| !after.is_before(record.position));
+        let first = self.records.partition_point(|record| record.position <= after);
         let position = |at: usize| self.records.get(at).map(|record| record.position);
         let previous = first.checked_sub(1).and_then(position).unwrap_or(self.begin);
         if [Some(previous), position(first)].into_iter().flatten().any(|p| p.conflicts_with(after))
         {
+            return Err(Missed { through: after.index() });
+        }
+        // A position with a term comes from a change. If a later one is here and that change is not,
+        // a recovery has lost it.
+        if after.has_term() && previous.index() < after.index() && position(first).is_some() {
             return Err(Missed { through: after.index() });
         }
         let index = position(first).map_or(0, Cursor::index);

@@ -85,12 +85,14 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             let commands = decode_entry::<M, C>(entry)?;
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
             step = Step::Wake;
-            if let Some(context) = self.journal.wake_before(first, state.deadline())
-                && let Some(reply) = state.machine.wake(&context)
-            {
-                let (encoded, digest) = codec::encode_reply::<_, C>(&reply);
-                self.replies.add(index, Some(digest));
-                self.journal.woke(context, encoded);
+            if let Some(context) = self.journal.wake_before(first, state.deadline()) {
+                if let Some(reply) = state.machine.wake(&context) {
+                    let (encoded, digest) = codec::encode_reply::<_, C>(&reply);
+                    self.replies.add(index, Some(digest));
+                    self.journal.woke(context, encoded);
+                }
+                // If `wake` has left a state on which this panics, no command must be blamed.
+                state.deadline = state.machine.next_wake().into();
             }
             for ((decoded, command), count) in commands.into_iter().zip(entry).zip(1..) {
                 step = Step::Apply;

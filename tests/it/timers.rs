@@ -21,7 +21,7 @@ use crate::support::{
 
 /// A lease with this name makes `wake` panic, unless the program is fixed.
 const POISON: &str = "poison";
-/// A lease with this name stays after its end.
+/// `wake` renews a lease with this name for no time, so it is always due.
 const STUCK: &str = "stuck";
 /// A lease with this name makes `next_wake` panic.
 const UNCOUNTABLE: &str = "uncountable";
@@ -58,6 +58,7 @@ impl<const FIXED: bool> StateMachine for Leases<FIXED> {
     fn wake(&mut self, context: &Context) -> Option<Reply> {
         assert!(FIXED || !self.ends.contains_key(POISON), "poisoned");
         self.wakes += 1;
+        self.ends.entry(STUCK.to_owned()).and_modify(|end| *end = context.time.max(*end));
         let due = self.ends.iter().filter(|(name, end)| **end <= context.time && *name != STUCK);
         let ended: Vec<String> = due.map(|(name, _)| name.clone()).collect();
         self.ends.retain(|name, _| !ended.contains(name));

@@ -51,7 +51,7 @@ async fn after_a_restart_only_a_consumer_that_lacks_a_change_has_missed_one() {
     let (node, _) = single::<false>(on_disk(&dir));
     node.read_index().await.unwrap();
     let through = node.snapshot_now().await.unwrap();
-    assert!(through > end.index());
+    assert!(through > end.index() && end == Cursor::from(end.index()));
     node.stop().await;
     let (node, handle) = single::<false>(on_disk(&dir));
     handle.propose(lease("c", HOUR)).await.unwrap();
@@ -71,6 +71,7 @@ async fn r37_after_a_recovery_a_lost_position_is_refused_and_tokens_still_grow()
     for _ in 0..10 {
         handle.propose(lease("lost", HOUR)).await.unwrap();
     }
+    let first_lost = handle.changes(0).skip(1).next().await.unwrap().unwrap().position;
     let lost = handle.changes(0).skip(10).next().await.unwrap().unwrap();
     node.stop().await;
     offline::recover(&survivor, &RecoverOptions { force: true, ..RecoverOptions::default() })
@@ -82,6 +83,7 @@ async fn r37_after_a_recovery_a_lost_position_is_refused_and_tokens_still_grow()
     for _ in 0..15 {
         handle.propose(lease("new", HOUR)).await.unwrap();
     }
+    assert_eq!(next(&handle, first_lost).await, Err(Missed { through: first_lost.index() }));
     assert_eq!(next(&handle, lost.position).await, Err(Missed { through: lost.context.index }));
     node.stop().await;
 }
