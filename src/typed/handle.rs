@@ -95,8 +95,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     }
 
     /// Like [`Handle::read`], and also returns the log index of the state that `inspect` saw. Pass
-    /// it to [`Mailbox::changes`] to receive all later commands, and decode those with
-    /// [`Codec::decode`].
+    /// it to [`Handle::changes`] to receive all later commands.
     ///
     /// # Errors
     /// As [`Handle::read`].
