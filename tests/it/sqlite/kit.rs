@@ -25,8 +25,8 @@ fn command(rng: &mut Rng) -> Vec<u8> {
         2 => format!("INSERT INTO parts SELECT max(id) - {n} FROM items"),
         3 => format!("INSERT INTO texts VALUES('w{n}'); SELECT count(*) FROM texts('w{n}')"),
         4 => format!("REPLACE INTO timers VALUES(unixepoch() + {n})"),
-        5 => format!("REPLACE INTO pairs VALUES({n}, julianday(CURRENT_TIMESTAMP))"),
-        _ => "INSERT INTO stamps(n) VALUES(0); SELECT last_insert_rowid()".to_owned(),
+        5 => format!("REPLACE INTO pairs VALUES({n}, randomblob(4))"),
+        _ => "INSERT INTO stamps DEFAULT VALUES; SELECT last_insert_rowid()".to_owned(),
     })
 }
 
