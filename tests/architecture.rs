@@ -32,7 +32,7 @@ const LAYERS: &[&[&str]] = &[
     &["admin"],
     &["raft", "status_page"],
     &["typed"],
-    &["client", "redb"],
+    &["client", "redb", "sqlite"],
     &["testing", "bin"],
 ];
 
