@@ -211,6 +211,7 @@ async fn r39_a_call_and_a_watcher_leave_a_node_that_falls_silent() {
 }
 
 /// Proposes 7, and loses the response once the node has applied it. Then the proxy refuses.
+#[expect(clippy::async_yields_async, reason = "the caller awaits the call later")]
 async fn lose_a_reply(
     client: &Client<List>,
     node: &Node,

@@ -33,7 +33,12 @@ impl Progress {
     pub(super) fn at<T: Backend>(mark: Option<Mark>, writer: &mut T::Writer) -> Result<Self> {
         let resumed = mark.filter(|mark| mark.is_partial());
         let journal = resumed.map(|mark| Journal::resuming(mark.index() + 1)).unwrap_or_default();
-        Ok(Self { deadline: writer.begin()?.next_wake()?, journal, ..Self::default() })
+        let mut tx = writer.begin()?;
+        // When the database is opened, this runs on the caller's thread.
+        let deadline = catch_unwind(AssertUnwindSafe(|| tx.next_wake())).map_err(|panic| {
+            Error::fatal(format!("next_wake panicked: {}", panic_text(&*panic)))
+        })??;
+        Ok(Self { deadline, journal, ..Self::default() })
     }
 
     /// Applies and commits a batch.
@@ -104,7 +109,9 @@ impl<X> Attempt<'_, X> {
         X: Transaction<T>,
     {
         let failed = |reason| wake::failed(context.index, reason);
-        let reply = catch_unwind(AssertUnwindSafe(|| self.tx.wake(&context)))
+        // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
+        let wake = || self.tx.wake(&context).and_then(|reply| self.tx.next_wake().map(|_| reply));
+        let reply = catch_unwind(AssertUnwindSafe(wake))
             .map_err(|panic| failed(format!("wake panicked: {}", panic_text(&*panic))))?
             .map_err(|error| failed(format!("wake failed: {error}")))?;
         if let Some(reply) = reply {

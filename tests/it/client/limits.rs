@@ -29,7 +29,8 @@ fn ask(query: &Query) -> wire::QueryRequest {
 }
 
 pub(super) fn kind(status: &Status) -> Kind {
-    let trailer = status.metadata().get_bin("raftline-failure-bin").expect(status.message());
+    let trailer =
+        status.metadata().get_bin("raftline-failure-bin").unwrap_or_else(|| panic!("{status}"));
     wire::Failure::decode(trailer.to_bytes().unwrap()).unwrap().kind()
 }
 
