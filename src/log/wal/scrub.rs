@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use super::frame::{FRAME_HEADER, FrameHeader, Salt};
 use super::identity::{self, Stored};
 use super::replay::Segment;
-use super::scrubbing::Shared;
+use super::scrubbing::{Shared, obstacle};
 use super::segment::{SEGMENT_HEADER, SegmentHeader, Start};
 use super::writer::Writer;
 use super::{Wal, corrupt, io_error, sync_dir};
@@ -50,12 +50,9 @@ impl Wal {
 
     pub(super) fn repair_file(&mut self, file: u64) -> Result<Repair, StorageError> {
         self.require_loaded()?;
-        // The directory may have been moved, and another node may use its path now.
-        if let Ok(Some(found)) = identity::read(&*self.vfs, &self.dir)
-            && self.identity().is_some_and(|own| own.incarnation != found.identity.incarnation)
+        if let Some(own) = self.identity()
+            && let Some(reason) = obstacle(&*self.vfs, &self.dir, own.incarnation)
         {
-            let reason =
-                format!("{} is now the data directory of another node", self.dir.display());
             return Ok(Repair::Blocked(reason));
         }
         if let Some(stored) = self.stored.filter(|_| file == IDENTITY) {

@@ -239,7 +239,8 @@ impl Writer {
     /// Frees the oldest `count` segments.
     fn free(&mut self, count: usize) -> Result<(), StorageError> {
         let freed = self.closed.drain(..count.min(self.closed.len()));
-        let freed = freed.filter(|segment| self.scrubbing.free(&*self.vfs, segment));
+        let freed =
+            freed.filter(|segment| self.scrubbing.free(&*self.vfs, self.incarnation, segment));
         self.pool.recycle_all(freed.map(|segment| (segment.path, segment.length)).collect())
     }
 

@@ -155,3 +155,17 @@ fn r36_a_power_loss_does_not_bring_a_retired_segment_back() {
     assert_eq!(wal.repair(1).unwrap(), Repair::Done);
     assert!(!segments(&vfs.crash(CrashStyle::LoseAll)).contains(&path));
 }
+
+#[test]
+fn r36_a_compaction_removes_no_suspect_segment_from_the_directory_of_another_node() {
+    let (vfs, mut wal) = new_log(SEGMENT, singles(1..=6, 300));
+    let path = segments(&vfs).remove(0);
+    let other = Identity { incarnation: Incarnation::from_u128(0xbad), ..identity(1) };
+    let other = crate::log::wal::identity::encode_with_log(other).to_vec();
+    vfs.set_contents(&dir().join("identity"), other);
+    edit(&vfs, &path, |bytes| bytes[100] ^= 1);
+    assert_eq!(damaged(&mut wal, 4096), [0, 1]);
+    fill_and_compact(&mut wal, [], 6);
+    assert!(matches!(wal.repair(1).unwrap(), Repair::Blocked(_)));
+    assert!(segments(&vfs).contains(&path));
+}
