@@ -21,7 +21,7 @@ use crate::config::{Checks, Durability};
 use crate::error::{Error, Leader, Result};
 use crate::host::{Host, Phase};
 use crate::node::event::{Applied, Event, Freshness, Read};
-use crate::pb::{self, response::Kind as Answer};
+use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::forward;
 use crate::replica::input::Stop;
 use crate::replica::skip::Skips;
@@ -208,10 +208,13 @@ impl Group {
         let view = self.host.view();
         let cluster = view.cluster().map(|(cluster, _)| cluster);
         let mut answer = caller.send(&to.addr, cluster, request.clone(), timeout).await;
+        let is_elsewhere = match &answer {
+            Ok(Some(Answer::Refused(refused))) => refused.code() == Code::WrongCluster,
+            Err(TransportError::Unreachable { .. } | TransportError::Refused(_)) => true,
+            Ok(_) | Err(TransportError::Lost { .. }) => false,
+        };
         // Followers exchange no heartbeats, so nothing corrects a stale hint about another one.
-        if let Err(TransportError::Unreachable { .. } | TransportError::Refused(_)) = answer
-            && let Some(recorded) = view.overridden_addr(to)
-        {
+        if is_elsewhere && let Some(recorded) = view.overridden_addr(to) {
             answer = caller.send(recorded, cluster, request, timeout).await;
         }
         forward::response(to, answer.map(|kind| pb::Response { kind }))
@@ -237,6 +240,12 @@ impl Group {
         self.inbox.close();
         self.inbox.stop(Stop::Now);
     }
+}
+
+/// The refusal of a request that names another member as its receiver. Like that of a node of
+/// another cluster, it makes [`Group::send`] try the address in the membership.
+pub(crate) fn wrong_receiver() -> Error {
+    Error::WrongCluster("a different node answers at that member's address".to_owned())
 }
 
 /// The leader in a status, if its id and address are known.

@@ -11,6 +11,8 @@
 //! - A command is skipped only if a quorum of the voters has failed at its entry, or another
 //!   member has skipped it. A replica that never failed follows the others.
 //! - No skip is decided while a member that answers has applied the command, or is about to try it.
+//! - A node that has failed in a call asks the members about its entries, in every run, until it
+//!   has applied the last one. Only the answers of all members show that an entry is not skipped.
 //! - An entry that release 0.2 can read is skipped whole and without a failure, as 0.2 does it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,6 +78,8 @@ pub(crate) struct Poll {
     pub(crate) voters: Vec<NodeId>,
     /// The other members that have answered.
     pub(crate) answers: Vec<(NodeId, Standing)>,
+    /// The other members that have not.
+    pub(crate) silent: Vec<NodeId>,
     /// A member that has not answered, while it is still worth waiting for.
     pub(crate) awaited: Option<NodeId>,
 }
@@ -117,9 +121,13 @@ pub(crate) struct Skips {
     pub(crate) whole: BTreeSet<Index>,
     /// The first and last entry of the call in which the last run failed, and the command.
     failure: Option<(Index, Index, u32)>,
-    /// No member has skipped an entry of that call below this index, so the members need not be
-    /// asked about each of them.
+    /// The first and last entry of that call, and of each [`Note::Unsettled`].
+    unsettled: BTreeSet<(Index, Index)>,
+    /// No member has skipped an unsettled entry below this index, so the members need not be asked
+    /// about each of them.
     unskipped_below: Index,
+    /// The members that have not answered since the wait for them ended at an unsettled entry.
+    overdue: Vec<NodeId>,
     held: Held,
     /// The listed entry that the Store is given although nothing of it is skipped.
     trial: Option<Index>,
@@ -134,6 +142,7 @@ impl Skips {
             match *note {
                 Note::Skipped(_) | Note::SkippedCommand { .. } => new.record(*note),
                 Note::Listed(index) => drop(new.accepted.insert(index)),
+                Note::Unsettled { first, last } => drop(new.unsettled.insert((first, last))),
                 Note::Applying { first, last } => {
                     new.failure = Some((first, last, if first == last { ALL } else { 0 }));
                 }
@@ -149,6 +158,7 @@ impl Skips {
                 }
             }
         }
+        new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));
         new
     }
 
@@ -168,7 +178,10 @@ impl Skips {
         }
         let unlisted = self.accepted.difference(&self.listed).copied();
         let stale = unlisted.filter(|index| *index > self.held.floor);
-        Ok((new.into_iter().map(Note::Listed).collect(), stale.map(Note::Listed).collect()))
+        // The note of the failure is replaced as soon as the Store is given its first entry.
+        let unsettled = self.failure.map(|(first, last, _)| Note::Unsettled { first, last });
+        let add = new.into_iter().map(Note::Listed).chain(unsettled);
+        Ok((add.collect(), stale.map(Note::Listed).collect()))
     }
 
     /// Whether the state includes this entry, or did when the Store failed at a later one.
@@ -184,9 +197,11 @@ impl Skips {
                 (index, ALL)
             }
             Note::SkippedCommand { index, position } => (index, position),
-            Note::SkippedKey(_) | Note::Listed(_) | Note::Applying { .. } | Note::Failed { .. } => {
-                return;
-            }
+            Note::SkippedKey(_)
+            | Note::Listed(_)
+            | Note::Unsettled { .. }
+            | Note::Applying { .. }
+            | Note::Failed { .. } => return,
         };
         self.recorded.entry(index).or_default().insert(position);
     }
@@ -218,14 +233,38 @@ impl Skips {
     pub(crate) fn concerns(&self, index: Index) -> bool {
         self.is_listed(index)
             || self.recorded.contains_key(&index)
-            || self.failure.is_some_and(|(first, last, _)| {
-                (first.max(self.unskipped_below)..=last).contains(&index)
-            })
+            || (index >= self.unskipped_below && self.is_unsettled(index))
+    }
+
+    fn is_unsettled(&self, index: Index) -> bool {
+        self.unsettled.iter().any(|(first, last)| (*first..=*last).contains(&index))
+    }
+
+    /// Returns the notes that are obsolete once the Store has reached the index `applied`.
+    pub(crate) fn take_settled(&mut self, applied: Index) -> Vec<Note> {
+        let is_settled = |(_, last): &(Index, Index)| *last <= applied;
+        let settled = self.unsettled.iter().copied().filter(is_settled);
+        let notes = settled.map(|(first, last)| Note::Unsettled { first, last }).collect();
+        self.unsettled.retain(|range| !is_settled(range));
+        notes
+    }
+
+    /// Whether the verdict on this entry waits for this member. The unsettled entries share one
+    /// wait, but each listed entry has its own.
+    pub(crate) fn awaits(&self, index: Index, node: NodeId) -> bool {
+        self.is_listed(index) || !self.is_unsettled(index) || !self.overdue.contains(&node)
     }
 
     /// Takes note of the answers that have led to the verdict on an entry.
     pub(crate) fn learn(&mut self, index: Index, poll: &Poll) {
-        if self.failure.is_some_and(|(first, ..)| first <= index) {
+        if !self.is_unsettled(index) {
+            return;
+        }
+        match poll.awaited {
+            Some(_) => self.overdue.retain(|node| poll.silent.contains(node)),
+            None => self.overdue.clone_from(&poll.silent),
+        }
+        if poll.silent.is_empty() {
             let skips = poll.answers.iter().filter_map(|(_, standing)| standing.next_skip);
             self.unskipped_below = skips.min().unwrap_or(Index::MAX);
         }

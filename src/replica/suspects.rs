@@ -45,6 +45,9 @@ pub(crate) enum Note {
     SkippedKey(SkippedKey),
     /// `Config::skip_apply` listed this entry before the state included it.
     Listed(Index),
+    /// A run has failed in a call with these entries, so the members may have skipped one. It
+    /// outlasts the note of that failure, until the Store has applied `last`.
+    Unsettled { first: Index, last: Index },
     /// The Store is applying these entries during log replay. If a later run finds this note, the
     /// process ended during that call.
     Applying { first: Index, last: Index },
@@ -129,7 +132,8 @@ impl Suspects {
                 Note::Skipped(_)
                 | Note::SkippedCommand { .. }
                 | Note::SkippedKey(_)
-                | Note::Listed(_) => continue,
+                | Note::Listed(_)
+                | Note::Unsettled { .. } => continue,
                 Note::Applying { first, last } => new.earlier = Some(first..=last),
                 Note::Failed { first, last, unapplied, culprit } => {
                     new.earlier = Some(first..=last);

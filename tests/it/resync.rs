@@ -308,6 +308,19 @@ async fn the_source_must_answer_before_leadership_moves() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_with_a_stale_hint_reaches_another_follower() {
+    reaches_another_follower(|follower, _| vec![(follower, addr(9))]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_reaches_another_follower_although_the_leader_answers_at_its_hint() {
+    reaches_another_follower(|follower, leader| {
+        vec![(follower, addr(leader)), (leader, addr(follower))]
+    })
+    .await;
+}
+
+/// `hints` returns the addresses for node 3, given the ids of the other follower and the leader.
+async fn reaches_another_follower(hints: fn(u64, u64) -> Vec<(u64, String)>) {
     let (root, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let dir = |id: u64| root.path().join(id.to_string());
     // With this election timeout, node 3 does not search for the members after its restart.
@@ -324,9 +337,10 @@ async fn a_follower_with_a_stale_hint_reaches_another_follower() {
     three.stop().await;
     one.put("b").await;
     let follower = 3 - one.voters(3).await.leader_id;
-    offline::set_addresses(dir(3), &[(follower, addr(9))]).unwrap();
+    offline::set_addresses(dir(3), &hints(follower, 3 - follower)).unwrap();
     let three = start(3, Config::default().heartbeat);
     assert_eq!(three.count().await, 2);
+    assert_eq!(three.resync_from(3, follower).await.unwrap().source, follower);
     three.restore(&backup).await.unwrap();
     assert_eq!(one.count().await, 1);
     crash_all([one, two, three]).await;

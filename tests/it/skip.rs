@@ -392,7 +392,13 @@ async fn a_member_answers_no_question_that_is_meant_for_another() {
         let order = [&b"standing "[..], &7u64.to_le_bytes(), &to.to_le_bytes()].concat().into();
         let cluster_id = info.cluster_id.clone();
         let answer = call(pb::Request { order, cluster_id, ..pb::Request::default() }).await;
-        assert_eq!(matches!(answer, Some(pb::response::Kind::Proposed(_))), to == info.raft_id);
+        let refusal = match answer {
+            Some(pb::response::Kind::Proposed(_)) => None,
+            Some(pb::response::Kind::Refused(refused)) => Some(refused.code()),
+            other => panic!("{other:?}"),
+        };
+        // This code makes the sender try the address in the membership.
+        assert_eq!(refusal, (to != info.raft_id).then_some(pb::refused::Code::WrongCluster));
     }
     node.stop().await;
 }

@@ -200,7 +200,7 @@ fn refused(member: &Member, error: Error) -> Error {
             ));
         }
         Error::Overloaded { .. } => "another backup is being restored".to_owned(),
-        Error::Membership(why) => why,
+        Error::Membership(why) | Error::WrongCluster(why) => why,
         Error::Unknown { reason } | Error::Unreachable { reason, .. } => {
             format!("that node does not answer ({reason}): start it or remove it")
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::config::Config;
 use crate::driver::data_dir::blocking;
-use crate::driver::group::{Group, KeyTracking};
+use crate::driver::group::{Group, KeyTracking, wrong_receiver};
 use crate::driver::staging::Finished;
 use crate::error::legacy::NO_SPACE_FOR_BACKUP;
 use crate::error::{Error, Result};
@@ -48,12 +48,13 @@ pub(crate) fn no_space(needed: u64) -> Error {
 ///
 /// # Errors
 /// `Membership` or `DiskFull` if this node refuses the backup; `Invalid` if its Store cannot read
-/// it. `Overloaded`: repeat the step later. Any other is the leader's answer.
+/// it. `WrongCluster` if the step is meant for another member. `Overloaded`: repeat the step later.
+/// Any other is the leader's answer.
 pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<Index> {
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
     if group.host.view().cluster().is_none_or(|(_, me)| me != to) {
-        return refuse("a different member answers at that node's address");
+        return Err(wrong_receiver());
     }
     let Some(step) = step else {
         return refuse("that node does not support this step of a restore: upgrade it");

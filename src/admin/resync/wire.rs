@@ -12,7 +12,7 @@ use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::driver::group::Group;
+use crate::driver::group::{Group, wrong_receiver};
 use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
 use crate::pb::{self, outcome, refused::Code, response::Kind as Answer};
@@ -168,8 +168,7 @@ pub(super) fn decode_request(group: &Group, order: &[u8]) -> Result<Request> {
         request.cluster[..] == cluster.to_bytes() && request.to == me
     };
     if !group.host.view().cluster().is_some_and(is_ours) {
-        // An earlier request may have reached the right member.
-        return Err(Error::unknown("a different node answers at that member's address"));
+        return Err(wrong_receiver());
     }
     Ok(request)
 }
@@ -183,6 +182,7 @@ pub(super) fn encode_result(result: Result<Response>) -> Answer {
         }
         Err(error @ Error::Invalid(_)) => (Code::Invalid, reason(error)),
         Err(error @ Error::Unknown { .. }) => (Code::UnknownOutcome, reason(error)),
+        Err(Error::WrongCluster(reason)) => (Code::WrongCluster, reason),
         Err(error) => (Code::Dropped, reason(error)),
     };
     Answer::Refused(pb::Refused { code: code.into(), message, ..pb::Refused::default() })
@@ -202,6 +202,7 @@ pub(super) fn decode_result(answer: Answer) -> Result<Response> {
         Answer::Refused(refused) => Err(match Code::try_from(refused.code) {
             Ok(Code::Invalid) => Error::Invalid(refused.message),
             Ok(Code::Dropped) => Error::NotReady { reason: refused.message },
+            // Also for a wrong receiver: an earlier request may have reached the right member.
             _ => Error::unknown(refused.message),
         }),
         _ => Err(unexpected()),

@@ -28,6 +28,7 @@ impl Note {
                 format!("skipped-key-{index}-{time}-{hash}")
             }
             Self::Listed(index) => format!("skip-listed-{index}"),
+            Self::Unsettled { first, last } => format!("skip-unsettled-{first}-{last}"),
             Self::Applying { first, last } => format!("applying-{first}-{last}"),
             Self::Failed { first, last, unapplied, culprit } => {
                 let culprit = match culprit {
@@ -53,6 +54,7 @@ impl Note {
             Self::SkippedCommand { index: first, position: last as u32 },
             Self::SkippedKey(SkippedKey { index: first, time: last, hash: third }),
             Self::Listed(first),
+            Self::Unsettled { first, last },
             Self::Applying { first, last },
             failed(Culprit::Unknown),
             failed(Culprit::Sought),
@@ -154,7 +156,11 @@ impl Notes {
 pub(crate) fn skipped(notes: &[Note]) -> BTreeSet<Index> {
     let index = |note: &Note| match note {
         Note::Skipped(index) | Note::SkippedCommand { index, .. } => Some(*index),
-        Note::SkippedKey(_) | Note::Listed(_) | Note::Applying { .. } | Note::Failed { .. } => None,
+        Note::SkippedKey(_)
+        | Note::Listed(_)
+        | Note::Unsettled { .. }
+        | Note::Applying { .. }
+        | Note::Failed { .. } => None,
     };
     notes.iter().filter_map(index).collect()
 }

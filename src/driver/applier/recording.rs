@@ -40,6 +40,15 @@ impl<S: Store> Task<S> {
         if self.suspects.is_cleared_at(self.applied) {
             self.replace_notes(Vec::new()).await;
         }
+        let settled = self.skips.take_settled(self.applied);
+        if settled.is_empty() {
+            return;
+        }
+        let notes = self.notes.clone();
+        if let Err(error) = on_disk(move || notes.change(&[], &settled)).await {
+            warn!(self.shared.group.host.logger, "cannot remove an obsolete marker file from the data directory. The next \
+                start may wait for the other members before it applies some entries"; "error" => %error);
+        }
     }
 
     /// Records a failure of the Store for the next run. Returns the advice for the error message,

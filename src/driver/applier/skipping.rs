@@ -4,6 +4,8 @@
 //! The questions are requests, not heartbeats: they need no leader, and every member hears every
 //! other.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
@@ -12,11 +14,12 @@ use tokio::time::{Instant, sleep};
 
 use super::notes::Note;
 use super::{Applier, Task};
-use crate::driver::group::Group;
+use crate::driver::group::{Group, wrong_receiver};
 use crate::error::{Error, Leader, Result};
 use crate::lock::lock;
 use crate::pb::{self, outcome, response};
-use crate::replica::skip::{ALL, Poll, Positions, Standing, Verdict};
+use crate::replica::outcomes;
+use crate::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
 use crate::store::Store;
 use crate::types::{Index, Member, MemberRole};
 
@@ -27,13 +30,13 @@ const QUESTION: &[u8] = b"standing ";
 /// is enough.
 const PATIENCE: u32 = 3;
 
-/// Answers the question of a member. None if the order is something else, is meant for another
-/// member, or the node has not started yet.
+/// Answers the question of a member. None if the order is something else, or the node has not
+/// started yet.
 pub(crate) fn answer(group: &Group, order: &[u8]) -> Option<response::Kind> {
     let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
     let (index, (_, me)) = (Index::from_le_bytes(*index), group.host.view().cluster()?);
     if to != me.to_le_bytes() {
-        return None;
+        return Some(response::Kind::Refused(outcomes::refuse(&wrong_receiver(), None)));
     }
     // The index is read first: a skip is published before the Store moves past its entry.
     let applied = group.status.borrow().applied;
@@ -44,19 +47,19 @@ pub(crate) fn answer(group: &Group, order: &[u8]) -> Option<response::Kind> {
 }
 
 /// None if the member does not answer, or runs an older release.
-async fn ask(group: &Group, member: &Member, index: Index) -> Option<Standing> {
+async fn ask(group: &Group, member: &Member, index: Index, timeout: Duration) -> Option<Standing> {
     let to = member.raft_id.to_le_bytes();
     let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to].concat());
     let member = group.host.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
     let request = pb::Request { order, ..pb::Request::default() };
-    let answer = group.send(&member, request, group.host.config.election_timeout()).await;
+    let answer = group.send(&member, request, timeout).await;
     let response::Kind::Proposed(mut answer) = answer.ok()? else { return None };
     let outcome::Kind::Reply(standing) = answer.outcomes.pop()?.kind? else { return None };
     Standing::decode(standing).ok()
 }
 
 /// Asks all other members at once.
-async fn poll(group: &Group, index: Index, is_patient: bool) -> Poll {
+async fn poll(group: &Group, skips: &Skips, index: Index, is_patient: bool) -> Poll {
     let view = group.host.view();
     let own = view.identity.map_or(0, |identity| identity.node_id);
     let Some(membership) = &view.membership else {
@@ -66,14 +69,21 @@ async fn poll(group: &Group, index: Index, is_patient: bool) -> Poll {
     let voters = membership.members.iter().filter(votes).map(|m| m.node_id).collect();
     let others: Vec<&Member> =
         membership.members.iter().filter(|m| m.node_id != own && m.has_joined()).collect();
-    let asked: Vec<_> = others.iter().map(|other| ask(group, other, index)).collect();
+    // A member that is down must not delay each entry of a batch by an election timeout.
+    let timeout = |other: &Member| match skips.awaits(index, other.node_id) {
+        true => group.host.config.election_timeout(),
+        false => group.host.config.heartbeat,
+    };
+    let asked: Vec<_> = others.iter().map(|m| ask(group, m, index, timeout(m))).collect();
     let mut poll = Poll { own, voters, ..Poll::default() };
     for (other, answer) in others.iter().zip(join_all(asked).await) {
         match answer {
             Some(standing) => poll.answers.push((other.node_id, standing)),
-            None => poll.awaited = is_patient.then_some(other.node_id),
+            None => poll.silent.push(other.node_id),
         }
     }
+    poll.awaited =
+        poll.silent.iter().copied().find(|node| is_patient && skips.awaits(index, *node));
     poll
 }
 
@@ -122,7 +132,7 @@ impl<S: Store> Task<S> {
         let config = &group.host.config;
         let (deadline, mut logged) = (Instant::now() + config.election_timeout() * PATIENCE, None);
         while !queue.covers(index) {
-            let poll = poll(group, index, Instant::now() < deadline).await;
+            let poll = poll(group, &self.skips, index, Instant::now() < deadline).await;
             let reason = match self.skips.decide(index, is_whole, &poll)? {
                 Verdict::Skip(positions) => {
                     self.skips.learn(index, &poll);

@@ -23,7 +23,7 @@ fn failed_at(position: u32) -> Skips {
 /// `others` are the nodes from 2 on, each with the index that its Store has reached.
 fn verdict(own: &Skips, is_whole: bool, others: &[(&Skips, Index)]) -> String {
     let answers = (2..).zip(others.iter().map(|(skips, at)| skips.standing(7, *at))).collect();
-    let poll = Poll { own: 1, voters: vec![1, 2, 3], answers, awaited: None };
+    let poll = Poll { own: 1, voters: vec![1, 2, 3], answers, ..Poll::default() };
     match own.decide(7, is_whole, &poll) {
         Ok(Verdict::Skip(positions)) => format!("{positions:?}"),
         Ok(Verdict::Wait(reason)) => format!("wait: {reason}"),
@@ -71,7 +71,7 @@ fn r35_nothing_is_skipped_that_a_member_has_applied_or_may_apply() {
     }
     assert_eq!(verdict(&replaying, false, &[(&own, 6), (&own, 6)]), "{}");
     let answers = vec![(2, own.standing(7, 6))];
-    let poll = Poll { own: 1, voters: vec![1, 2, 3], answers, awaited: Some(3) };
+    let poll = Poll { own: 1, voters: vec![1, 2, 3], answers, silent: vec![3], awaited: Some(3) };
     assert!(matches!(own.decide(7, false, &poll), Ok(Verdict::Wait(_))));
 }
 
@@ -121,7 +121,7 @@ fn r35_a_node_that_has_failed_in_a_batch_waits_for_the_members_and_follows_them(
     let mut own = Skips::new(&[], &[batch], HELD);
     let concerned = |own: &Skips| Vec::from_iter((4..=10).filter(|index| own.concerns(*index)));
     assert_eq!(concerned(&own), [5, 6, 7, 8, 9]);
-    let mut poll = Poll { own: 1, voters: vec![1, 2, 3], answers: Vec::new(), awaited: Some(2) };
+    let mut poll = Poll { own: 1, voters: vec![1, 2, 3], awaited: Some(2), ..Poll::default() };
     assert!(matches!(own.decide(5, false, &poll), Ok(Verdict::Wait(_))));
     let done = listed(&[skipped(2)]);
     (poll.answers, poll.awaited) = (vec![(2, done.standing(5, 9))], None);
@@ -131,4 +131,28 @@ fn r35_a_node_that_has_failed_in_a_batch_waits_for_the_members_and_follows_them(
     poll.answers = vec![(2, done.standing(7, 9))];
     own.learn(7, &poll);
     assert!(!own.concerns(8));
+}
+
+#[test]
+fn r35_a_failed_batch_is_remembered_until_its_last_entry_is_applied() {
+    let batch = Note::Failed { first: 5, last: 9, unapplied: 5, culprit: Culprit::Unknown };
+    let (kept, _) = Skips::new(&[], &[batch], HELD).admit().unwrap();
+    let mut next = Skips::new(&[], &kept, HELD);
+    assert_eq!(Vec::from_iter((4..=10).filter(|index| next.concerns(*index))), [5, 6, 7, 8, 9]);
+    // It may have applied the entry since, so it does not count as failed.
+    assert_eq!(next.standing(7, 0).failed, None);
+    assert_eq!((next.take_settled(8), next.take_settled(9)), (vec![], kept));
+}
+
+#[test]
+fn r35_a_silent_member_is_asked_about_each_entry_of_a_failed_batch_but_awaited_once() {
+    let batch = Note::Failed { first: 5, last: 9, unapplied: 5, culprit: Culprit::Unknown };
+    let mut own = Skips::new(&[9], &[batch], HELD);
+    let silent = |silent, awaited| Poll { silent, awaited, ..Poll::default() };
+    own.learn(5, &silent(vec![2, 3], Some(3)));
+    assert!(own.concerns(6) && own.awaits(6, 2));
+    own.learn(6, &silent(vec![2, 3], None));
+    assert!(own.concerns(7) && !own.awaits(7, 2) && own.awaits(9, 2));
+    own.learn(7, &silent(vec![3], None));
+    assert!(own.concerns(8) && own.awaits(8, 2) && !own.awaits(8, 3));
 }

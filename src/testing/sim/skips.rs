@@ -38,6 +38,8 @@ struct Member {
     /// Whether an earlier run has reached the entry.
     has_seen: bool,
     has_failed: bool,
+    /// Whether it has failed, and has not applied the entry since.
+    must_ask: bool,
     run: Option<Run>,
 }
 
@@ -46,7 +48,8 @@ struct Run {
     suspects: Suspects,
     is_fixed: bool,
     phase: Phase,
-    /// The commands that the members had skipped at the last poll that led to a verdict.
+    /// The commands that the members had skipped at the last poll that led to a verdict. A poll
+    /// about the entry before counts only if all have answered.
     heard: Option<Positions>,
 }
 
@@ -147,23 +150,24 @@ impl World {
         Ok(())
     }
 
-    fn poll(&mut self, own: usize, index: Index) -> Poll {
+    fn poll(&mut self, own: usize, skips: &Skips, index: Index) -> Poll {
         let is_patient = self.rng.one_in(2);
         let voters = (0..self.voters as NodeId).collect();
         let mut poll = Poll { own: own as NodeId, voters, ..Poll::default() };
         for (node, member) in (0..).zip(&self.members).filter(|(node, _)| *node != own as NodeId) {
             match member.run.as_ref().filter(|_| !(self.loses_answers && self.rng.one_in(4))) {
                 Some(run) => poll.answers.push((node, run.skips.standing(index, run.applied()))),
-                None => poll.awaited = is_patient.then_some(node),
+                None => poll.silent.push(node),
             }
         }
+        poll.awaited = poll.silent.iter().copied().find(|n| is_patient && skips.awaits(index, *n));
         poll
     }
 
     fn decide(&mut self, at: usize, mut run: Run, index: Index) -> Result<Option<Run>, String> {
         self.members[at].has_seen = true;
         if run.skips.concerns(index) && run.skips.settled(index).is_none() {
-            let poll = self.poll(at, index);
+            let poll = self.poll(at, &run.skips, index);
             let positions = match run.skips.decide(index, false, &poll) {
                 Ok(Verdict::Skip(positions)) => positions,
                 Ok(Verdict::Wait(_)) => return Ok(Some(run)),
@@ -174,7 +178,7 @@ impl World {
             if index == ENTRY {
                 self.check_verdict(at, &run, &poll, &heard, &positions)?;
             }
-            run.heard = Some(heard);
+            run.heard = (index == ENTRY || poll.silent.is_empty()).then_some(heard);
             if positions.is_empty() && run.skips.is_listed(index) {
                 run.skips.begin_trial(index);
                 self.members[at].notes.retain(|note| *note != Note::Listed(index));
@@ -183,6 +187,9 @@ impl World {
                 self.members[at].notes.push(Note::SkippedCommand { index, position });
                 run.skips.record(Note::SkippedCommand { index, position });
             }
+        }
+        if index < ENTRY {
+            self.members[at].note_success(&mut run, index);
         }
         run.phase = if index == ENTRY { Phase::Applying } else { Phase::Deciding(ENTRY) };
         Ok(Some(run))
@@ -227,20 +234,20 @@ impl World {
 
     fn apply(&mut self, at: usize, mut run: Run) -> Result<Option<Run>, String> {
         let (member, skipped) = (&mut self.members[at], run.skips.recorded(ENTRY));
-        let is_failure = |note: &Note| matches!(note, Note::Failed { .. });
-        let has_failed = member.notes.iter().any(is_failure);
-        if has_failed && skipped.is_empty() && run.heard != Some(Positions::new()) {
+        if member.must_ask && skipped.is_empty() && run.heard != Some(Positions::new()) {
             return Err(format!("R35: node {at} has failed, and ignores the skips of the members"));
         }
-        member.notes.retain(|note| !is_failure(note));
+        member.notes.retain(|note| !matches!(note, Note::Failed { .. }));
         let is_trial = run.skips.is_on_trial(ENTRY);
         let Some(&position) = self.poison.difference(&skipped).next().filter(|_| !run.is_fixed)
         else {
             member.stored = self.is_durable.then(|| skipped.clone());
+            member.must_ask = false;
+            member.note_success(&mut run, ENTRY);
             run.phase = Phase::Applied(skipped);
             return Ok((!is_trial).then_some(run));
         };
-        let is_batch = !has_failed && !run.skips.concerns(ENTRY) && self.rng.one_in(2);
+        let is_batch = !member.must_ask && !run.skips.concerns(ENTRY) && self.rng.one_in(2);
         let culprit = match () {
             () if is_batch => Culprit::Unknown,
             () if is_trial || run.suspects.splits(ENTRY) => Culprit::Isolated(position),
@@ -250,12 +257,21 @@ impl World {
         let (first, last) = if is_batch { (ENTRY - 1, ENTRY + 1) } else { (ENTRY, ENTRY) };
         let failure = Failure { first, last, cause: Cause::Bug, culprit };
         member.notes.push(run.suspects.failed(failure, self.is_durable).0);
-        member.has_failed = true;
+        (member.has_failed, member.must_ask) = (true, true);
         Ok(None)
     }
 }
 
 impl Member {
+    /// Removes the notes that are obsolete once its Store has applied this entry.
+    fn note_success(&mut self, run: &mut Run, applied: Index) {
+        let mut obsolete = run.skips.take_settled(applied);
+        if run.suspects.is_cleared_at(applied) {
+            obsolete.append(&mut run.suspects.notes);
+        }
+        self.notes.retain(|note| !obsolete.contains(note));
+    }
+
     fn skipped(&self) -> Positions {
         Skips::new(&[], &self.notes, Held::default()).recorded(ENTRY)
     }
