@@ -96,10 +96,16 @@ impl World {
 
     /// Lets a Store go wrong in the healed cluster, and requires that it is found.
     pub(super) fn demand_detection(&mut self) {
-        let members = self.members_up();
-        if !self.subject.mixed || members.len() < 2 {
-            return;
+        let has_gone_wrong = |w: &Self| w.divergence.as_ref().is_some_and(|d| d.index.is_some());
+        // A change of the cluster before the Store has gone wrong ends only that attempt.
+        while self.subject.mixed && self.members_up().len() > 1 && !has_gone_wrong(self) {
+            self.let_a_store_go_wrong();
         }
+        self.marks.hit_if(Mark::NothingToCompare, self.subject.mixed && !has_gone_wrong(self));
+    }
+
+    fn let_a_store_go_wrong(&mut self) {
+        let members = self.members_up();
         let programs = members.iter().map(|id| self.machines[id].speaks);
         let is_one_program = programs.clone().min() == programs.max();
         let rng = &mut self.chance.fault;

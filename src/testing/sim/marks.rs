@@ -146,6 +146,7 @@ marks! {
     ResyncAbandoned "a resync ends after its pause, without a snapshot";
     SkipAdvised "a failure of a Store names an entry that may be skipped";
     StatesCompared "the states of two or more members are compared while faults go on";
+    NothingToCompare "a run ends with fewer than two running members, so no Store goes wrong";
     DivergenceNamed "every member names the node and the entry at which a Store has gone wrong";
 }
 
