@@ -40,6 +40,7 @@ mod backend;
 mod batch;
 mod dump;
 mod errors;
+mod failure;
 mod functions;
 mod guard;
 mod import;

@@ -5,6 +5,7 @@
 
 use std::sync::atomic::Ordering;
 
+use super::failure::Failure;
 use super::readers::Shared;
 use super::schema::{Applied, Migrations};
 use super::{Sqlite, StateMachine};
@@ -29,16 +30,9 @@ fn pending<M: StateMachine>(shared: &Shared<M>) -> Result<Option<(Option<u32>, u
         M::MIGRATIONS.split_at_checked(shared.migrated.load(Ordering::Acquire)).unwrap_or_default();
     let Some((next, _)) = missing.first() else { return Ok(None) };
     match &*lock(&shared.failed_migration) {
-        Some(reason) => Err(failed(reason)),
+        Some(failure) => Err(failure.error()),
         None => Ok(Some((done.last().map(|(version, _)| *version), *next))),
     }
-}
-
-fn failed(reason: &str) -> Error {
-    Error::Invalid(format!(
-        "{reason}. This call had no effect. Fix the migration, give it a higher version, and \
-         deploy that program"
-    ))
 }
 
 pub(super) async fn run<M: StateMachine, C: Codec>(handle: &Handle<Sqlite<M>, C>) -> Result<()> {
@@ -54,9 +48,9 @@ pub(super) async fn run<M: StateMachine, C: Codec>(handle: &Handle<Sqlite<M>, C>
     match handle.propose_reserved(&payload, version).await {
         Ok(_) | Err(Error::ReplyLost) => mailbox.read_index().await.map(drop),
         Err(Error::Rejected(reason)) => {
-            let error = failed(&reason);
-            *lock(&handle.pool()?.readers.failed_migration) = Some(reason);
-            Err(error)
+            let pool = handle.pool()?;
+            let mut failure = lock(&pool.readers.failed_migration);
+            Err(failure.get_or_insert_with(|| Failure::report(mailbox, reason)).error())
         }
         // The caller's own command has not been proposed.
         Err(error) if error.outcome() == Outcome::Unknown => {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use rusqlite::{Connection, OpenFlags};
 
+use super::failure::Failure;
 use super::guard::{Guard, Mode};
 use super::{StateMachine, Transaction, dump, schema};
 use crate::error::{Error, Result};
@@ -28,7 +29,7 @@ pub(crate) struct Shared<M> {
     /// The number of migrations in the last commit.
     pub(super) migrated: AtomicUsize,
     /// Why the next migration has failed. It would fail again until the state is replaced.
-    pub(super) failed_migration: Mutex<Option<String>>,
+    pub(super) failed_migration: Mutex<Option<Failure>>,
     /// The connections without a view. The layer limits the number of views.
     idle: Arc<Mutex<Vec<Reader>>>,
 }

@@ -52,6 +52,8 @@ pub(crate) enum Kind {
     FieldsDropped,
     /// The deadline of a typed state has passed, and stays due.
     TimerOverdue,
+    /// A migration of the SQLite schema has failed, so this node refuses calls.
+    MigrationFailed,
     /// A file in the data directory is damaged, and is not replaced yet.
     FileDamaged,
 }

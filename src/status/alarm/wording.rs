@@ -146,6 +146,15 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         command: None,
     },
     Wording {
+        kind: Kind::MigrationFailed,
+        code: "migration-failed",
+        level: Level::Unavailable,
+        summary: "a migration has failed, so this node refuses calls",
+        remedy: "fix the migration, give it a higher version, and deploy that program: \
+            docs/sqlite.md",
+        command: None,
+    },
+    Wording {
         kind: Kind::FileDamaged,
         code: "file-damaged",
         level: Level::Degraded,
