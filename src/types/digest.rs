@@ -20,7 +20,8 @@ pub(crate) fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
         None => (hash, rest),
     };
     let last = rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
-    mix(hash.wrapping_add(bytes.len() as u64), last)
+    // At most seven bytes are left, so the top byte is free for the length.
+    mix(hash, last | (bytes.len() as u64) << 56)
 }
 
 /// Mixes two words into a hash with one multiplication. The constants keep common words, such as
