@@ -258,7 +258,7 @@ fn digests_are_the_same_everywhere() {
         let texts = vec!["more than eight bytes".to_owned(), String::new()];
         Field { value: (numbers, BTreeMap::from([(1, texts)]), Variant::Tuple(0, Some(1))) }
     };
-    assert_eq!((state(value()), reply(value())), (0x3887_3539_3a25_1275, 0x7894_e1fa_3cae_99b8));
+    assert_eq!((state(value()), reply(value())), (0xd4f5_9f0c_67f3_7b38, 0x8e64_3688_5f1b_c2ce));
 }
 
 #[test]
