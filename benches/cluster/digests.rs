@@ -1,10 +1,12 @@
 //! The cost of comparing replicas: instructions for the digests of replies, and memory for that of
 //! a large state.
 //!
-//! Three nodes and their clients share one thread, a network in memory and a log in memory. A real
-//! write also pays for sockets and files, so the share of the instructions is an upper bound.
+//! Three nodes and their clients share one thread. The instructions that the digests add are counted
+//! with a paused clock, a network in memory and a log in memory, where counts repeat best. They are
+//! then related to those of a durable write over TCP. The kernel's instructions are not counted.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,6 +25,8 @@ const CLIENTS: u64 = 256;
 /// The writes of each client in the shorter run. Its count is subtracted from that of a run with
 /// twice as many, which leaves out the start.
 const WRITES: u64 = 100;
+/// An election or a retry adds instructions, so the lowest count of this many runs is used.
+const RUNS: usize = 3;
 const VALUE_BYTES: usize = 128;
 const STATE_MB: usize = 1000;
 
@@ -33,6 +37,9 @@ pub(crate) struct Load {
     typed: bool,
     #[arg(long)]
     compared: bool,
+    /// Uses sockets, files and the real clock.
+    #[arg(long)]
+    durable: bool,
     reply_bytes: usize,
     writes: u64,
 }
@@ -112,14 +119,19 @@ impl StateMachine for Large {
 
 pub(crate) fn run() {
     println!("instructions per write of {VALUE_BYTES} bytes on three nodes, {CLIENTS} clients");
-    println!("bytes of a reply    Store  with digests           StateMachine");
+    println!("bytes of a reply  digests  durable write: Store           StateMachine");
     for reply_bytes in [8, VALUE_BYTES] {
-        let [plain, compared, typed] = [&[][..], &["--compared"], &["--typed"]].map(|flags| {
-            let [short, long] = [WRITES, 2 * WRITES].map(|n| instructions(flags, reply_bytes, n));
+        let per_write = |flags: &[&str]| {
+            let runs = |writes| (0..RUNS).map(move |_| instructions(flags, reply_bytes, writes));
+            let [short, long] = [WRITES, 2 * WRITES].map(|n| runs(n).fold(f64::MAX, f64::min));
             (long - short) / (CLIENTS * WRITES) as f64
+        };
+        let digests = per_write(&["--compared"]) - per_write(&[]);
+        let [store, typed] = ["--compared", "--typed"].map(|kind| {
+            let all = per_write(&[kind, "--durable"]);
+            format!("{all:.0} ({:.1} %)", digests / all * 100.0)
         });
-        let share = (compared / plain - 1.0) * 100.0;
-        println!("{reply_bytes:>16} {plain:>8.0} {compared:>13.0} ({share:+.1} %) {typed:>13.0}");
+        println!("{reply_bytes:>16} {digests:>8.0} {store:>21} {typed:>22}");
     }
     compare_large_states();
 }
@@ -127,7 +139,7 @@ pub(crate) fn run() {
 #[tokio::main(flavor = "current_thread")]
 async fn compare_large_states() {
     let machines = [(); 3].map(|()| Machine::<Large>::new(Large::default()));
-    let leader = start(&MemoryNetwork::new(1), machines.clone()).await;
+    let leader = start(None, machines.clone()).await;
     let handle = machines[0].handle(leader.clone());
     for _ in 0..STATE_MB {
         handle.propose(()).await.unwrap();
@@ -162,14 +174,19 @@ fn instructions(flags: &[&str], reply_bytes: usize, writes: u64) -> f64 {
     report.lines().find_map(|line| line.strip_prefix("summary: ")).unwrap().parse().unwrap()
 }
 
-/// The program that valgrind runs. Its clock is paused, so the count does not depend on the speed.
-#[tokio::main(flavor = "current_thread", start_paused = true)]
-pub(crate) async fn load(Load { typed, compared, reply_bytes, writes }: Load) {
-    let network = MemoryNetwork::new(1);
+/// The program that valgrind runs.
+pub(crate) fn load(load: &Load) {
+    let dir = load.durable.then(|| tempfile::tempdir().unwrap());
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().start_paused(!load.durable).build().unwrap();
+    runtime.block_on(write(load, dir.as_ref().map(tempfile::TempDir::path)));
+}
+
+async fn write(&Load { typed, compared, reply_bytes, writes, .. }: &Load, dir: Option<&Path>) {
     let mut clients = JoinSet::new();
     if typed {
         let machines = [(); 3].map(|()| Machine::<TypedEcho>::new(TypedEcho(reply_bytes)));
-        let handle = machines[0].handle(start(&network, machines.clone()).await);
+        let handle = machines[0].handle(start(dir, machines.clone()).await);
         for handle in std::iter::repeat_n(handle, CLIENTS as usize) {
             clients.spawn(async move {
                 for _ in 0..writes {
@@ -179,7 +196,7 @@ pub(crate) async fn load(Load { typed, compared, reply_bytes, writes }: Load) {
         }
     } else {
         let leader =
-            start(&network, [(); 3].map(|()| Echo { is_comparable: compared, reply_bytes })).await;
+            start(dir, [(); 3].map(|()| Echo { is_comparable: compared, reply_bytes })).await;
         for leader in std::iter::repeat_n(leader, CLIENTS as usize) {
             clients.spawn(async move {
                 for _ in 0..writes {
@@ -191,20 +208,34 @@ pub(crate) async fn load(Load { typed, compared, reply_bytes, writes }: Load) {
     clients.join_all().await;
 }
 
-/// Starts a cluster, and returns the mailbox of node 1 once it leads.
-async fn start(network: &MemoryNetwork, stores: [impl Store; 3]) -> Mailbox {
-    let addrs = ["n1:1", "n2:1", "n3:1"];
-    let config =
-        Config { own_thread: false, durability: Durability::Volatile, ..Config::default() };
-    let mut nodes = Vec::new();
-    for ((id, addr), store) in (1..).zip(addrs).zip(stores) {
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let transport = Arc::new(network.endpoint(addr));
-        let node = Raft::with_transport(transport, addr, store, logger, config.clone()).unwrap();
-        nodes.push(node.mailbox());
-        tokio::spawn(node.start(id, addrs));
+/// Starts a cluster, and returns the mailbox of node 1 once it leads. Without a directory, the log
+/// and the network are in memory.
+async fn start(dir: Option<&Path>, stores: [impl Store; 3]) -> Mailbox {
+    let (network, logger) = (MemoryNetwork::new(1), slog::Logger::root(slog::Discard, slog::o!()));
+    let (mut nodes, mut addrs) = (Vec::new(), Vec::new());
+    for (id, store) in (1..).zip(stores) {
+        let config = Config {
+            own_thread: false,
+            request_timeout: Duration::from_secs(60),
+            data_dir: dir.map(|dir| dir.join(format!("{id}"))),
+            durability: dir.map_or(Durability::Volatile, |_| Durability::default()),
+            ..Config::default()
+        };
+        let addr = format!("n{id}:1");
+        let node = if dir.is_some() {
+            Raft::new("127.0.0.1:0", store, logger.clone(), config)
+        } else {
+            let transport = Arc::new(network.endpoint(&addr));
+            Raft::with_transport(transport, &addr, store, logger.clone(), config)
+        };
+        let node = node.unwrap();
+        addrs.push(node.listen_addr().map_or(addr, str::to_owned));
+        nodes.push(node);
     }
-    let first = nodes.swap_remove(0);
+    let first = nodes[0].mailbox();
+    for (id, node) in (1..).zip(nodes) {
+        tokio::spawn(node.start(id, addrs.clone()));
+    }
     first.wait_for(|status| status.has_leader() && status.members.len() == 3).await.unwrap();
     first.read_index().await.unwrap();
     first.transfer_leadership(1).await.unwrap();

@@ -150,7 +150,7 @@ fn main() {
         What::State { mb } => stress::state(&mb),
         What::Transfer(args) => transfer::run(&args),
         What::Digests => digests::run(),
-        What::DigestLoad(load) => digests::load(load),
+        What::DigestLoad(load) => digests::load(&load),
         What::Guard => {
             if !guard::guard() {
                 std::process::exit(1);
