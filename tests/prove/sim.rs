@@ -58,6 +58,9 @@ const RARE: &[u64] = &[
     920_000_000_474,
     920_000_001_242,
     920_000_001_301,
+    930_000_000_692,
+    930_000_002_126,
+    940_000_000_384,
 ];
 /// A coverage mark counts as rare if this many seeds have not hit it.
 const RARE_AFTER: u64 = 200;
