@@ -9,12 +9,12 @@ use std::time::SystemTime;
 
 use sha2::{Digest as _, Sha256};
 
-use super::Store;
 use super::stream::{BoxError, Capture};
 use super::wake::Journal;
-use crate::error::Error;
+use super::{Command, Store};
+use crate::error::{Error, Result};
 use crate::types::Index;
-use crate::types::digest::{Program, ReplyDigest, mix};
+use crate::types::digest::{Program, ReplyDigest, mix, mix_bytes};
 
 /// The version of the digests of this release.
 const FORMAT: u64 = 1;
@@ -217,6 +217,19 @@ impl ReplyDigests {
         match self.0.last_mut() {
             Some((last, digest)) if *last == index => *digest = digest.then(content),
             _ => self.0.push((index, ReplyDigest::start(index).then(content))),
+        }
+    }
+
+    /// As [`Self::add`] for each reply of a Store that works with bytes, with fewer instructions.
+    pub(crate) fn add_bytes(&mut self, batch: &[Command<'_>], mut replies: &[Result<Vec<u8>>]) {
+        for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
+            let own = replies.split_off(..entry.len().min(replies.len())).unwrap_or_default();
+            let (Some(first), false) = (entry.first(), own.is_empty()) else { return };
+            let index = first.context.index;
+            let earlier = self.0.pop_if(|(last, _)| *last == index);
+            let start = earlier.map_or(ReplyDigest::start(index), |(_, digest)| digest);
+            let contents = own.iter().map(|reply| reply.as_ref().ok().map(|r| mix_bytes(0, r)));
+            self.0.push((index, contents.fold(start, ReplyDigest::then)));
         }
     }
 

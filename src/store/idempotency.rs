@@ -23,7 +23,6 @@ use super::stream::{Capture, Snapshot};
 use super::wake::Journal;
 use super::{Command, SnapshotCheck, Store, panic_text};
 use crate::error::{Error, Result};
-use crate::types::digest::mix_bytes;
 use crate::types::{Incarnation, Index};
 use cache::{IdempotencyCache, Source, V3};
 use section::{EscapeMagic, read, scan, write};
@@ -141,12 +140,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         match (&mut self.digests, self.store.internals()) {
             (None, _) => {}
             (Some(digests), Some(typed)) => digests.extend(typed.reply_digests()),
-            (Some(digests), None) => {
-                for (command, reply) in batch.iter().zip(&replies) {
-                    let content = reply.as_ref().ok().map(|reply| mix_bytes(0, reply));
-                    digests.add(command.context.index, content);
-                }
-            }
+            (Some(digests), None) => digests.add_bytes(batch, &replies),
         }
         replies
     }
