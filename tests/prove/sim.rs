@@ -61,6 +61,7 @@ const RARE: &[u64] = &[
     930_000_000_692,
     930_000_002_126,
     940_000_000_384,
+    2_672_946_067_628,
 ];
 /// A coverage mark counts as rare if this many seeds have not hit it.
 const RARE_AFTER: u64 = 200;
