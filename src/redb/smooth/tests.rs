@@ -1,4 +1,6 @@
-use redb::{ReadableTableMetadata, TableDefinition};
+#[cfg(unix)]
+use redb::ReadableTableMetadata;
+use redb::TableDefinition;
 
 use super::*;
 
