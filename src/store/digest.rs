@@ -212,6 +212,7 @@ impl ReplyDigests {
 
     /// Adds the next reply of the entry at `index`: the hash of its content, or None for a
     /// rejection. The text of a rejection is for people, and may be local.
+    #[cfg(any(test, feature = "testing", feature = "typed"))]
     #[inline]
     pub(crate) fn add(&mut self, index: Index, content: Option<u64>) {
         match self.0.last_mut() {
