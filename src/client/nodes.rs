@@ -123,7 +123,7 @@ impl Nodes {
         lock(&self.known).members.clone()
     }
 
-    /// Returns the shared connection, and opens one if there is none.
+    /// Returns the shared connection. Connects to a node first if no usable connection is open.
     ///
     /// # Errors
     /// As [`Nodes::open`].

@@ -177,7 +177,7 @@ impl Replica {
         Self::open(self.dir, self.time).await
     }
 
-    /// Applies an entry. An empty key is none.
+    /// Applies an entry. An empty string stands for a command without an idempotency key.
     async fn entry(&mut self, commands: &[(&str, Command)]) -> Vec<Result<Reply>> {
         let time = SystemTime::UNIX_EPOCH + Duration::from_millis(self.time);
         let context = Context::new(self.store.applied().unwrap() + 1, time);
