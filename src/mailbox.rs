@@ -11,6 +11,7 @@ mod leading;
 pub(crate) mod listing;
 mod many;
 mod members;
+mod share;
 mod time;
 
 use std::sync::Arc;
@@ -32,7 +33,7 @@ use crate::host::Phase;
 use crate::node::envelope::{self, V2};
 use crate::node::event::{Again, Applied, Event, Freshness, Proposal};
 use crate::reply::clock::{self, Time};
-use crate::reply::{Reply, Waiter};
+use crate::reply::{Admission, Reply, Waiter};
 use crate::status::alarm::Kind;
 use crate::status::{LeaderChange, Role, Status};
 use crate::types::{Index, NodeId};
@@ -84,19 +85,21 @@ impl From<Applied> for Answer {
 pub struct Mailbox {
     pub(crate) group: Arc<Group>,
     pub(crate) timeout: Duration,
+    /// Counts the requests of clients outside the cluster. None for the program's own handles.
+    share: Option<Admission>,
 }
 
 impl Mailbox {
     pub(crate) fn new(group: Arc<Group>) -> Self {
         let timeout = group.host.config.request_timeout;
-        Self { group, timeout }
+        Self { group, timeout, share: None }
     }
 
     /// The same handle with a different timeout than `Config::request_timeout`. Timeouts are capped
     /// at 30 days.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { group: self.group.clone(), timeout: timeout.min(LONGEST_TIMEOUT) }
+        Self { timeout: timeout.min(LONGEST_TIMEOUT), ..self.clone() }
     }
 
     /// Replicates a command and returns the Store's reply, once it was applied here, or on the
@@ -373,7 +376,8 @@ impl Mailbox {
 
     fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         self.check_caller()?;
-        self.group.admit_command(data)
+        let share = self.admit_to_share(data.len())?;
+        self.group.admit_command(data).map(|(reply, waiter)| (reply.holding(share), waiter))
     }
 
     /// Waits for the result of a proposal, and records it in the metrics.
@@ -392,13 +396,18 @@ impl Mailbox {
     ) -> Result<Applied> {
         self.check_caller()?;
         let needs_leader = freshness == Freshness::Linearizable;
-        let read = async { self.group.read(query, freshness)?.wait(self.timeout).await }.await;
+        let read = async { self.post_read(query, freshness)?.wait(self.timeout).await }.await;
         self.group.metrics().read_ended(read.as_ref().err());
         if !needs_leader {
             return read;
         }
         self.note_read(&read);
         self.explain(read)
+    }
+
+    fn post_read(&self, query: Option<Vec<u8>>, freshness: Freshness) -> Result<Waiter<Applied>> {
+        let share = self.admit_to_share(query.as_ref().map_or(0, Vec::len))?;
+        Ok(self.group.read(query, freshness)?.holding(share))
     }
 
     /// Records the result of a linearizable read for health. A timeout counts only if the deadline
@@ -434,7 +443,8 @@ impl Mailbox {
     }
 
     pub(crate) async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
-        self.group.ask(self.timeout, event).await
+        let share = self.admit_to_share(0)?;
+        self.group.ask(self.timeout, |reply| event(reply.holding(share))).await
     }
 }
 

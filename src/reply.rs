@@ -89,6 +89,15 @@ impl<T> Call<T> {
         }
     }
 
+    /// Keeps a second permit for as long as the call has its own.
+    fn hold(&self, share: Option<Permit>) {
+        if let Some(share) = share
+            && let Some(own) = &mut lock(&self.slot).permit
+        {
+            own.share = Some(Box::new(share));
+        }
+    }
+
     /// Sets `fate` to `to` if it is `from`. Returns its previous value.
     fn change(&self, from: u8, to: u8) -> u8 {
         self.fate
@@ -111,6 +120,14 @@ impl<T> Reply<T> {
     /// A reply that no caller waits for. Its answer is discarded.
     pub(crate) fn to_nobody() -> Self {
         Self { call: None, is_twin: true }
+    }
+
+    /// Releases `share` together with the permit of the request.
+    pub(crate) fn holding(self, share: Option<Permit>) -> Self {
+        if let Some(call) = &self.call {
+            call.hold(share);
+        }
+        self
     }
 
     /// Sends the answer, unless another handle for the same call ([`Reply::twin`]) already has.
@@ -185,6 +202,12 @@ impl<T> Drop for Reply<T> {
 }
 
 impl<T> Waiter<T> {
+    /// As [`Reply::holding`].
+    pub(crate) fn holding(self, share: Option<Permit>) -> Self {
+        self.call.hold(share);
+        self
+    }
+
     /// Waits for the answer for at most this time, on any executor.
     ///
     /// # Errors
@@ -261,6 +284,8 @@ struct AdmissionState {
 pub(crate) struct Permit {
     shared: Arc<AdmissionState>,
     bytes: u64,
+    /// The permit of the same request in a narrower [`Admission`].
+    share: Option<Box<Permit>>,
 }
 
 impl Admission {
@@ -274,7 +299,7 @@ impl Admission {
     /// # Errors
     /// `Overloaded` if a limit is reached. The size of a single request is not limited.
     pub(crate) fn admit(&self, bytes: u64) -> Result<Permit> {
-        self.take(bytes, self.shared.max_count)
+        self.admit_within(bytes, self.shared.max_count, self.shared.max_bytes)
     }
 
     /// Admits a request that is neither a proposal nor a read. It may use the extra slots, so that
@@ -283,19 +308,25 @@ impl Admission {
     /// # Errors
     /// `Overloaded` if there are [`RESERVED`] requests more than the limit for proposals and reads.
     pub(crate) fn reserve(&self) -> Result<Permit> {
-        self.take(0, self.shared.max_count.saturating_add(RESERVED))
+        self.admit_within(0, self.shared.max_count.saturating_add(RESERVED), 0)
     }
 
-    fn take(&self, bytes: u64, max_count: u64) -> Result<Permit> {
+    /// As [`Admission::admit`], with these limits in place of its own.
+    pub(crate) fn admit_within(
+        &self,
+        bytes: u64,
+        max_count: u64,
+        max_bytes: u64,
+    ) -> Result<Permit> {
         let s = &self.shared;
         let count = s.count.fetch_add(1, Ordering::AcqRel);
         let before = s.bytes.fetch_add(bytes, Ordering::AcqRel);
-        let permit = Permit { shared: self.shared.clone(), bytes };
+        let permit = Permit { shared: self.shared.clone(), bytes, share: None };
         if count >= max_count {
             return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
         }
-        if bytes > 0 && before > 0 && before + bytes > s.max_bytes {
-            return Err(Error::Overloaded { what: "bytes in flight", bound: s.max_bytes });
+        if bytes > 0 && before > 0 && before + bytes > max_bytes {
+            return Err(Error::Overloaded { what: "bytes in flight", bound: max_bytes });
         }
         Ok(permit)
     }

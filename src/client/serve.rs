@@ -121,7 +121,8 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
         listen: impl ToString,
         options: ServeOptions,
     ) -> Result<SocketAddr> {
-        start(self.mailbox().clone(), Box::new(self.clone()), &listen.to_string(), options)
+        let handle = self.for_clients();
+        start(handle.mailbox().clone(), Box::new(handle), &listen.to_string(), options)
     }
 }
 
@@ -196,7 +197,7 @@ async fn run(
     let serving = async {
         let mut status = mailbox.watch();
         let id = status.wait_for(|status| status.id != 0).await.map_err(io::Error::other)?.id;
-        let limits = Arc::new(Limits::new(options, host.clone(), id));
+        let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
         info!(host.logger, "serving clients"; "addr" => host.client_addr(),
             "max_connections" => limits.options.max_connections);
         let service = Service::new(mailbox.clone(), typed, limits.clone());

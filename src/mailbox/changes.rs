@@ -89,6 +89,21 @@ impl Mailbox {
         }))
     }
 
+    /// Whether this node surely has applied no change after the position. That a stream of
+    /// [`Mailbox::records`] is pending does not show it: the stream may be examining a gap.
+    #[cfg(feature = "client")]
+    pub(crate) async fn is_unchanged_since(&self, mut after: Cursor) -> bool {
+        loop {
+            match self.group.feed.has_changes(after) {
+                Ok(has_changes) => return !has_changes,
+                Err(Missed { through }) if self.is_empty_gap(after, through).await => {
+                    after = through.into();
+                }
+                Err(_) => return false,
+            }
+        }
+    }
+
     /// False also if the node does not answer: the subscriber then begins again, which is safe.
     async fn is_empty_gap(&self, after: Cursor, through: Index) -> bool {
         let ask = |reply| Event::HasNoCommands { after: after.whole_entries(), through, reply };
@@ -96,7 +111,7 @@ impl Mailbox {
     }
 
     fn post_barrier(&self) -> Result<Waiter<Applied>> {
-        self.group.read(None, Freshness::Linearizable)
+        self.post_read(None, Freshness::Linearizable)
     }
 
     /// Waits for the read barrier, with retries, and returns its index. No index that the cluster

@@ -151,6 +151,12 @@ impl Feed {
         lock(&self.buffer).keys.used_since(index)
     }
 
+    /// Whether there is a change after the position.
+    #[cfg(feature = "client")]
+    pub(crate) fn has_changes(&self, after: Cursor) -> Result<bool, Missed> {
+        lock(&self.buffer).entry_after(after).map(|entry| !entry.is_empty())
+    }
+
     /// Ends all streams, because the node has stopped.
     pub(super) fn close(&self) {
         drop(lock(&self.notify).take());

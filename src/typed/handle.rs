@@ -82,6 +82,12 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     pub fn mailbox(&self) -> &Mailbox {
         &self.mailbox
     }
+
+    /// As [`Mailbox::for_clients`].
+    #[cfg(feature = "client")]
+    pub(crate) fn for_clients(&self) -> Self {
+        Self { mailbox: self.mailbox.for_clients(), ..self.clone() }
+    }
 }
 
 impl<M: StateMachine, C: Codec> Handle<M, C> {

@@ -14,7 +14,7 @@ use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::typed::{Change, Handle, Machine};
 use raftline::{
-    ChangesError, Client, Config, Consistency, Context, Error, Outcome, Queries, Raft,
+    ChangesError, Client, Config, Consistency, Context, Cursor, Error, Outcome, Queries, Raft,
     ServeOptions, StateMachine,
 };
 use serde::{Deserialize, Serialize};
@@ -129,6 +129,13 @@ fn client_of(addr: &str) -> Client<List> {
 /// The same client for a call that is expected to reach its deadline.
 fn impatient(client: &Client<List>) -> Client<List> {
     client.with_timeout(Duration::from_millis(1500))
+}
+
+/// Runs `calls` on another thread while this one blocks. Of a node without a thread of its own,
+/// only the service for clients runs meanwhile.
+fn while_frozen<T: Send>(calls: impl Future<Output = T> + Send) -> T {
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    std::thread::scope(|scope| scope.spawn(|| runtime().block_on(calls)).join().unwrap())
 }
 
 async fn until_members(client: &Client<List>, ids: &[u64]) {
@@ -296,6 +303,54 @@ async fn a_watcher_asks_every_member_before_it_reports_a_gap() {
     assert!(first.handle.changes(index).next().await.unwrap().is_err());
     let client = Client::<List>::new([&first.addr, &second.addr], None).unwrap();
     assert_eq!(commands(client.changes(index), 1).await, [7]);
+}
+
+#[tokio::test]
+async fn a_watcher_gets_no_position_beyond_a_gap() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = || Node::alone(Config { own_thread: false, ..on_disk(&dir) }, Default::default());
+    let node = start().await;
+    node.handle.propose(7).await.unwrap();
+    node.running.snapshot_now().await.unwrap();
+    node.running.stop().await;
+    let node = start().await;
+    // The frozen node cannot answer whether the gap before its snapshot has commands.
+    let first = || async {
+        let mut raw = limits::connect(&node.addr).await;
+        raw.watch(limits::watch(0)).await?.into_inner().message().await
+    };
+    let response = within_limit(async {
+        loop {
+            // The service counts the node as current for a while after a query.
+            client_of(&node.addr).query(Query::All).await.unwrap();
+            if let Ok(response) = while_frozen(first()) {
+                return response.unwrap();
+            }
+        }
+    });
+    assert_eq!(response.await.position, Cursor::from(0).to_string());
+    assert_err!(client_of(&node.addr).changes(0).next().await.unwrap(), ChangesError::Missed(_));
+}
+
+#[tokio::test]
+async fn an_idle_watcher_moves_past_entries_without_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = || Node::alone(on_disk(&dir), ServeOptions::default());
+    let node = start().await;
+    node.handle.propose_once("key", 7).await.unwrap();
+    let index = node.running.read_index().await.unwrap();
+    node.running.stop().await;
+    // The snapshot is at the entry of the new term, so the feed begins after a gap.
+    let node = start().await;
+    node.running.read_index().await.unwrap();
+    node.running.snapshot_now().await.unwrap();
+    node.running.stop().await;
+    let node = start().await;
+    let applied = Cursor::from(node.running.read_index().await.unwrap());
+    let watch = limits::connect(&node.addr).await.watch(limits::watch(index)).await;
+    let mut responses = watch.unwrap().into_inner();
+    let mut position = async || responses.message().await.unwrap().unwrap().position;
+    within_limit(async { while position().await.parse::<Cursor>().unwrap() < applied {} }).await;
 }
 
 #[tokio::test]

@@ -28,9 +28,9 @@ use super::ServeOptions;
 use super::metrics::{Limit, Metrics};
 use crate::client::failure::Failure;
 use crate::error::{Error, Result};
-use crate::host::Host;
 use crate::lock::lock;
 use crate::logger::Throttle;
+use crate::mailbox::Mailbox;
 use crate::transport::grpc::outside::InUse;
 use crate::types::NodeId;
 
@@ -51,12 +51,12 @@ pub(super) struct Limits {
     calls: AtomicUsize,
     request_bytes: AtomicUsize,
     response_bytes: AtomicUsize,
-    host: Arc<Host>,
+    mailbox: Mailbox,
     throttle: Mutex<Throttle>,
 }
 
 impl Limits {
-    pub(super) fn new(mut options: ServeOptions, host: Arc<Host>, node: NodeId) -> Self {
+    pub(super) fn new(mut options: ServeOptions, mailbox: Mailbox, node: NodeId) -> Self {
         options.max_connections = options.max_connections.min(max_open_files() / 2);
         Self {
             metrics: Metrics::register(node),
@@ -66,23 +66,19 @@ impl Limits {
             request_bytes: AtomicUsize::new(0),
             response_bytes: AtomicUsize::new(0),
             options,
-            host,
+            mailbox,
             throttle: Mutex::default(),
         }
     }
 
-    /// The part of a limit of the node that its clients may use. The leader also admits what the
-    /// clients of the other members propose, and half of its limit must stay free. A call may take
-    /// a second slot for a read barrier, so a single node counts as two.
     fn share(&self, limit: u64) -> usize {
-        let members = self.host.view().membership.as_ref().map_or(0, |m| m.members.len());
-        usize::try_from(limit / 2 / members.max(2) as u64).unwrap_or(usize::MAX).max(1)
+        usize::try_from(self.mailbox.share_of(limit)).unwrap_or(usize::MAX)
     }
 
     fn note(&self, limit: Limit, bound: usize) {
         self.metrics.refused(limit);
         let Some(suppressed) = lock(&self.throttle).admit() else { return };
-        warn!(self.host.logger, "refusing clients at a limit of ServeOptions";
+        warn!(self.mailbox.group.host.logger, "refusing clients at a limit of ServeOptions";
             "limit" => limit.name(), "bound" => bound, "left_out_before" => suppressed);
     }
 
@@ -129,7 +125,8 @@ impl Limits {
 
     fn admit_call(self: &Arc<Self>) -> Result<Arc<Call>> {
         self.check_responses()?;
-        let bound = self.options.max_calls.min(self.share(self.host.config.max_pending_requests));
+        let share = self.share(self.mailbox.group.host.config.max_pending_requests);
+        let bound = self.options.max_calls.min(share);
         let call = Call { limits: self.clone(), bytes: AtomicUsize::new(0) };
         if self.calls.fetch_add(1, Relaxed) >= bound {
             return Err(self.overloaded(Limit::Calls, bound));
@@ -178,10 +175,10 @@ impl Call {
 
     /// Counts more bytes for this request, such as those that a command gains when it is encoded.
     pub(super) fn charge(&self, bytes: usize) -> Result<()> {
-        let Limits { options, host, request_bytes, .. } = &*self.limits;
+        let Limits { options, mailbox, request_bytes, .. } = &*self.limits;
         let own = self.bytes.fetch_add(bytes, Relaxed) + bytes;
         let all = request_bytes.fetch_add(bytes, Relaxed) + bytes;
-        let share = self.limits.share(host.config.max_uncommitted_size);
+        let share = self.limits.share(mailbox.group.host.config.max_uncommitted_size);
         let bound = options.max_request_bytes.min(share);
         if all > bound && all > own {
             return Err(self.limits.overloaded(Limit::RequestBytes, bound));

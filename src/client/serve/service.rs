@@ -117,16 +117,12 @@ impl Service {
             let result = work.await;
             served.limits.metrics.ended(method, result.is_err());
             let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
-            let has_timed_out = matches!(result, Err(Failure::Error(Error::Timeout)));
             // An error means that the client has cancelled the call.
             let _ = respond.send(result);
-            // The node may still hold the request, in its log or in a queue. Without these waits, a
-            // client with short timeouts could fill both.
+            // The command may still be in the leader's log. Without this wait, a client with short
+            // timeouts could fill that.
             if is_unknown {
                 sleep_until(began + served.mailbox.timeout()).await;
-            } else if has_timed_out {
-                // Only the end of the barrier matters, not its result.
-                let _ = served.mailbox.read(None, Freshness::Linearizable).await;
             }
             drop(call);
         });

@@ -22,7 +22,6 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::store::cursor::Cursor;
 use crate::store::feed::{Missed, Record};
-use crate::types::Index;
 
 /// A response takes no further change once it has this many bytes.
 const BATCH_BYTES: usize = 64 << 10;
@@ -69,13 +68,14 @@ impl Watcher {
         // One watcher that is far behind must not keep the thread from the other clients.
         tokio::task::consume_budget().await;
         let mut next = timeout_at(self.due, self.records.next()).await.ok();
-        // Read before the feed is drained, which then holds every change up to this index.
-        let applied = if next.is_none() { applied(&self.mailbox, &self.barrier).await? } else { 0 };
+        if next.is_none() {
+            self.skip_idle_entries().await?;
+        }
         self.limits.check_responses()?;
         self.due = Instant::now() + self.mailbox.group.host.config.election_timeout();
         let (mut changes, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES && self.end.is_none() {
-            // Without `unconstrained`, tokio may report a feed with changes as empty.
+            // Without `unconstrained`, tokio's budget would end the batch early.
             match next.take().or_else(|| unconstrained(self.records.next()).now_or_never()) {
                 Some(Some(Ok(record))) => {
                     self.position = record.position;
@@ -85,14 +85,7 @@ impl Watcher {
                 }
                 Some(Some(Err(missed))) => self.end = Some(Failure::Missed(missed)),
                 Some(None) => self.end = Some(Error::ShuttingDown.into()),
-                None => {
-                    // Skip the entries without changes. A new member has none from before its
-                    // snapshot, and could not serve an older position.
-                    if applied > self.position.index() {
-                        self.position = applied.into();
-                    }
-                    break;
-                }
+                None => break,
             }
         }
         match self.end.take_if(|_| changes.is_empty()) {
@@ -100,13 +93,21 @@ impl Watcher {
             None => Ok(wire::WatchResponse { changes, position: self.position.to_string() }),
         }
     }
-}
 
-/// The applied index, if this node follows the cluster.
-async fn applied(mailbox: &Mailbox, barrier: &Barrier) -> Result<Index> {
-    let timeout = mailbox.group.host.config.election_timeout().max(MIN_BARRIER_TIMEOUT);
-    barrier.check_current(&mailbox.with_timeout(timeout)).await?;
-    Ok(mailbox.group.status.borrow().applied)
+    /// Moves the position over entries without changes. A new member has none from before its
+    /// snapshot, and could not serve an older position. Fails if this node does not follow the
+    /// cluster.
+    async fn skip_idle_entries(&mut self) -> Result<()> {
+        let timeout = self.mailbox.group.host.config.election_timeout().max(MIN_BARRIER_TIMEOUT);
+        let mailbox = self.mailbox.with_timeout(timeout);
+        self.barrier.check_current(&mailbox).await?;
+        // Read before the feed, which then holds every change up to this index.
+        let applied = mailbox.group.status.borrow().applied;
+        if applied > self.position.index() && mailbox.is_unchanged_since(self.position).await {
+            self.position = applied.into();
+        }
+        Ok(())
+    }
 }
 
 fn to_wire(Record { change, is_wake, position }: Record) -> wire::Change {

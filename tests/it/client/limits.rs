@@ -1,6 +1,7 @@
 //! The limits on clients, and malformed input.
 
 use bytes::Bytes;
+use futures::FutureExt;
 use prost::Message;
 use raftline::typed::{Codec, MessagePack};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -22,6 +23,11 @@ pub(super) async fn connect(addr: &str) -> ClusterClient<Channel> {
 pub(super) fn append(number: u64) -> wire::ProposeRequest {
     let (command, key) = (MessagePack::encode(&number).unwrap().into(), number.to_string().into());
     wire::ProposeRequest { command, key, ..Default::default() }
+}
+
+pub(super) fn watch(index: u64) -> wire::WatchRequest {
+    let after = Some(wire::watch_request::After::Index(index));
+    wire::WatchRequest { after, ..Default::default() }
 }
 
 fn ask(query: &Query) -> wire::QueryRequest {
@@ -125,10 +131,8 @@ async fn malformed_and_oversized_requests_are_refused_and_change_nothing() {
 async fn r39_connections_and_watchers_over_the_limit_are_refused() {
     let node = limited(|options| (options.max_connections, options.max_watchers) = (2, 1)).await;
     let mut raw = connect(&node.addr).await;
-    let after = Some(wire::watch_request::After::Index(0));
-    let watch = wire::WatchRequest { after, ..Default::default() };
-    let _first = raw.watch(watch.clone()).await.unwrap();
-    assert_eq!(kind(&raw.watch(watch).await.unwrap_err()), Kind::Overloaded);
+    let _first = raw.watch(watch(0)).await.unwrap();
+    assert_eq!(kind(&raw.watch(watch(0)).await.unwrap_err()), Kind::Overloaded);
     let _idle = TcpStream::connect(&node.addr).await.unwrap();
     assert_eq!(closed(TcpStream::connect(&node.addr).await.unwrap()).await, 0);
     assert_eq!(raw.propose(append(7)).await.unwrap().into_inner().reply, [1][..]);
@@ -151,13 +155,68 @@ async fn r39_clients_get_only_a_share_of_the_calls_of_a_node() {
         assert!(stalled.len() < 100, "no call was refused");
         stalled.push(stall(&node.addr, "Propose", Vec::new(), false).await);
         is_refused = raw.query(ask(&Query::All)).await.is_err_and(|status| {
-            assert_contains(status.message(), &["max_calls has reached its limit of 2"]);
+            assert_contains(status.message(), &["max_calls has reached its limit of 4"]);
             true
         });
     }
-    assert_eq!(node.handle.propose(7).await.unwrap(), 1);
     drop(stalled);
     until_refused(&mut raw, None).await;
+}
+
+/// Repeats a call on a node that has no leader, and handles no request meanwhile. Then half of its
+/// slots and of its bytes must be free.
+async fn leaves_half<F: Future<Output = ()> + Send>(
+    call: impl Fn(ClusterClient<Channel>) -> F + Sync,
+    max_pending_requests: u64,
+) {
+    const BYTES: usize = 16 << 10;
+    let config = Config {
+        own_thread: false,
+        max_pending_requests,
+        max_entry_size: BYTES as u64 / 2,
+        max_uncommitted_size: BYTES as u64,
+        ..volatile()
+    };
+    let network = MemoryNetwork::new(1);
+    let node = Node::start(&network, 1, 1, config.clone(), ServeOptions::default());
+    let other = Node::start(&network, 2, 1, config, ServeOptions::default());
+    one_cluster([&node.running, &other.running], 2).await;
+    other.running.crash().await;
+    node.running.until(|status| !status.has_leader()).await;
+    while_frozen(async {
+        let raw = connect(&node.addr).await;
+        for _ in 0..20 {
+            call(raw.clone()).await;
+        }
+    });
+    for _ in 0..4 {
+        let own = node.running.query(vec![0; BYTES / 8]).now_or_never();
+        assert!(own.is_none(), "a call of the program was refused: {own:?}");
+    }
+}
+
+#[tokio::test]
+async fn r39_queries_that_have_timed_out_stay_within_the_share() {
+    let query = |mut raw: ClusterClient<Channel>| async move {
+        raw.query(wire::QueryRequest { timeout_ms: 1, ..ask(&Query::All) }).await.unwrap_err();
+    };
+    leaves_half(query, 8).await;
+}
+
+#[tokio::test]
+async fn r39_commands_that_have_timed_out_stay_within_the_share() {
+    let propose = |mut raw: ClusterClient<Channel>| async move {
+        let key = vec![7; 1000].into();
+        raw.propose(wire::ProposeRequest { timeout_ms: 20, key, ..append(1) }).await.unwrap_err();
+    };
+    leaves_half(propose, 1000).await;
+}
+
+#[tokio::test]
+async fn r39_watchers_stay_within_the_share() {
+    // The node checks with a read barrier whether the cluster has reached the position.
+    let watch = |mut raw: ClusterClient<Channel>| async move { drop(raw.watch(watch(999)).await) };
+    leaves_half(watch, 8).await;
 }
 
 #[tokio::test]
@@ -186,8 +245,7 @@ async fn a_watcher_that_does_not_read_is_disconnected() {
     let node = limited(|options| options.idle_timeout = Duration::from_millis(50)).await;
     let propose = |number: u8| node.handle.propose_once([number; 1000], number.into());
     futures::future::try_join_all((0..200).map(propose)).await.unwrap();
-    let after = Some(wire::watch_request::After::Index(0));
-    let watch = wire::WatchRequest { after, ..Default::default() }.encode_to_vec();
+    let watch = watch(0).encode_to_vec();
     let (connection, _request) =
         stall(&node.addr, "Watch", framed(watch.len(), &watch), true).await;
     within_limit(connection).await.unwrap();
