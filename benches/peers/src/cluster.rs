@@ -9,11 +9,12 @@ use std::time::{Duration, Instant};
 
 use peers::Result;
 use peers::results::Measured;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use tempfile::TempDir;
 
 use crate::load::Load;
 use crate::node::{Command, View};
+use crate::table;
 use crate::variants::{Variant, etcd};
 
 /// Number of nodes in a cluster.
@@ -22,6 +23,8 @@ pub const NODES: u64 = 3;
 const START: Duration = Duration::from_secs(60);
 /// Timeout for a node's response, in addition to the duration of a load.
 const ANSWER: Duration = Duration::from_secs(20);
+/// Timeout for the followers to apply all writes of a load.
+const CATCH_UP: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
 /// A child process that is killed when dropped.
@@ -48,6 +51,7 @@ pub struct Cluster {
     servers: Vec<Killed>,
     variant: Variant,
     addrs: Vec<String>,
+    api_addrs: Vec<String>,
     dir: TempDir,
 }
 
@@ -79,10 +83,7 @@ fn read(stdout: ChildStdout) -> Receiver<String> {
 }
 
 impl Node {
-    fn start(variant: Variant, id: u64, addrs: &[String], dir: &Path) -> Result<Self> {
-        let mut process = Process::new(std::env::current_exe()?);
-        process.args(["node", &variant.to_string(), "--id", &id.to_string()]);
-        process.args(["--addrs", &addrs.join(",")]).arg("--dir").arg(dir);
+    fn start(mut process: Process) -> Result<Self> {
         let mut child = process.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let pipes = (child.stdin.take(), child.stdout.take());
         let process = Killed(child);
@@ -106,16 +107,16 @@ impl Node {
 impl Cluster {
     /// Starts a cluster, and waits until every node reports three voters and the same leader.
     pub fn start(variant: Variant) -> Result<Self> {
-        let (addrs, dir) = (free_addrs(NODES)?, data_dir()?);
-        let mut cluster = Self { nodes: Vec::new(), servers: Vec::new(), variant, addrs, dir };
+        let mut addrs = free_addrs(2 * NODES)?;
+        let (api_addrs, dir) = (addrs.split_off(NODES as usize), data_dir()?);
+        let mut cluster =
+            Self { nodes: Vec::new(), servers: Vec::new(), variant, addrs, api_addrs, dir };
         if variant == Variant::Etcd {
-            let clients = free_addrs(NODES)?;
-            cluster.servers = etcd::servers(&cluster.addrs, &clients, cluster.dir.path())?;
-            cluster.addrs = clients;
-            cluster.spawn(1)?;
+            cluster.servers = (1..=NODES).map(|id| cluster.server(id)).collect::<Result<_>>()?;
+            cluster.nodes.push(cluster.node(1)?);
         } else {
             for id in 1..=NODES {
-                cluster.spawn(id)?;
+                cluster.nodes.push(cluster.node(id)?);
                 if variant.one_by_one() {
                     cluster.leader_of(id as usize)?;
                 }
@@ -125,11 +126,20 @@ impl Cluster {
         Ok(cluster)
     }
 
-    fn spawn(&mut self, id: u64) -> Result<()> {
+    fn node(&self, id: u64) -> Result<Node> {
         let dir = self.dir.path().join(id.to_string());
         std::fs::create_dir_all(&dir)?;
-        self.nodes.push(Node::start(self.variant, id, &self.addrs, &dir)?);
-        Ok(())
+        let mut process = Process::new(std::env::current_exe()?);
+        process.args(["node", &self.variant.to_string(), "--id", &id.to_string()]);
+        process.args(["--addrs", &self.addrs.join(","), "--api-addrs", &self.api_addrs.join(",")]);
+        process.arg("--dir").arg(dir);
+        // hiqlite's nodes join over HTTP, and would use a proxy that the environment names.
+        process.env("NO_PROXY", "127.0.0.1");
+        Node::start(process)
+    }
+
+    fn server(&self, id: u64) -> Result<Killed> {
+        etcd::server(id, &self.addrs, &self.api_addrs, self.dir.path())
     }
 
     /// Waits until all nodes agree on a leader and see `voters` voters. Returns leader and term.
@@ -168,5 +178,45 @@ impl Cluster {
         let patience = ANSWER + load.warmup + load.window;
         let measured = node.ask(&Command::Load(Load { pids, ..load.clone() }), patience)?;
         Ok((measured, self.leader_of(NODES as usize)? != before))
+    }
+
+    /// Waits until the table of every replica holds the writes that were acknowledged so far.
+    pub fn verify(&mut self) -> Result<()> {
+        let begin = Instant::now();
+        loop {
+            let audits = self.nodes.iter_mut().map(|node| node.ask(&Command::Audit, ANSWER));
+            let verdict = table::verify(&audits.collect::<Result<Vec<_>>>()?);
+            if verdict.is_ok() || begin.elapsed() > CATCH_UP {
+                return verdict;
+            }
+            std::thread::sleep(POLL);
+        }
+    }
+
+    /// Kills the leader, and returns the time until a write through another node has succeeded.
+    /// Then restarts the killed node.
+    pub fn fail_over(&mut self) -> Result<Duration> {
+        let (leader, _) = self.leader_of(NODES as usize)?;
+        let (at, survivor) = (leader as usize - 1, leader % NODES + 1);
+        self.write_through(survivor)?;
+        let process = self.servers.get_mut(at).or(self.nodes.get_mut(at).map(|n| &mut n.process));
+        let process = process.ok_or("a leader that is no node")?;
+        let begin = Instant::now();
+        process.0.kill()?;
+        process.0.wait()?;
+        self.write_through(survivor)?;
+        let elapsed = begin.elapsed();
+        match self.servers.is_empty() {
+            true => self.nodes[at] = self.node(leader)?,
+            false => self.servers[at] = self.server(leader)?,
+        }
+        self.write_through(leader)?;
+        Ok(elapsed)
+    }
+
+    fn write_through(&mut self, id: u64) -> Result<()> {
+        let asked = if self.servers.is_empty() { id as usize - 1 } else { 0 };
+        let node = self.nodes.get_mut(asked).ok_or("no such node")?;
+        node.ask::<IgnoredAny>(&Command::Write(id), ANSWER).map(drop)
     }
 }

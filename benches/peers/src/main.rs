@@ -5,6 +5,7 @@
 //! cargo run --release -- run                  # writes, on every available variant
 //! cargo run --release -- run --reads          # linearizable reads, too
 //! cargo run --release -- run --only raftline-memory,openraft --clients 64,256 --seconds 2
+//! cargo run --release -- failover             # kills leaders, and times the first write
 //! cargo run --release -- ceilings             # only the upper bounds of the machine
 //! ```
 //!
@@ -12,6 +13,7 @@
 
 mod ceilings;
 mod cluster;
+mod failover;
 mod histogram;
 mod kv;
 mod load;
@@ -20,7 +22,13 @@ mod procfs;
 mod profile;
 mod report;
 mod run;
+mod table;
 mod variants;
+#[cfg(any(feature = "openraft", feature = "omnipaxos"))]
+#[cfg_attr(
+    not(all(feature = "openraft", feature = "omnipaxos")),
+    allow(dead_code, reason = "each of the two uses a part")
+)]
 mod wire;
 
 use clap::{Parser, Subcommand};
@@ -37,6 +45,8 @@ struct Args {
 enum What {
     /// Benchmarks every variant, and prints a comparison.
     Run(run::RunArgs),
+    /// Kills the leader repeatedly, and prints the times to the first write.
+    Failover(failover::FailoverArgs),
     /// Measures only the upper bounds of the machine.
     Ceilings(run::Amount),
     /// A node, started by `run`.
@@ -50,6 +60,7 @@ enum What {
 fn main() -> Result<()> {
     match Args::parse().what {
         What::Run(args) => run::run(&args),
+        What::Failover(args) => failover::run(&args),
         What::Ceilings(amount) => run::ceilings(&amount),
         What::Node(setup) => node::run(setup),
         What::Echo { addr } => ceilings::echo::serve(&addr),

@@ -8,12 +8,19 @@ use std::time::Duration;
 use peers::Result;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::task::JoinSet;
 
+use crate::kv;
 use crate::load::{self, Load};
+use crate::table::Audit;
 use crate::variants::{self, Variant};
 
 /// Timeout of a status query. After it, the node reports an empty [`View`].
 const PATIENCE: Duration = Duration::from_secs(2);
+/// Interval between the attempts of [`Command::Write`].
+const RETRY: Duration = Duration::from_millis(10);
+/// Bytes of the value of [`Command::Write`].
+const PAYLOAD: usize = 128;
 
 /// The command line arguments of a node process.
 #[derive(Clone, Debug, clap::Args)]
@@ -27,6 +34,9 @@ pub struct Setup {
     /// The addresses of all nodes.
     #[arg(long, value_delimiter = ',')]
     pub addrs: Vec<String>,
+    /// A second address of each node, for the variants that serve clients on a port of their own.
+    #[arg(long, value_delimiter = ',')]
+    pub api_addrs: Vec<String>,
     /// The data directory.
     #[arg(long)]
     pub dir: PathBuf,
@@ -39,6 +49,7 @@ impl Setup {
     }
 
     /// The id and address of every node.
+    #[allow(dead_code, reason = "only peers behind features use it")]
     pub fn members(&self) -> impl Iterator<Item = (u64, &str)> {
         (1..).zip(self.addrs.iter().map(String::as_str))
     }
@@ -64,6 +75,10 @@ pub enum Command {
     View,
     /// Answered with a [`Measured`](peers::results::Measured).
     Load(Load),
+    /// Answered with an [`Audit`].
+    Audit,
+    /// Writes through the node with this id until a write succeeds. Answered with an empty object.
+    Write(u64),
 }
 
 /// An in-process handle to a node. Every client gets a clone.
@@ -76,6 +91,14 @@ pub trait Peer: Clone + Send + Sync + 'static {
 
     /// The node's current view of the cluster.
     fn view(&self) -> impl Future<Output = Result<View>> + Send;
+
+    /// The writes of this process, and the contents of its replica. Only for variants with a table.
+    fn audit(&self) -> impl Future<Output = Result<Audit>> + Send {
+        async { Err("this variant has no table to verify".into()) }
+    }
+
+    /// Sends requests to this node until the next `view`. Only for a client outside the cluster.
+    fn direct_to(&self, _id: u64) {}
 }
 
 /// Runs a node until stdin ends.
@@ -94,10 +117,35 @@ pub async fn serve<P: Peer>(peer: P) -> Result<()> {
                 serde_json::to_string(&view.ok().and_then(Result::ok).unwrap_or_default())?
             }
             Command::Load(load) => serde_json::to_string(&load::run(&peer, &load).await)?,
+            Command::Audit => serde_json::to_string(&peer.audit().await?)?,
+            Command::Write(id) => {
+                peer.direct_to(id);
+                first_write(&peer).await;
+                "{}".to_owned()
+            }
         };
         let mut out = std::io::stdout().lock();
         writeln!(out, "{answer}")?;
         out.flush()?;
     }
     std::process::exit(0)
+}
+
+/// Starts a write every [`RETRY`], until one succeeds. Attempts overlap, because one that was
+/// forwarded to a dead leader may only end at its timeout. The parent process bounds the wait.
+async fn first_write<P: Peer>(peer: &P) {
+    let (mut attempts, mut retry) = (JoinSet::new(), tokio::time::interval(RETRY));
+    loop {
+        tokio::select! {
+            _ = retry.tick() => {
+                let peer = peer.clone();
+                attempts.spawn(async move { peer.put(kv::put(0, PAYLOAD)).await });
+            }
+            Some(outcome) = attempts.join_next() => {
+                if matches!(outcome, Ok(Ok(()))) {
+                    return;
+                }
+            }
+        }
+    }
 }

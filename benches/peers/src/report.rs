@@ -112,7 +112,7 @@ fn heading(clients: &[usize]) -> Vec<String> {
 }
 
 /// The comparisons: our variant, the other variant, the operation and the label.
-const PAIRS: [(Variant, Variant, Op, &str); 9] = [
+const PAIRS: [(Variant, Variant, Op, &str); 14] = [
     (Variant::RaftlineDurable, Variant::Rmqtt, Op::Put, "our log *durable*"),
     (Variant::RaftlineMemory, Variant::Rmqtt, Op::Put, "our log in memory"),
     (Variant::RaftlineMemory, Variant::Openraft, Op::Put, "our log in memory"),
@@ -121,6 +121,11 @@ const PAIRS: [(Variant, Variant, Op, &str); 9] = [
     (Variant::RaftlineShared, Variant::Openraft, Op::Put, "our log in memory, caller's runtime"),
     (Variant::RaftlineShared, Variant::Omnipaxos, Op::Put, "our log in memory, caller's runtime"),
     (Variant::RaftlineDurable, Variant::Etcd, Op::Put, "our log durable"),
+    (Variant::RaftlineTyped, Variant::Etcd, Op::Put, "our `StateMachine`, durable"),
+    (Variant::RaftlineSqlite, Variant::Hiqlite, Op::Put, "our SQLite, durable"),
+    (Variant::RaftlineSqlite, Variant::HiqliteDefault, Op::Put, "our SQLite, *durable*"),
+    (Variant::RaftlineSqlite, Variant::HiqliteTuned, Op::Put, "our SQLite, *durable*"),
+    (Variant::RaftlineSqlite, Variant::Hiqlite, Op::Get, "linearizable reads of SQLite"),
     (Variant::RaftlineMemory, Variant::Openraft, Op::Get, "linearizable reads"),
 ];
 
@@ -135,6 +140,8 @@ pub fn table(clients: &[usize], found: &Found) -> String {
         (Variant::RaftlineMemory, Op::Put, "memory log, writes/s"),
         (Variant::RaftlineShared, Op::Put, "memory log, caller's runtime, writes/s"),
         (Variant::RaftlineDurable, Op::Put, "durable (fsync), writes/s"),
+        (Variant::RaftlineTyped, Op::Put, "`StateMachine`, durable, writes/s"),
+        (Variant::RaftlineSqlite, Op::Put, "SQLite, durable, writes/s"),
         (Variant::RaftlineDurable, Op::Get, "linearizable reads/s"),
     ];
     for (variant, op, label) in ours {

@@ -159,6 +159,9 @@ fn cell(
     let profile = args.profile.then(|| Profile::begin(&load)).transpose()?;
     let (measured, elected) = cluster.load(&load)?;
     let profile = profile.map(|p| p.end(measured.ops_s)).transpose()?.unwrap_or_default();
+    if variant.has_table() {
+        cluster.verify()?;
+    }
     let (variant, title) = (variant.to_string(), title.to_owned());
     Ok((Cell { variant, title, op, clients, payload, seconds, elected, measured }, profile))
 }

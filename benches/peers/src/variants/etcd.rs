@@ -87,23 +87,22 @@ pub fn version() -> Result<String> {
     Ok(version.ok_or("`etcd --version` does not say its version")?.trim().to_owned())
 }
 
-/// Starts three servers, with `addrs` as peer addresses and `clients` as client addresses.
-pub fn servers(addrs: &[String], clients: &[String], dir: &Path) -> Result<Vec<Killed>> {
+/// Starts or restarts a server. `addrs` are the peer addresses of all, `clients` their client
+/// addresses.
+pub fn server(id: u64, addrs: &[String], clients: &[String], dir: &Path) -> Result<Killed> {
     let url = |addr: &String| format!("http://{addr}");
     let all: Vec<_> = (1..).zip(addrs).map(|(id, addr)| format!("n{id}={}", url(addr))).collect();
-    let start = |(id, (addr, client)): (u64, (&String, &String))| {
-        let mut server = Command::new("etcd");
-        server.args(["--name", &format!("n{id}"), "--initial-cluster", &all.join(",")]);
-        server.arg("--data-dir").arg(dir.join(format!("etcd-{id}")));
-        server.args(["--initial-cluster-state", "new", "--log-level", "error"]);
-        server.args(["--listen-peer-urls", &url(addr)]);
-        server.args(["--initial-advertise-peer-urls", &url(addr)]);
-        server.args(["--listen-client-urls", &url(client)]);
-        server.args(["--advertise-client-urls", &url(client)]);
-        server.stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Killed(server.spawn()?))
-    };
-    (1..).zip(addrs.iter().zip(clients)).map(start).collect()
+    let (addr, client) = addrs.iter().zip(clients).nth(id as usize - 1).ok_or("no such server")?;
+    let mut server = Command::new("etcd");
+    server.args(["--name", &format!("n{id}"), "--initial-cluster", &all.join(",")]);
+    server.arg("--data-dir").arg(dir.join(format!("etcd-{id}")));
+    server.args(["--initial-cluster-state", "new", "--log-level", "error"]);
+    server.args(["--listen-peer-urls", &url(addr)]);
+    server.args(["--initial-advertise-peer-urls", &url(addr)]);
+    server.args(["--listen-client-urls", &url(client)]);
+    server.args(["--advertise-client-urls", &url(client)]);
+    server.stdout(Stdio::null()).stderr(Stdio::null());
+    Ok(Killed(server.spawn()?))
 }
 
 #[derive(Clone)]
@@ -127,7 +126,7 @@ async fn connect(addr: &str) -> Result<Channel> {
 
 pub async fn start(setup: &Setup) -> Result<Node> {
     let mut servers = Vec::new();
-    for addr in &setup.addrs {
+    for addr in &setup.api_addrs {
         let mut channels = Vec::new();
         for _ in 0..CONNECTIONS {
             channels.push(connect(addr).await?);
@@ -168,6 +167,10 @@ impl Peer for Node {
         let range = RangeRequest { key: key.to_le_bytes().to_vec() };
         let found: RangeResponse = ask(self.to_leader()?, "/etcdserverpb.KV/Range", range).await?;
         Ok(found.kvs.into_iter().next().map(|kv| kv.value).unwrap_or_default())
+    }
+
+    fn direct_to(&self, id: u64) {
+        self.leader.store(id as usize - 1, Ordering::Relaxed);
     }
 
     async fn view(&self) -> Result<View> {

@@ -1,10 +1,16 @@
 //! The implementations under comparison, each behind the `Peer` trait.
 
 pub mod etcd;
+#[cfg(feature = "hiqlite")]
+mod hiqlite;
+#[cfg(feature = "omnipaxos")]
 mod omnipaxos;
+#[cfg(feature = "openraft")]
 mod openraft;
 mod raftline;
+#[cfg(feature = "rmqtt")]
 mod rmqtt;
+#[cfg(feature = "sorock")]
 mod sorock;
 
 use std::fmt;
@@ -23,6 +29,16 @@ pub enum Variant {
     RaftlineMemory,
     /// The log in memory, and the node in the caller's runtime.
     RaftlineShared,
+    /// A typed `StateMachine`; every write synced on a majority.
+    RaftlineTyped,
+    /// A table in SQLite; every write synced on a majority.
+    RaftlineSqlite,
+    /// hiqlite, set to sync its log before it acknowledges.
+    Hiqlite,
+    /// hiqlite as shipped: it acknowledges first, and syncs its log every 200 ms.
+    HiqliteDefault,
+    /// `hiqlite-default` with rare snapshots and larger appends.
+    HiqliteTuned,
     /// rmqtt-raft; its log is always in memory.
     Rmqtt,
     /// openraft with a log in memory, over bare TCP.
@@ -41,6 +57,11 @@ impl fmt::Display for Variant {
             Self::RaftlineDurable => "raftline-durable",
             Self::RaftlineMemory => "raftline-memory",
             Self::RaftlineShared => "raftline-shared",
+            Self::RaftlineTyped => "raftline-typed",
+            Self::RaftlineSqlite => "raftline-sqlite",
+            Self::Hiqlite => "hiqlite",
+            Self::HiqliteDefault => "hiqlite-default",
+            Self::HiqliteTuned => "hiqlite-tuned",
             Self::Rmqtt => "rmqtt",
             Self::Openraft => "openraft",
             Self::Omnipaxos => "omnipaxos",
@@ -50,22 +71,54 @@ impl fmt::Display for Variant {
     }
 }
 
-/// Version of a package in this workspace's lock file.
+/// The newest version of a package in this workspace's lock file. hiqlite brings an older openraft.
 fn locked(package: &str) -> &'static str {
     const LOCK: &str = include_str!("../../Cargo.lock");
     let named = format!("name = \"{package}\"\nversion = \"");
-    let rest = LOCK.split_once(&named).map_or("", |(_, rest)| rest);
+    let rest = LOCK.rsplit_once(&named).map_or("", |(_, rest)| rest);
     rest.split_once('"').map_or("?", |(version, _)| version)
 }
 
 impl Variant {
-    /// Name, version and kind, for the table.
+    /// The cargo feature that it needs, if this program was built without it.
+    fn missing_feature(self) -> Option<&'static str> {
+        let (feature, is_built) = match self {
+            Self::Hiqlite | Self::HiqliteDefault | Self::HiqliteTuned => {
+                ("hiqlite", cfg!(feature = "hiqlite"))
+            }
+            Self::Rmqtt => ("rmqtt", cfg!(feature = "rmqtt")),
+            Self::Openraft => ("openraft", cfg!(feature = "openraft")),
+            Self::Omnipaxos => ("omnipaxos", cfg!(feature = "omnipaxos")),
+            Self::Sorock => ("sorock", cfg!(feature = "sorock")),
+            Self::RaftlineDurable
+            | Self::RaftlineMemory
+            | Self::RaftlineShared
+            | Self::RaftlineTyped
+            | Self::RaftlineSqlite
+            | Self::Etcd => return None,
+        };
+        (!is_built).then_some(feature)
+    }
+
+    /// Name, version and kind, for the table. An error if the variant is not available.
     pub fn title(self) -> Result<String> {
+        if let Some(feature) = self.missing_feature() {
+            return Err(format!("build with `--features {feature}` to measure it").into());
+        }
         Ok(match self {
             Self::RaftlineDurable => format!("raftline {}, fdatasync", locked("raftline")),
             Self::RaftlineMemory => format!("raftline {}, RAM", locked("raftline")),
             Self::RaftlineShared => {
                 format!("raftline {}, RAM, caller's runtime", locked("raftline"))
+            }
+            Self::RaftlineTyped => {
+                format!("raftline {}, StateMachine, fdatasync", locked("raftline"))
+            }
+            Self::RaftlineSqlite => format!("raftline {}, SQLite, fdatasync", locked("raftline")),
+            Self::Hiqlite => format!("hiqlite {}, sync before the answer", locked("hiqlite")),
+            Self::HiqliteDefault => format!("hiqlite {}, sync every 200 ms", locked("hiqlite")),
+            Self::HiqliteTuned => {
+                format!("hiqlite {}, sync every 200 ms, tuned", locked("hiqlite"))
             }
             Self::Rmqtt => format!("rmqtt-raft {}, RAM", locked("rmqtt-raft")),
             Self::Openraft => format!("openraft {}, RAM, bare TCP", locked("openraft")),
@@ -81,10 +134,32 @@ impl Variant {
             Self::RaftlineDurable
             | Self::RaftlineMemory
             | Self::RaftlineShared
+            | Self::RaftlineTyped
+            | Self::RaftlineSqlite
+            | Self::Hiqlite
+            | Self::HiqliteDefault
+            | Self::HiqliteTuned
             | Self::Openraft
             | Self::Etcd => true,
             Self::Rmqtt | Self::Omnipaxos | Self::Sorock => false,
         }
+    }
+
+    /// Whether its state is the table of [`crate::table`], whose rows are verified.
+    pub fn has_table(self) -> bool {
+        matches!(
+            self,
+            Self::RaftlineSqlite | Self::Hiqlite | Self::HiqliteDefault | Self::HiqliteTuned
+        )
+    }
+
+    /// Whether a node that was killed resumes from its directory. hiqlite would need its feature
+    /// `auto-heal`.
+    pub fn resumes(self) -> bool {
+        matches!(
+            self,
+            Self::RaftlineDurable | Self::RaftlineTyped | Self::RaftlineSqlite | Self::Etcd
+        )
     }
 
     /// Whether its nodes must join one at a time.
@@ -99,10 +174,33 @@ pub async fn run(setup: Setup) -> Result<()> {
         Variant::RaftlineDurable | Variant::RaftlineMemory | Variant::RaftlineShared => {
             serve(raftline::start(&setup)?).await
         }
+        Variant::RaftlineTyped => serve(raftline::typed::start(&setup)?).await,
+        Variant::RaftlineSqlite => serve(raftline::sqlite::start(&setup)?).await,
+        #[cfg(feature = "hiqlite")]
+        Variant::Hiqlite | Variant::HiqliteDefault | Variant::HiqliteTuned => {
+            serve(hiqlite::start(&setup).await?).await
+        }
+        #[cfg(feature = "rmqtt")]
         Variant::Rmqtt => serve(rmqtt::start(&setup)?).await,
+        #[cfg(feature = "openraft")]
         Variant::Openraft => serve(openraft::start(&setup).await?).await,
+        #[cfg(feature = "omnipaxos")]
         Variant::Omnipaxos => serve(omnipaxos::start(&setup).await?).await,
+        #[cfg(feature = "sorock")]
         Variant::Sorock => serve(sorock::start(&setup).await?).await,
         Variant::Etcd => serve(etcd::start(&setup).await?).await,
+        #[allow(unreachable_patterns, reason = "it is reached only if a feature is off")]
+        other => Err(format!("this program was built without the feature for {other}").into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_of_openraft_is_the_one_in_the_manifest() {
+        let pinned = format!("openraft = {{ version = \"={}\"", locked("openraft"));
+        assert!(include_str!("../../Cargo.toml").contains(&pinned), "{pinned}");
     }
 }

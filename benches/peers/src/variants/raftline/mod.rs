@@ -1,5 +1,8 @@
 //! raftline, through its `Mailbox`, with default settings except for a longer request timeout.
 
+pub mod sqlite;
+pub mod typed;
+
 use std::time::Duration;
 
 use peers::Result;
@@ -36,27 +39,44 @@ impl Store for Map {
 pub struct Node(Mailbox);
 
 pub fn start(setup: &Setup) -> Result<Node> {
+    let raft = Raft::new(setup.addr(), Map(Kv::default()), logger(), config(setup))?;
+    let mailbox = raft.mailbox();
+    spawn(setup, raft);
+    Ok(Node(mailbox))
+}
+
+fn config(setup: &Setup) -> Config {
     let durability = match setup.variant {
         Variant::RaftlineMemory | Variant::RaftlineShared => Durability::Volatile,
         _ => Durability::Fsync,
     };
-    let config = Config {
+    Config {
         data_dir: Some(setup.dir.join("data")),
         durability,
         own_thread: setup.variant != Variant::RaftlineShared,
         request_timeout: Duration::from_secs(30),
         ..Config::default()
-    };
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let raft = Raft::new(setup.addr(), Map(Kv::default()), logger, config)?;
-    let mailbox = raft.mailbox();
+    }
+}
+
+fn logger() -> slog::Logger {
+    slog::Logger::root(slog::Discard, slog::o!())
+}
+
+/// Runs the node in the background. The process exits if the node stops.
+fn spawn<S: Store + Send + Sync + 'static>(setup: &Setup, raft: Raft<S>) {
     let (id, node) = (setup.id, raft.start(setup.id, setup.addrs.clone()));
     tokio::spawn(async move {
         let ended = node.await;
         eprintln!("raftline node {id} ended: {ended:?}");
         std::process::exit(1);
     });
-    Ok(Node(mailbox))
+}
+
+async fn view(mailbox: &Mailbox) -> Result<View> {
+    let status = mailbox.status().await?;
+    let voters = status.members.iter().filter(|member| member.voter).count();
+    Ok(View { id: status.id, leader: status.leader_id, term: status.term, voters })
 }
 
 impl Peer for Node {
@@ -70,8 +90,6 @@ impl Peer for Node {
     }
 
     async fn view(&self) -> Result<View> {
-        let status = self.0.status().await?;
-        let voters = status.members.iter().filter(|member| member.voter).count();
-        Ok(View { id: status.id, leader: status.leader_id, term: status.term, voters })
+        view(&self.0).await
     }
 }
