@@ -13,9 +13,11 @@ use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use clap::Parser;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
+use h2::client::SendRequest;
 use raftline::{
     BoxError, Client, Config, Consistency, Context, Queries, Raft, ServeOptions, StateMachine,
 };
@@ -23,13 +25,17 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
+use tonic::codegen::http;
 
 type Result<T> = std::result::Result<T, BoxError>;
 
 const WRITERS: usize = 16;
 /// The time between two faults, and the duration of a pause.
 const PAUSE: Duration = Duration::from_secs(3);
+/// The time between two rounds of bad requests.
+const BAD_PAUSE: Duration = Duration::from_millis(100);
 /// How long a node may take to start, and the cluster to become whole again.
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -38,8 +44,8 @@ struct Cli {
     /// How long to run.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Instead of causing faults, keep opening this many silent connections to one node, and fail
-    /// if there is an election.
+    /// Instead of causing faults, hold this many idle connections to the nodes, and send them
+    /// oversized and malformed requests. Fail if there is an election.
     #[arg(long)]
     idle: Option<usize>,
     /// Run one node: its id, directory, and the addresses of other members.
@@ -74,18 +80,24 @@ impl Queries for List {
 async fn main() -> Result<()> {
     let cli = Cli::parse();
     match &cli.node[..] {
-        [id, dir, peers @ ..] => run_node(id.parse()?, dir.into(), peers).await,
+        [id, dir, peers @ ..] => run_node(id.parse()?, dir.into(), peers, cli.idle).await,
         _ => run(&cli).await,
     }
 }
 
 /// Prints its two addresses once it is one of at most three members, and all of them vote. A node
 /// that replaces another one removes that first. Ends when its standard input is closed.
-async fn run_node(id: u64, dir: PathBuf, peers: &[String]) -> Result<()> {
+async fn run_node(id: u64, dir: PathBuf, peers: &[String], idle: Option<usize>) -> Result<()> {
     let config = Config { data_dir: Some(dir), ..Config::default() };
     let logger = raftline::tracing_logger();
     let (raft, list) = Raft::typed("127.0.0.1:0", List::default(), logger, config)?;
-    let clients = list.serve_clients("127.0.0.1:0", ServeOptions::default())?;
+    let mut options = ServeOptions::default();
+    if let Some(count) = idle {
+        // With the defaults, the node would close most of the idle connections.
+        options.max_connections += count;
+        options.idle_timeout = Duration::from_secs(24 * 3600);
+    }
+    let clients = list.serve_clients("127.0.0.1:0", options)?;
     let addrs = format!("{} {clients}", raft.listen_addr().ok_or("the node has no address")?);
     let mailbox = raft.mailbox().with_timeout(LIMIT);
     let program = async {
@@ -111,6 +123,7 @@ struct Node {
 impl Node {
     async fn start(id: u64, root: &Path, peers: &[Node]) -> Result<Self> {
         let mut process = Command::new(std::env::current_exe()?)
+            .args(std::env::args_os().skip(1))
             .args(["--node", &id.to_string()])
             .arg(root.join(id.to_string()))
             .args(peers.iter().map(|peer| &peer.for_members))
@@ -157,22 +170,63 @@ async fn cause_faults(nodes: &mut Vec<Node>, root: &Path, end: Instant) -> Resul
     Ok(())
 }
 
-/// Opens `count` connections again and again. Most stay silent, and some send garbage.
-async fn crowd(addr: SocketAddr, count: usize, end: Instant) -> Result<()> {
-    let connect = |number: usize| async move {
-        let mut socket = TcpStream::connect(addr).await?;
-        if number.is_multiple_of(100) {
-            // The node may have closed the connection already.
-            let _ = socket.write_all(&[0xff; 4096]).await;
+/// A gRPC connection without a `Client`, which would refuse to send the bad requests.
+struct Connection {
+    sender: SendRequest<Bytes>,
+    task: JoinHandle<std::result::Result<(), h2::Error>>,
+}
+
+impl Connection {
+    /// Makes one call, as every client does at first.
+    async fn open(addr: SocketAddr) -> Result<Self> {
+        let socket = TcpStream::connect(addr).await?;
+        socket.set_nodelay(true)?;
+        let (sender, connection) = h2::client::handshake(socket).await?;
+        let connection = Self { sender, task: tokio::spawn(connection) };
+        if connection.is_refused("Describe", &[]).await? {
+            return Err("a node has refused an idle client".into());
         }
-        std::io::Result::Ok(socket)
-    };
-    while Instant::now() < end {
-        let sockets: Vec<_> =
-            stream::iter(0..count).map(connect).buffered(64).try_collect().await?;
-        println!("holding {} connections", sockets.len());
-        sleep(PAUSE).await;
+        Ok(connection)
     }
+
+    async fn is_refused(&self, method: &str, message: &[u8]) -> Result<bool> {
+        let uri = format!("http://node/raftline.client.v1.Cluster/{method}");
+        let request = http::Request::post(uri).header("content-type", "application/grpc");
+        let mut sender = self.sender.clone().ready().await?;
+        let (response, mut body) = sender.send_request(request.body(())?, false)?;
+        let length = u32::try_from(message.len())?.to_be_bytes();
+        body.send_data([&[0], &length[..], message].concat().into(), true)?;
+        // Only a failed call has its status in the headers.
+        Ok(timeout(LIMIT, response).await??.headers().contains_key("grpc-status"))
+    }
+}
+
+/// Opens `count` idle connections. Then it keeps sending bad requests to each node for this time.
+async fn crowd(nodes: &[Node], count: usize, time: Duration) -> Result<()> {
+    let addrs = nodes.iter().map(|node| node.for_clients).cycle();
+    let idle = stream::iter(addrs.clone().take(count)).map(Connection::open).buffer_unordered(64);
+    let idle: Vec<_> = idle.try_collect().await?;
+    let oversized = vec![0; 2 * ServeOptions::default().max_message_size];
+    // The second is no protobuf. The third has a key, and a command that is no MessagePack.
+    let requests = [&oversized[..], &[0xff; 4096], b"\x0a\x01\xc1\x12\x01k"];
+    let (end, mut sent) = (Instant::now() + time, 0);
+    for addr in addrs.take_while(|_| Instant::now() < end) {
+        let connection = Connection::open(addr).await?;
+        for request in requests {
+            if !connection.is_refused("Propose", request).await? {
+                return Err("a node has accepted a bad request".into());
+            }
+        }
+        // These bytes are not even HTTP/2.
+        TcpStream::connect(addr).await?.write_all(&[0xff; 4096]).await?;
+        sent += requests.len() + 1;
+        sleep(BAD_PAUSE).await;
+    }
+    let closed = idle.iter().filter(|connection| connection.task.is_finished()).count();
+    if closed > 0 {
+        return Err(format!("the nodes have closed {closed} idle connections").into());
+    }
+    println!("{count} idle connections stayed open during {sent} bad requests");
     Ok(())
 }
 
@@ -181,16 +235,15 @@ async fn run(cli: &Cli) -> Result<()> {
     for id in 1..=3 {
         nodes.push(Node::start(id, root.path(), &nodes).await?);
     }
-    let first = nodes[0].for_clients;
-    let client = Client::<List>::new([first.to_string()], None)?;
+    let client = Client::<List>::new([nodes[0].for_clients.to_string()], None)?;
     let (_, index) = client.query_with((), Consistency::Linearizable).await?;
     let (next, is_over) = (AtomicU64::new(1), AtomicBool::new(false));
     let first_term = client.propose(0).await?;
-    let end = Instant::now() + Duration::from_secs(cli.seconds);
+    let time = Duration::from_secs(cli.seconds);
     let faults = async {
         match cli.idle {
-            Some(count) => crowd(first, count, end).await?,
-            None => cause_faults(&mut nodes, root.path(), end).await?,
+            Some(count) => crowd(&nodes, count, time).await?,
+            None => cause_faults(&mut nodes, root.path(), Instant::now() + time).await?,
         }
         is_over.store(true, Relaxed);
         Result::Ok(())
